@@ -1,7 +1,7 @@
-# kubesup alone (the last stage), and with --target demo the demo. `make image` writes the same without a daemon.
+# Builds the kubesup image, or the demo image with --target demo. `make image` builds both without a Docker daemon.
+# To add kubesup to your own image:
 #
-#   FROM scratch
-#   COPY --from=kubesup /bin/kubesup /bin/kubesup      # in your own image
+#   COPY --from=kubesup /bin/kubesup /bin/kubesup
 FROM docker.io/library/rust:1-bookworm AS build
 WORKDIR /src
 COPY . .

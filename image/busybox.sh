@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Prints the path of a static busybox: the one in PATH, else Debian's, unpacked once into the cache outside the checkout.
+# Prints the path of a static busybox. If PATH has none, downloads and caches Debian's busybox-static.
 set -euo pipefail
 if command -v busybox >/dev/null && ! LC_ALL=C ldd "$(command -v busybox)" 2>&1 | grep -q '=>'; then
   command -v busybox
@@ -8,7 +8,7 @@ fi
 cache=${KUBESUP_CACHE:-${XDG_CACHE_HOME:-${HOME:?HOME is not set; set KUBESUP_CACHE}/.cache}/kubesup}/busybox
 if [ ! -x "$cache/busybox" ]; then
   command -v apt-get >/dev/null && command -v dpkg-deb >/dev/null || {
-    echo "the demo's image needs a static busybox for its hooks: install one (Debian: busybox-static)" >&2
+    echo "cannot build the demo image: its hooks require a static busybox; install it (Debian: busybox-static)" >&2
     exit 1
   }
   mkdir -p "$cache"

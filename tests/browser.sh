@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Brings what the tests of the page need, once, into a cache outside the checkout: Chromium without a desktop, its driver, and axe-core,
-# which looks for what keeps people from using a page. Prints two lines: the directory with the programs, and axe's file.
+# Downloads and caches the tools for the web page tests: headless Chromium, its driver, and the axe-core accessibility
+# checker. Prints two lines: the directory with the executables, and the path of the axe-core script.
 #
-# KUBESUP_CACHE moves the cache, as with tests/programs.sh.
+# KUBESUP_CACHE overrides the cache directory, as in tests/programs.sh.
 set -euo pipefail
 
 version=4.14.1
@@ -15,7 +15,7 @@ mkdir -p "$cache"
 exec 9>"$cache/.lock"
 flock 9
 if [ ! -e "$cache/axe.min.js" ]; then
-  command -v npm >/dev/null || { echo "cannot test the page: npm, which brings axe-core, not found; install it" >&2; exit 1; }
+  command -v npm >/dev/null || { echo "cannot download axe-core for the web page tests: npm is not in PATH; install npm" >&2; exit 1; }
   (cd "$cache" && npm pack --silent "axe-core@$version" >&2)
   echo "$sum  $cache/axe-core-$version.tgz" | sha256sum --check --quiet >&2
   tar -xzOf "$cache/axe-core-$version.tgz" package/axe.min.js >"$cache/axe.part"

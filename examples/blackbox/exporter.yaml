@@ -1,4 +1,5 @@
-# A program whose image is to have no shell: told of an edit by the request that it knows, without a hook (docs/how-to/reload-without-a-script.md).
+# Reloads a program with an HTTP request instead of a hook, so the image does not need a shell.
+# See docs/how-to/reload-without-a-script.md.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -26,7 +27,8 @@ spec:
       securityContext: {runAsNonRoot: true, runAsUser: 65534, runAsGroup: 65534, fsGroup: 65534}
       initContainers:
         - name: kubesup
-          # `make image` writes it to target/image/kubesup.tar: load it into your cluster, or push it and put its name here.
+          # `make image` writes this image to target/image/kubesup.tar. Load it into your cluster, or push it to a
+          # registry and update the name.
           image: kubesup:0.1.0
           args: [install, /kubesup]
           volumeMounts: [{name: kubesup, mountPath: /kubesup}]

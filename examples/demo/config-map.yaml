@@ -1,12 +1,13 @@
-# The live configuration. `kubectl edit configmap demo-config` reconfigures all replicas within a second; with
-# `kubesup run -f examples/demo` an edit of this file does.
+# The live configuration. In a cluster, run `kubectl edit configmap demo-config` to reconfigure all replicas. With
+# `kubesup run -f examples/demo`, edit this file.
 apiVersion: v1
 kind: ConfigMap
 metadata:
   name: demo-config
 data:
-  # A document …
+  # A key can contain a whole document.
   app.toml: |
     greeting = "Hello from a ConfigMap"
-  # … and a dotted key, typed by what default.toml has there. A new port is a restart: see hooks/run.
+  # A dotted key sets one value, with the type from default.toml. Changing the port restarts the program (see
+  # hooks/run).
   server.port: "8080"

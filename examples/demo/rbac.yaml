@@ -1,5 +1,5 @@
-# Who kubesup is, and exactly what it may do. Peers and the own Pod need the namespace's list and watch: Kubernetes
-# cannot narrow those by name. The configuration is narrowed to the one ConfigMap that is used.
+# The minimum permissions for the demo. The rules for Pods and EndpointSlices cover the whole namespace, because the
+# object names are not known in advance. The ConfigMap rule covers only demo-config.
 apiVersion: v1
 kind: ServiceAccount
 metadata:

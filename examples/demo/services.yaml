@@ -1,5 +1,5 @@
-# The peers. Nothing listens on 9638, Habitat's gossip port: here the Service only names the group, and its
-# EndpointSlices list it, ready or not.
+# The headless Service for peer discovery. Its EndpointSlices list all members, including those that are not ready. Port
+# 9638 is Habitat's gossip port. kubesup does not listen on that port.
 apiVersion: v1
 kind: Service
 metadata:
@@ -13,7 +13,7 @@ spec:
     - name: gossip
       port: 9638
 ---
-# kubesup's HTTP API: curl http://NODE:30631/services
+# Exposes the kubesup HTTP API: curl http://NODE:30631/services
 apiVersion: v1
 kind: Service
 metadata:

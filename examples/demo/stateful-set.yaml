@@ -6,7 +6,7 @@ metadata:
 spec:
   serviceName: demo
   replicas: 3
-  # No replica waits for another one: peers come from the API server, not from a first peer.
+  # Start all Pods together. kubesup discovers peers through the API server, so the order does not matter.
   podManagementPolicy: Parallel
   selector:
     matchLabels: {app.kubernetes.io/name: demo}

@@ -1,4 +1,4 @@
-# A dashboard as teams keep it beside what it shows.
+# An example dashboard, as a team would deploy it with an application.
 apiVersion: v1
 kind: ConfigMap
 metadata:

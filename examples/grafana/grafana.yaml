@@ -1,10 +1,11 @@
-# Grafana with the dashboards of every ConfigMap that has the label grafana_dashboard=1: docs/how-to/collect-dashboards.md.
+# Runs Grafana with the dashboards from every ConfigMap in the namespace that has the label grafana_dashboard=1.
+# See docs/how-to/collect-dashboards.md.
 apiVersion: v1
 kind: ConfigMap
 metadata:
   name: grafana-provisioning
 data:
-  # Rendered to config/provisioning/dashboards/, where Grafana looks for what to load.
+  # kubesup renders this file into config/provisioning/dashboards/, where Grafana reads its dashboard providers.
   kubesup.yaml: |
     apiVersion: 1
     providers:
@@ -30,11 +31,12 @@ spec:
         kubesup.dev/templates: grafana-provisioning=provisioning/dashboards
     spec:
       serviceAccountName: grafana
-      # What Grafana's image runs as.
+      # The user ID of the Grafana image.
       securityContext: {runAsNonRoot: true, runAsUser: 472, runAsGroup: 472, fsGroup: 472}
       initContainers:
         - name: kubesup
-          # `make image` writes it to target/image/kubesup.tar: load it into your cluster, or push it and put its name here.
+          # `make image` writes this image to target/image/kubesup.tar. Load it into your cluster, or push it to a
+          # registry and update the name.
           image: kubesup:0.1.0
           args: [install, /kubesup]
           volumeMounts: [{name: kubesup, mountPath: /kubesup}]
@@ -42,7 +44,7 @@ spec:
         - name: grafana
           image: grafana/grafana
           command: [/kubesup/kubesup, run, --]
-          # The image's own entrypoint.
+          # The original entrypoint of the image.
           args: [/run.sh]
           env:
             - {name: GF_PATHS_PROVISIONING, value: /kubesup/svc/grafana/config/provisioning}

@@ -14,7 +14,7 @@ rules:
   - apiGroups: [discovery.k8s.io]
     resources: [endpointslices]
     verbs: [list, watch]
-  # All of the namespace: Kubernetes cannot narrow a label.
+  # Covers every ConfigMap in the namespace, because RBAC cannot restrict access by label.
   - apiGroups: [""]
     resources: [configmaps]
     verbs: [list, watch]

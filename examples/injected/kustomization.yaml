@@ -1,4 +1,4 @@
-# An unmodified nginx under kubesup, with every component: kubectl apply -k examples/injected.
+# Runs the unmodified nginx image under kubesup. Deploy with `kubectl apply -k examples/injected`.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namePrefix: shop-
@@ -17,7 +17,7 @@ components:
   - ../../manifests/network-policy
   - ../../manifests/inject
   - ../../manifests/restricted
-# The same name at every build: kubesup watches a ConfigMap's content, a new name would be a new Pod.
+# Keep ConfigMap names stable. kubesup watches their content, and a new name would replace the Pods.
 generatorOptions: {disableNameSuffixHash: true}
 configMapGenerator:
   - name: templates
@@ -25,12 +25,12 @@ configMapGenerator:
   - name: hooks
     files: [check, reconfigure]
 patches:
-  # One name for each ConfigMap that the annotations below name.
+  # Allow kubesup to watch the generated ConfigMaps.
   - target: {kind: Role, name: kubesup}
     patch: |-
       - {op: add, path: /rules/2/resourceNames/-, value: templates}
       - {op: add, path: /rules/2/resourceNames/-, value: hooks}
-# kustomize puts the prefix into Roles and references, but not into annotations, nor into the middle of the Lease's name.
+# kustomize adds the name prefix to Roles and references, but not to annotations or the middle of the Lease name.
 replacements:
   - source: {kind: ConfigMap, name: config, fieldPath: metadata.name}
     targets:
@@ -44,7 +44,7 @@ replacements:
     targets:
       - select: {kind: StatefulSet}
         fieldPaths: ["spec.template.metadata.annotations.[kubesup.dev/hooks]"]
-  # kubesup.<peers' Service>.<group>
+  # The Lease name is kubesup.<peer Service>.<group>.
   - source: {kind: Lease, fieldPath: "metadata.labels.[app.kubernetes.io/managed-by]"}
     targets:
       - select: {kind: Lease}

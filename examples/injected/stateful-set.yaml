@@ -20,7 +20,7 @@ spec:
       containers:
         - name: main
           image: nginx
-          # The image's own command, with the rendered file for the one that it brings.
+          # The image's usual command, with the rendered configuration file instead of the default file.
           args: [nginx, -c, /kubesup/svc/shop/config/nginx.conf, -g, "daemon off;"]
           ports:
             - {name: http, containerPort: 8080}

@@ -1,4 +1,4 @@
-# The same with Helm; a test compares the two.
+# Helm values that produce the same objects as the kustomize overlay in this directory.
 #
 #   helm install shop manifests/helm -f examples/injected/values.yaml \
 #     --set-file 'templates.nginx\.conf=examples/injected/nginx.conf' --set-file hooks.reconfigure=examples/injected/reconfigure \

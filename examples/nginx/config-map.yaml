@@ -1,4 +1,4 @@
-# `kubectl edit configmap nginx-config` changes it live: nginx is reloaded within a second.
+# Run `kubectl edit configmap nginx-config` to change these values. kubesup reloads nginx without a restart.
 apiVersion: v1
 kind: ConfigMap
 metadata:

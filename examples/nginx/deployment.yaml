@@ -12,7 +12,7 @@ spec:
       labels: {app.kubernetes.io/name: nginx}
       annotations:
         kubesup.dev/config: nginx-config
-        # What hooks and templates call `backend` is the Service `web`: any Service, whatever runs behind it.
+        # Binds the Service `web` as `backend` for hooks and templates. The Service's Pods do not need to run kubesup.
         kubesup.dev/bind: backend:web
     spec:
       serviceAccountName: nginx

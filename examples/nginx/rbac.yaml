@@ -1,5 +1,4 @@
-# Who kubesup is, and exactly what it may do: its Pod, the endpoints of the bound Service, that Service's annotations, and
-# the one ConfigMap.
+# Allows kubesup to watch Pods, EndpointSlices, one ConfigMap and the bound Service.
 apiVersion: v1
 kind: ServiceAccount
 metadata:

@@ -1,4 +1,4 @@
-# What clients connect to: the balancers that are ready.
+# Routes clients to the ready nginx Pods.
 apiVersion: v1
 kind: Service
 metadata:

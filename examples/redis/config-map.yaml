@@ -1,4 +1,4 @@
-# `kubectl edit configmap redis-config` changes a running Redis within a second, without a restart.
+# Run `kubectl edit configmap redis-config` to reconfigure Redis without a restart.
 apiVersion: v1
 kind: ConfigMap
 metadata:

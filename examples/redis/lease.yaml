@@ -1,4 +1,5 @@
-# The group's Lease, empty: kubesup needs no right to create it. `kubectl get lease kubesup.redis.default` shows who leads.
+# The group's Lease, initially without a holder. kubesup does not need permission to create Leases.
+# To see the leader, run `kubectl get lease kubesup.redis.default`.
 apiVersion: coordination.k8s.io/v1
 kind: Lease
 metadata:

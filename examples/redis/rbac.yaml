@@ -1,12 +1,11 @@
-# Who kubesup is, and exactly what it may do: its Pod, the endpoints of its Service, the one ConfigMap, and the group's Lease.
-# To patch Pods is a great power, which manifests/role-label/policy.yaml narrows to the own Pod and the one label, for accounts
-# with this label.
+# Allows kubesup to watch Pods, EndpointSlices and one ConfigMap, to update the group's Lease, and to patch Pods. For an
+# account with the label below, manifests/role-label/policy.yaml restricts each Pod to patching its own role label.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: redis
   labels:
-    kubesup.dev/account: own-pod
+    kubesup.dev/account: self-only
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role

@@ -1,4 +1,5 @@
-# The peers: ready or not, so that a replica is seen before it has its data. Reads can go here.
+# Lists all members, including those that are not ready, so that peers discover a replica before it has loaded its data.
+# Clients can send reads to this Service.
 apiVersion: v1
 kind: Service
 metadata:
@@ -12,7 +13,7 @@ spec:
     - name: redis
       port: 6379
 ---
-# Writes: whoever leads.
+# Selects the leader. Clients send writes to this Service.
 apiVersion: v1
 kind: Service
 metadata:

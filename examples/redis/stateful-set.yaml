@@ -6,7 +6,7 @@ metadata:
 spec:
   serviceName: redis
   replicas: 3
-  # No replica waits for another one: whoever is fit may lead first.
+  # Start all Pods together. Any eligible member can become the first leader.
   podManagementPolicy: Parallel
   selector:
     matchLabels: {app.kubernetes.io/name: redis}
@@ -16,9 +16,9 @@ spec:
       annotations:
         kubesup.dev/config: redis-config
         kubesup.dev/topology: leader
-        # How old a bid for the lead may be; see hooks/suitability.
+        # How often kubesup runs hooks/suitability to refresh this member's bid for leadership.
         kubesup.dev/suitability-interval: 2s
-        # Keeps the label kubesup.dev/role, which the Service redis-leader selects.
+        # Maintains the kubesup.dev/role label, which the redis-leader Service selects.
         kubesup.dev/role-label: "true"
     spec:
       serviceAccountName: redis

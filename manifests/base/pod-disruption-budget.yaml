@@ -1,4 +1,4 @@
-# A node's drain takes one of the group at a time.
+# A node drain evicts at most one member of the service group at a time.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

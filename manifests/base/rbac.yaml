@@ -1,11 +1,11 @@
-# Who kubesup is, and exactly what it may do: tests/manifests.rs compares it with the code. The own Pod and the
-# EndpointSlices need the namespace's list and watch, because Kubernetes cannot narrow those by name.
+# The minimum permissions for kubesup. The rules for Pods and EndpointSlices cover the whole namespace, because the
+# object names are not known in advance.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: kubesup
-  # What the admission policies of role-label and readiness-gate know it by.
-  labels: {kubesup.dev/account: own-pod}
+  # The admission policies of the leader, role-label and readiness-gate components select accounts by this label.
+  labels: {kubesup.dev/account: self-only}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -18,7 +18,7 @@ rules:
   - apiGroups: [discovery.k8s.io]
     resources: [endpointslices]
     verbs: [list, watch]
-  # One name for each ConfigMap in the annotations kubesup.dev/config, hooks and templates.
+  # List each ConfigMap that a kubesup.dev annotation names, such as config, hooks or templates.
   - apiGroups: [""]
     resources: [configmaps]
     resourceNames: [config]

@@ -1,4 +1,4 @@
-# The peers. It is never connected to: its EndpointSlices are what kubesup reads, ready or not.
+# The headless Service for peer discovery. kubesup reads its EndpointSlices, which include Pods that are not ready.
 apiVersion: v1
 kind: Service
 metadata:

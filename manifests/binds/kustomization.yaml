@@ -1,10 +1,9 @@
-# For Pods that bind other Services (annotation kubesup.dev/bind): the right to watch exactly these. Use it beside the base,
-# and put your names in the place of the ones in role.yaml.
+# Allows Pods to watch the Services in their kubesup.dev/bind annotation. Replace the names in role.yaml with your own.
 #
 #   resources: [<base>]
-#   components: [<this folder>]
+#   components: [<this directory>]
 #
-# A Service of another namespace needs the same Role and RoleBinding there, and one rule more: see role.yaml.
+# To bind a Service in another namespace, create the same Role and RoleBinding in that namespace. See role.yaml.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 resources:

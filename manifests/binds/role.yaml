@@ -3,16 +3,17 @@ kind: Role
 metadata:
   name: kubesup-binds
 rules:
-  # One name for each bound Service: its annotations kubesup.dev/export.<key>. Never without names.
+  # List each bound Service by name. kubesup reads its kubesup.dev/export.<key> annotations.
   - apiGroups: [""]
     resources: [services]
     resourceNames: [postgres]
     verbs: [list, watch]
-  # Their endpoints. In the own namespace the base grants it; in the namespace of a bound Service this Role has to.
+  # The endpoints of the bound Services. The base already grants this permission in the Pod's namespace.
   - apiGroups: [discovery.k8s.io]
     resources: [endpointslices]
     verbs: [list, watch]
-  # Who leads them: kubesup.<Service>.<group> for each. Needed only where a template reads `leader` or `first` of a bind.
+  # List kubesup.<Service>.<group> for each bound Service. Required only if a template reads `leader` or `first` of a
+  # bind.
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
     resourceNames: [kubesup.postgres.default]
@@ -27,6 +28,6 @@ roleRef:
   kind: Role
   name: kubesup-binds
 subjects:
-  # In another namespace, with `namespace: <the Pod's>` beside the name.
+  # If this RoleBinding is in another namespace, add `namespace: <the Pod's namespace>` to the subject.
   - kind: ServiceAccount
     name: kubesup

@@ -1,8 +1,8 @@
-# The right to write Events about the own Pod: what kubectl describe shows of a rejected configuration. Without it kubesup
-# says the same in its log and its HTTP API only.
+# Allows kubesup to record Events for its Pod, so that `kubectl describe pod` shows problems such as a rejected
+# configuration. Without this component, kubesup reports them only in its log and HTTP API.
 #
 #   resources: [<base>]
-#   components: [<this folder>]
+#   components: [<this directory>]
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 resources:

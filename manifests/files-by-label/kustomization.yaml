@@ -1,8 +1,8 @@
-# For Pods whose annotations choose ConfigMaps by a label (kubesup.dev/files: label:KEY=VALUE): the right to watch all ConfigMaps of the
-# namespace, since Kubernetes cannot narrow that. Use it beside the base.
+# Allows Pods to select ConfigMaps by label (kubesup.dev/files: label:KEY=VALUE). RBAC cannot restrict access by label,
+# so the Role covers every ConfigMap in the namespace.
 #
 #   resources: [<base>]
-#   components: [<this folder>]
+#   components: [<this directory>]
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 resources:

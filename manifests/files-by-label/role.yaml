@@ -3,7 +3,7 @@ kind: Role
 metadata:
   name: kubesup-files-by-label
 rules:
-  # Without names: a list or watch by label is refused to whoever may see some of them only.
+  # The API server rejects a list or watch by label if the rule has resourceNames.
   - apiGroups: [""]
     resources: [configmaps]
     verbs: [list, watch]

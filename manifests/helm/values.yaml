@@ -1,60 +1,63 @@
-# The whole command is in docs/how-to/supervise-an-image.md.
-# All names begin with the release's. The objects are those of ../base and of the components that are switched on here.
+# See docs/how-to/supervise-an-image.md for a complete `helm install` command.
+# The chart creates the objects of manifests/base and of the enabled components, and adds the release name to their
+# names.
 
-# Each is the kustomize component of that name.
+# Each switch enables the kustomize component of the same name.
 components:
   leader: false
   roleLabel: false
   readinessGate: false
   events: false
-  # Closes all ports but those of workload.container.ports, which everybody reaches, and 9631, which the namespace does.
+  # Block all ingress except to workload.container.ports (from anywhere) and port 9631 (from the same namespace).
   networkPolicy: false
-  # An init container copies kubesup into an emptyDir, for an image that knows nothing of it.
+  # Copy kubesup into an emptyDir with an init container, for an image that does not include kubesup.
   inject: true
-  # What Pod Security's level "restricted" demands, and a read-only root file system.
+  # Apply the "restricted" Pod Security Standard and a read-only root filesystem.
   restricted: true
 
-# Where kubesup's own image is, for inject. `make image` writes this one to target/image/kubesup.tar.
+# The kubesup image for components.inject. `make image` writes the default image to target/image/kubesup.tar.
 kubesup:
   image: kubesup:0.1.0
 
-# The live configuration: the ConfigMap <release>-config.
+# The live configuration: the data of the ConfigMap <release>-config.
 config: {}
-# File name: text. Templates are rendered below config/, hooks are hooks: the ConfigMaps <release>-templates and -hooks.
+# Maps from file name to content, stored in the ConfigMaps <release>-templates and <release>-hooks. kubesup renders
+# templates into config/.
 templates: {}
 hooks: {}
-# Names of Secrets and Services that kubesup may watch. Use them by workload.annotations: kubesup.dev/secrets: NAME,
-# kubesup.dev/bind: db:SERVICE.
+# Names of the Secrets and Services that kubesup is allowed to watch. To use them, also set workload.annotations, for
+# example kubesup.dev/secrets: NAME or kubesup.dev/bind: db:SERVICE.
 secrets: []
 binds: []
 
-# For a cluster with the Prometheus operator, and for Grafana's sidecar. docs/how-to/alerts.md says what each alert means.
+# Objects for the Prometheus Operator and the Grafana sidecar. docs/how-to/alerts.md describes each alert.
 monitoring:
-  # Prometheus scrapes this release's Pods, at the port that workload.container.ports names `supervisor`.
+  # Create a PodMonitor for this release. Requires a port named `supervisor` in workload.container.ports.
   podMonitor: false
-  # Where Prometheus is: with components.networkPolicy that namespace is let in to port 9631.
+  # The namespace of Prometheus. With components.networkPolicy, this namespace can reach port 9631.
   namespace: ""
-  # The alerts. They are of all releases: one that has them is enough.
+  # Create the alert rules. The rules cover all releases, so enable them in only one release.
   rules: false
-  # The dashboard, as a ConfigMap with the label grafana_dashboard. It shows all releases too.
+  # Create the dashboard as a ConfigMap with the grafana_dashboard label. The dashboard also covers all releases.
   dashboard: false
-  # More labels of these objects: those by which your Prometheus chooses monitors and rules, such as release: prometheus.
+  # Extra labels that your Prometheus uses to select monitors and rules, such as release: prometheus.
   labels: {}
-  # More of how a Pod is asked: scheme: https, or authorization where HAB_SUP_GATEWAY_AUTH_TOKEN is set.
+  # Extra fields for the scrape endpoint, such as scheme: https, or authorization if HAB_SUP_GATEWAY_AUTH_TOKEN is set.
   endpoint: {}
 
 workload:
   # StatefulSet, Deployment or DaemonSet.
   kind: StatefulSet
-  # <release>-<name>
+  # The workload is named <release>-<name>.
   name: main
   replicas: 1
   image: ""
-  # With inject: what the image runs, in full. Without: what follows its entrypoint, kubesup.
+  # With components.inject, the program's full command line. Otherwise, the arguments for the image's kubesup
+  # entrypoint.
   args: []
-  # Besides those that name the ConfigMaps; kubesup.dev/topology: leader, for one.
+  # Extra Pod annotations, such as kubesup.dev/topology: leader. The chart adds the annotations for its own ConfigMaps.
   annotations: {}
-  # More of the container `main`, of the Pod's spec, and of the workload's.
+  # Extra fields for the `main` container, the Pod spec and the workload spec.
   container: {}
   pod: {}
   spec: {}

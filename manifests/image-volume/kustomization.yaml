@@ -1,8 +1,10 @@
-# As inject, without an init container: the image itself is mounted, read-only. Takes Kubernetes 1.35, or 1.31 with the
-# feature gate ImageVolume, and a runtime that knows it (containerd 2.1). `images` does not reach the reference: patch it.
+# An alternative to the inject component that mounts the kubesup image as a read-only volume, without an init container.
+# Requires Kubernetes 1.35, or 1.31 with the ImageVolume feature gate, and a runtime that supports image volumes
+# (containerd 2.1). To change the image, patch the volume's `reference` field. The kustomize `images` field does not
+# update it.
 #
 #   resources: [<base>, <your workload>]
-#   components: [<this folder>]
+#   components: [<this directory>]
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 patches:

@@ -1,9 +1,10 @@
-# kubesup for an unmodified image: an init container copies it into an emptyDir, and the container named `main` is started
-# by it. What the image runs is that container's args, in full: args: [nginx, -g, "daemon off;"].
+# Runs an unmodified image under kubesup. An init container copies the kubesup binary into an emptyDir. This component
+# replaces the `command` of the container named `main`, so put the program's full command line in `args`, for example
+# args: [nginx, -g, "daemon off;"].
 #
 #   resources: [<base>, <your workload>]
-#   components: [<this folder>]
-#   images: [{name: kubesup, newName: <where yours is>, newTag: <its version>}]
+#   components: [<this directory>]
+#   images: [{name: kubesup, newName: <your kubesup image>, newTag: <version>}]
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 patches:

@@ -1,12 +1,12 @@
-# For Pods with kubesup.dev/topology: leader: the group's Lease and the right to watch and write exactly that one. RBAC cannot
-# narrow what a member writes into it: the admission policy does, so that no Pod makes another one the holder. Installing it
-# takes an administrator: policies belong to the cluster.
+# Enables leader election for Pods with kubesup.dev/topology: leader. Creates the group's Lease, and allows the Pods to
+# watch and update only that Lease. An admission policy prevents a Pod from making another Pod the holder. You need
+# cluster administrator permissions to install the policy, which is cluster-scoped.
 #
 #   resources: [<base>]
-#   components: [<this folder>]
+#   components: [<this directory>]
 #
-# The Lease is named kubesup.<peers' Service>.<group>. With a namePrefix the overlay names it by `replacements`; see
-# examples/injected.
+# The Lease must be named kubesup.<peer Service>.<group>. If your overlay has a namePrefix, set the name with
+# `replacements`, as in examples/injected.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 resources:

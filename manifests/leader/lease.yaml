@@ -1,4 +1,4 @@
-# Empty: nobody leads yet. That it is there is why nobody needs the right to create one.
+# The group's Lease, initially without a holder. kubesup does not need permission to create Leases.
 apiVersion: coordination.k8s.io/v1
 kind: Lease
 metadata:

@@ -1,5 +1,6 @@
-# Holds for every ServiceAccount with the label kubesup.dev/account: own-pod, in its own namespace, whatever its name; for
-# nobody else: people with the right to it may write what they like, and only they ask for a transfer.
+# Restricts how a Pod can change a Lease.
+# Applies to each ServiceAccount with the label kubesup.dev/account: self-only, in that account's namespace. Other users
+# are not restricted, and only they can request a leadership transfer.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -16,7 +17,7 @@ spec:
         operations: [CREATE, UPDATE]
         resources: [leases]
   matchConditions:
-    - name: by-the-account
+    - name: from-service-account
       expression: >-
         request.userInfo.username ==
         'system:serviceaccount:' + params.metadata.namespace + ':' + params.metadata.name
@@ -31,7 +32,7 @@ spec:
       expression: "object.?spec.?holderIdentity.orValue('')"
     - name: oldHolder
       expression: "request.operation == 'CREATE' ? '' : oldObject.?spec.?holderIdentity.orValue('')"
-    # <pod>/<container>/<uid>/<nonce>: an earlier start in the own Pod is the own Pod too.
+    # An identity is <pod>/<container>/<uid>/<nonce>. An earlier container of the same Pod counts as that Pod.
     - name: held
       expression: >-
         variables.oldHolder.split('/').size() == 4 &&
@@ -44,46 +45,47 @@ spec:
       expression: "object.?spec.?leaseTransitions.orValue(0)"
     - name: oldTerm
       expression: "variables.old.?spec.?leaseTransitions.orValue(0)"
-    - name: notes
+    - name: annotations
       expression: "object.metadata.?annotations.orValue({})"
-    - name: oldNotes
+    - name: oldAnnotations
       expression: "variables.old.metadata.?annotations.orValue({})"
     - name: bids
-      expression: "variables.notes[?'kubesup.dev/bids'].orValue('').split(' ')"
+      expression: "variables.annotations[?'kubesup.dev/bids'].orValue('').split(' ')"
     - name: oldBids
-      expression: "variables.oldNotes[?'kubesup.dev/bids'].orValue('').split(' ')"
+      expression: "variables.oldAnnotations[?'kubesup.dev/bids'].orValue('').split(' ')"
   validations:
     - expression: "variables.podName != '' && variables.podUid != ''"
-      message: kubesup writes a Lease with the token of its Pod only
+      message: kubesup can write a Lease only with a token that is bound to a Pod
       reason: Forbidden
     - expression: "variables.holder == variables.oldHolder || variables.holder == '' || variables.holds"
-      message: kubesup may make nobody the holder but its own Pod
+      message: kubesup can set only its own Pod as the Lease holder
       reason: Forbidden
     - expression: "variables.holder != '' || variables.oldHolder == '' || variables.held"
-      message: kubesup may not release a Lease that another Pod holds
+      message: kubesup cannot release a Lease that another Pod holds
       reason: Forbidden
     - expression: "variables.held || variables.holds || object.?spec == variables.old.?spec"
-      message: kubesup may not change a Lease that another Pod holds
+      message: kubesup cannot change a Lease that another Pod holds
       reason: Forbidden
-    # Counted up by more than one after a Lease was made anew, or its term was put back by some. There are 2^31 terms: nobody is to use
-    # them up.
+    # The term can increase by more than 1 if the Lease was recreated or its term was lowered. The step is limited so
+    # that a Pod cannot quickly exhaust the 2^31 terms.
     - expression: >-
         variables.holds && variables.term > variables.oldTerm && variables.term - variables.oldTerm <= (variables.oldTerm == 0 ? 1000000 : 10000) ||
         variables.term == variables.oldTerm && (variables.holder == '' || variables.holder == variables.oldHolder)
-      message: kubesup may only count the term up, when it takes the Lease
+      message: kubesup must increase the term by a limited step when it acquires the Lease, and cannot change the term otherwise
       reason: Forbidden
     - expression: "!(variables.held || variables.holds) || object.spec.?leaseDurationSeconds.orValue(1) <= 300"
-      message: kubesup may hold a Lease for five minutes at most
+      message: kubesup cannot set a lease duration of more than 300 seconds
       reason: Forbidden
     - expression: >-
-        variables.notes[?'kubesup.dev/transfer'].orValue('') == variables.oldNotes[?'kubesup.dev/transfer'].orValue('') ||
-        !('kubesup.dev/transfer' in variables.notes) && (variables.held || variables.holds)
-      message: kubesup may not ask for a transfer; people do, from outside of the Pods
+        variables.annotations[?'kubesup.dev/transfer'].orValue('') ==
+        variables.oldAnnotations[?'kubesup.dev/transfer'].orValue('') ||
+        !('kubesup.dev/transfer' in variables.annotations) && (variables.held || variables.holds)
+      message: kubesup cannot request a transfer from inside a Pod; run kubesup leader transfer with your own credentials
       reason: Forbidden
     - expression: >-
-        variables.held || variables.holds || ['kubesup.dev/fence', 'kubesup.dev/released-term'].all(key,
-        variables.notes[?key].orValue('') == variables.oldNotes[?key].orValue(''))
-      message: kubesup may not change the notes of a Lease that another Pod holds
+        variables.held || variables.holds || ['kubesup.dev/acquire-version', 'kubesup.dev/released-term'].all(key,
+        variables.annotations[?key].orValue('') == variables.oldAnnotations[?key].orValue(''))
+      message: kubesup cannot change the acquire version or released term of a Lease that another Pod holds
       reason: Forbidden
     - expression: >-
         variables.held || variables.holds ||
@@ -91,18 +93,18 @@ spec:
         bid.split('@')[1].startsWith(variables.podName + '/') && bid.contains('/' + variables.podUid + '/')) &&
         (variables.bids[0] != variables.oldBids[0] || variables.oldBids.all(bid, bid in variables.bids ||
         bid.contains('@' + variables.podName + '/') && bid.contains('/' + variables.podUid + '/')))
-      message: kubesup may bid for its own Pod only
+      message: kubesup can bid only for its own Pod
       reason: Forbidden
     - expression: >-
-        variables.notes.all(key, key.startsWith('kubesup.dev/') ||
-        key in variables.oldNotes && variables.notes[key] == variables.oldNotes[key]) &&
-        variables.oldNotes.all(key, key.startsWith('kubesup.dev/') || key in variables.notes)
-      message: kubesup may change no annotations but its own
+        variables.annotations.all(key, key.startsWith('kubesup.dev/') ||
+        key in variables.oldAnnotations && variables.annotations[key] == variables.oldAnnotations[key]) &&
+        variables.oldAnnotations.all(key, key.startsWith('kubesup.dev/') || key in variables.annotations)
+      message: kubesup can change only annotations that start with kubesup.dev/
       reason: Forbidden
     - expression: >-
         ['labels', 'finalizers', 'ownerReferences'].all(key,
         object.metadata[?key] == variables.old.metadata[?key])
-      message: kubesup may not change the Lease's labels, finalizers or owners
+      message: kubesup cannot change the Lease's labels, finalizers or owners
       reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -113,7 +115,7 @@ spec:
   policyName: kubesup-leader
   validationActions: [Deny]
   paramRef:
-    # Without a namespace: that of the Lease.
+    # The namespace defaults to that of the Lease.
     selector:
-      matchLabels: {kubesup.dev/account: own-pod}
+      matchLabels: {kubesup.dev/account: self-only}
     parameterNotFoundAction: Allow

@@ -1,28 +1,28 @@
-# For a cluster with the Prometheus operator: every supervised Pod is scraped, what an operator has to know is an alert, and Grafana has a
-# dashboard. docs/how-to/alerts.md says what each alert means.
+# Adds a PodMonitor and alert rules for the Prometheus Operator, and a Grafana dashboard. docs/how-to/alerts.md
+# describes each alert.
 #
 #   resources: [<base>]
-#   components: [<this folder>]
+#   components: [<this directory>]
 #
-# The Pods are found by the label kubesup.dev/supervised and their port named `supervisor` (9631). Give the objects the labels by which your
-# Prometheus chooses monitors and rules. The dashboard is a ConfigMap with the label that Grafana's sidecar looks for; dashboard.json can be
-# imported by hand as well.
+# The PodMonitor selects Pods with the kubesup.dev/supervised label, and scrapes the port named `supervisor` (9631). Add
+# the labels that your Prometheus uses to select monitors and rules. The dashboard is a ConfigMap with the label that
+# the Grafana sidecar watches. You can also import dashboard.json manually.
 #
-# Have it once in a namespace. A Pod that two monitors choose is scraped twice, and sums over its series are wrong: where each group has a monitor of its
-# own, it is to choose that group's Pods alone.
+# Install this component once in each namespace. If two monitors select a Pod, duplicate series inflate sums. If each
+# service group has its own monitor, restrict the selector to that group:
 #
 #   labels:
-#     - pairs: {app.kubernetes.io/name: <yours>}
+#     - pairs: {app.kubernetes.io/name: <your application>}
 #       fields: [{kind: PodMonitor, path: spec/selector/matchLabels, create: true}]
 #
-# With network-policy, let the namespace of Prometheus in:
+# With the network-policy component, allow traffic from the namespace of Prometheus:
 #
 #   patches:
 #     - target: {kind: NetworkPolicy, name: kubesup}
 #       patch: |-
 #         - op: add
 #           path: /spec/ingress/0/from/-
-#           value: {namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: <its name>}}}
+#           value: {namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: <namespace>}}}
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 resources:

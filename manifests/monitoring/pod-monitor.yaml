@@ -1,5 +1,6 @@
-# With HAB_SUP_GATEWAY_AUTH_TOKEN set, beside the port: authorization: {credentials: {name: <Secret>, key: <key with the token>}}. With --key and
-# --certs: scheme: https, and tlsConfig.
+# If HAB_SUP_GATEWAY_AUTH_TOKEN is set, add this field to the endpoint:
+#   authorization: {credentials: {name: <Secret>, key: <key of the token>}}
+# If kubesup runs with --key and --certs, add `scheme: https` and `tlsConfig`.
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:

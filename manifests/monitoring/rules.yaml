@@ -1,5 +1,4 @@
-# Each alert has its part of docs/how-to/alerts.md. tests/monitoring.rs holds the expressions to the metrics that there are, and runs
-# tests/monitoring/alerts.yaml.
+# docs/how-to/alerts.md has a runbook for each alert. The rule tests are in tests/monitoring/alerts.yaml.
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
@@ -13,53 +12,53 @@ spec:
           for: 5m
           labels: {severity: warning}
           annotations:
-            summary: "{{ $labels.namespace }}/{{ $labels.pod }} does not accept its newest configuration"
-            description: The last good one stays in force; somebody's edit waits to be mended.
+            summary: "{{ $labels.namespace }}/{{ $labels.pod }} rejected its latest configuration"
+            description: A running program keeps the previous configuration. See /v1/status for the error.
             runbook_url: docs/how-to/alerts.md#kubesupconfigurationrejected
-        - alert: KubesupConfigurationNotTakenOver
-          expr: kubesup_configuration_not_taken_over == 1 and on (namespace, pod, container) kubesup_main_process_up == 1
+        - alert: KubesupConfigurationNotApplied
+          expr: kubesup_configuration_unapplied == 1 and on (namespace, pod, container) kubesup_main_process_up == 1
           for: 10m
           labels: {severity: warning}
           annotations:
-            summary: "{{ $labels.namespace }}/{{ $labels.pod }} runs with another configuration than the one in force"
-            description: The files are written, but the reconfigure hook or the restart that they ask for does not succeed.
-            runbook_url: docs/how-to/alerts.md#kubesupconfigurationnottakenover
-        - alert: KubesupConfigurationsDiffer
+            summary: "{{ $labels.namespace }}/{{ $labels.pod }} has not applied its current configuration"
+            description: kubesup wrote the new files, but the reload or restart has not succeeded.
+            runbook_url: docs/how-to/alerts.md#kubesupconfigurationnotapplied
+        - alert: KubesupRevisionMismatch
           expr: |-
             count by (namespace, service_group, peers) (
               count by (namespace, service_group, peers, revision) (
-                kubesup_revision_info{state="in_force"}
+                kubesup_revision_info{state="current"}
                 * on (namespace, pod, container) group_left (service_group, peers) kubesup_service_info
               )
             ) > 1
           for: 15m
           labels: {severity: warning}
           annotations:
-            summary: "members of {{ $labels.service_group }} in {{ $labels.namespace }} have {{ $value }} different configurations"
-            description: An edit reaches all members within seconds; one that rejects it, or does not see it, stays behind.
-            runbook_url: docs/how-to/alerts.md#kubesupconfigurationsdiffer
+            summary: "Members of {{ $labels.service_group }} in {{ $labels.namespace }} have {{ $value }} different revisions"
+            description: At least one member has rejected or not received the latest revision.
+            runbook_url: docs/how-to/alerts.md#kubesuprevisionmismatch
         - alert: KubesupProgramRestarts
           expr: sum by (namespace, pod, container) (increase(kubesup_restarts_total{reason=~"(init|run)_hook_failed"}[15m])) > 3
           labels: {severity: warning}
           annotations:
-            summary: "the program of {{ $labels.namespace }}/{{ $labels.pod }} fails again and again"
-            description: It was restarted in place, so that the Pod's own restart count does not show it.
+            summary: "The program in {{ $labels.namespace }}/{{ $labels.pod }} is failing repeatedly"
+            description: kubesup restarted the program in place, so the Pod's restart count does not show the failures.
             runbook_url: docs/how-to/alerts.md#kubesupprogramrestarts
-        - alert: KubesupHookFails
+        - alert: KubesupHookFailing
           expr: sum by (namespace, pod, container, hook) (increase(kubesup_hook_exits_total{result="failed", hook!~"health-check|check"}[15m])) > 3
           labels: {severity: warning}
           annotations:
-            summary: "the hook {{ $labels.hook }} of {{ $labels.namespace }}/{{ $labels.pod }} fails again and again"
-            description: It is tried again with pauses; what it is for does not happen meanwhile.
-            runbook_url: docs/how-to/alerts.md#kubesuphookfails
-        - alert: KubesupViewOld
+            summary: "Hook {{ $labels.hook }} in {{ $labels.namespace }}/{{ $labels.pod }} is failing repeatedly"
+            description: The hook failed more than three times in 15 minutes. Run kubesup history to see its output.
+            runbook_url: docs/how-to/alerts.md#kubesuphookfailing
+        - alert: KubesupWatchStale
           expr: max by (namespace, pod, container) (kubesup_watch_age_seconds) > 600
           for: 5m
           labels: {severity: warning}
           annotations:
-            summary: "{{ $labels.namespace }}/{{ $labels.pod }} has not heard of the API server for {{ $value | humanizeDuration }}"
-            description: The program runs on; edits and changes of peers do not reach it.
-            runbook_url: docs/how-to/alerts.md#kubesupviewold
+            summary: "{{ $labels.namespace }}/{{ $labels.pod }} has a watch without API server contact for {{ $value | humanizeDuration }}"
+            description: The program keeps running, but may miss configuration and membership changes.
+            runbook_url: docs/how-to/alerts.md#kubesupwatchstale
         - alert: KubesupNoLeader
           expr: |-
             max by (namespace, service_group, peers) (
@@ -69,10 +68,10 @@ spec:
           for: 2m
           labels: {severity: critical}
           annotations:
-            summary: "nobody leads {{ $labels.service_group }} in {{ $labels.namespace }}"
-            description: A vacant lead is taken within a second; no member can, or may.
+            summary: "No leader for {{ $labels.service_group }} in {{ $labels.namespace }}"
+            description: No member has reported a leader for two minutes. Check /readyz?verbose on each Pod.
             runbook_url: docs/how-to/alerts.md#kubesupnoleader
-        - alert: KubesupTwoLeaders
+        - alert: KubesupMultipleLeaders
           expr: |-
             sum by (namespace, service_group, peers) (
               kubesup_leader
@@ -81,13 +80,13 @@ spec:
           for: 2m
           labels: {severity: critical}
           annotations:
-            summary: "{{ $value }} members lead {{ $labels.service_group }} in {{ $labels.namespace }}"
-            description: For longer than scrapes of different moments explain.
-            runbook_url: docs/how-to/alerts.md#kubesuptwoleaders
+            summary: "{{ $value }} members report leadership of {{ $labels.service_group }} in {{ $labels.namespace }}"
+            description: The overlap has lasted two minutes, which is too long to result from scrape timing.
+            runbook_url: docs/how-to/alerts.md#kubesupmultipleleaders
         - alert: KubesupOutOfMemory
           expr: increase(kubesup_oom_kills_total[15m]) > 0
           labels: {severity: warning}
           annotations:
-            summary: "the kernel has killed processes of {{ $labels.namespace }}/{{ $labels.pod }} for want of memory"
-            description: The container lives on, so that Kubernetes does not say OOMKilled.
+            summary: "The kernel OOM-killed a process in {{ $labels.namespace }}/{{ $labels.pod }}"
+            description: The container kept running, so Kubernetes does not report OOMKilled.
             runbook_url: docs/how-to/alerts.md#kubesupoutofmemory

@@ -1,14 +1,14 @@
-# Closes the Pods' ports, but for the program's own and, within the namespace, kubesup's HTTP. Use it beside the base, and give the
-# program's port the name `http`, or name yours:
+# Blocks all ingress except to the program's port and, from the same namespace, to the kubesup HTTP API. Name the
+# program's container port `http`, or patch the list of ports:
 #
 #   resources: [<base>]
-#   components: [<this folder>]
+#   components: [<this directory>]
 #   patches:
 #     - target: {kind: NetworkPolicy, name: kubesup}
 #       patch: |-
 #         - {op: replace, path: /spec/ingress/1/ports, value: [{protocol: TCP, port: 5432}]}
 #
-# The base has no policy: it cannot know the program's ports, and one that does not name them closes them.
+# The base has no NetworkPolicy, because a policy that omits the program's ports would block them.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 resources:

@@ -1,5 +1,5 @@
-# Who may speak to the Pods: everybody to the program, at the port that its container calls `http`, and the namespace's own Pods
-# to kubesup, on 9631. A kubelet's probes come from the node and pass, as they do everywhere.
+# Allows any client to reach the container port named `http`, and Pods in the same namespace to reach kubesup on port
+# 9631. Kubelet probes come from the node and are always allowed.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -14,7 +14,7 @@ spec:
       ports:
         - protocol: TCP
           port: 9631
-    # One entry for each port of the program: what is not here is closed.
+    # List each port of the program. All other ports are blocked.
     - ports:
         - protocol: TCP
           port: http

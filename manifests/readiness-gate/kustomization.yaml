@@ -1,8 +1,9 @@
-# For Pods whose readinessGates have kubesup.dev/healthy: the right to write that condition of the own Pod. RBAC cannot
-# narrow it so: the admission policy does. Installing it takes an administrator: policies belong to the cluster.
+# Allows Pods with the kubesup.dev/healthy readiness gate to set that condition. The Role grants patch on the status of
+# every Pod in the namespace, so an admission policy restricts each Pod to its own condition. You need cluster
+# administrator permissions to install the policy, which is cluster-scoped.
 #
 #   resources: [<base>]
-#   components: [<this folder>]
+#   components: [<this directory>]
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 resources:

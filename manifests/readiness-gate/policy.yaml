@@ -1,5 +1,6 @@
-# Holds for every ServiceAccount with the label kubesup.dev/account: own-pod, in its own namespace, whatever its name; for
-# nobody else.
+# Allows a Pod to change only the kubesup.dev/healthy condition in its own status.
+# Applies to each ServiceAccount with the label kubesup.dev/account: self-only, in that account's namespace. Other users
+# are not restricted.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -16,7 +17,7 @@ spec:
         operations: [UPDATE]
         resources: [pods/status]
   matchConditions:
-    - name: by-the-account
+    - name: from-service-account
       expression: >-
         request.userInfo.username ==
         'system:serviceaccount:' + params.metadata.namespace + ':' + params.metadata.name
@@ -32,30 +33,30 @@ spec:
   validations:
     - expression: >-
         variables.podName == [oldObject.metadata.name] && variables.podUid == [oldObject.metadata.uid]
-      message: kubesup may change its own Pod only
+      message: kubesup can change only its own Pod
       reason: Forbidden
     - expression: >-
         size(variables.others) == size(variables.oldOthers) &&
         variables.others.all(it, it in variables.oldOthers)
-      message: kubesup may change no condition but kubesup.dev/healthy
+      message: kubesup cannot change conditions other than kubesup.dev/healthy
       reason: Forbidden
-    # Whatever the API has, and will have: what the server itself changes with each write is left out.
+    # Compares all fields, including future ones, except those that the API server changes on each write.
     - expression: >-
         object.?status.orValue({}).all(key, key == 'conditions' ||
         object.status[?key] == oldObject.?status[?key]) &&
         oldObject.?status.orValue({}).all(key, key == 'conditions' || key in object.?status.orValue({}))
-      message: kubesup may change nothing of the Pod's status but a condition
+      message: kubesup cannot change Pod status fields other than conditions
       reason: Forbidden
     - expression: >-
         object.metadata.all(key, key in ['managedFields', 'resourceVersion', 'generation'] ||
         object.metadata[?key] == oldObject.metadata[?key]) &&
         oldObject.metadata.all(key, key == 'managedFields' || key in object.metadata)
-      message: kubesup may change nothing of the Pod's metadata
+      message: kubesup cannot change Pod metadata in a status update
       reason: Forbidden
     - expression: >-
         object.all(key, key in ['metadata', 'status'] || object[?key] == oldObject[?key]) &&
         oldObject.all(key, key == 'status' || key in object)
-      message: kubesup may change nothing of the Pod but its status
+      message: kubesup cannot change Pod fields other than the status
       reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -66,7 +67,7 @@ spec:
   policyName: kubesup-readiness-gate
   validationActions: [Deny]
   paramRef:
-    # Without a namespace: that of the Pod.
+    # The namespace defaults to that of the Pod.
     selector:
-      matchLabels: {kubesup.dev/account: own-pod}
+      matchLabels: {kubesup.dev/account: self-only}
     parameterNotFoundAction: Allow

@@ -1,7 +1,7 @@
-# What Pod Security's level "restricted" demands, in enforce mode, and a read-only root file system besides, for the container
-# main; inject's init container has it anyway. kubesup needs nothing of what is taken away.
+# Applies the "restricted" Pod Security Standard and a read-only root filesystem to the container named `main`. The init
+# container of the inject component already complies. kubesup works with these restrictions.
 #
-#   components: [<inject or image-volume>, <this folder>]
+#   components: [<inject or image-volume>, <this directory>]
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 patches:

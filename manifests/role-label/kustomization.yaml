@@ -1,8 +1,9 @@
-# For Pods with kubesup.dev/role-label: "true". Patching Pods is a great power and RBAC cannot narrow it to the own one: the
-# admission policy does, so that the two come together. Installing it takes an administrator: policies belong to the cluster.
+# Allows Pods with kubesup.dev/role-label: "true" to set their kubesup.dev/role label. The Role grants patch on every
+# Pod in the namespace, so an admission policy restricts each Pod to its own label. You need cluster administrator
+# permissions to install the policy, which is cluster-scoped.
 #
 #   resources: [<base>]
-#   components: [<this folder>]
+#   components: [<this directory>]
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 resources:

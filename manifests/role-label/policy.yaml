@@ -1,5 +1,6 @@
-# Holds for every ServiceAccount with the label kubesup.dev/account: own-pod, in its own namespace, whatever its name; for
-# nobody else.
+# Allows a Pod to change only its own kubesup.dev/role label.
+# Applies to each ServiceAccount with the label kubesup.dev/account: self-only, in that account's namespace. Other users
+# are not restricted.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -16,7 +17,7 @@ spec:
         operations: [UPDATE]
         resources: [pods]
   matchConditions:
-    - name: by-the-account
+    - name: from-service-account
       expression: >-
         request.userInfo.username ==
         'system:serviceaccount:' + params.metadata.namespace + ':' + params.metadata.name
@@ -32,28 +33,28 @@ spec:
   validations:
     - expression: >-
         variables.podName == [oldObject.metadata.name] && variables.podUid == [oldObject.metadata.uid]
-      message: kubesup may change its own Pod only
+      message: kubesup can change only its own Pod
       reason: Forbidden
     - expression: >-
         variables.labels.all(key, key == 'kubesup.dev/role' ||
         (key in variables.oldLabels && variables.labels[key] == variables.oldLabels[key])) &&
         variables.oldLabels.all(key, key == 'kubesup.dev/role' || key in variables.labels)
-      message: kubesup may change no label but kubesup.dev/role
+      message: kubesup cannot change labels other than kubesup.dev/role
       reason: Forbidden
     - expression: "variables.labels[?'kubesup.dev/role'].orValue('follower') in ['leader', 'follower']"
-      message: the label kubesup.dev/role is leader or follower
+      message: the label kubesup.dev/role must be leader or follower
       reason: Forbidden
-    # Whatever the API has, and will have: what the server itself changes with each write is left out.
+    # Compares all fields, including future ones, except those that the API server changes on each write.
     - expression: >-
         object.metadata.all(key, key in ['labels', 'managedFields', 'resourceVersion', 'generation'] ||
         object.metadata[?key] == oldObject.metadata[?key]) &&
         oldObject.metadata.all(key, key in ['labels', 'managedFields'] || key in object.metadata)
-      message: kubesup may change nothing of the Pod's metadata but the label kubesup.dev/role
+      message: kubesup cannot change Pod metadata other than the label kubesup.dev/role
       reason: Forbidden
     - expression: >-
         object.all(key, key == 'metadata' || object[?key] == oldObject[?key]) &&
         oldObject.all(key, key in object)
-      message: kubesup may change nothing of the Pod but its label
+      message: kubesup cannot change Pod fields other than the label kubesup.dev/role
       reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -64,7 +65,7 @@ spec:
   policyName: kubesup-role-label
   validationActions: [Deny]
   paramRef:
-    # Without a namespace: that of the Pod.
+    # The namespace defaults to that of the Pod.
     selector:
-      matchLabels: {kubesup.dev/account: own-pod}
+      matchLabels: {kubesup.dev/account: self-only}
     parameterNotFoundAction: Allow

@@ -1,8 +1,8 @@
-# For Pods whose annotations kubesup.dev/secrets, files or env name Secrets: the right to watch exactly these. Use it
-# beside the base, and put your names in the place of the ones in role.yaml.
+# Allows Pods to watch the Secrets in their kubesup.dev/secrets, files and env annotations. Replace the names in
+# role.yaml with your own.
 #
 #   resources: [<base>]
-#   components: [<this folder>]
+#   components: [<this directory>]
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 resources:

@@ -3,7 +3,8 @@ kind: Role
 metadata:
   name: kubesup-secrets
 rules:
-  # One name for each Secret in the annotations kubesup.dev/secrets, files and env. Never without names.
+  # List each Secret in the kubesup.dev/secrets, files and env annotations. Without resourceNames, the rule would expose
+  # every Secret in the namespace.
   - apiGroups: [""]
     resources: [secrets]
     resourceNames: [secrets]

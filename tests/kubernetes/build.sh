@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Builds Kubernetes programs for the tests, each once, and prints the directory that holds them.
+# Builds and caches Kubernetes executables for the tests, and prints their directory.
 #
 #   tests/kubernetes/build.sh [PROGRAM...]     default: etcd kube-apiserver
 #
-# KUBESUP_TEST_KUBERNETES, when set, is an older minor version, 1.34: the module in the folder of that name is built instead.
-# KUBEBUILDER_ASSETS, when set, is used as it is (it must hold the programs).
+# Set KUBESUP_TEST_KUBERNETES to an older minor version, such as 1.34, to build the module in that subdirectory.
+# Set KUBEBUILDER_ASSETS to a directory with the executables to skip the build.
 set -euo pipefail
 
 programs=("$@")
@@ -13,7 +13,7 @@ programs=("$@")
 if [ -n "${KUBEBUILDER_ASSETS:-}" ]; then
   for program in "${programs[@]}"; do
     [ -x "$KUBEBUILDER_ASSETS/$program" ] || {
-      echo "KUBEBUILDER_ASSETS=$KUBEBUILDER_ASSETS has no program $program; unset it to build from source" >&2
+      echo "KUBEBUILDER_ASSETS=$KUBEBUILDER_ASSETS does not contain the executable $program; unset it to build from source" >&2
       exit 1
     }
   done
@@ -23,7 +23,7 @@ fi
 
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 module=$here/${KUBESUP_TEST_KUBERNETES:-}
-[ -e "$module/go.mod" ] || { echo "cannot build Kubernetes $KUBESUP_TEST_KUBERNETES for the tests: there is no $module/go.mod" >&2; exit 1; }
+[ -e "$module/go.mod" ] || { echo "cannot build Kubernetes $KUBESUP_TEST_KUBERNETES for the tests: $module/go.mod does not exist" >&2; exit 1; }
 pairs=()
 for program in "${programs[@]}"; do
   case $program in
@@ -33,4 +33,4 @@ for program in "${programs[@]}"; do
 done
 component=k8s.io/component-base/version
 exec "$here/../go-build.sh" kubernetes "$module" k8s.io/kubernetes "$component.gitVersion=VERSION $component.gitMajor=1 $component.gitMinor=MINOR" \
-  "set KUBEBUILDER_ASSETS to a directory that holds: ${programs[*]}" "${pairs[@]}"
+  "set KUBEBUILDER_ASSETS to a directory that contains: ${programs[*]}" "${pairs[@]}"

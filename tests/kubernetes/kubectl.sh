@@ -1,16 +1,16 @@
 #!/usr/bin/env bash
-# Builds kubectl for the tests, once, and prints its path. From a module of its own: what it needs more than the control plane
-# must not rebuild that.
+# Builds and caches kubectl for the tests, and prints its path. kubectl has a separate Go module, so that a change to its
+# additional dependencies does not rebuild the control plane.
 #
-# KUBECTL, when set, is used as it is.
+# Set KUBECTL to an existing executable to skip the build.
 set -euo pipefail
 
 if [ -n "${KUBECTL:-}" ]; then
-  command -v "$KUBECTL" || { echo "KUBECTL=$KUBECTL is no program; unset it to build from source" >&2; exit 1; }
+  command -v "$KUBECTL" || { echo "KUBECTL=$KUBECTL is not an executable; unset it to build from source" >&2; exit 1; }
   exit 0
 fi
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 component=k8s.io/component-base/version
 cache=$("$here/../go-build.sh" kubectl "$here/kubectl" k8s.io/kubernetes \
-  "$component.gitVersion=VERSION $component.gitMajor=1 $component.gitMinor=MINOR" "set KUBECTL to a kubectl" kubectl=k8s.io/kubernetes/cmd/kubectl)
+  "$component.gitVersion=VERSION $component.gitMajor=1 $component.gitMinor=MINOR" "set KUBECTL to the path of a kubectl executable" kubectl=k8s.io/kubernetes/cmd/kubectl)
 echo "$cache/kubectl"

@@ -1,8 +1,9 @@
-# What each alert of manifests/monitoring is raised by, and by what not. `promtool test rules` runs it; tests/monitoring.rs writes rules.yaml beside it.
+# Tests when each alert in manifests/monitoring fires. The monitoring tests write rules.yaml next to a copy of this file
+# and run `promtool test rules`.
 rule_files: [rules.yaml]
 evaluation_interval: 1m
 tests:
-  - name: a rejected edit, and a group of which one member stays behind
+  - name: rejected edit leaves one member on an older revision
     interval: 1m
     input_series:
       - series: kubesup_configuration_rejected{namespace="shop", pod="db-0", container="db"}
@@ -15,14 +16,14 @@ tests:
         values: 1x40
       - series: kubesup_service_info{namespace="shop", pod="web-0", container="web", service_group="web.default", peers="web-peers"}
         values: 1x40
-      - series: kubesup_revision_info{namespace="shop", pod="db-0", container="db", state="in_force", revision="aaaa"}
+      - series: kubesup_revision_info{namespace="shop", pod="db-0", container="db", state="current", revision="aaaa"}
         values: 1x40
-      - series: kubesup_revision_info{namespace="shop", pod="db-1", container="db", state="in_force", revision="aaaa"}
+      - series: kubesup_revision_info{namespace="shop", pod="db-1", container="db", state="current", revision="aaaa"}
         values: 1x10 _x30
-      - series: kubesup_revision_info{namespace="shop", pod="db-1", container="db", state="in_force", revision="bbbb"}
+      - series: kubesup_revision_info{namespace="shop", pod="db-1", container="db", state="current", revision="bbbb"}
         values: _x11 1x29
-      # Another service is meant to have another.
-      - series: kubesup_revision_info{namespace="shop", pod="web-0", container="web", state="in_force", revision="cccc"}
+      # A different service group can have a different revision.
+      - series: kubesup_revision_info{namespace="shop", pod="web-0", container="web", state="current", revision="cccc"}
         values: 1x40
     alert_rule_test:
       - {eval_time: 14m, alertname: KubesupConfigurationRejected}
@@ -31,47 +32,47 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, namespace: shop, pod: db-0, container: db}
             exp_annotations:
-              summary: shop/db-0 does not accept its newest configuration
-              description: The last good one stays in force; somebody's edit waits to be mended.
+              summary: shop/db-0 rejected its latest configuration
+              description: A running program keeps the previous configuration. See /v1/status for the error.
               runbook_url: docs/how-to/alerts.md#kubesupconfigurationrejected
-      - {eval_time: 20m, alertname: KubesupConfigurationsDiffer}
+      - {eval_time: 20m, alertname: KubesupRevisionMismatch}
       - eval_time: 35m
-        alertname: KubesupConfigurationsDiffer
+        alertname: KubesupRevisionMismatch
         exp_alerts:
           - exp_labels: {severity: warning, namespace: shop, service_group: db.default, peers: db-peers}
             exp_annotations:
-              summary: members of db.default in shop have 2 different configurations
-              description: An edit reaches all members within seconds; one that rejects it, or does not see it, stays behind.
-              runbook_url: docs/how-to/alerts.md#kubesupconfigurationsdiffer
+              summary: Members of db.default in shop have 2 different revisions
+              description: At least one member has rejected or not received the latest revision.
+              runbook_url: docs/how-to/alerts.md#kubesuprevisionmismatch
     promql_expr_test:
-      - expr: count by (revision) (kubesup_revision_info{state="in_force"})
+      - expr: count by (revision) (kubesup_revision_info{state="current"})
         eval_time: 30m
         exp_samples:
           - {labels: '{revision="aaaa"}', value: 1}
           - {labels: '{revision="bbbb"}', value: 1}
           - {labels: '{revision="cccc"}', value: 1}
-  - name: a program that was not told of what is in force
+  - name: program has not applied the current revision
     interval: 1m
     input_series:
-      - series: kubesup_configuration_not_taken_over{namespace="shop", pod="db-0", container="db"}
+      - series: kubesup_configuration_unapplied{namespace="shop", pod="db-0", container="db"}
         values: 1x20
       - series: kubesup_main_process_up{namespace="shop", pod="db-0", container="db"}
         values: 1x20
-      # It has not started yet: other alerts are for that.
-      - series: kubesup_configuration_not_taken_over{namespace="shop", pod="db-1", container="db"}
+      # The program has not started, so this alert must not fire.
+      - series: kubesup_configuration_unapplied{namespace="shop", pod="db-1", container="db"}
         values: 1x20
       - series: kubesup_main_process_up{namespace="shop", pod="db-1", container="db"}
         values: 0x20
     alert_rule_test:
       - eval_time: 15m
-        alertname: KubesupConfigurationNotTakenOver
+        alertname: KubesupConfigurationNotApplied
         exp_alerts:
           - exp_labels: {severity: warning, namespace: shop, pod: db-0, container: db}
             exp_annotations:
-              summary: shop/db-0 runs with another configuration than the one in force
-              description: The files are written, but the reconfigure hook or the restart that they ask for does not succeed.
-              runbook_url: docs/how-to/alerts.md#kubesupconfigurationnottakenover
-  - name: what fails again and again, and what is asked for
+              summary: shop/db-0 has not applied its current configuration
+              description: kubesup wrote the new files, but the reload or restart has not succeeded.
+              runbook_url: docs/how-to/alerts.md#kubesupconfigurationnotapplied
+  - name: repeated failures alert but planned restarts do not
     interval: 1m
     input_series:
       - series: kubesup_restarts_total{namespace="shop", pod="db-0", container="db", reason="run_hook_failed"}
@@ -90,50 +91,50 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, namespace: shop, pod: db-0, container: db}
             exp_annotations:
-              summary: the program of shop/db-0 fails again and again
-              description: It was restarted in place, so that the Pod's own restart count does not show it.
+              summary: The program in shop/db-0 is failing repeatedly
+              description: kubesup restarted the program in place, so the Pod's restart count does not show the failures.
               runbook_url: docs/how-to/alerts.md#kubesupprogramrestarts
       - eval_time: 20m
-        alertname: KubesupHookFails
+        alertname: KubesupHookFailing
         exp_alerts:
           - exp_labels: {severity: warning, namespace: shop, pod: db-0, container: db, hook: post-run}
             exp_annotations:
-              summary: the hook post-run of shop/db-0 fails again and again
-              description: It is tried again with pauses; what it is for does not happen meanwhile.
-              runbook_url: docs/how-to/alerts.md#kubesuphookfails
+              summary: Hook post-run in shop/db-0 is failing repeatedly
+              description: The hook failed more than three times in 15 minutes. Run kubesup history to see its output.
+              runbook_url: docs/how-to/alerts.md#kubesuphookfailing
       - {eval_time: 9m, alertname: KubesupOutOfMemory}
       - eval_time: 15m
         alertname: KubesupOutOfMemory
         exp_alerts:
           - exp_labels: {severity: warning, namespace: shop, pod: db-0, container: db}
             exp_annotations:
-              summary: the kernel has killed processes of shop/db-0 for want of memory
-              description: The container lives on, so that Kubernetes does not say OOMKilled.
+              summary: The kernel OOM-killed a process in shop/db-0
+              description: The container kept running, so Kubernetes does not report OOMKilled.
               runbook_url: docs/how-to/alerts.md#kubesupoutofmemory
-  - name: an API server that is not heard
+  - name: watch has no contact with the API server
     interval: 1m
     input_series:
-      - series: kubesup_watch_age_seconds{namespace="shop", pod="db-0", container="db", watch="own Pod"}
+      - series: kubesup_watch_age_seconds{namespace="shop", pod="db-0", container="db", watch="this Pod"}
         values: 0+60x30
-      - series: kubesup_watch_age_seconds{namespace="shop", pod="db-1", container="db", watch="own Pod"}
+      - series: kubesup_watch_age_seconds{namespace="shop", pod="db-1", container="db", watch="this Pod"}
         values: 280x30
     alert_rule_test:
       - eval_time: 20m
-        alertname: KubesupViewOld
+        alertname: KubesupWatchStale
         exp_alerts:
           - exp_labels: {severity: warning, namespace: shop, pod: db-0, container: db}
             exp_annotations:
-              summary: shop/db-0 has not heard of the API server for 20m 0s
-              description: The program runs on; edits and changes of peers do not reach it.
-              runbook_url: docs/how-to/alerts.md#kubesupviewold
-  - name: no leader, one, and two
+              summary: shop/db-0 has a watch without API server contact for 20m 0s
+              description: The program keeps running, but may miss configuration and membership changes.
+              runbook_url: docs/how-to/alerts.md#kubesupwatchstale
+  - name: group has zero, one and two leaders
     interval: 1m
     input_series:
       - series: kubesup_service_info{namespace="shop", pod="db-0", container="db", service_group="db.default", peers="db-peers"}
         values: 1x20
       - series: kubesup_service_info{namespace="shop", pod="db-1", container="db", service_group="db.default", peers="db-peers"}
         values: 1x20
-      # Another instance of the same application, with its own members and leader.
+      # A second instance of the same application, with its own members and leader.
       - series: kubesup_service_info{namespace="shop", pod="other-0", container="db", service_group="db.default", peers="other-peers"}
         values: 1x20
       - series: kubesup_readiness_check{namespace="shop", pod="other-0", container="db", check="leader"}
@@ -155,15 +156,15 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, namespace: shop, service_group: db.default, peers: db-peers}
             exp_annotations:
-              summary: nobody leads db.default in shop
-              description: A vacant lead is taken within a second; no member can, or may.
+              summary: No leader for db.default in shop
+              description: No member has reported a leader for two minutes. Check /readyz?verbose on each Pod.
               runbook_url: docs/how-to/alerts.md#kubesupnoleader
-      - {eval_time: 13m, alertname: KubesupTwoLeaders}
+      - {eval_time: 13m, alertname: KubesupMultipleLeaders}
       - eval_time: 19m
-        alertname: KubesupTwoLeaders
+        alertname: KubesupMultipleLeaders
         exp_alerts:
           - exp_labels: {severity: critical, namespace: shop, service_group: db.default, peers: db-peers}
             exp_annotations:
-              summary: 2 members lead db.default in shop
-              description: For longer than scrapes of different moments explain.
-              runbook_url: docs/how-to/alerts.md#kubesuptwoleaders
+              summary: 2 members report leadership of db.default in shop
+              description: The overlap has lasted two minutes, which is too long to result from scrape timing.
+              runbook_url: docs/how-to/alerts.md#kubesupmultipleleaders

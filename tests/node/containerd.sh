@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# Builds the container runtime of the node, containerd with its shim and ctr, once, and prints the directory that holds them.
-# From a module of its own, pinned to a minor version with long support; Debian 12's (1.6) is older than what Kubernetes asks
-# for and mounts no image volumes, which takes 2.1. runc is the distribution's.
+# Builds and caches containerd, its shim and ctr, and prints their directory. A separate Go module pins a minor version
+# with long-term support. Debian 12's containerd 1.6 is too old for Kubernetes, and image volumes require 2.1.
+# runc comes from the distribution.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 module=github.com/containerd/containerd/v2
-exec "$here/../go-build.sh" containerd "$here/containerd" $module "$module/version.Version=VERSION" "skip the tests on a node" \
+exec "$here/../go-build.sh" containerd "$here/containerd" $module "$module/version.Version=VERSION" "skip the node tests" \
   containerd=$module/cmd/containerd containerd-shim-runc-v2=$module/cmd/containerd-shim-runc-v2 ctr=$module/cmd/ctr

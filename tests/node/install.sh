@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Installs what a node for the tests needs and this machine has not: Debian's packages, by apt-get.
+# Installs the missing Debian packages that a test node requires.
 set -euo pipefail
 packages=()
 for pair in runc:runc iptables:iptables conntrack:conntrack ip:iproute2 mkfs.ext4:e2fsprogs curl:curl tini-static:tini; do
@@ -7,9 +7,9 @@ for pair in runc:runc iptables:iptables conntrack:conntrack ip:iproute2 mkfs.ext
 done
 [ -x /usr/lib/cni/bridge ] || packages+=(containernetworking-plugins)
 [ ${#packages[@]} -gt 0 ] || exit 0
-command -v apt-get >/dev/null || { echo "cannot start a node: missing: ${packages[*]}, and there is no apt-get" >&2; exit 1; }
-echo "installing for the node: ${packages[*]}" >&2
-# Nothing that is installed is to be started as a service.
+command -v apt-get >/dev/null || { echo "cannot start a node: apt-get is not available; install these packages manually: ${packages[*]}" >&2; exit 1; }
+echo "installing packages for the test node: ${packages[*]}" >&2
+# Prevent the packages from starting services.
 export DEBIAN_FRONTEND=noninteractive RUNLEVEL=1
 apt-get update -qq >&2
 apt-get install -y -qq --no-install-recommends "${packages[@]}" >&2

@@ -1,20 +1,21 @@
 #!/usr/bin/env bash
-# A real Kubernetes node for one command: control plane, containerd, kubelet and kube-proxy, then the command with KUBECONFIG.
+# Starts a single-node cluster (control plane, containerd, kubelet and kube-proxy) and runs a command with KUBECONFIG
+# set. Requires root.
 #
-#   tests/node/node.sh COMMAND...        as root
+#   tests/node/node.sh COMMAND...
 #
-# Everything runs in mount, network and PID namespaces of its own, so that mounts, links, iptables rules and processes end
-# with it, however it ends. What namespaces do not hold is put back here: cgroups, the kernel settings that a kubelet
-# makes, the folder.
+# The cluster runs in separate mount, network and PID namespaces, so the kernel removes its mounts, links, iptables rules
+# and processes on any exit. The script cleans up the rest: cgroups, the kubelet's sysctls and the work directory.
+# Set NODE_KEEP to keep the work directory with the logs.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 
 if [ "${1:-}" != --inside ]; then
-  [ "$(id -u)" = 0 ] || { echo "cannot start a node: it takes root" >&2; exit 1; }
-  # One at a time: tests/node/run.sh compares what a node has left behind, and another one's things would be in its way.
+  [ "$(id -u)" = 0 ] || { echo "cannot start a node: root is required" >&2; exit 1; }
+  # Allow only a single node at a time. tests/node/run.sh would report the resources of a second node as leaks.
   if [ -z "${NODE_LOCKED:-}" ]; then
     exec 8>"${TMPDIR:-/tmp}/kubesup-node.lock"
-    flock --nonblock 8 || { echo "waiting for another node on this machine to end" >&2; flock 8; }
+    flock --nonblock 8 || { echo "waiting for another test node on this machine to stop" >&2; flock 8; }
   fi
   "$here/install.sh"
   NODE_ASSETS=$("$here/../kubernetes/build.sh" etcd kube-apiserver kube-controller-manager kube-scheduler kubelet kube-proxy)
@@ -23,24 +24,24 @@ if [ "${1:-}" != --inside ]; then
   NODE_WORK=$(mktemp -d "${TMPDIR:-/tmp}/kubesup-node.XXXXXX")
   NODE_CGROUP=$(basename "$NODE_WORK" | tr . -)
   export NODE_ASSETS NODE_CONTAINERD KUBECTL NODE_WORK NODE_CGROUP
-  # What a kubelet sets for the whole machine.
+  # The kubelet changes these machine-wide sysctls.
   settings=(vm.overcommit_memory vm.panic_on_oom kernel.panic kernel.panic_on_oops kernel.keys.root_maxkeys kernel.keys.root_maxbytes)
   values=()
   for setting in "${settings[@]}"; do values+=("$(cat "/proc/sys/${setting//.//}")"); done
-  # Folders that a kubelet and its network use wherever their others are. Inside they are empty ones; a machine that has none needs
-  # a place for them, until the end.
-  made=()
-  for folder in /var/lib/cni /var/lib/kubelet; do
-    if [ ! -e "$folder" ]; then mkdir "$folder"; made+=("$folder"); fi
+  # The kubelet and the CNI plugins use these directories regardless of their configuration. The node mounts a tmpfs on
+  # each directory, so create temporary mount points if necessary.
+  created=()
+  for dir in /var/lib/cni /var/lib/kubelet; do
+    if [ ! -e "$dir" ]; then mkdir "$dir"; created+=("$dir"); fi
   done
-  clean() {
-    # The namespaces' first process takes all others with it.
+  cleanup() {
+    # Killing PID 1 of the namespace kills all other processes in the namespace.
     if [ -n "${inside:-}" ]; then kill -KILL "$inside" 2>/dev/null || true; wait "$inside" 2>/dev/null || true; fi
     for index in "${!settings[@]}"; do
       echo "${values[$index]}" >"/proc/sys/${settings[$index]//.//}" || true
     done
-    if [ ${#made[@]} -gt 0 ]; then rmdir "${made[@]}" || true; fi
-    # Deepest first; a cgroup whose last process is still being buried is busy for a moment.
+    if [ ${#created[@]} -gt 0 ]; then rmdir "${created[@]}" || true; fi
+    # Remove the deepest cgroups first. Retry, because a cgroup stays busy until its last process is reaped.
     for attempt in $(seq 100); do
       find /sys/fs/cgroup -depth -type d -path "*/$NODE_CGROUP*" -exec rmdir {} + 2>/dev/null || true
       [ -n "$(find /sys/fs/cgroup -maxdepth 2 -name "$NODE_CGROUP*" -print -quit)" ] || break
@@ -49,7 +50,7 @@ if [ "${1:-}" != --inside ]; then
     done
     if [ -n "${NODE_KEEP:-}" ]; then echo "the node's logs are in $NODE_WORK" >&2; else rm -rf "$NODE_WORK"; fi
   }
-  trap clean EXIT
+  trap cleanup EXIT
   trap 'exit 130' INT
   trap 'exit 143' TERM
   unshare --mount --net --pid --fork --kill-child --mount-proc "$here/node.sh" --inside "$@" &
@@ -60,7 +61,7 @@ if [ "${1:-}" != --inside ]; then
 fi
 shift
 
-# Nothing here goes through a proxy.
+# All traffic is local, so disable proxies.
 unset HTTP_PROXY HTTPS_PROXY ALL_PROXY http_proxy https_proxy all_proxy
 work=$NODE_WORK
 mkdir -p "$work"/{log,etcd,kubelet,conf,ipam,containerd,logs}
@@ -79,19 +80,19 @@ for setting in net/ipv4/ip_forward net/bridge/bridge-nf-call-iptables; do
   [ ! -e "/proc/sys/$setting" ] || echo 1 >"/proc/sys/$setting"
 done
 
-start() { # name, program and arguments
+start() { # NAME COMMAND...
   local name=$1
   shift
   "$@" >"$work/logs/$name.log" 2>&1 &
 }
-await() { # what, seconds, command
-  local what=$1 seconds=$2
+await() { # DESCRIPTION SECONDS COMMAND...
+  local description=$1 seconds=$2
   shift 2
   for _ in $(seq $((seconds * 5))); do
     if "$@" >/dev/null 2>&1; then return; fi
     sleep 0.2
   done
-  echo "the node does not come up: $what: not within $seconds s" >&2
+  echo "cannot start the node: timed out after $seconds s waiting until $description" >&2
   tail -n 15 "$work"/logs/*.log >&2
   exit 1
 }
@@ -105,7 +106,7 @@ start kube-apiserver "$NODE_ASSETS/kube-apiserver" --etcd-servers=http://127.0.0
   --service-account-issuer=https://kubernetes.default.svc --service-account-signing-key-file="$key" --service-account-key-file="$key" \
   --service-cluster-ip-range=10.96.0.0/16 --kubelet-preferred-address-types=InternalIP --allow-privileged=true
 export KUBECONFIG=$work/conf/kubeconfig
-await "the API server's certificate" 60 test -s "$certificate"
+await "the API server's certificate exists" 60 test -s "$certificate"
 cat >"$KUBECONFIG" <<CONFIG
 apiVersion: v1
 kind: Config
@@ -114,7 +115,7 @@ clusters: [{name: node, cluster: {server: 'https://192.168.199.1:6443', certific
 users: [{name: node, user: {token: node-admin}}]
 contexts: [{name: node, context: {cluster: node, user: node}}]
 CONFIG
-await "the API server" 90 "$KUBECTL" get --raw /readyz
+await "the API server is ready" 90 "$KUBECTL" get --raw /readyz
 start kube-controller-manager "$NODE_ASSETS/kube-controller-manager" --kubeconfig="$KUBECONFIG" --leader-elect=false \
   --use-service-account-credentials=false --service-account-private-key-file="$key" --root-ca-file="$certificate" --secure-port=0
 start kube-scheduler "$NODE_ASSETS/kube-scheduler" --kubeconfig="$KUBECONFIG" --leader-elect=false --secure-port=0
@@ -148,7 +149,7 @@ cat >"$work/conf/cni/10-node.conflist" <<CONFIG
    "ipam": {"type": "host-local", "dataDir": "$work/ipam", "ranges": [[{"subnet": "10.244.0.0/24", "rangeEnd": "10.244.0.249"}]], "routes": [{"dst": "0.0.0.0/0"}]}}]}
 CONFIG
 start containerd containerd --config "$work/conf/containerd.toml"
-await containerd 30 ctr --address /run/containerd/containerd.sock version
+await "containerd responds" 30 ctr --address /run/containerd/containerd.sock version
 
 echo 'int pause(void); int main(void) { for (;;) pause(); }' >"$work/conf/pause.c"
 cc -static -Os -o "$work/conf/pause" "$work/conf/pause.c"
@@ -198,5 +199,5 @@ CONFIG
 await "the node is registered" 60 "$KUBECTL" get node node
 start kube-proxy "$NODE_ASSETS/kube-proxy" --config="$work/conf/proxy.yaml"
 await "the node is ready" 90 "$KUBECTL" wait --for=condition=Ready node/node --timeout=1s
-await "the default ServiceAccount" 60 "$KUBECTL" get serviceaccount default
+await "the default ServiceAccount exists" 60 "$KUBECTL" get serviceaccount default
 "$@"

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# A container that is killed while the API server is down: it comes back ready with what it had, its neighbours notice nothing, and an
-# edit reaches it when the API server is back. The demo runs already. Run by tests/node/story.sh.
+# Kills a container while the API server is down. The container must become ready with the cached state, and must receive
+# an edit after the API server recovers. Prints the time until it was ready, in milliseconds.
+# Called by tests/node/demo.sh while the demo is running.
 set -euo pipefail
 : "${KUBECTL:?}" "${KUBECONFIG:?}" "${NODE_WORK:?}"
 k() { "$KUBECTL" "$@"; }
@@ -10,46 +11,46 @@ fail() {
   tail -n 25 "$NODE_WORK"/logs/pods/default_demo-0_*/demo/*.log >&2 || true
   exit 1
 }
-await() { # what, seconds, shell condition
+await() { # DESCRIPTION SECONDS CONDITION
   local deadline=$((SECONDS + $2))
   until eval "$3" >/dev/null 2>&1; do
-    [ $SECONDS -lt $deadline ] || fail "$1: not within $2 s"
+    [ $SECONDS -lt $deadline ] || fail "timed out after $2 s waiting until $1"
     sleep 0.05
   done
 }
-of() { k get pod demo-0 -o "jsonpath={$1}"; }
-address=$(of .status.podIP)
-uid=$(of .metadata.uid)
+pod_field() { k get pod demo-0 -o "jsonpath={$1}"; }
+address=$(pod_field .status.podIP)
+uid=$(pod_field .metadata.uid)
 get() { curl -sS --max-time 5 "http://$address:$1"; }
-says() { get 8080/ | grep -qF "$1"; }
-# The first process of its container, as the node sees it.
-container=$(of '.status.containerStatuses[0].containerID')
+serves() { get 8080/ | grep -qF "$1"; }
+# Find the container's PID 1 in the node's PID namespace.
+container=$(pod_field '.status.containerStatuses[0].containerID')
 process=$(ctr --address /run/containerd/containerd.sock --namespace k8s.io tasks list | awk -v id="${container#*//}" '$1 == id { print $2 }')
-[ -n "$process" ] || fail "there is no process of $container"
+[ -n "$process" ] || fail "cannot find the process of $container"
 
-# What is edited last before the outage is what it comes back with.
+# The container must restart with the last edit before the outage.
 edit() { k patch configmap demo-config --type=merge -p "{\"data\": {\"app.toml\": \"greeting = \\\"$1\\\"\\n\"}}" >/dev/null; }
 edit "Before the outage"
-await "the edit is served" 10 'says "Before the outage"'
-kept=$NODE_WORK/kubelet/pods/$uid/volumes/kubernetes.io~empty-dir/kubesup/cache/observations
-await "it is kept" 15 'grep -q "Before the outage" "$kept"'
+await "the edit is served" 10 'serves "Before the outage"'
+cache=$NODE_WORK/kubelet/pods/$uid/volumes/kubernetes.io~empty-dir/kubesup/cache/state
+await "the edit is cached" 15 'grep -q "Before the outage" "$cache"'
 
 server=$(pgrep -x kube-apiserver)
-mapfile -d '' -t words <"/proc/$server/cmdline"
+mapfile -d '' -t server_command <"/proc/$server/cmdline"
 kill -KILL "$server"
 await "the API server is down" 10 '! k get --raw /livez --request-timeout=2s'
-began=$(date +%s%N)
+started=$(date +%s%N)
 kill -KILL "$process"
-await "the container has ended" 10 '! kill -0 "$process"'
+await "the container has exited" 10 '! kill -0 "$process"'
 await "demo-0 is ready again" 30 '[ "$(get 9631/readyz)" = ok ]'
-took=$((($(date +%s%N) - began) / 1000000))
-await "demo-0 serves what it had" 5 'says "Before the outage"'
-[[ $(get "9631/readyz?verbose") == *"starting from what was known at"* ]] || fail "it does not say that it starts from what was known"
+elapsed_ms=$((($(date +%s%N) - started) / 1000000))
+await "demo-0 serves the cached configuration" 5 'serves "Before the outage"'
+[[ $(get "9631/readyz?verbose") == *"using the cached state from"* ]] || fail "/readyz does not report the cached state"
 
-"${words[@]}" >>"$NODE_WORK/logs/kube-apiserver.log" 2>&1 &
-await "the API server is back" 90 'k get --raw /readyz'
-await "demo-0 sees all again" 60 'get "9631/readyz?verbose" | grep -qF "[+]fresh ok"'
+"${server_command[@]}" >>"$NODE_WORK/logs/kube-apiserver.log" 2>&1 &
+await "the API server is ready again" 90 'k get --raw /readyz'
+await "the watches of demo-0 recover" 60 'get "9631/readyz?verbose" | grep -qF "[+]watches ok"'
 edit "After the outage"
-await "the edit is served after the outage" 10 'says "After the outage"'
-await "the kubelet tells of one restart and a ready container" 60 '[ "$(of ".status.containerStatuses[0].restartCount}{.status.containerStatuses[0].ready")" = 1true ]'
-echo "$took"
+await "the edit is served after the outage" 10 'serves "After the outage"'
+await "the kubelet reports 1 restart and a ready container" 60 '[ "$(pod_field ".status.containerStatuses[0].restartCount}{.status.containerStatuses[0].ready")" = 1true ]'
+echo "$elapsed_ms"

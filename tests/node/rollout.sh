@@ -1,30 +1,30 @@
 #!/usr/bin/env bash
-# Rolling updates of the demo's image, one after the other, while clients ask through a Service without a pause: no request
-# may fail. The demo runs already with three replicas.
+# Performs rolling updates of the demo's image while clients continuously send requests through a Service. No request may
+# fail. Prints the number of requests. Requires three running demo replicas, unless ROLLOUT_ALONE is set.
 #
-#   tests/node/rollout.sh [TIMES]        run by tests/node/story.sh; alone: make test-node-rollout
+#   tests/node/rollout.sh [TIMES]        called by tests/node/demo.sh and by make test-node-rollout
 #
-# Nobody connects to the Service before its rules are there. Such a SYN leaves the node untranslated and stays in conntrack for two
-# minutes; a later connection that happens to have the same source port takes that entry, goes the same way, and ends with "no
-# route to host" after 3 s, whatever the rules say by then. The clients are in a network namespace on the bridge, as a Pod's are.
+# Clients must not connect before the Service's iptables rules exist. An early SYN leaves the node without NAT and stays in
+# conntrack for two minutes. A later connection with the same source port reuses that entry and fails with "no route to
+# host" after 3 s, regardless of the current rules. Like a Pod, the clients use a network namespace on the bridge.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 root=$here/../..
 : "${KUBECTL:?}" "${KUBECONFIG:?}" "${NODE_WORK:?}"
 times=${1:-1}
 k() { "$KUBECTL" "$@"; }
-asked=$NODE_WORK/asked
-rm -rf "$asked"
-mkdir -p "$asked"
+results=$NODE_WORK/requests
+rm -rf "$results"
+mkdir -p "$results"
 fail() {
-  rm -f "$asked/asking"
+  rm -f "$results/running"
   echo "FAILED: $*" >&2
   exit 1
 }
-await() { # what, seconds, shell condition
+await() { # DESCRIPTION SECONDS CONDITION
   local deadline=$((SECONDS + $2))
   until eval "$3" >/dev/null 2>&1; do
-    [ $SECONDS -lt $deadline ] || fail "$1: not within $2 s"
+    [ $SECONDS -lt $deadline ] || fail "timed out after $2 s waiting until $1"
     sleep 0.1
   done
 }
@@ -46,29 +46,29 @@ if [ ! -e /run/netns/client ]; then
   ip -n client route add default via 10.244.0.1
 fi
 get() { ip netns exec client curl -sS --fail --max-time 5 -o /dev/null "http://$web/"; }
-programmed() { # for its three endpoints
+programmed() { # Succeeds if kube-proxy has created the rules for all three endpoints.
   [ "$(iptables-save -t nat | grep -c -- '--comment "default/demo-web:80-8080" .*-j DNAT')" = 3 ] && iptables-save -t nat | grep -q -- "-A KUBE-SERVICES -d $web/32 .*-j KUBE-SVC"
 }
-await "the Service has its rules" 20 programmed
-await "the Service answers" 20 get
+await "the Service's iptables rules exist" 20 programmed
+await "the Service responds" 20 get
 
-touch "$asked/asking"
+touch "$results/running"
 client() {
-  local good=0 bad=0 began
-  while [ -e "$asked/asking" ]; do
-    began=$(date -u +%T.%3N)
-    if get 2>"$asked/last.$1"; then good=$((good + 1)); else
-      bad=$((bad + 1))
+  local succeeded=0 failed=0 started
+  while [ -e "$results/running" ]; do
+    started=$(date -u +%T.%3N)
+    if get 2>"$results/last.$1"; then succeeded=$((succeeded + 1)); else
+      failed=$((failed + 1))
       {
-        echo "$began to $(date -u +%T.%3N): $(cat "$asked/last.$1")"
+        echo "$started to $(date -u +%T.%3N): $(cat "$results/last.$1")"
         k get endpointslices -l kubernetes.io/service-name=demo-web -o 'jsonpath={range .items[*].endpoints[*]}{.targetRef.name} {.addresses[0]} {.conditions}{"\n"}{end}'
         iptables-save -t nat | grep demo-web
         conntrack -L -p tcp --orig-dst "$web" 2>/dev/null | grep -v ASSURED
         ip neighbour
-      } >>"$asked/failed" 2>&1
+      } >>"$results/failed" 2>&1
     fi
   done
-  echo "$good $bad" >"$asked/count.$1"
+  echo "$succeeded $failed" >"$results/count.$1"
 }
 clients=()
 for number in 1 2 3; do
@@ -76,16 +76,16 @@ for number in 1 2 3; do
   clients+=($!)
 done
 for round in $(seq "$times"); do
-  to=$([ "$(k get statefulset demo -o 'jsonpath={.spec.template.spec.containers[0].image}')" = docker.io/library/kubesup-demo:next ] && echo latest || echo next)
-  began=$SECONDS
-  k set image statefulset/demo "demo=docker.io/library/kubesup-demo:$to" >/dev/null
-  k rollout status statefulset/demo --timeout=240s >/dev/null || fail "rollout $round does not end"
-  [ ! -e "$asked/failed" ] || fail "a request failed during rollout $round: $(cat "$asked/failed")"
-  [ "$times" = 1 ] || echo "rollout $round of $times took $((SECONDS - began)) s"
+  tag=$([ "$(k get statefulset demo -o 'jsonpath={.spec.template.spec.containers[0].image}')" = docker.io/library/kubesup-demo:next ] && echo latest || echo next)
+  started=$SECONDS
+  k set image statefulset/demo "demo=docker.io/library/kubesup-demo:$tag" >/dev/null
+  k rollout status statefulset/demo --timeout=240s >/dev/null || fail "rollout $round did not finish"
+  [ ! -e "$results/failed" ] || fail "a request failed during rollout $round: $(cat "$results/failed")"
+  [ "$times" = 1 ] || echo "rollout $round of $times took $((SECONDS - started)) s"
 done
-rm "$asked/asking"
+rm "$results/running"
 wait "${clients[@]}"
-[ ! -e "$asked/failed" ] || fail "a request failed: $(cat "$asked/failed")"
-good=$(cat "$asked"/count.* | awk '{ sum += $1 } END { print sum }')
-[ "$good" -gt $((300 * times)) ] || fail "only $good requests were made during the rollouts"
-echo "$good"
+[ ! -e "$results/failed" ] || fail "a request failed: $(cat "$results/failed")"
+succeeded=$(cat "$results"/count.* | awk '{ sum += $1 } END { print sum }')
+[ "$succeeded" -gt $((300 * times)) ] || fail "only $succeeded requests were made during the rollouts"
+echo "$succeeded"

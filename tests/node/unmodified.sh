@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Images that know nothing of kubesup, each under an injected one with its stock command and stop signal, configured from a
-# ConfigMap, in a namespace that admits restricted Pods only. Run by tests/node/run.sh.
+# Injects kubesup into unmodified nginx, Redis and PostgreSQL images. Each image keeps its standard command and stop
+# signal, and is configured from a ConfigMap. The namespace enforces the restricted Pod Security Standard.
+# Called by tests/node/run.sh.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 root=$here/../..
@@ -17,19 +18,19 @@ fail() {
   exit 1
 }
 passed=0
-holds() { passed=$((passed + 1)); echo "ok $passed - $*"; }
-await() { # what, seconds, shell condition
+pass() { passed=$((passed + 1)); echo "ok $passed - $*"; }
+await() { # DESCRIPTION SECONDS CONDITION
   local deadline=$((SECONDS + $2))
   until eval "$3" >/dev/null 2>&1; do
-    [ $SECONDS -lt $deadline ] || fail "$1: not within $2 s"
+    [ $SECONDS -lt $deadline ] || fail "timed out after $2 s waiting until $1"
     sleep 0.1
   done
 }
 k create namespace restricted >/dev/null
 k label namespace restricted pod-security.kubernetes.io/enforce=restricted >/dev/null
 
-# The overlay of a program: images as they are on this node, and what else is given.
-overlay() { # folder, resources of kustomize, more of the kustomization
+# Writes a kustomize overlay that uses the image tags available on this node.
+overlay() { # DIRECTORY RESOURCES EXTRA_YAML
   mkdir -p "$1"
   cat >"$1/kustomization.yaml" <<KUSTOMIZATION
 namespace: restricted
@@ -38,84 +39,85 @@ images: [{name: kubesup, newTag: $KUBESUP_VERSION}, {name: nginx, newTag: node}]
 $3
 KUSTOMIZATION
 }
-up() { # workload, replicas
-  await "$1: $2 ready" 60 '[ "$(k get statefulset '"$1"' -o jsonpath={.status.readyReplicas})" = '"$2"' ]'
+await_ready() { # STATEFULSET REPLICAS
+  await "$1 has $2 ready replicas" 60 '[ "$(k get statefulset '"$1"' -o jsonpath={.status.readyReplicas})" = '"$2"' ]'
 }
 restarts() { k get pods -o 'jsonpath={range .items[*]}{.metadata.uid} {.status.containerStatuses[0].restartCount}{"\n"}{end}' | sort; }
-# pod: its log, followed until it has gone
-stop() {
+# Deletes a Pod and saves its complete log.
+stop() { # POD
   k logs "$1" --container=main --follow >"$NODE_WORK/$1.log" 2>&1 &
   local follower=$!
-  await "the log of $1 is followed" 10 '[ -s "$NODE_WORK/'"$1"'.log" ]'
+  await "the log of $1 is streaming" 10 '[ -s "$NODE_WORK/'"$1"'.log" ]'
   k delete pod "$1" --wait >/dev/null
   wait $follower || true
 }
 
-# An edit that the program would not take, then the program's sudden end: it comes back with what it had, in the same container.
-refuses() { # pod, ConfigMap, key, value, the check that it is as before
-  local address was before
+# Makes an invalid edit, then kills the program. The program must restart in the same container with the previous
+# configuration.
+assert_rejected() { # POD CONFIGMAP KEY VALUE CONDITION (true if the previous configuration is in effect)
+  local address old_pid before
   address=$(k get pod "$1" -o 'jsonpath={.status.podIP}')
-  answer() { curl -sS --max-time 5 "http://$address:9631/$1"; }
-  # The main process comes before those of the last changes.
-  process() { answer v1/status | tr -d ' \n' | awk -F '"pid":' '{ split($2, pid, ","); print pid[1] }'; }
+  api() { curl -sS --max-time 5 "http://$address:9631/$1"; }
+  # The first "pid" field is the main process. Later fields belong to last_changes.
+  main_pid() { api v1/status | tr -d ' \n' | awk -F '"pid":' '{ split($2, pid, ","); print pid[1] }'; }
   before=$(restarts)
-  was=$(process)
+  old_pid=$(main_pid)
   k patch configmap "$2" --type=merge -p "{\"data\": {\"$3\": \"$4\"}}" >/dev/null
-  await "$1 refuses $3 $4" 20 'answer "readyz?verbose" | grep -qF "the check hook ended with code 1"'
-  k exec "$1" -c main -- /bin/sh -c "kill -9 $was"
-  await "$1 has another process, and is ready" 30 '[ -n "$(process)" ] && [ "$(process)" != '"$was"' ] && answer readyz | grep -qx ok'
-  await "$1 is as it was" 20 "$5"
+  await "$1 rejects $3=$4" 20 'api "readyz?verbose" | grep -qF "the check hook exited with status 1"'
+  k exec "$1" -c main -- /bin/sh -c "kill -9 $old_pid"
+  await "$1 is ready with a new process" 30 '[ -n "$(main_pid)" ] && [ "$(main_pid)" != '"$old_pid"' ] && api readyz | grep -qx ok'
+  await "$1 uses the previous configuration" 20 "$5"
   [ "$(restarts)" = "$before" ] || fail "a container was restarted: $(restarts)"
 }
 
-# nginx: examples/injected as it is.
-folder=$NODE_WORK/nginx
-mkdir -p "$folder"
-overlay "$folder" "$(realpath --relative-to="$(realpath "$folder")" "$(realpath "$root")/examples/injected")" "patches:
+# nginx uses examples/injected, with leader election enabled.
+dir=$NODE_WORK/nginx
+mkdir -p "$dir"
+overlay "$dir" "$(realpath --relative-to="$(realpath "$dir")" "$(realpath "$root")/examples/injected")" "patches:
   - target: {kind: StatefulSet}
     patch: |-
       - {op: add, path: /spec/template/metadata/annotations/kubesup.dev~1topology, value: leader}"
-k apply -k "$folder" >/dev/null
-up shop-web 3
+k apply -k "$dir" >/dev/null
+await_ready shop-web 3
 address=$(k get pod shop-web-0 -o 'jsonpath={.status.podIP}')
 page() { curl -sS --max-time 5 "http://$address:8080/"; }
 await "nginx lists its three peers" 10 '[ "$(page | grep -o "10\.244\.0\.[0-9]*" | sort -u | wc -l)" = 3 ]'
-holds "an unmodified nginx serves what a ConfigMap's template says, restricted"
+pass "unmodified nginx serves a page from a ConfigMap template in a restricted Pod"
 before=$(restarts)
 k patch configmap shop-config --type=merge -p '{"data": {"worker_connections": "77"}}' >/dev/null
 await "nginx is reconfigured" 10 'k exec shop-web-0 -c main -- /bin/cat /kubesup/svc/shop/config/nginx.conf | grep -q "worker_connections 77"'
-[ "$(restarts)" = "$before" ] || fail "the edit restarted something: $(restarts)"
-holds "its reconfigure hook reloads it after an edit, with no restart"
-refuses shop-web-0 shop-config worker_connections many 'page | grep -q shop'
+[ "$(restarts)" = "$before" ] || fail "the edit restarted a container: $(restarts)"
+pass "the reconfigure hook reloads nginx after an edit, without a restart"
+assert_rejected shop-web-0 shop-config worker_connections many 'page | grep -q shop'
 k patch configmap shop-config --type=merge -p '{"data": {"worker_connections": "78"}}' >/dev/null
-await "nginx takes a good one" 20 'k exec shop-web-0 -c main -- /bin/cat /kubesup/svc/shop/config/nginx.conf | grep -q "worker_connections 78"'
-holds "what nginx would refuse is never loaded, also not when it is killed"
+await "the valid edit is rendered" 20 'k exec shop-web-0 -c main -- /bin/cat /kubesup/svc/shop/config/nginx.conf | grep -q "worker_connections 78"'
+pass "nginx never loads an invalid configuration, even after it is killed"
 stop shop-web-2
-# QUIT is nginx's graceful end; TERM would say "signal 15".
-grep -q "signal 3 (SIGQUIT) received" "$NODE_WORK/shop-web-2.log" || fail "nginx did not get QUIT: $(tail -n 20 "$NODE_WORK/shop-web-2.log")"
-holds "its image's STOPSIGNAL, QUIT, reaches it"
+# SIGQUIT shuts nginx down gracefully. For SIGTERM, nginx would log "signal 15".
+grep -q "signal 3 (SIGQUIT) received" "$NODE_WORK/shop-web-2.log" || fail "nginx did not receive SIGQUIT: $(tail -n 20 "$NODE_WORK/shop-web-2.log")"
+pass "nginx receives the image's STOPSIGNAL, SIGQUIT"
 
-# The component leader: whoever holds the Lease is deleted.
-up shop-web 3
-lead() { k get lease kubesup.shop-peers.default -o 'jsonpath={.spec.holderIdentity}'; } # <pod>/<container>/<uid>/<nonce>
-await "somebody leads" 20 '[ -n "$(lead)" ]'
-was=$(lead)
-pod=${was%%/*}
+# Test failover by deleting the Pod that holds the Lease.
+await_ready shop-web 3
+holder() { k get lease kubesup.shop-peers.default -o 'jsonpath={.spec.holderIdentity}'; } # <pod>/<container>/<uid>/<nonce>
+await "a leader is elected" 20 '[ -n "$(holder)" ]'
+old_holder=$(holder)
+pod=${old_holder%%/*}
 deleted=$(date +%s%N)
 k delete pod "$pod" --wait=false >/dev/null
-await "another Pod leads" 10 '[ -n "$(lead)" ] && [ "$(lead | cut -d/ -f1)" != "$pod" ]'
-took=$((($(date +%s%N) - deleted) / 1000000))
-now=$(lead)
-await "the former leader is back" 60 '[ "$(k get pod "$pod" -o "jsonpath={.metadata.deletionTimestamp}{.status.containerStatuses[0].ready}")" = true ]'
-[ "$(lead)" = "$now" ] || fail "the lead went from $now to $(lead) when $pod came back"
-holds "deleting the leader's Pod, $pod, makes ${now%%/*} lead within $took ms, and it stays so"
-k delete -k "$folder" --wait >/dev/null
-await "nginx is gone" 60 '[ -z "$(k get pods -o name)" ]'
+await "another Pod is the leader" 10 '[ -n "$(holder)" ] && [ "$(holder | cut -d/ -f1)" != "$pod" ]'
+elapsed_ms=$((($(date +%s%N) - deleted) / 1000000))
+new_holder=$(holder)
+await "the previous leader is ready again" 60 '[ "$(k get pod "$pod" -o "jsonpath={.metadata.deletionTimestamp}{.status.containerStatuses[0].ready}")" = true ]'
+[ "$(holder)" = "$new_holder" ] || fail "leadership moved from $new_holder to $(holder) when $pod was recreated"
+pass "${new_holder%%/*} becomes the leader $elapsed_ms ms after $pod is deleted, and remains the leader"
+k delete -k "$dir" --wait >/dev/null
+await "the nginx Pods are deleted" 60 '[ -z "$(k get pods -o name)" ]'
 
-# What the two others have in common: one replica of the program's image, with its stock command as args.
-single() { # name, args as JSON, template file, hooks as file names, how kubesup comes in
-  local folder=$NODE_WORK/$1 up reference=
-  # kustomize's images reach containers only.
+# Deploys a single replica of an image, with the image's standard command as args.
+deploy() { # NAME ARGS TEMPLATE_FILE HOOK_FILES INJECTION_COMPONENT
+  local dir=$NODE_WORK/$1 manifests reference=
+  # The images field of a kustomization applies only to containers, so patch the image volume.
   [ "$5" != image-volume ] || reference="
   - target: {kind: StatefulSet}
     patch: |-
@@ -126,8 +128,8 @@ single() { # name, args as JSON, template file, hooks as file names, how kubesup
         template:
           spec:
             volumes: [{name: kubesup-image, image: {reference: 'kubesup:$KUBESUP_VERSION'}}]"
-  up=$(realpath --relative-to="$(realpath "$folder")" "$(realpath "$root")/manifests")
-  overlay "$folder" "$up/base, workload.yaml" "components: [$up/$5, $up/restricted]
+  manifests=$(realpath --relative-to="$(realpath "$dir")" "$(realpath "$root")/manifests")
+  overlay "$dir" "$manifests/base, workload.yaml" "components: [$manifests/$5, $manifests/restricted]
 namePrefix: $1-
 generatorOptions: {disableNameSuffixHash: true}
 configMapGenerator: [{name: templates, files: [$3]}, {name: hooks, files: [$4]}]
@@ -136,7 +138,7 @@ patches:
     patch: |-
       - {op: add, path: /rules/2/resourceNames/-, value: templates}
       - {op: add, path: /rules/2/resourceNames/-, value: hooks}$reference"
-  cat >"$folder/workload.yaml" <<WORKLOAD
+  cat >"$dir/workload.yaml" <<WORKLOAD
 apiVersion: apps/v1
 kind: StatefulSet
 metadata: {name: it}
@@ -157,8 +159,8 @@ spec:
           volumeMounts: [{name: tmp, mountPath: /tmp}, {name: data, mountPath: /data}]
       volumes: [{name: tmp, emptyDir: {}}, {name: data, emptyDir: {}}]
 WORKLOAD
-  k apply -k "$folder" >/dev/null
-  up "$1-it" 1
+  k apply -k "$dir" >/dev/null
+  await_ready "$1-it" 1
 }
 
 mkdir -p "$NODE_WORK/redis"
@@ -169,28 +171,29 @@ protected-mode no
 maxmemory {{default "16mb" cfg.maxmemory}}
 CONF
 printf '#!/bin/sh\nexec redis-cli config set maxmemory {{default "16mb" cfg.maxmemory}}\n' >"$NODE_WORK/redis/reconfigure"
-# Redis has no test mode: one that nobody can reach and that touches no data runs on for a moment when it has taken the file.
+# Redis cannot validate a file without starting. The check hook starts an isolated instance, which runs until the timeout
+# if the file is valid.
 cat >"$NODE_WORK/redis/check" <<'CHECK'
 #!/bin/sh
 timeout 1 redis-server {{pkg.svc_config_path}}/redis.conf --port 0 --unixsocket /tmp/check.sock --daemonize no --dir /tmp --save '' --appendonly no --replicaof no one
 [ $? != 1 ]
 CHECK
-asks() { k exec redis-it-0 -c main -- redis-cli config get maxmemory | tail -n 1; }
-for form in inject image-volume; do
-  single redis '[redis-server, /kubesup/svc/redis/config/redis.conf]' redis.conf "check, reconfigure" "$form"
-  await "redis has the template's memory" 10 '[ "$(asks)" = 16777216 ]'
+setting() { k exec redis-it-0 -c main -- redis-cli config get maxmemory | tail -n 1; }
+for component in inject image-volume; do
+  deploy redis '[redis-server, /kubesup/svc/redis/config/redis.conf]' redis.conf "check, reconfigure" "$component"
+  await "Redis uses the template's default maxmemory" 10 '[ "$(setting)" = 16777216 ]'
   k patch configmap redis-config --type=merge -p '{"data": {"maxmemory": "8mb"}}' >/dev/null
-  await "redis is reconfigured" 10 '[ "$(asks)" = 8388608 ]'
+  await "redis is reconfigured" 10 '[ "$(setting)" = 8388608 ]'
   [ "$(restarts | awk '{ print $2 }')" = 0 ] || fail "redis was restarted"
-  refuses redis-it-0 redis-config maxmemory lots '[ "$(asks)" = 8388608 ]'
+  assert_rejected redis-it-0 redis-config maxmemory lots '[ "$(setting)" = 8388608 ]'
   stop redis-it-0
-  grep -q "Redis is now ready to exit, bye bye" "$NODE_WORK/redis-it-0.log" || fail "redis did not end in order: $(tail -n 20 "$NODE_WORK/redis-it-0.log")"
-  holds "an unmodified Redis is configured, reconfigured, spared what it would refuse, and stopped in order, restricted, by the component $form"
+  grep -q "Redis is now ready to exit, bye bye" "$NODE_WORK/redis-it-0.log" || fail "Redis did not shut down gracefully: $(tail -n 20 "$NODE_WORK/redis-it-0.log")"
+  pass "unmodified Redis starts, reloads, survives an invalid edit and stops gracefully in a restricted Pod ($component component)"
   k delete -k "$NODE_WORK/redis" --wait >/dev/null
-  await "redis is gone" 60 '[ -z "$(k get pods -o name)" ]'
+  await "the redis Pods are deleted" 60 '[ -z "$(k get pods -o name)" ]'
 done
 
-# PostgreSQL makes its database in an init hook, as its users do it in an entrypoint script.
+# An init hook creates the PostgreSQL database, which is usually the job of an entrypoint script.
 programs=/usr/lib/postgresql/$POSTGRESQL/bin
 mkdir -p "$NODE_WORK/postgres"
 cat >"$NODE_WORK/postgres/postgresql.conf" <<'CONF'
@@ -203,18 +206,18 @@ cat >"$NODE_WORK/postgres/init" <<INIT
 [ -e /data/base/PG_VERSION ] || exec $programs/initdb -D /data/base -U postgres -A trust --locale=C -E UTF8
 INIT
 printf '#!/bin/sh\nexec %s/pg_ctl reload -D /data/base\n' "$programs" >"$NODE_WORK/postgres/reconfigure"
-# It reads the new files as if their directory were the database's, and says a value of them.
+# To validate the new files, the check hook uses their directory as the data directory and prints a setting.
 printf '#!/bin/sh\nexec %s/postgres -C work_mem -D {{pkg.svc_config_path}}\n' "$programs" >"$NODE_WORK/postgres/check"
-single postgres "[$programs/postgres, -D, /data/base, -c, config_file=/kubesup/svc/postgres/config/postgresql.conf]" postgresql.conf "check, init, reconfigure" inject
-asks() { k exec postgres-it-0 -c main -- "$programs/psql" -h /tmp -U postgres -Atc 'show work_mem'; }
-await "PostgreSQL has the template's memory" 30 '[ "$(asks)" = 4MB ]'
+deploy postgres "[$programs/postgres, -D, /data/base, -c, config_file=/kubesup/svc/postgres/config/postgresql.conf]" postgresql.conf "check, init, reconfigure" inject
+setting() { k exec postgres-it-0 -c main -- "$programs/psql" -h /tmp -U postgres -Atc 'show work_mem'; }
+await "PostgreSQL uses the template's default work_mem" 30 '[ "$(setting)" = 4MB ]'
 k patch configmap postgres-config --type=merge -p '{"data": {"work_mem": "7MB"}}' >/dev/null
-await "PostgreSQL is reconfigured" 10 '[ "$(asks)" = 7MB ]'
+await "PostgreSQL is reconfigured" 10 '[ "$(setting)" = 7MB ]'
 [ "$(restarts | awk '{ print $2 }')" = 0 ] || fail "PostgreSQL was restarted"
-refuses postgres-it-0 postgres-config work_mem lots '[ "$(asks)" = 7MB ]'
+assert_rejected postgres-it-0 postgres-config work_mem lots '[ "$(setting)" = 7MB ]'
 stop postgres-it-0
-# INT is the fast shutdown; TERM would be the smart one, which waits for every client.
-grep -q "received fast shutdown request" "$NODE_WORK/postgres-it-0.log" || fail "PostgreSQL did not get INT: $(tail -n 20 "$NODE_WORK/postgres-it-0.log")"
-grep -q "database system is shut down" "$NODE_WORK/postgres-it-0.log" || fail "PostgreSQL did not end in order: $(tail -n 20 "$NODE_WORK/postgres-it-0.log")"
-holds "an unmodified PostgreSQL is configured, reconfigured, spared what it would refuse, and stopped by its image's STOPSIGNAL, INT, restricted"
+# SIGINT requests a fast shutdown. SIGTERM would request a smart shutdown, which waits for every client.
+grep -q "received fast shutdown request" "$NODE_WORK/postgres-it-0.log" || fail "PostgreSQL did not receive SIGINT: $(tail -n 20 "$NODE_WORK/postgres-it-0.log")"
+grep -q "database system is shut down" "$NODE_WORK/postgres-it-0.log" || fail "PostgreSQL did not shut down gracefully: $(tail -n 20 "$NODE_WORK/postgres-it-0.log")"
+pass "unmodified PostgreSQL starts, reloads, survives an invalid edit and receives the image's STOPSIGNAL, SIGINT, in a restricted Pod"
 k delete -k "$NODE_WORK/postgres" --wait >/dev/null

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Builds Prometheus' blackbox exporter for the tests, once, and prints its path: a static program that reads its configuration again when it is
-# asked for /-/reload, as many do whose images have no shell.
+# Builds and caches the Prometheus blackbox exporter for the tests, and prints its path. The exporter is a static executable
+# that reloads its configuration on a request to /-/reload, like many programs whose images have no shell.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 module=github.com/prometheus/blackbox_exporter

@@ -1,29 +1,29 @@
-{{/* Which folders are in: the base and what is switched on. */}}
-{{- define "kubesup.folders" -}}
-{{- $on := list "base" -}}
+{{/* Returns the directories of the base and the enabled components, separated by commas. */}}
+{{- define "kubesup.directories" -}}
+{{- $enabled := list "base" -}}
 {{- with .Values.components -}}
-{{- if .leader }}{{ $on = append $on "leader" }}{{ end -}}
-{{- if .roleLabel }}{{ $on = append $on "role-label" }}{{ end -}}
-{{- if .readinessGate }}{{ $on = append $on "readiness-gate" }}{{ end -}}
-{{- if .events }}{{ $on = append $on "events" }}{{ end -}}
-{{- if .networkPolicy }}{{ $on = append $on "network-policy" }}{{ end -}}
+{{- if .leader }}{{ $enabled = append $enabled "leader" }}{{ end -}}
+{{- if .roleLabel }}{{ $enabled = append $enabled "role-label" }}{{ end -}}
+{{- if .readinessGate }}{{ $enabled = append $enabled "readiness-gate" }}{{ end -}}
+{{- if .events }}{{ $enabled = append $enabled "events" }}{{ end -}}
+{{- if .networkPolicy }}{{ $enabled = append $enabled "network-policy" }}{{ end -}}
 {{- end -}}
-{{- if .Values.binds }}{{ $on = append $on "binds" }}{{ end -}}
-{{- if .Values.secrets }}{{ $on = append $on "secrets" }}{{ end -}}
-{{- join "," $on -}}
+{{- if .Values.binds }}{{ $enabled = append $enabled "binds" }}{{ end -}}
+{{- if .Values.secrets }}{{ $enabled = append $enabled "secrets" }}{{ end -}}
+{{- join "," $enabled -}}
 {{- end -}}
 
-{{/* A Pod's spec with a component's patch laid over it, as kustomize does it: lists by name, the patch's entries first. Takes a
-     dict with `pod` and `patch`, and changes `pod`. */}}
-{{- define "kubesup.lay" -}}
+{{/* Applies a component's patch to a Pod spec, as kustomize does. Merges containers by name, and puts the patch's list
+     entries first. Takes a dict with `pod` and `patch`, and modifies `pod` in place. */}}
+{{- define "kubesup.patchPod" -}}
 {{- $pod := .pod -}}
 {{- range $key, $value := .patch -}}
 {{- if has $key (list "containers" "initContainers") -}}
-{{- $have := dict -}}
-{{- range default list (get $pod $key) }}{{ $_ := set $have .name . }}{{ end -}}
+{{- $existing := dict -}}
+{{- range default list (get $pod $key) }}{{ $_ := set $existing .name . }}{{ end -}}
 {{- range $value -}}
-{{- if hasKey $have .name -}}
-{{- $container := get $have .name -}}
+{{- if hasKey $existing .name -}}
+{{- $container := get $existing .name -}}
 {{- $_ := set $container "volumeMounts" (concat (default list .volumeMounts) (default list $container.volumeMounts)) -}}
 {{- if not $container.volumeMounts }}{{ $_ := unset $container "volumeMounts" }}{{ end -}}
 {{- $_ := mergeOverwrite $container (omit . "volumeMounts") -}}

@@ -1,23 +1,23 @@
-{{- /* The objects of ../monitoring, as objects.yaml has those of the other components. Each is switched on by itself: the Pods are the release's, rules and
-     dashboard are of all releases. */ -}}
+{{- /* Renders the objects of the monitoring component. Each object has its own switch, because the PodMonitor covers
+     one release while the rules and the dashboard cover all releases. */ -}}
 {{- $release := .Release.Name }}
 {{- $label := dict "app.kubernetes.io/name" $release }}
-{{- $on := .Values.monitoring }}
+{{- $monitoring := .Values.monitoring }}
 {{- $objects := list }}
-{{- if $on.podMonitor }}
+{{- if $monitoring.podMonitor }}
 {{- $object := fromYaml (.Files.Get "files/monitoring/pod-monitor.yaml") }}
-{{- $endpoint := mergeOverwrite (first $object.spec.podMetricsEndpoints) (deepCopy $on.endpoint) }}
-{{- $named := list }}
-{{- range default list .Values.workload.container.ports }}{{ $named = append $named .name }}{{ end }}
-{{- if not (has $endpoint.port $named) }}
-{{- fail (printf "monitoring.podMonitor: Prometheus would find nothing: give port 9631 the name %s in workload.container.ports" $endpoint.port) }}
+{{- $endpoint := mergeOverwrite (first $object.spec.podMetricsEndpoints) (deepCopy $monitoring.endpoint) }}
+{{- $portNames := list }}
+{{- range default list .Values.workload.container.ports }}{{ $portNames = append $portNames .name }}{{ end }}
+{{- if not (has $endpoint.port $portNames) }}
+{{- fail (printf "monitoring.podMonitor: cannot find the metrics port: name port 9631 %q in workload.container.ports" $endpoint.port) }}
 {{- end }}
-{{- /* Two monitors that choose the same Pod would have it scraped twice, and sums over its series would be wrong. */}}
+{{- /* Select only this release's Pods. If two monitors select a Pod, duplicate series inflate sums. */}}
 {{- $_ := merge $object.spec.selector.matchLabels $label }}
 {{- $objects = append $objects $object }}
 {{- end }}
-{{- if $on.rules }}{{ $objects = append $objects (fromYaml (.Files.Get "files/monitoring/rules.yaml")) }}{{ end }}
-{{- if $on.dashboard }}
+{{- if $monitoring.rules }}{{ $objects = append $objects (fromYaml (.Files.Get "files/monitoring/rules.yaml")) }}{{ end }}
+{{- if $monitoring.dashboard }}
 {{- range (fromYaml (.Files.Get "files/monitoring/kustomization.yaml")).configMapGenerator }}
 {{- $data := dict }}
 {{- range .files }}
@@ -30,7 +30,7 @@
 {{- end }}
 {{- range $object := $objects }}
 {{- $_ := set $object.metadata "name" (printf "%s-%s" $release $object.metadata.name) }}
-{{- $_ := set $object.metadata "labels" (mergeOverwrite (default dict $object.metadata.labels) $label $on.labels) }}
+{{- $_ := set $object.metadata "labels" (mergeOverwrite (default dict $object.metadata.labels) $label $monitoring.labels) }}
 ---
 {{ toYaml $object }}
 {{- end }}

@@ -1,4 +1,4 @@
-{{- /* The files of the kustomize base and components, with the release's name before every name that is theirs. */ -}}
+{{- /* Renders the objects of the kustomize base and components, and adds the release name to their names. */ -}}
 {{- $release := .Release.Name }}
 {{- $label := dict "app.kubernetes.io/name" $release }}
 {{- $watched := list "config" }}
@@ -8,12 +8,12 @@
 {{- range $watched }}{{ $configMaps = append $configMaps (printf "%s-%s" $release .) }}{{ end }}
 {{- $boundLeases := list }}
 {{- range .Values.binds }}{{ $boundLeases = append $boundLeases (printf "kubesup.%s.default" .) }}{{ end }}
-{{- range $folder := splitList "," (include "kubesup.folders" .) }}
-{{- range $path, $_ := $.Files.Glob (printf "files/%s/*.yaml" $folder) }}
+{{- range $directory := splitList "," (include "kubesup.directories" .) }}
+{{- range $path, $_ := $.Files.Glob (printf "files/%s/*.yaml" $directory) }}
 {{- range $text := regexSplit "(?m)^---$" ($.Files.Get $path) -1 }}
 {{- $object := fromYaml $text }}
 {{- $lease := printf "kubesup.%s-peers.default" $release }}
-{{- /* What belongs to no namespace is there once for all of them. */}}
+{{- /* Cluster-scoped objects also include the namespace in their names, to avoid collisions. */}}
 {{- $release := ternary (printf "%s-%s" $.Release.Namespace $release) $release (hasPrefix "ValidatingAdmission" $object.kind) }}
 {{- $name := printf "%s-%s" $release $object.metadata.name }}
 {{- $_ := set $object.metadata "labels" (merge (default dict $object.metadata.labels) $label) }}
@@ -24,7 +24,7 @@
 {{- else if eq $object.kind "Role" }}
 {{- range $object.rules }}
 {{- if has "configmaps" .resources }}{{ $_ := set . "resourceNames" $configMaps }}{{ end }}
-{{- if has "leases" .resources }}{{ $_ := set . "resourceNames" (ternary $boundLeases (list $lease) (eq $folder "binds")) }}{{ end }}
+{{- if has "leases" .resources }}{{ $_ := set . "resourceNames" (ternary $boundLeases (list $lease) (eq $directory "binds")) }}{{ end }}
 {{- if has "services" .resources }}{{ $_ := set . "resourceNames" $.Values.binds }}{{ end }}
 {{- if has "secrets" .resources }}{{ $_ := set . "resourceNames" $.Values.secrets }}{{ end }}
 {{- end }}
@@ -33,25 +33,25 @@
 {{- else if eq $object.kind "NetworkPolicy" }}
 {{- $_ := merge $object.spec.podSelector.matchLabels $label }}
 {{- if not (hasKey $.Values.workload.container "ports") }}
-{{- fail "components.networkPolicy: it would close the program's ports: name them in workload.container.ports ([] when there are none)" }}
+{{- fail "components.networkPolicy: the policy would block the program's ports: list them in workload.container.ports, or set it to [] if the program has no ports" }}
 {{- end }}
-{{- $own := list }}
+{{- $programPorts := list }}
 {{- range $.Values.workload.container.ports }}
-{{- if ne (int .containerPort) 9631 }}{{ $own = append $own (dict "protocol" (default "TCP" .protocol) "port" (default .containerPort .name)) }}{{ end }}
+{{- if ne (int .containerPort) 9631 }}{{ $programPorts = append $programPorts (dict "protocol" (default "TCP" .protocol) "port" (default .containerPort .name)) }}{{ end }}
 {{- end }}
 {{- with $.Values.monitoring }}
 {{- if and .podMonitor (not .namespace) }}
-{{- fail "monitoring.podMonitor: components.networkPolicy would shut Prometheus out: name its namespace in monitoring.namespace" }}
+{{- fail "monitoring.podMonitor: components.networkPolicy would block Prometheus: set monitoring.namespace to the namespace of Prometheus" }}
 {{- end }}
 {{- if .namespace }}
 {{- $prometheus := dict "namespaceSelector" (dict "matchLabels" (dict "kubernetes.io/metadata.name" .namespace)) }}
-{{- $kubesups := first $object.spec.ingress }}
-{{- $_ := set $kubesups "from" (append $kubesups.from $prometheus) }}
+{{- $supervisorRule := first $object.spec.ingress }}
+{{- $_ := set $supervisorRule "from" (append $supervisorRule.from $prometheus) }}
 {{- end }}
 {{- end }}
-{{- /* The second rule is the program's. Without ports it would open all of them. */}}
-{{- $_ := set (index $object.spec.ingress 1) "ports" $own }}
-{{- if not $own }}{{ $_ := set $object.spec "ingress" (slice $object.spec.ingress 0 1) }}{{ end }}
+{{- /* The second rule lists the program's ports. Remove the rule if the list is empty, because it would allow all ports. */}}
+{{- $_ := set (index $object.spec.ingress 1) "ports" $programPorts }}
+{{- if not $programPorts }}{{ $_ := set $object.spec "ingress" (slice $object.spec.ingress 0 1) }}{{ end }}
 {{- else if eq $object.kind "PodDisruptionBudget" }}
 {{- $_ := merge $object.spec.selector.matchLabels $label }}
 {{- else if eq $object.kind "ValidatingAdmissionPolicyBinding" }}
@@ -64,13 +64,13 @@
 {{- end }}
 {{- end }}
 {{- end }}
-{{- range $which := list "templates" "hooks" }}
-{{- with get $.Values $which }}
+{{- range $key := list "templates" "hooks" }}
+{{- with get $.Values $key }}
 ---
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: {{ $release }}-{{ $which }}
+  name: {{ $release }}-{{ $key }}
   labels: {{ toJson $label }}
 data:
   {{- toYaml . | nindent 2 }}

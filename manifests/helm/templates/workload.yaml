@@ -4,18 +4,18 @@
 {{- $annotations := dict "kubesup.dev/config" (printf "%s-config" $release) }}
 {{- if .Values.templates }}{{ $_ := set $annotations "kubesup.dev/templates" (printf "%s-templates" $release) }}{{ end }}
 {{- if .Values.hooks }}{{ $_ := set $annotations "kubesup.dev/hooks" (printf "%s-hooks" $release) }}{{ end }}
-{{- $container := mergeOverwrite (dict "name" "main" "image" (required "workload.image: which image runs?" $w.image)) (deepCopy $w.container) }}
+{{- $container := mergeOverwrite (dict "name" "main" "image" (required "workload.image is required: set it to the image of your program" $w.image)) (deepCopy $w.container) }}
 {{- with $w.args }}{{ $_ := set $container "args" . }}{{ end }}
 {{- $pod := mergeOverwrite (dict "serviceAccountName" (printf "%s-kubesup" $release) "enableServiceLinks" false) (deepCopy $w.pod) }}
 {{- $_ := set $pod "containers" (prepend (default list $pod.containers) $container) }}
-{{- /* The components that change the workload are patches of kustomize: the same ones are laid over it here. */}}
+{{- /* Apply the kustomize patches of the components that modify the workload. */}}
 {{- range $component := list "inject" "restricted" }}
 {{- if get $.Values.components $component }}
 {{- $kustomization := fromYaml ($.Files.Get (printf "files/%s/kustomization.yaml" $component)) }}
 {{- range $kustomization.patches }}
 {{- if eq .target.kind $w.kind }}
 {{- $patch := (fromYaml .patch).spec.template.spec }}
-{{- include "kubesup.lay" (dict "pod" $pod "patch" $patch) }}
+{{- include "kubesup.patchPod" (dict "pod" $pod "patch" $patch) }}
 {{- end }}
 {{- end }}
 {{- end }}

@@ -1,27 +1,29 @@
 'use strict';
-// Asks kubesup's own paths and shows what they say. What others have written (names, reasons, output) becomes text, never markup.
+// Fetches the status from kubesup's HTTP API and displays it. Untrusted data, such as names, reasons and hook output,
+// is always inserted as text and never as markup.
 
-// Milliseconds. Between two looks, since not all that is shown is a change; the same while nobody sees the page; for one answer.
-const EVERY = 5000, UNSEEN = 60000, PATIENCE = 10000;
-// From news to the look at it.
-const GAP = 100;
-// The stream says something every 15 s, if only that it is there.
-const SILENCE = 40000;
-// Seconds between two attempts while the connection is cut.
-const PAUSES = [1, 2, 4, 8, 15, 30];
-// Rows before there is a button for the rest.
-const ROWS = 15;
+// Polling intervals for a visible and a hidden page. Polling is necessary because the stream reports only history changes.
+const POLL_MS = 5000, HIDDEN_POLL_MS = 60000;
+const REQUEST_TIMEOUT_MS = 10000;
+// Delay between a stream event and the refresh.
+const DEBOUNCE_MS = 100;
+// The stream sends a heartbeat every 15 s.
+const STREAM_TIMEOUT_MS = 40000;
+// Delays between reconnection attempts.
+const BACKOFF_SECONDS = [1, 2, 4, 8, 15, 30];
+// Number of rows in a collapsed table.
+const MAX_ROWS = 15;
 
-let token = kept();
-let offset = 0; // of the clock there to the one here, in seconds
-let heard = Date.now(); // when there was an answer last
-let cut = null; // {since, attempts, next}
+let token = loadToken();
+let clockOffset = 0; // server clock minus browser clock, in seconds
+let lastResponseAt = Date.now();
+let outage = null; // {since, attempts, next}
 let stream = null;
-let looking = false, again = false, timer = 0, soon = 0;
+let refreshing = false, refreshPending = false, pollTimer = 0, debounceTimer = 0;
 
 const $ = id => document.getElementById(id);
 
-/* ---- Elements ---- */
+/* ---- DOM helpers ---- */
 
 function el(name, options, ...children) {
   const node = document.createElement(name);
@@ -32,306 +34,312 @@ function el(name, options, ...children) {
   return node;
 }
 
-const painted = {};
+const rendered = {};
 const expanded = new Set();
 
-/** Builds what is in a place anew when its data is new. What was open or had the focus there has it afterwards too. */
-function paint(id, data, build) {
+/** Rebuilds the content of an element if the data changed. Preserves the focus and open `details` elements. */
+function update(id, data, build) {
   const text = JSON.stringify([data, expanded.has(id)]);
-  if (painted[id] === text) return;
-  painted[id] = text;
-  const place = $(id);
-  const open = [...place.querySelectorAll('details[open]')].map(node => node.id);
-  const focus = place.contains(document.activeElement) && document.activeElement.id;
-  place.replaceChildren(...[build(data)].flat(9).filter(Boolean));
+  if (rendered[id] === text) return;
+  rendered[id] = text;
+  const container = $(id);
+  const open = [...container.querySelectorAll('details[open]')].map(node => node.id);
+  const focus = container.contains(document.activeElement) && document.activeElement.id;
+  container.replaceChildren(...[build(data)].flat(9).filter(Boolean));
   for (const id of open) $(id)?.setAttribute('open', '');
   if (focus) $(focus)?.focus();
 }
 
 function clear() {
-  for (const id of Object.keys(painted)) {
-    delete painted[id];
+  for (const id of Object.keys(rendered)) {
+    delete rendered[id];
     $(id).replaceChildren();
   }
 }
 
-/** Roles are said where a narrow window shows rows as blocks: browsers take them for no table then. */
-function table(label, heads, rows) {
+/** Builds a table. The ARIA roles are explicit because the narrow layout changes `display`, which removes the implicit roles. */
+function table(label, columns, rows) {
   return el('table', {role: 'table', 'aria-label': label},
-    el('thead', {role: 'rowgroup'}, el('tr', {role: 'row'}, heads.map(([text, kind]) => el('th', {role: 'columnheader', scope: 'col', class: kind}, text)))),
-    el('tbody', {role: 'rowgroup'}, rows.map(cells => el('tr', {role: 'row'}, cells.map((cell, at) => at === 0
-      ? el('th', {role: 'rowheader', scope: 'row', class: heads[at][1]}, cell)
-      : el('td', {role: 'cell', class: heads[at][1]}, cell))))));
+    el('thead', {role: 'rowgroup'}, el('tr', {role: 'row'}, columns.map(([text, kind]) => el('th', {role: 'columnheader', scope: 'col', class: kind}, text)))),
+    el('tbody', {role: 'rowgroup'}, rows.map(cells => el('tr', {role: 'row'}, cells.map((cell, index) => index === 0
+      ? el('th', {role: 'rowheader', scope: 'row', class: columns[index][1]}, cell)
+      : el('td', {role: 'cell', class: columns[index][1]}, cell))))));
 }
 
-/** The first rows, and a button for the rest of those that have come. */
-function some(id, rows, more, where) {
-  const rest = rows.length - ROWS;
-  const shown = expanded.has(id) || rest <= 0 ? rows : rows.slice(0, ROWS);
-  const button = rest > 0 && el('button', {id: `${id}-all`, class: 'plain', type: 'button', 'aria-expanded': String(expanded.has(id))},
+/** Returns the visible rows and a footer with an expand button and the number of rows that the server omitted. */
+function limitRows(id, rows, omitted, fullList) {
+  const excess = rows.length - MAX_ROWS;
+  const visible = expanded.has(id) || excess <= 0 ? rows : rows.slice(0, MAX_ROWS);
+  const button = excess > 0 && el('button', {id: `${id}-all`, class: 'plain', type: 'button', 'aria-expanded': String(expanded.has(id))},
     expanded.has(id) ? 'Show fewer' : `Show all ${rows.length}`);
   button && button.addEventListener('click', () => {
     expanded.has(id) ? expanded.delete(id) : expanded.add(id);
-    show();
+    render();
   });
-  return [shown, [button, more > 0 && el('p', {class: 'soft'}, `and ${more} more: ${where}`)]];
+  return [visible, [button, omitted > 0 && el('p', {class: 'muted'}, `${omitted} more not shown. For the full list, use ${fullList}`)]];
 }
 
-/** Lines, the first ones open. */
-function lines(id, all, first = 5) {
+/** Builds a list that collapses all lines after the first `limit`. */
+function lineList(id, lines, limit = 5) {
   const items = part => el('ul', null, part.map(line => el('li', null, line)));
-  return [items(all.slice(0, first)), all.length > first
-    && el('details', {id}, el('summary', {id: `${id}-more`}, `${all.length - first} more lines`), items(all.slice(first)))];
+  return [items(lines.slice(0, limit)), lines.length > limit
+    && el('details', {id}, el('summary', {id: `${id}-more`}, `${lines.length - limit} more lines`), items(lines.slice(limit)))];
 }
 
-/** It may be long and is to be reached by keys then. */
-const block = (label, all) => el('pre', {tabindex: 0, role: 'group', 'aria-label': label}, all.join('\n'));
-/** What is too long breaks between the parts of a path. */
-const parts = path => path.split(/(?<=[./])/).flatMap(part => [el('wbr'), part]);
+/** Builds a preformatted block that is focusable, so that keyboard users can scroll it. */
+const outputBlock = (label, lines) => el('pre', {tabindex: 0, role: 'group', 'aria-label': label}, lines.join('\n'));
+/** Allows line breaks between the segments of a path. */
+const breakablePath = path => path.split(/(?<=[./])/).flatMap(part => [el('wbr'), part]);
 const badge = (kind, text) => el('span', {class: `badge is-${kind}`}, text);
 const code = text => el('code', null, text);
 
-/* ---- Times ---- */
+/* ---- Time ---- */
 
-const now = () => Date.now() / 1000 + offset;
+const now = () => Date.now() / 1000 + clockOffset;
 
-function span(seconds) {
+function formatDuration(seconds) {
   const s = Math.max(0, seconds);
   if (s < 90) return `${Math.round(s)} s`;
   if (s < 5400) return `${Math.round(s / 60)} min`;
   return s < 129600 ? `${Math.round(s / 3600)} h` : `${Math.round(s / 86400)} days`;
 }
 
-/** A time that grows older by itself. */
-function since(at, after = '') {
-  const date = new Date(at * 1000);
-  return el('time', {datetime: date.toISOString(), title: date.toLocaleString(), 'data-at': at, 'data-after': after}, span(now() - at) + after);
+/** Builds an element with the time since a Unix timestamp. `updateAges` keeps the text current. */
+function age(timestamp, suffix = '') {
+  const date = new Date(timestamp * 1000);
+  return el('time', {datetime: date.toISOString(), title: date.toLocaleString(), 'data-timestamp': timestamp, 'data-suffix': suffix},
+    formatDuration(now() - timestamp) + suffix);
 }
 
-function age() {
+function updateAges() {
   for (const node of document.querySelectorAll('time')) {
-    const text = span(now() - node.dataset.at) + node.dataset.after;
+    const text = formatDuration(now() - node.dataset.timestamp) + node.dataset.suffix;
     if (node.textContent !== text) node.textContent = text;
   }
 }
 
-/* ---- What is shown ---- */
+/* ---- Sections ---- */
 
-let seen = null; // {status, members, config, health}
-let said = [false, 'kubesup', false];
+let snapshot = null; // {status, members, config, health}
+let lastReadiness = [false, 'kubesup', false];
 
 const PHASES = {
-  waiting: 'The program has not been started', initializing: 'The init hook runs', running: 'The program runs',
-  draining: 'The program serves on until its endpoints are gone', stopping: 'The program has been told to stop',
-  post_stop: 'The post-stop hook runs', backing_off: 'The program is down until its next start', finished: 'The program has ended',
+  waiting: 'The program has not started', initializing: 'The init hook is running', running: 'The program is running',
+  draining: 'The program is draining', stopping: 'The program is stopping',
+  post_stop: 'The post-stop hook is running', backing_off: 'The program is waiting to restart', finished: 'The program has exited',
 };
-const CHECKS = {
-  synced: 'Not everything has been seen yet', binds: 'Binds are not satisfied', rendered: 'Nothing is rendered',
-  running: 'The program does not run', healthy: 'The program is not healthy', fresh: 'The view of the cluster may be old',
-  accepted: 'Something newer is not in force', leader: 'Nobody leads',
+const CHECK_FAILURES = {
+  synced: 'The cluster state is not synced', binds: 'Binds are not satisfied', rendered: 'No configuration is rendered',
+  running: 'The program is not running', healthy: 'The program is not healthy', watches: 'The cluster state may be stale',
+  config: 'The latest change is not applied', leader: 'The group has no leader',
 };
-const DECISIONS = {
-  none: 'nothing to do', render_only: 'files written', reconfigure: 'reconfigure', restart: 'restart', start: 'first start',
-  reject: 'nothing written', stop: 'stop',
+const ACTIONS = {
+  none: 'none', render_only: 'write files', reconfigure: 'reconfigure', restart: 'restart', start: 'first start',
+  reject: 'reject', stop: 'stop',
 };
-const STATES = {applied: 'good', failed: 'bad', rejected: 'bad', pending: 'warn', superseded: 'soft'};
-const HEALTH = {OK: 'good', WARNING: 'warn', CRITICAL: 'bad', UNKNOWN: 'warn'};
+const LEADERSHIP_EVENTS = {acquired: 'Acquired leadership', stepped_down: 'Stepped down', lost: 'Lost leadership', new_leader: 'New leader'};
+const RESULT_STYLES = {applied: 'good', failed: 'bad', rejected: 'bad', pending: 'warn', superseded: 'muted'};
+const HEALTH_STYLES = {OK: 'good', WARNING: 'warn', CRITICAL: 'bad', UNKNOWN: 'warn'};
 
-function show() {
-  if (!seen) return;
-  const {status, members, config, health} = seen;
-  say(status.ready, status.service_group ?? 'kubesup', status.stopping);
-  paint('facts', [status.pod, status.version, status.started_at], facts);
-  paint('why', [status.checks, status.phase, status.pid, status.since, status.health, status.restart_count], why);
-  paint('changes', status.last_changes, changes);
-  paint('config', [config, status.configuration, status.revisions], configuration);
-  paint('health', [status.health, health], healthy);
-  paint('members', [members, status.revisions.in_force?.id, status.ready, status.watches.map(one => one.watch)], group);
-  paint('view', [status.watches, status.more_watches, status.warnings], view);
-  paint('routes', [status.service_group, token !== ''], routes);
-  age();
+function render() {
+  if (!snapshot) return;
+  const {status, members, config, health} = snapshot;
+  showReadiness(status.ready, status.service_group ?? 'kubesup', status.stopping);
+  update('metadata', [status.pod, status.version, status.started_at], metadataSection);
+  update('reasons', [status.checks, status.phase, status.pid, status.last_transition_at, status.health, status.restart_count], reasonsSection);
+  update('changes', status.last_changes, changesSection);
+  update('config', [config, status.configuration, status.revisions], configSection);
+  update('health', [status.health, health], healthSection);
+  update('members', [members, status.revisions.current?.id, status.ready, status.watches.map(entry => entry.watch)], membersSection);
+  update('watches', [status.watches, status.omitted_watches, status.warnings], watchesSection);
+  update('routes', [status.service_group, token !== ''], routesSection);
+  updateAges();
 }
 
-/** The verdict, in words, in colour, and on the tab. */
-function say(ready, name, stopping) {
-  said = [ready, name, stopping];
-  const word = (ready ? 'READY' : 'NOT READY') + (stopping ? ', STOPPING' : '');
-  const old = cut ? `Was ${word}` : word;
-  if ($('word').textContent !== old) $('word').textContent = old;
-  const kind = cut ? 'old' : ready ? 'good' : 'bad';
-  $('verdict').className = kind;
+/** Shows the readiness in the banner, the tab title and the tab icon. */
+function showReadiness(ready, name, stopping) {
+  lastReadiness = [ready, name, stopping];
+  const label = (ready ? 'READY' : 'NOT READY') + (stopping ? ', STOPPING' : '');
+  const text = outage ? `Last known: ${label}` : label;
+  if ($('readiness').textContent !== text) $('readiness').textContent = text;
+  const kind = outage ? 'stale' : ready ? 'good' : 'bad';
+  $('banner').className = kind;
   $('name').textContent = name;
-  document.title = `${{good: '✓', bad: '✗', old: '?'}[kind]} ${name}`;
+  document.title = `${{good: '✓', bad: '✗', stale: '?'}[kind]} ${name}`;
   const shape = {
     good: '<circle cx="8" cy="8" r="7" fill="#2da44e"/>',
     bad: '<circle cx="8" cy="8" r="7" fill="#d1242f"/><path d="M4 8h8" stroke="#fff" stroke-width="3"/>',
-    old: '<circle cx="8" cy="8" r="5.5" fill="none" stroke="#8b949e" stroke-width="3"/>',
+    stale: '<circle cx="8" cy="8" r="5.5" fill="none" stroke="#8b949e" stroke-width="3"/>',
   }[kind];
   const icon = `data:image/svg+xml,${encodeURIComponent(`<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 16 16">${shape}</svg>`)}`;
   if ($('icon').href !== icon) $('icon').href = icon;
 }
 
-function facts([pod, version, started]) {
-  return [['Pod', pod], ['kubesup', version], ['up', started && since(started)]]
-    .filter(([, fact]) => fact)
-    .map(([name, fact]) => el('div', null, el('dt', null, name), el('dd', null, fact)));
+function metadataSection([pod, version, startedAt]) {
+  return [['Pod', pod], ['kubesup', version], ['Uptime', startedAt && age(startedAt)]]
+    .filter(([, value]) => value)
+    .map(([name, value]) => el('div', null, el('dt', null, name), el('dd', null, value)));
 }
 
-function why([checks, phase, pid, started, health, restarts]) {
+function reasonsSection([checks, phase, pid, startedAt, health, restarts]) {
   const failed = checks.filter(check => !check.ok);
-  failed.sort((a, b) => b.gating - a.gating);
+  failed.sort((a, b) => b.required - a.required);
   return [
     el('p', null, PHASES[phase] ?? phase,
-      pid && [' as ', code(`pid ${pid}`)], pid && started && [' for ', since(started)],
-      `, health is ${health}`, restarts > 0 && `, ${restarts} ${restarts === 1 ? 'restart' : 'restarts'} after failures`, '.'),
+      pid && [' (', code(`pid ${pid}`), startedAt && [', started ', age(startedAt, ' ago')], ')'],
+      `. Health is ${health}.`, restarts > 0 && ` Unplanned restarts: ${restarts}.`),
     failed.map(check => el('div', {class: 'problem'},
-      el('p', {class: check.gating ? 'is-bad' : 'is-warn'}, el('strong', null, CHECKS[check.name] ?? check.name), !check.gating && ' (does not make it unready)'),
-      el('div', null, lines(`why-${check.name}`, check.reasons)))),
-    el('ul', {class: 'checks', 'aria-label': 'Checks'}, checks.map(check =>
-      el('li', {class: check.ok ? 'is-good' : check.gating ? 'is-bad' : 'is-warn'}, `${check.ok ? '✓' : '✗'} ${check.name}`))),
+      el('p', {class: check.required ? 'is-bad' : 'is-warn'}, el('strong', null, CHECK_FAILURES[check.name] ?? check.name), !check.required && ' (does not affect readiness)'),
+      el('div', null, lineList(`reasons-${check.name}`, check.reasons)))),
+    el('ul', {class: 'checks', 'aria-label': 'Readiness checks'}, checks.map(check =>
+      el('li', {class: check.ok ? 'is-good' : check.required ? 'is-bad' : 'is-warn'}, `${check.ok ? '✓' : '✗'} ${check.name}`))),
   ];
 }
 
-function changes(all) {
-  if (!all.length) return el('p', {class: 'soft'}, 'Nothing has happened yet.');
-  return table('Last changes', [['When', 'thin'], ['What', 'wide'], ['Done', ''], ['Result', 'thin']], all.map(change => [
-    since(change.at, ' ago'),
-    [!change.lead && !change.changed.length && el('div', null, change.cause), change.lead && el('div', null, `Lead ${change.lead.what.replace('_', ' ')}`,
-      change.lead.pod && ` by ${change.lead.pod}`, change.lead.term != null && `, term ${change.lead.term}`, change.lead.why && `: ${change.lead.why}`),
-    objects(change.changed), files(change),
-    change.result.problems.length > 0 && el('div', {class: 'problem'}, lines(`problems-${change.id}`, change.result.problems, 1))],
-    [change.hooks.every(run => run.hook !== change.decision) && el('div', null, DECISIONS[change.decision] ?? change.decision), change.hooks.map((run, at) => hook(`hook-${change.id}-${at}`, run))],
-    badge(STATES[change.result.state] ?? 'soft', change.result.state),
+function changesSection(changes) {
+  if (!changes.length) return el('p', {class: 'muted'}, 'No changes yet.');
+  return table('Recent changes', [['Time', 'compact'], ['Change', 'wide'], ['Action', ''], ['Result', 'compact']], changes.map(change => [
+    age(change.last_seen_at, ' ago'),
+    [!change.leadership && !change.changed.length && el('div', null, change.cause), change.leadership && leadershipChange(change.leadership),
+    changedObjects(change.changed), changedFiles(change),
+    change.result.errors.length > 0 && el('div', {class: 'problem'}, lineList(`errors-${change.id}`, change.result.errors, 1))],
+    [change.hooks.every(run => run.hook !== change.action) && el('div', null, ACTIONS[change.action] ?? change.action), change.hooks.map((run, index) => hookRun(`hook-${change.id}-${index}`, run))],
+    badge(RESULT_STYLES[change.result.state] ?? 'muted', change.result.state),
   ]));
 }
 
-/** Each object once, with its keys. */
-function objects(changed) {
-  const by = new Map();
-  for (const {object, key, change} of changed) {
-    by.set(object, [...by.get(object) ?? [], [key, change]]);
-  }
-  return [...by].map(([object, keys]) => el('div', null, object, ': ',
-    keys.map(([key, change], at) => [at > 0 && ', ', key && [code(key), ' '], el('small', null, change)])));
+function leadershipChange({event, pod, term, reason}) {
+  return el('div', null, LEADERSHIP_EVENTS[event] ?? event, pod && `: ${pod}`, term != null && `, term ${term}`, reason && ` (${reason})`);
 }
 
-function files({files, id}) {
+/** Groups the changed keys by object. */
+function changedObjects(changed) {
+  const keysByObject = new Map();
+  for (const {object, key, change} of changed) {
+    keysByObject.set(object, [...keysByObject.get(object) ?? [], [key, change]]);
+  }
+  return [...keysByObject].map(([object, keys]) => el('div', null, object, ': ',
+    keys.map(([key, change], index) => [index > 0 && ', ', key && [code(key), ' '], el('small', null, change)])));
+}
+
+function changedFiles({files, id}) {
   if (!files.length) return null;
-  const names = files.map(name => el('div', {class: 'soft'}, code(name)));
+  const names = files.map(name => el('div', {class: 'muted'}, code(name)));
   if (files.length < 3) return names;
   return el('details', {id: `files-${id}`}, el('summary', {id: `files-${id}-more`}, `${files.length} files`), names);
 }
 
-function hook(id, run) {
-  const took = run.milliseconds == null ? (run.hook === 'run' ? 'started' : 'runs') : run.milliseconds < 1000 ? `${run.milliseconds} ms` : span(run.milliseconds / 1000);
-  const end = run.code == null || run.code === 0 ? null : el('span', {class: 'is-bad'}, `, code ${run.code}`);
-  const line = [code(run.hook), ` ${took}`, end];
-  if (!run.output.length) return el('div', {class: 'whole'}, line);
-  return el('details', {id}, el('summary', {id: `${id}-more`, class: 'whole'}, line), block(`Output of ${run.hook}`, run.output));
+function hookRun(id, run) {
+  const duration = run.duration_ms == null ? (run.hook === 'run' ? 'started' : 'running')
+    : run.duration_ms < 1000 ? `${run.duration_ms} ms` : formatDuration(run.duration_ms / 1000);
+  const failure = run.exit_code == null || run.exit_code === 0 ? null : el('span', {class: 'is-bad'}, `, status ${run.exit_code}`);
+  const line = [code(run.hook), ` ${duration}`, failure];
+  if (!run.output.length) return el('div', {class: 'nowrap'}, line);
+  return el('details', {id}, el('summary', {id: `${id}-more`, class: 'nowrap'}, line), outputBlock(`Output of ${run.hook}`, run.output));
 }
 
-function configuration([config, {incarnation, drifted}, {candidate, in_force: inForce}]) {
-  const revision = inForce && el('p', {class: 'note soft'}, 'Revision ', code(inForce.id), ' in force for ', since(inForce.since),
-    candidate && candidate.id !== inForce.id && ['; the newest, ', code(candidate.id), ', is not'], '.');
-  const changed = drifted.length > 0 && el('div', {class: 'problem note'}, el('p', {class: 'is-warn'}, el('strong', null, 'Files that somebody else has changed')), el('div', null, lines('drifted', drifted)));
-  if (!config) return [revision, changed, el('p', {class: 'soft'}, 'Withheld: HAB_FEAT_REDACT_HTTP is set.')];
-  if (!config.values.length) return [revision, changed, el('p', {class: 'soft'}, incarnation ? 'It has no values.' : 'None is in force yet.')];
-  const [rows, rest] = some('config', config.values, config.more_values, 'kubesup config --explain');
-  return [revision, changed, table('Configuration', [['Key', 'mono third'], ['Value', 'mono third'], ['From', 'soft wide']],
-    rows.map(({path, value, from}) => [parts(path), value, parts(from)])), rest];
+function configSection([config, {generation, drifted}, {latest, current}]) {
+  const revision = current && el('p', {class: 'spaced muted'}, 'Revision ', code(current.id), ' became current ', age(current.since, ' ago'),
+    latest && latest.id !== current.id && ['. The latest revision, ', code(latest.id), ', is not applied'], '.');
+  const drift = drifted.length > 0 && el('div', {class: 'problem spaced'}, el('p', {class: 'is-warn'}, el('strong', null, 'Files changed by another process')), el('div', null, lineList('drifted', drifted)));
+  if (!config) return [revision, drift, el('p', {class: 'muted'}, 'Redacted because HAB_FEAT_REDACT_HTTP is set.')];
+  if (!config.values.length) return [revision, drift, el('p', {class: 'muted'}, generation ? 'The configuration is empty.' : 'No configuration has been accepted yet.')];
+  const [rows, footer] = limitRows('config', config.values, config.omitted_values, 'kubesup config --explain');
+  return [revision, drift, table('Configuration', [['Key', 'mono third'], ['Value', 'mono third'], ['Source', 'muted wide']],
+    rows.map(({path, value, source}) => [breakablePath(path), value, breakablePath(source)])), footer];
 }
 
-function healthy([word, output]) {
-  const texts = [['stdout', output?.stdout], ['stderr', output?.stderr]].filter(([, text]) => text?.trim());
-  return [el('p', {class: 'note'}, badge(HEALTH[word] ?? 'warn', word), !texts.length && el('span', {class: 'soft'}, ' The last check has said nothing.')),
-    texts.map(([name, text]) => {
-      const all = text.trimEnd().split('\n');
-      return [el('p', {class: 'soft'}, all.length > ROWS ? `The end of ${name}` : name), block(`${name} of the last check`, all.slice(-ROWS))];
+function healthSection([health, output]) {
+  const streams = [['stdout', output?.stdout], ['stderr', output?.stderr]].filter(([, text]) => text?.trim());
+  return [el('p', {class: 'spaced'}, badge(HEALTH_STYLES[health] ?? 'warn', health), !streams.length && el('span', {class: 'muted'}, ' No health check output.')),
+    streams.map(([name, text]) => {
+      const lines = text.trimEnd().split('\n');
+      return [el('p', {class: 'muted'}, lines.length > MAX_ROWS ? `${name} (last ${MAX_ROWS} lines)` : name), outputBlock(`${name} of the last health check`, lines.slice(-MAX_ROWS))];
     })];
 }
 
 /** Shows the command that lists the revision of every member. */
 function revisionsHint(watches) {
   const service = watches.map(watch => watch.match(/^EndpointSlices of Service (\S+)$/)?.[1]).find(Boolean);
-  return service && el('p', {class: 'soft'}, 'To compare the revisions of all members, run ', code(`kubesup status --service ${service}`));
+  return service && el('p', {class: 'muted'}, 'To compare the revisions of all members, run ', code(`kubesup status --service ${service}`));
 }
 
-function group([body, revision, ready, watches]) {
-  const alone = watches.length === 0;
-  if (!body) return el('p', {class: 'soft'}, 'Withheld: HAB_FEAT_REDACT_HTTP is set.');
-  const all = [...body.members].sort((a, b) => a.name.localeCompare(b.name, 'en', {numeric: true}));
-  if (!all.length) return el('p', {class: 'soft'}, 'None has been seen yet.');
-  // Without a cluster nobody else says how this one does. In one it may take a moment until it is listed as ready.
-  const state = member => member.terminating ? 'terminating' : member.ready || (member.is_me && ready && alone) ? 'ready'
-    : member.is_me && ready ? 'unlisted' : 'not ready';
-  const count = ['ready', 'unlisted', 'not ready', 'terminating'].map(word => [all.filter(member => state(member) === word).length, word]);
-  // Of many those that somebody looks for come first.
-  const telling = member => member.is_me || member.role === 'leader' || state(member) !== 'ready';
-  if (all.length > ROWS && !expanded.has('members')) all.sort((a, b) => telling(b) - telling(a));
-  const [rows, rest] = some('members', all, body.more_members, '/census');
-  const roles = all.some(member => member.role);
-  const heads = [['Name', ''], ['Address', 'mono'], ...roles ? [['Role', 'thin']] : [], ['State', 'thin']];
-  return [el('p', {class: 'note soft'}, count.filter(([many]) => many).map(([many, word]) => `${many} ${word}`).join(', ')),
-    table('Members', heads, rows.map(member => [
-      [member.name, member.is_me && el('small', null, ' this Pod', revision && [', ', code(revision)])],
-      el('span', {class: member.address.length > 15 ? null : 'whole'}, member.address),
-      ...roles ? [member.role === 'leader' ? el('strong', null, 'leader') : member.role ?? ''] : [],
-      badge({ready: 'good', unlisted: 'warn', terminating: 'soft'}[state(member)] ?? 'bad', state(member)),
-    ])), rest, all.length > 1 && revisionsHint(watches)];
+function membersSection([body, revision, ready, watches]) {
+  const localMode = watches.length === 0;
+  if (!body) return el('p', {class: 'muted'}, 'Redacted because HAB_FEAT_REDACT_HTTP is set.');
+  const members = [...body.members].sort((a, b) => a.name.localeCompare(b.name, 'en', {numeric: true}));
+  if (!members.length) return el('p', {class: 'muted'}, 'No members found yet.');
+  // In local mode, no controller publishes this Pod's readiness. In a cluster, the EndpointSlice can lag behind /readyz.
+  const state = member => member.terminating ? 'terminating' : member.ready || (member.is_self && ready && localMode) ? 'ready'
+    : member.is_self && ready ? 'endpoint pending' : 'not ready';
+  const counts = ['ready', 'endpoint pending', 'not ready', 'terminating'].map(label => [members.filter(member => state(member) === label).length, label]);
+  // A collapsed table starts with this Pod, the leader and the members that are not ready.
+  const important = member => member.is_self || member.role === 'leader' || state(member) !== 'ready';
+  if (members.length > MAX_ROWS && !expanded.has('members')) members.sort((a, b) => important(b) - important(a));
+  const [rows, footer] = limitRows('members', members, body.omitted_members, '/census');
+  const hasRoles = members.some(member => member.role);
+  const columns = [['Name', ''], ['Address', 'mono'], ...hasRoles ? [['Role', 'compact']] : [], ['State', 'compact']];
+  return [el('p', {class: 'spaced muted'}, counts.filter(([count]) => count).map(([count, label]) => `${count} ${label}`).join(', ')),
+    table('Members', columns, rows.map(member => [
+      [member.name, member.is_self && el('small', null, ' this Pod', revision && [', ', code(revision)])],
+      el('span', {class: member.address.length > 15 ? null : 'nowrap'}, member.address),
+      ...hasRoles ? [member.role === 'leader' ? el('strong', null, 'leader') : member.role ?? ''] : [],
+      badge({ready: 'good', 'endpoint pending': 'warn', terminating: 'muted'}[state(member)] ?? 'bad', state(member)),
+    ])), footer, members.length > 1 && revisionsHint(watches)];
 }
 
-function view([watches, more, warnings]) {
-  const said = warnings.length > 0 && el('div', {class: 'problem note'}, el('p', {class: 'is-warn'}, el('strong', null, 'Warnings')), el('div', null, lines('warnings', warnings)));
-  if (!watches.length) return [said, el('p', {class: 'soft'}, 'Manifests are read here; no cluster is watched.')];
-  const heard = watch => watch.age_seconds == null ? badge('warn', 'never') : `${span(watch.age_seconds)} ago`;
-  return [said, table('Watches', [['Watch', ''], ['Heard', 'thin']], watches.map(watch => [
-    [watch.watch, watch.trouble && el('div', {class: 'is-bad'}, watch.trouble)], heard(watch),
-  ])), more > 0 && el('p', {class: 'soft'}, `and ${more} more`)];
+function watchesSection([watches, omitted, warnings]) {
+  const warningList = warnings.length > 0 && el('div', {class: 'problem spaced'}, el('p', {class: 'is-warn'}, el('strong', null, 'Warnings')), el('div', null, lineList('warnings', warnings)));
+  if (!watches.length) return [warningList, el('p', {class: 'muted'}, 'kubesup reads local manifests and does not watch a cluster.')];
+  const lastContact = watch => watch.age_seconds == null ? badge('warn', 'never') : `${formatDuration(watch.age_seconds)} ago`;
+  return [warningList, table('Watches', [['Watch', ''], ['Last contact', 'compact']], watches.map(watch => [
+    [watch.watch, watch.error && el('div', {class: 'is-bad'}, watch.error)], lastContact(watch),
+  ])), omitted > 0 && el('p', {class: 'muted'}, `${omitted} more not shown`)];
 }
 
-/** A link cannot send a token. */
-function routes([name, locked]) {
-  const words = name?.match(/^([^.@]+)\.([^.@]+)(?:@(.+))?$/)?.slice(1).filter(Boolean).map(encodeURIComponent);
-  const own = words ? [`/services/${words.join('/')}`] : [];
-  const paths = ['/readyz?verbose', '/v1/status', '/v1/history', '/v1/members', '/v1/config', '/services', ...own, '/census', '/butterfly', '/metrics'];
-  if (!locked) return paths.map(path => el('a', {href: `.${path}`}, path));
-  const forget = el('button', {id: 'forget', class: 'plain', type: 'button'}, 'Forget the token');
+/** Lists the API paths. If a token is in use, the paths are plain text, because a link cannot send the token. */
+function routesSection([name, hasToken]) {
+  const segments = name?.match(/^([^.@]+)\.([^.@]+)(?:@(.+))?$/)?.slice(1).filter(Boolean).map(encodeURIComponent);
+  const servicePaths = segments ? [`/services/${segments.join('/')}`] : [];
+  const paths = ['/readyz?verbose', '/v1/status', '/v1/history', '/v1/members', '/v1/config', '/services', ...servicePaths, '/census', '/butterfly', '/metrics'];
+  if (!hasToken) return paths.map(path => el('a', {href: `.${path}`}, path));
+  const forget = el('button', {id: 'forget', class: 'plain', type: 'button'}, 'Forget token');
   forget.addEventListener('click', () => {
-    keep('');
-    look();
+    saveToken('');
+    refresh();
   });
   return [paths.map(path => el('span', null, path)), forget];
 }
 
-/* ---- Who may see it ---- */
+/* ---- Authentication ---- */
 
-function kept() {
+function loadToken() {
   try {
     return sessionStorage.getItem('token') ?? '';
   } catch {
-    return ''; // a browser that keeps nothing
+    return ''; // Session storage is disabled.
   }
 }
 
-function keep(text) {
+function saveToken(text) {
   token = text;
   try {
     text ? sessionStorage.setItem('token', text) : sessionStorage.removeItem('token');
-  } catch { /* it is in memory */ }
+  } catch { /* The token remains in memory. */ }
 }
 
-/** Without the token there is the verdict, which a probe sees too, and nothing that was there before. */
-async function lock(tried) {
-  const ready = (await ask('/readyz')).ok;
+/** Removes all data from the page and shows the token form. The readiness stays visible, because /readyz needs no token. */
+async function lock(sentToken) {
+  const ready = (await request('/readyz')).ok;
   stream?.abort();
-  seen = null;
+  snapshot = null;
   clear();
-  $('all').hidden = true;
-  say(ready, 'kubesup', false);
-  // Another one may have been typed meanwhile.
-  if (tried && tried === token) {
-    $('wrong').textContent = 'That is not the token.';
-    keep('');
+  $('content').hidden = true;
+  showReadiness(ready, 'kubesup', false);
+  // The user may have entered another token during the request.
+  if (sentToken && sentToken === token) {
+    $('token-error').textContent = 'Invalid token.';
+    saveToken('');
   }
   if ($('lock').hidden) {
     $('lock').hidden = false;
@@ -341,128 +349,129 @@ async function lock(tried) {
 
 $('lock').addEventListener('submit', event => {
   event.preventDefault();
-  $('wrong').textContent = '';
-  keep($('token').value);
+  $('token-error').textContent = '';
+  saveToken($('token').value);
   $('token').value = '';
-  look();
+  refresh();
 });
 
-/* ---- Asking ---- */
+/* ---- Requests ---- */
 
-/** From where the page is, which behind `kubectl proxy` is not the top. The token is bytes to kubesup, and a header has one character for each. */
-function ask(path, signal = AbortSignal.timeout(PATIENCE)) {
+/** Fetches a path relative to the page, because `kubectl proxy` adds a path prefix. */
+function request(path, signal = AbortSignal.timeout(REQUEST_TIMEOUT_MS)) {
+  // kubesup compares the token's UTF-8 bytes, and fetch sends each character of a header as a single byte.
   const bytes = String.fromCharCode(...new TextEncoder().encode(token));
   return fetch(`.${path}`, {signal, cache: 'no-store', headers: token ? {Authorization: `Bearer ${bytes}`} : {}});
 }
 
-async function look() {
-  clearTimeout(timer);
-  if (looking) {
-    again = true;
+async function refresh() {
+  clearTimeout(pollTimer);
+  if (refreshing) {
+    refreshPending = true;
     return;
   }
-  looking = true;
+  refreshing = true;
   try {
-    await see();
-    heard = Date.now();
-    timer = setTimeout(look, document.hidden ? UNSEEN : EVERY);
-    cut = null;
-    $('cut').hidden = true;
+    await loadSnapshot();
+    lastResponseAt = Date.now();
+    pollTimer = setTimeout(refresh, document.hidden ? HIDDEN_POLL_MS : POLL_MS);
+    outage = null;
+    $('outage').hidden = true;
   } catch (error) {
-    lose(error);
+    onConnectionLost(error);
   }
-  looking = false;
-  const missed = again && !cut;
-  again = false;
-  if (missed) look();
-  if (cut || !seen) return;
-  show();
-  follow();
+  refreshing = false;
+  const repeat = refreshPending && !outage;
+  refreshPending = false;
+  if (repeat) refresh();
+  if (outage || !snapshot) return;
+  render();
+  watchChanges();
 }
 
-async function see() {
-  const tried = token;
-  const answer = await ask('/v1/status');
-  const there = Date.parse(answer.headers.get('date'));
-  if (there) offset = Math.round((there - Date.now()) / 1000);
-  if (answer.status === 401) return lock(tried);
-  if (!answer.ok) throw new Error(`it answers ${answer.status}`);
-  const status = await answer.json();
-  // Another kubesup has another page, which knows what that one says.
-  if (seen && seen.status.version !== status.version) location.reload();
-  const json = async path => (await ask(path)).json();
-  const own = status.service_group?.split(/[.@]/).map(encodeURIComponent).join('/');
+async function loadSnapshot() {
+  const sentToken = token;
+  const response = await request('/v1/status');
+  const serverTime = Date.parse(response.headers.get('date'));
+  if (serverTime) clockOffset = Math.round((serverTime - Date.now()) / 1000);
+  if (response.status === 401) return lock(sentToken);
+  if (!response.ok) throw new Error(`unexpected HTTP status ${response.status}`);
+  const status = await response.json();
+  // The API of another kubesup version can differ, so load the page of that version.
+  if (snapshot && snapshot.status.version !== status.version) location.reload();
+  const json = async path => (await request(path)).json();
+  const servicePath = status.service_group?.split(/[.@]/).map(encodeURIComponent).join('/');
   const [members, config, health] = await Promise.all([
     json('/v1/members'), json('/v1/config'),
-    status.configuration.incarnation ? json(`/services/${own}/health`).catch(() => null) : null,
+    status.configuration.generation ? json(`/services/${servicePath}/health`).catch(() => null) : null,
   ]);
-  seen = {status, members, config, health};
+  snapshot = {status, members, config, health};
   $('lock').hidden = true;
-  $('all').hidden = false;
+  $('content').hidden = false;
 }
 
-/** Whatever the stream says is a reason to look. */
-async function follow() {
+/** Refreshes the page whenever /v1/watch sends data. */
+async function watchChanges() {
   if (stream || document.hidden) return;
-  const mine = stream = new AbortController();
-  let silence = 0;
-  const alive = () => {
-    clearTimeout(silence);
-    silence = setTimeout(() => mine.abort(new Error('it is silent')), SILENCE);
+  const controller = stream = new AbortController();
+  let idleTimer = 0;
+  const resetIdleTimer = () => {
+    clearTimeout(idleTimer);
+    idleTimer = setTimeout(() => controller.abort(new Error('the watch stream timed out')), STREAM_TIMEOUT_MS);
   };
   try {
-    alive();
-    const answer = await ask('/v1/watch', mine.signal);
-    if (answer.ok) {
-      live(true);
-      for (const reader = answer.body.getReader(); ;) {
-        alive();
-        if ((await reader.read()).done) throw new Error('it has ended the connection');
-        // A storm of changes is no storm of questions.
-        soon ||= setTimeout(() => {
-          soon = 0;
-          look();
-        }, GAP);
+    resetIdleTimer();
+    const response = await request('/v1/watch', controller.signal);
+    if (response.ok) {
+      showLive(true);
+      for (const reader = response.body.getReader(); ;) {
+        resetIdleTimer();
+        if ((await reader.read()).done) throw new Error('the server closed the watch stream');
+        // Combine a burst of changes into a single refresh.
+        debounceTimer ||= setTimeout(() => {
+          debounceTimer = 0;
+          refresh();
+        }, DEBOUNCE_MS);
       }
     }
   } catch (error) {
-    if (seen && !cut && !document.hidden) lose(error);
+    if (snapshot && !outage && !document.hidden) onConnectionLost(error);
   } finally {
-    clearTimeout(silence);
+    clearTimeout(idleTimer);
     stream = null;
-    live(false);
+    showLive(false);
   }
 }
 
-function live(on) {
+function showLive(on) {
   $('live').className = on ? 'on' : '';
-  $('live').textContent = on ? 'live' : cut || !seen ? '' : `every ${EVERY / 1000} s`;
+  $('live').textContent = on ? 'live' : outage || !snapshot ? '' : `polling every ${POLL_MS / 1000} s`;
 }
 
-/** What is shown stays, and says that it is old. */
-function lose(error) {
+/** Marks the displayed data as stale and schedules a retry with backoff and jitter. */
+function onConnectionLost(error) {
   console.warn(`kubesup: ${error.message}`);
   stream?.abort();
-  const attempts = cut ? cut.attempts + 1 : 0;
-  const pause = PAUSES[Math.min(attempts, PAUSES.length - 1)] * (0.8 + Math.random() * 0.4);
-  cut = {since: cut?.since ?? heard, attempts, next: Date.now() + pause * 1000};
-  clearTimeout(timer);
-  timer = setTimeout(look, pause * 1000);
-  live(false);
-  tell();
-  say(...said);
+  const attempts = outage ? outage.attempts + 1 : 0;
+  const delay = BACKOFF_SECONDS[Math.min(attempts, BACKOFF_SECONDS.length - 1)] * (0.8 + Math.random() * 0.4);
+  outage = {since: outage?.since ?? lastResponseAt, attempts, next: Date.now() + delay * 1000};
+  clearTimeout(pollTimer);
+  pollTimer = setTimeout(refresh, delay * 1000);
+  showLive(false);
+  showOutage();
+  showReadiness(...lastReadiness);
 }
 
-function tell() {
-  if (!cut) return;
-  const lost = `Connection lost. What is shown is of ${new Date(cut.since).toLocaleTimeString()}`;
-  const next = Math.max(0, Math.ceil((cut.next - Date.now()) / 1000));
-  $('cut').hidden = false;
-  // Told once, and not each second again.
-  if ($('lost').textContent !== lost) $('lost').textContent = lost;
-  $('next').textContent = `, ${span((Date.now() - cut.since) / 1000)} ago; ${looking ? 'trying again …' : `next attempt in ${next} s`}`;
+function showOutage() {
+  if (!outage) return;
+  const message = `Connection lost. Showing data from ${new Date(outage.since).toLocaleTimeString()}`;
+  const retryIn = Math.max(0, Math.ceil((outage.next - Date.now()) / 1000));
+  $('outage').hidden = false;
+  // Screen readers announce every write to an alert, so write only if the text changed.
+  if ($('outage-message').textContent !== message) $('outage-message').textContent = message;
+  $('retry').textContent = ` (${formatDuration((Date.now() - outage.since) / 1000)} ago). ${refreshing ? 'Reconnecting…' : `Retrying in ${retryIn} s.`}`;
 }
 
-setInterval(tell, 1000);
-document.addEventListener('visibilitychange', () => document.hidden ? stream?.abort() : look());
-look();
+setInterval(showOutage, 1000);
+document.addEventListener('visibilitychange', () => document.hidden ? stream?.abort() : refresh());
+refresh();

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# A volume that stands still, as a network's does when its server is away: probes are answered, the program runs on and ends when it is told
-# to, and an edit is in force when the volume goes on.
+# Freezes kubesup's volume to simulate a network volume with an unreachable server. kubesup must respond to probes, keep the
+# program running, stop the program on SIGTERM, and apply a pending edit after the volume recovers.
 #
-#   tests/node/frozen.sh KUBESUP     as root, in a mount namespace of its own
+#   tests/node/frozen-volume.sh KUBESUP     requires root and a separate mount namespace
 set -euo pipefail
 kubesup=$(realpath "$1")
 work=$(mktemp -d)
@@ -17,14 +17,14 @@ cleanup() {
 }
 trap cleanup EXIT
 fail() {
-  echo "FAILED: beside a volume that stands still: $*" >&2
+  echo "FAILED: frozen volume: $*" >&2
   tail -n 20 "$work/log" >&2
   exit 1
 }
-await() { # what, seconds, shell condition
+await() { # DESCRIPTION SECONDS CONDITION
   local deadline=$((SECONDS + $2))
   until eval "$3" >/dev/null 2>&1; do
-    [ $SECONDS -lt $deadline ] || fail "$1: not within $2 s"
+    [ $SECONDS -lt $deadline ] || fail "timed out after $2 s waiting until $1"
     sleep 0.02
   done
 }
@@ -43,35 +43,35 @@ edit() { printf 'text = "%s"\n' "$1" >"$package/next" && mv "$package/next" "$pa
 edit one
 "$kubesup" run --name frozen -f "$package" --root "$volume" --listen-http 127.0.0.1:0 --health-check-interval 1 >"$work/output" 2>"$work/log" &
 pid=$!
-await "HTTP" 10 'grep -q "serving HTTP" "$work/log"'
+await "the HTTP server starts" 10 'grep -q "serving HTTP" "$work/log"'
 address=$(sed -n 's/.*serving HTTP.*address="\{0,1\}\([0-9.:]*\).*/\1/p' "$work/log" | head -1)
-await "the program runs" 10 '[ "$(curl -s "$address/readyz")" = ok ]'
+await "the program is running" 10 '[ "$(curl -s "$address/readyz")" = ok ]'
 program=$(cat "$volume/svc/frozen/PID")
 
-probe() { # for so many seconds
-  local until=$((SECONDS + $1)) took
+probe() { # SECONDS
+  local until=$((SECONDS + $1)) latency
   while [ $SECONDS -lt $until ]; do
-    took=$(curl -s --max-time 2 -o "$work/answer" -w '%{time_total}' "$address/livez") || fail "no answer to a probe"
-    awk -v took="$took" 'BEGIN { exit !(took < 0.1) }' || fail "a probe took $took s"
+    latency=$(curl -s --max-time 2 -o "$work/response" -w '%{time_total}' "$address/livez") || fail "no response to a probe"
+    awk -v latency="$latency" 'BEGIN { exit !(latency < 0.1) }' || fail "a probe took $latency s"
     sleep 0.02
   done
 }
 fsfreeze --freeze "$volume"
 edit two
 probe 4
-grep -q "files are still being written to" "$work/log" || fail "the log does not say what is waited for"
-kill -0 "$program" || fail "the program has ended"
+grep -q "still writing files to" "$work/log" || fail "the log does not report the blocked write"
+kill -0 "$program" || fail "the program has exited"
 fsfreeze --unfreeze "$volume"
-await "the edit is in force when the volume goes on" 1 'grep -q "has two" "$work/output"'
+await "the edit is applied after the volume recovers" 1 'grep -q "has two" "$work/output"'
 
 fsfreeze --freeze "$volume"
 edit three
 sleep 0.5
 kill -TERM "$pid"
-await "the program ends when it is told to" 2 '! kill -0 "$program"'
+await "the program exits after SIGTERM" 2 '! kill -0 "$program"'
 fsfreeze --unfreeze "$volume"
 status=0
 wait "$pid" || status=$?
 pid=
-[ $status = 0 ] || [ $status = 143 ] || fail "kubesup ended with $status"
-echo "ok - beside a volume that stands still probes are answered, the program goes on and ends when it is told to, and an edit waits"
+[ $status = 0 ] || [ $status = 143 ] || fail "kubesup exited with status $status"
+echo "ok - with a frozen volume, probes succeed, the program keeps running and stops on SIGTERM, and edits are deferred"
