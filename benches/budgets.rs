@@ -54,7 +54,7 @@ fn main() {
     let selected = parts
         .into_iter()
         .filter(|(name, _)| filter.is_none_or(|filter| name == filter));
-    if let Some(others) = std::env::var_os("KUBESUP_BESIDE").filter(|others| !others.is_empty()) {
+    if let Some(others) = std::env::var_os("KUBESUP_COMPARE").filter(|others| !others.is_empty()) {
         // Skip `idle`, because a request count of zero has no ratio.
         let timed = selected.filter(|(name, _)| *name != "idle");
         return comparison::compare(

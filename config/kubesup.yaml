@@ -1,259 +1,284 @@
-# kubesup's own settings and their defaults; what has none stands as a comment, with an example. One flat mapping; durations have
-# units (500ms, 30s, 5m, 1h). Made from the table of settings by `KUBESUP_WRITE_DOCS=1 cargo test --lib settings_file`.
+# kubesup settings and their default values. Settings without a default are commented out and show an example.
+# The file is a flat mapping. Durations require a unit: 500ms, 30s, 5m or 1h.
 #
-# The same keys, in the same spelling, are flags (--group blue), environment variables (KUBESUP_GROUP=blue) and annotations
-# (kubesup.dev/group: blue), which are read at the start; what is otherwise says so. Precedence, lowest first: these defaults, the
-# file of --config, the own Pod, the environment, flags.
+# Unless noted otherwise, you can also set each key with a flag (--group blue), an environment variable
+# (KUBESUP_GROUP=blue) or a Pod annotation (kubesup.dev/group: blue), and kubesup reads the value only at startup.
+# In order of increasing precedence: defaults, the --config file, the Pod, environment variables, flags.
+#
+# Generated from the settings table by `KUBESUP_WRITE_DOCS=1 cargo test settings_file`.
 
-# The package directory: default.toml, hooks/ and config/. No annotation.
+# Package directory that contains default.toml, hooks/ and config/. Not available as an annotation.
 # package: /pkg
 
-# Takes default.toml, hooks/ and config/ from DIR instead of the package, for developing. No annotation.
+# Directory that overrides the package's default.toml, hooks/ and config/, for development. Not available as an
+# annotation.
 # config-from: /src/pkg
 
-# Where rendered files go: DIR/svc/NAME/. In local mode $XDG_RUNTIME_DIR/kubesup, else ./.kubesup. No annotation.
+# Root directory for runtime files. kubesup writes rendered files to DIR/svc/NAME/. In local mode, the default is
+# $XDG_RUNTIME_DIR/kubesup, or ./.kubesup if that variable is not set. Not available as an annotation.
 root: /kubesup
 
-# The configuration layer above the environment; else ROOT/user/NAME/config/user.toml. It is followed while kubesup runs, and may
-# come and go. No annotation.
+# TOML file that overrides configuration values from the environment [default: ROOT/user/NAME/config/user.toml]. kubesup
+# watches the file, so you can create, edit or delete it at any time. Not available as an annotation.
 # user-toml: /config/user.toml
 
-# Where what a start without the API server needs is kept; else ROOT/cache; none: nowhere. That is the Pod, the members, and the
-# ConfigMaps and Secrets that the program has taken over. It helps where the directory outlives the container, as an emptyDir
-# does. No annotation.
+# Cache directory for starting without the API server, or "none" to disable [default: ROOT/cache]. The cache contains
+# the Pod, the members, and the ConfigMaps and Secrets that the program has applied. Use a directory that survives
+# container restarts, such as an emptyDir volume. Not available as an annotation.
 # cache: /kubesup/cache
 
-# How long a start waits for an API server that is slow before it begins with what was kept. No annotation.
-offline-after: 10s
+# Time to wait for a slow API server at startup before starting from the cache. Not available as an annotation.
+offline-timeout: 10s
 
-# Secrets are kept on a disk too; else in memory alone, where the cache is on a tmpfs. An emptyDir with medium: Memory is one. No
-# annotation.
+# Allow caching Secrets on disk. If false, Secrets are cached only if the cache directory is on a tmpfs. An emptyDir
+# volume with medium: Memory is a tmpfs. Not available as an annotation.
 cache-secrets: false
 
-# What is larger is not kept, such as 32Mi. Bytes, or with Ki, Mi, Gi. No annotation.
-cache-max: 32Mi
+# Maximum size of the cached state. A larger state is not cached. Specify a number of bytes with an optional Ki, Mi or
+# Gi suffix. Not available as an annotation.
+cache-max-size: 32Mi
 
-# How often an API server that refuses connections is looked for. The Pods find it spread over this time once it is back: 1s suits
-# some hundred of them, 4s a thousand. Where one that is there fails, the pauses grow from 1s to 30s. No annotation.
+# Interval between connection attempts while the API server refuses connections. When the API server returns, Pods
+# reconnect at different times within this interval. Use 1s for a few hundred Pods and 4s for a thousand. If the API
+# server is reachable but requests fail, kubesup uses a backoff from 1s to 30s instead. Not available as an annotation.
 reconnect-period: 4s
 
-# Where HTTP listens, such as 9631 or 127.0.0.1:9631; none disables it. [::]:9631, :9631 and 9631 are both address families, and
-# IPv4 alone where there is no IPv6. In local mode 127.0.0.1:9631. No annotation.
+# Port or address for the HTTP API, such as 9631 or 127.0.0.1:9631, or "none" to disable. [::]:9631, :9631 and 9631
+# listen on IPv4 and IPv6, or only on IPv4 if IPv6 is unavailable. In local mode, the default is 127.0.0.1:9631. Not
+# available as an annotation.
 listen-http: "[::]:9631"
 
-# The private key for HTTPS, in PEM; needs --certs. No annotation.
+# PEM file with the private key for HTTPS. Requires --certs. Not available as an annotation.
 # key: /tls/tls.key
 
-# The certificate chain for HTTPS, in PEM; needs --key. No annotation.
+# PEM file with the certificate chain for HTTPS. Requires --key. Not available as an annotation.
 # certs: /tls/tls.crt
 
-# Only clients with a certificate of these authorities, in PEM; needs --key and --certs. No annotation.
+# PEM file with CA certificates. If set, clients must present a certificate signed by one of these CAs. Requires --key
+# and --certs. Not available as an annotation.
 # ca-certs: /tls/ca.crt
 
-# The service's name.
+# Service name. Defaults to the Pod's app.kubernetes.io/name label, then to the name of the package, the Pod's owner or
+# the Pod.
 # name: web
 
-# The service's group.
+# Group name. The service group is NAME.GROUP.
 group: default
 
-# The organisation: the service group is NAME.GROUP@ORG then.
+# Habitat organization. If set, the service group is NAME.GROUP@ORG.
 # org: acme
 
-# standalone or leader. With leader one member of the group leads, by a Lease.
+# Group topology: "standalone" or "leader". With "leader", the members of the group use a Lease to elect a leader.
 topology: standalone
 
-# strict or relaxed. With strict, binds that are not satisfied hold back the first start.
+# Whether the first start waits for binds: "strict" (wait) or "relaxed" (do not wait). With "strict", kubesup starts the
+# program only after all binds are satisfied.
 binding-mode: strict
 
-# Services that this one needs: NAME:[NAMESPACE/]SERVICE[.GROUP], and more after commas.
+# Services that the program depends on, as a comma-separated list of NAME:[NAMESPACE/]SERVICE[.GROUP].
 # bind: db:postgres
 
-# The Service whose EndpointSlices are the peers. Without one the group is the own Pod alone.
+# Kubernetes Service whose endpoints are the members of the group [default: the Pod's spec.subdomain]. Without a
+# Service, this Pod is the only member.
 # service: web
 
-# ConfigMaps that are the live configuration, lowest first; NAME? may be missing. No flag and no variable: it follows the Pod.
+# ConfigMaps with configuration values, in order of increasing precedence. NAME? is optional, and label:KEY=VALUE
+# selects by label. Not available as a flag or environment variable. Changes to the annotation apply while kubesup runs.
 # config: web-config,web-local?
 
-# Secrets that are live configuration above the ConfigMaps, lowest first; NAME? may be missing. No flag and no variable: it
-# follows the Pod.
+# Secrets with configuration values, in order of increasing precedence. Secrets override ConfigMaps. NAME? is optional.
+# Not available as a flag or environment variable. Changes to the annotation apply while kubesup runs.
 # secrets: web-passwords
 
-# ConfigMaps whose keys are hooks. No flag and no variable: it follows the Pod.
+# ConfigMaps whose keys add or replace hooks. Not available as a flag or environment variable. Changes to the annotation
+# apply while kubesup runs.
 # hooks: web-hooks
 
-# ConfigMaps whose keys are files of config/; NAME=DIR puts them in a sub-directory. No flag and no variable: it follows the Pod.
+# ConfigMaps whose keys add or replace templates in config/. NAME=DIR puts the templates in a subdirectory. Not
+# available as a flag or environment variable. Changes to the annotation apply while kubesup runs.
 # templates: web-templates
 
-# ConfigMaps, or Secrets as secret/NAME, whose keys are service files; NAME? may be missing. No flag and no variable: it follows
-# the Pod.
+# ConfigMaps (NAME) or Secrets (secret/NAME) whose keys are written unchanged to files/. NAME? is optional. Not
+# available as a flag or environment variable. Changes to the annotation apply while kubesup runs.
 # files: secret/web-tls
 
-# ConfigMaps, or Secrets as secret/NAME, whose keys are environment variables; PREFIX_=NAME, VARIABLE=NAME/KEY. No flag and no
-# variable: it follows the Pod.
+# ConfigMaps (NAME) or Secrets (secret/NAME) whose keys become environment variables. PREFIX_=NAME adds a prefix, and
+# VARIABLE=NAME/KEY selects a single key. Not available as a flag or environment variable. Changes to the annotation
+# apply while kubesup runs.
 # env: web-env
 
-# Modes of rendered files and service files, such as app.conf=0640,tls/*=0600. Else 0740 in config/ and 0640 in files/. A path is
-# below one of the two, and * in it is any text without a slash; the last that fits counts.
+# Permissions for rendered files and service files, such as app.conf=0640,tls/*=0600. The default mode is 0740 in
+# config/ and 0640 in files/. Paths are relative to either directory, and * matches any characters except a slash. The
+# last matching pattern takes precedence.
 # file-modes: app.conf=0640,tls/*=0600
 
-# Links from where the program looks for its files, such as app.conf=/etc/app/app.conf. Made before the start: a file below
-# config/, or files/NAME for a service file, and an absolute path, whose directory has to be there.
+# Symbolic links to create at PATH that point to a rendered FILE, such as app.conf=/etc/app/app.conf. kubesup creates
+# the links before it starts the program. FILE is relative to config/, or is files/NAME for a service file. PATH must be
+# absolute, and its parent directory must exist.
 # link: app.conf=/etc/app/app.conf
 
-# true: such a link takes the place of a file that is there.
+# Replace an existing file at the path of a link.
 link-replace: false
 
-# How long the check hook may take. A hook that takes longer than it may is killed.
+# Timeout for the check hook. kubesup kills any hook that exceeds its timeout.
 check-timeout: 60s
 
-# How often the health check runs. One that is not Ok is repeated after at most 30 s.
+# Interval between health checks. If the result is not OK, the next check runs within 30 seconds.
 health-check-interval: 30s
 
-# How long a health check may take.
+# Timeout for each health check.
 health-check-timeout: 60s
 
-# What tells the program of a change, in place of the hook: signal:HUP, http://:PORT/PATH (a POST) or exec:COMMAND. A status from
-# 200 to 299 is well; the exit codes of a command mean what those of the hook mean.
+# Method for reloading the program, instead of the reconfigure hook: signal:HUP, http://:PORT/PATH (POST) or
+# exec:COMMAND. A 2xx response indicates success. For exec:, exit status 0 is success and 3 requests a restart.
 # reconfigure: signal:HUP
 
-# How long the reconfigure hook, or what takes its place, may take.
+# Timeout for the reconfigure hook, or for the method in the reconfigure setting.
 reconfigure-timeout: 60s
 
-# How long the file-updated hook may take.
+# Timeout for the file-updated hook.
 file-updated-timeout: 60s
 
-# How often the suitability hook runs.
+# Interval between runs of the suitability hook.
 suitability-interval: 10s
 
-# How long the suitability hook may take.
+# Timeout for the suitability hook.
 suitability-timeout: 5s
 
-# How long the post-stop hook may take.
+# Timeout for the post-stop hook.
 post-stop-timeout: 60s
 
-# The first pause before a restart after a failure.
+# Initial backoff before restarting a failed program.
 service-min-backoff-period: 1s
 
-# The longest pause before a restart after a failure. Up to it the pauses grow, with chance in them.
+# Maximum backoff before restarting a failed program. The delay grows with jitter up to this value.
 service-max-backoff-period: 30s
 
-# A run longer than this resets the backoff.
+# Time that the program must run before the restart backoff resets.
 service-restart-cooldown-period: 300s
 
-# How many failures in which time end kubesup, such as 5/5m; or unlimited. It ends with the program's exit code, so that
-# CrashLoopBackOff and alerts work.
+# Exit after N program failures within DURATION, or "unlimited". kubesup exits with the program's exit status, so that
+# Kubernetes reports CrashLoopBackOff and your alerts fire.
 restart-budget: 5/5m
 
-# What the end of the main process means: restart or exit. With exit kubesup ends with its code, as a Job wants it.
+# Action when the main process exits: "restart" or "exit". With "exit", kubesup exits with the status of the main
+# process, as a Job requires.
 on-exit: restart
 
-# How long the main process may take to stop; else what the grace period leaves.
+# Time to wait for the main process to stop before sending SIGKILL. Defaults to the package's shutdown timeout, or to
+# the rest of the Pod's grace period.
 # shutdown-timeout: 8s
 
-# A signal that means stop, besides TERM, INT, QUIT and the Pod's own.
+# Additional signal that stops the service. SIGTERM, SIGINT, SIGQUIT and the container's stop signal always do.
 # stop-signal: USR1
 
-# Exit codes of the program to end with as others, such as 143=0. A code alone becomes 0.
+# Map the program's exit codes to other exit codes, such as 143=0. A code without =CODE maps to 0.
 # remap-exit: 143
 
-# Who of the program gets signals: process, or group; else process for a command, group for a run hook. Docker, Kubernetes and
-# tini signal the process, Habitat its group.
-# signal-to: process
+# Target of signals sent to the program: "process" or "group" (its process group) [default: process for a command, group
+# for a run hook]. Docker, Kubernetes and tini signal the process. Habitat signals the process group.
+# signal-target: process
 
-# Signals that the program gets as others, such as TERM=QUIT; none drops one.
+# Replace signals before they reach the program, such as TERM=QUIT. SIGNAL=none drops a signal.
 # rewrite-signal: TERM=QUIT
 
-# Where the reason of the end is written, for kubectl describe pod; none: nowhere. The last lines of output are there too. Without
-# this key /dev/termination-log, if it is there and can be written. No annotation.
+# File for the termination message that kubectl describe pod shows, or "none" to disable [default:
+# /dev/termination-log]. The message contains the reason for the exit and the last lines of output. kubesup uses the
+# default file only if it exists and is writable. Not available as an annotation.
 # termination-log: /dev/termination-log
 
-# Render, run, end with the program's exit code: for Jobs and init containers. Then on-exit is exit. No annotation.
+# Render the files, run the program once and exit with its status. Use for Jobs and init containers. Implies on-exit:
+# exit. Not available as an annotation.
 once: false
 
-# The program gets kubesup's terminal, and with it ctrl-C. For a container with tty: true; job control works too. No annotation.
+# Attach the program to kubesup's terminal, so that it receives Ctrl-C. Use in a container with tty: true. Job control
+# is supported. Not available as an annotation.
 tty: false
 
-# Where the program's output goes: pass (through kubesup) or inherit. Of what is passed kubesup keeps the last.
-output: pass
+# Handling of the program's output: "pipe" (forward through kubesup) or "inherit" (write directly to kubesup's stdout
+# and stderr). With "pipe", kubesup retains the last lines of output.
+output: pipe
 
-# What the program reads: inherit (kubesup's own stdin) or null (nothing). Without this key inherit with once and a command after
-# --, and with output: inherit; else null. A terminal is for tty; hooks read nothing.
+# Standard input of the program: "inherit" (kubesup's stdin) or "null" (no input). The default is "inherit" if output is
+# "inherit", or if you use once with a command after --. Otherwise, the default is "null". To attach a terminal, use
+# tty. Hooks receive no input.
 # stdin: inherit
 
-# How lines are shown: plain (the program's byte for byte), habitat (prefixed lines) or json. In plain the lines of hooks have
-# their name; in json each line is an object, kubesup's own too.
+# Output format: "plain" (program output unmodified), "habitat" (prefixed lines) or "json". With "plain", hook output is
+# prefixed with the hook's name. With "json", every line is a JSON object, including kubesup's own logs.
 log-format: plain
 
-# Who hooks and the program run as: names or numbers. Without this key whom the package names, and without that kubesup's own
-# user.
+# User and optional group that run the program and its hooks, as names or numeric IDs. Defaults to the user that the
+# package specifies, or to the user that runs kubesup.
 # user: nobody
 
-# A check in place of the hook: http://:PORT/PATH, tcp://:PORT or exec:COMMAND. A status from 200 to 399 is well; the exit codes
-# of a command mean what those of the hook mean.
+# Health check to use instead of the health-check hook: http://:PORT/PATH, tcp://:PORT or exec:COMMAND. An HTTP status
+# from 200 to 399 indicates success. For exec:, the exit status has the same meaning as for the hook.
 # health-check: tcp://:5432
 
-# How many failures in a row count. So many make a check of the settings CRITICAL and, of the hook too, are a failure for
-# on-health-failure.
+# Number of consecutive failed health checks that triggers the on-health-failure action. A check in the health-check
+# setting reports WARNING until this threshold, and then CRITICAL. Results of the hook are reported immediately.
 health-check-threshold: 3
 
-# How long after its start the program is checked first.
+# Delay between the start of the program and the first health check.
 health-check-start-delay: 0s
 
-# What failures in a row mean: nothing or restart.
-on-health-failure: nothing
+# Action when failed health checks reach the threshold: "ignore" or "restart".
+on-health-failure: ignore
 
-# How long the post-run hook may take; without it there is no limit.
+# Timeout for the post-run hook [default: no timeout].
 # post-run-timeout: 5m
 
-# How long the init and install hooks may take; without it there is no limit.
+# Timeout for the init and install hooks [default: no timeout].
 # init-timeout: 5m
 
-# How long the program serves on after its endpoints are gone, before it is stopped. By then kube-proxy and load balancers have
-# followed.
-drain-linger: 3s
+# Time to keep the program running during shutdown after the Pod is removed from the Service's endpoints. The delay
+# gives kube-proxy and load balancers time to stop sending traffic.
+drain-delay: 3s
 
-# How long a stop waits for the endpoints to go, lingering included; 0s: not at all.
-drain-max: 10s
+# Maximum time that shutdown waits for endpoint removal, including the drain delay. 0s disables draining.
+drain-timeout: 10s
 
-# A lead whose renewals nobody has seen for this long is vacant. It has to be longer than renew-deadline + demotion-timeout +
-# margin. These times are the same for every member of a group.
+# Time without an observed renewal after which the Lease expires. Must be greater than renew-deadline + demotion-timeout
+# + lease-safety-margin. Use the same Lease timing settings for all members of a group.
 lease-duration: 15s
 
-# A leader gives up when its last successful renewal is this long ago.
+# Time since the last successful renewal after which the leader loses leadership.
 renew-deadline: 10s
 
-# Between two renewals of a lead.
+# Interval between Lease renewals.
 renew-period: 5s
 
-# Between two tries of a renewal that failed; also how long one may take.
+# Interval between retries of a failed Lease renewal, and the timeout for each attempt.
 retry-period: 2s
 
-# How long giving up a lead may take; then the program is killed.
+# Time allowed for demoting the program before kubesup kills it.
 demotion-timeout: 3s
 
-# What pauses, the kill and the drift of clocks may take within one lease.
-margin: 1s
+# Allowance for process pauses, kill latency and clock drift within one lease duration.
+lease-safety-margin: 1s
 
-# What a lost lead means: demote the program, or kill it. With demote it is rendered without the lead, and killed only when that
-# takes too long.
+# Action on the program when leadership is lost: "demote" or "kill". With "demote", kubesup renders and applies the
+# follower configuration, and kills the program only if that exceeds demotion-timeout.
 on-lost-lease: demote
 
-# Keeps the own Pod's label kubesup.dev/role at leader or follower. So a Service can select the leader. Needs the right to patch
-# Pods (manifests/role-label).
+# Set this Pod's kubesup.dev/role label to "leader" or "follower". A Service can use the label to select the leader.
+# Requires permission to patch Pods (see manifests/role-label).
 role-label: false
 
-# false: no Events are written on the own Pod, and none is tried. Without the right to them each start has one refused. While the
-# Pod's annotations cannot be read, that is told all the same.
+# Record Kubernetes Events on this Pod. Set to false if the Pod has no permission to create Events, to avoid a rejected
+# request at each startup. An annotation cannot disable Events while kubesup cannot read the Pod's annotations.
 events: true
 
-# Changes are coalesced until nothing changed for this long.
-settle-quiet: 50ms
+# Time to wait for further changes before applying a change.
+debounce: 50ms
 
-# Changes are coalesced for at most this long.
-settle-max: 500ms
+# Maximum time that debouncing can delay a change.
+debounce-max: 500ms
 
-# ConfigMaps and Secrets with different kubesup.dev/revision wait for each other for at most this long.
-settle-revision: 60s
+# Maximum time to wait for all ConfigMaps and Secrets with a kubesup.dev/change-set annotation to have the same value.
+change-set-timeout: 60s
 
-# true: a missing value in a template is an error. Habitat renders an empty string.
+# Treat undefined values in templates as errors. By default, an undefined value renders as an empty string, as in
+# Habitat.
 strict: false

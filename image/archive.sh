@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Writes an OCI image archive of files, without a daemon: the same files give the same bytes, whoever packs them, where and
-# when. `docker load`, `podman load`, `skopeo copy oci-archive:` and `ctr images import` read it.
+# Writes a reproducible OCI image archive without a container daemon. You can import the archive with `docker load`,
+# `podman load`, `skopeo copy oci-archive:` or `ctr images import`.
 #
 #   image/archive.sh ARCHIVE NAME ARCHITECTURE ENTRYPOINT [PATH=FILE[:MODE]]... [--user UID] [--env NAME=VALUE] [--stop-signal NAME]
 #
-# FILE may be a directory. Prints the digest of the manifest, by which a registry knows the image.
+# FILE may be a directory. Prints the manifest digest, which identifies the image in a registry.
 set -euo pipefail
 export LC_ALL=C
 umask 022
@@ -25,20 +25,20 @@ while [ $# -gt 0 ]; do
   esac
   path=${1%%=*} file=${1#*=} mode=
   case $file in *:0[0-7][0-7][0-7]) mode=${file##*:} file=${file%:*} ;; esac
-  [ -e "$file" ] || [ -L "$file" ] || { echo "cannot pack $name: $file is not there" >&2; exit 1; }
+  [ -e "$file" ] || [ -L "$file" ] || { echo "cannot pack $name: $file does not exist" >&2; exit 1; }
   mkdir -p "$root/$(dirname "$path")"
   cp -rP --preserve=mode "$file" "$root/$path"
   if [ -n "$mode" ]; then chmod "$mode" "$root/$path"; fi
   shift
 done
 
-# The bits that the checkout or the umask decides are settled: everybody reads, who executes is kept.
+# Normalize the modes, which depend on the checkout and the umask. Preserve only the execute permission.
 find "$root" -type d -exec chmod 755 {} +
 find "$root" -type f ! -perm -100 -exec chmod 644 {} +
 find "$root" -type f -perm -100 -exec chmod 755 {} +
 pack=(tar --format=ustar --sort=name --mtime=@0 --owner=0 --group=0 --numeric-owner)
 
-blob() { # of standard input: prints its digest and size
+blob() { # Stores standard input as a blob, and prints its digest and size.
   cat >"$work/blob"
   local digest size
   digest=$(sha256sum "$work/blob" | cut -d' ' -f1)
@@ -47,7 +47,7 @@ blob() { # of standard input: prints its digest and size
   echo "$digest $size"
 }
 
-json() { # a JSON string
+json() { # Prints the argument as a JSON string.
   local text=${1//\\/\\\\}
   printf '"%s"' "${text//\"/\\\"}"
 }
@@ -66,7 +66,7 @@ read -r manifest manifest_size < <(printf '{"schemaVersion":2,"mediaType":"appli
 printf '{"imageLayoutVersion":"1.0.0"}' >"$work/oci/oci-layout"
 printf '{"schemaVersion":2,"mediaType":"application/vnd.oci.image.index.v1+json","manifests":[{"mediaType":"application/vnd.oci.image.manifest.v1+json","digest":"sha256:%s","size":%s,"platform":{"architecture":%s,"os":"linux"},"annotations":{"io.containerd.image.name":%s,"org.opencontainers.image.ref.name":%s}}]}' \
   "$manifest" "$manifest_size" "$(json "$architecture")" "$(json "$name")" "$(json "${name##*:}")" >"$work/oci/index.json"
-# Docker's own image store reads this beside it, and refuses an archive without.
+# Docker's classic image store requires manifest.json in addition to the OCI index.
 printf '[{"Config":"blobs/sha256/%s","RepoTags":[%s],"Layers":["blobs/sha256/%s"]}]' "$config" "$(json "$name")" "$layer" >"$work/oci/manifest.json"
 chmod -R u=rwX,go=rX "$work/oci"
 "${pack[@]}" -C "$work/oci" -cf "$work/archive.tar" blobs index.json manifest.json oci-layout

@@ -336,7 +336,7 @@ fn pod_may_acquire_renew_release_and_bid() {
     election.reset("", 3, &json!({"kubesup.dev/bids": format!("4 3@{OTHER}")}));
     election.assert_allowed(&json!({"metadata": {"annotations": {"kubesup.dev/bids": both}}}));
     election.reset(&identity, 4, &json!({"kubesup.dev/transfer": "4 web-1"}));
-    election.assert_allowed(&json!({"metadata": {"annotations": {"kubesup.dev/fence": "4 77"}}, "spec": {"renewTime": time}}));
+    election.assert_allowed(&json!({"metadata": {"annotations": {"kubesup.dev/acquire-version": "4 77"}}, "spec": {"renewTime": time}}));
     election.assert_allowed(&json!({"metadata": {"annotations": {"kubesup.dev/released-term": "4"}}, "spec": {"holderIdentity": ""}}));
     election.reset(&identity.replace("/x", "/earlier"), 4, &json!({}));
     election.assert_allowed(&json!({"metadata": {"annotations": {"kubesup.dev/released-term": "4"}}, "spec": {"holderIdentity": ""}}));
@@ -347,7 +347,7 @@ fn pod_may_acquire_renew_release_and_bid() {
 fn pod_cannot_change_foreign_entries_or_request_transfer() {
     let election = Election::new();
     let identity = election.identity();
-    election.reset(OTHER, 3, &json!({"kubesup.dev/fence": "3 7", "note": "people's", "kubesup.dev/bids": format!("4 3@{OTHER}")}));
+    election.reset(OTHER, 3, &json!({"kubesup.dev/acquire-version": "3 7", "note": "people's", "kubesup.dev/bids": format!("4 3@{OTHER}")}));
     let annotate = |name: &str, value: Value| json!({"metadata": {"annotations": {name: value}}});
     let another = "only its own Pod as the Lease holder";
     for holder in ["web-1/main/u-1/y", "web-0/main/another/x", "$(id)/main/u/x"] {
@@ -399,7 +399,7 @@ fn pod_cannot_change_foreign_entries_or_request_transfer() {
             "cannot request a transfer",
         ),
         (
-            annotate("kubesup.dev/fence", json!("3 9")),
+            annotate("kubesup.dev/acquire-version", json!("3 9")),
             "cannot change the acquire version or released term",
         ),
         (

@@ -27,7 +27,8 @@ fn namespace() -> Namespace<'static> {
 }
 
 fn object(name: &str, change_set: Option<&str>, data: Value) -> Value {
-    let annotations = change_set.map_or(json!({}), |value| json!({"kubesup.dev/revision": value}));
+    let annotations =
+        change_set.map_or(json!({}), |value| json!({"kubesup.dev/change-set": value}));
     json!({"metadata": {"name": name, "annotations": annotations}, "data": data})
 }
 
@@ -86,7 +87,7 @@ fn startup_waits_for_change_set_until_timeout() {
     let package = package();
     let start = |timeout: &str| {
         let kubesup = namespace.kubesup().package(package.path());
-        kubesup.flag("--settle-revision", timeout).start()
+        kubesup.flag("--change-set-timeout", timeout).start()
     };
     let kubesup = start("1h");
     let report = kubesup.wait_readyz("waiting for ConfigMap");

@@ -132,8 +132,8 @@ fn invalid_manifests_report_all_findings_with_suggestions() {
         [
             ("unknown-variable", 7),
             ("unknown-annotation", 10),
-            ("probe-waits", 17),
-            ("right-missing", 13),
+            ("probe-deadlock", 17),
+            ("permission-missing", 13),
             ("object-missing", 10),
             ("service-missing", 10),
             ("no-readiness-probe", 15),
@@ -148,7 +148,7 @@ fn invalid_manifests_report_all_findings_with_suggestions() {
             .iter()
             .any(|rule| finding["rule"] == *rule);
         assert!(
-            has_inline_suggestion || finding["remedy"].is_array(),
+            has_inline_suggestion || finding["suggestion"].is_array(),
             "{finding}"
         );
     }

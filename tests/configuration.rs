@@ -316,7 +316,7 @@ fn secret_values_are_rendered_but_never_exposed() {
     let report = kubesup.wait_readyz("[-]config failed (informational)");
     for part in [
         "demo-secret, key db.toml, line 2, column 12: malformed TOML",
-        "demo-secret, key server.port: the value is not an integer",
+        "demo-secret, key server.port: the value is not a 64-bit integer",
     ] {
         assert!(report.contains(part), "{part} is not in\n{report}");
     }
@@ -473,7 +473,7 @@ fn config_command_lists_all_errors_and_fails() {
     assert_eq!((code, text.as_str()), (Some(1), ""));
     for part in [
         "key app.toml, line 1",
-        "key server.port: \"eighty\" is not an integer",
+        "key server.port: \"eighty\" is not a 64-bit integer",
     ] {
         assert!(stderr.contains(part), "{part} is not in\n{stderr}");
     }

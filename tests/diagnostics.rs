@@ -87,7 +87,7 @@ fn one_command_answers_each_diagnostic_question() {
     let pid = i32::try_from(kubesup.main_pid()).expect("a pid");
     signal_process(pid, KILL);
     let cause = "restart: run hook was killed by signal 9 (SIGKILL), not by kubesup";
-    wait_for_output(&kubesup, &["history", "--decision", "restart"], cause);
+    wait_for_output(&kubesup, &["history", "--action", "restart"], cause);
     kubesup.wait_ready();
 
     // What would a restart do?

@@ -50,8 +50,8 @@ fn start(namespace: &Namespace<'_>, services: &[&str], delay: &str, timeout: &st
     let kubesup = namespace
         .kubesup()
         .package(package.path())
-        .flag("--drain-linger", delay)
-        .flag("--drain-max", timeout)
+        .flag("--drain-delay", delay)
+        .flag("--drain-timeout", timeout)
         .start();
     kubesup.wait_ready();
     wait_until(

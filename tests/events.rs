@@ -228,7 +228,7 @@ fn leadership_changes_are_recorded_as_events() {
         "kubesup.dev/topology": "leader",
         "kubesup.dev/lease-duration": "3s", "kubesup.dev/renew-deadline": "1500ms",
         "kubesup.dev/renew-period": "500ms", "kubesup.dev/retry-period": "300ms",
-        "kubesup.dev/demotion-timeout": "1s", "kubesup.dev/margin": "200ms",
+        "kubesup.dev/demotion-timeout": "1s", "kubesup.dev/lease-safety-margin": "200ms",
     }));
     let package = demo_package();
     let kubesup = namespace.kubesup().package(package.path()).start();
@@ -255,18 +255,23 @@ fn leadership_changes_are_recorded_as_events() {
     let history: Value = serde_json::from_str(&kubesup.get("/v1/history").1).expect("JSON");
     let changes = history["changes"].as_array().expect("changes").iter();
     let mut transitions: Vec<_> = changes
-        .filter(|change| !change["lead"].is_null())
+        .filter(|change| !change["leadership"].is_null())
         .map(|change| {
             (
-                change["lead"]["what"].clone(),
-                change["lead"]["term"].clone(),
+                change["leadership"]["event"].clone(),
+                change["leadership"]["term"].clone(),
             )
         })
         .collect();
     transitions.reverse();
     assert_eq!(
         json!(transitions),
-        json!([["gained", 1], ["lost", 1], ["other", 7], ["gained", 8]])
+        json!([
+            ["acquired", 1],
+            ["lost", 1],
+            ["new_leader", 7],
+            ["acquired", 8]
+        ])
     );
     let metrics = kubesup.get("/metrics").1;
     for line in [

@@ -173,7 +173,7 @@ fn listed(kubesup: &Kubesup) -> BTreeSet<u8> {
 #[ignore = "needs an API server, root and Debian programs: run make test"]
 fn no_request_fails_during_endpoint_churn() {
     in_own_network_with_the_api_server(
-        "example_nginx::endpoints_come_and_go_under_load_and_no_request_fails",
+        "example_nginx::no_request_fails_during_endpoint_churn",
         || {
             let changes = if std::env::var_os("KUBESUP_SOAK").is_some() {
                 100
@@ -254,7 +254,7 @@ fn no_request_fails_during_endpoint_churn() {
 #[ignore = "needs an API server, root and Debian programs: run make test"]
 fn invalid_nginx_configuration_is_never_loaded() {
     in_own_network_with_the_api_server(
-        "example_nginx::a_file_that_nginx_refuses_is_never_loaded_and_the_old_one_goes_on",
+        "example_nginx::invalid_nginx_configuration_is_never_loaded",
         || {
             let _backend = backend(0);
             let namespace = Namespace::new(ApiServer::shared());

@@ -211,7 +211,7 @@ fn local_manifests_update_files_and_report_conflicts() {
     let path = dir.path().display().to_string();
     let checked = command(&["check", "-f", &path], &[]);
     assert!(
-        checked.stdout.matches("chosen-files").count() == 2,
+        checked.stdout.matches("file-conflict").count() == 2,
         "{checked:?}"
     );
     let role = command(&["rbac", "-f", &path], &[]).stdout;

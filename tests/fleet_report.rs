@@ -92,8 +92,8 @@ fn table_shows_baseline_results_and_missed_budgets() {
 |---|---|---|---|---|---|---|---|
 | start | 0.05 s | 1.50 s | 15 ms | 2 s | 20 ms | – | |
 | memory | 300 MiB | 325 MiB | 256 KiB | 350 MiB | 512 KiB | 400 KiB | MISSED |
-| ready | 4 s | 6 s | 1.50 times | 6 s | 1.50 times | 2 times | kept |
-| fresh | – | 2 s | – | 2.25 s | – | 5 s | kept |
+| ready | 4 s | 6 s | 1.50 times | 6 s | 1.50 times | 2 times | met |
+| fresh | – | 2 s | – | 2.25 s | – | 5 s | met |
 ";
     assert_eq!(table.to_string(), expected);
 }

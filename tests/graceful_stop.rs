@@ -177,7 +177,7 @@ fn second_deletion_with_shorter_grace_shortens_shutdown() {
         "#!/bin/sh\ntrap '' TERM\necho up\nwhile :; do sleep 0.05; done\n",
     );
     let builder = namespace.kubesup().package(package.path());
-    let mut kubesup = builder.flag("--drain-max", "0s").start();
+    let mut kubesup = builder.flag("--drain-timeout", "0s").start();
     wait_until(
         "the program is up",
         || kubesup.output(),
@@ -357,8 +357,8 @@ fn stop_during_debounce_exits_without_writing() {
         .write("hooks/reconfigure", "#!/bin/sh\necho reconfigured\n");
     let mut kubesup = Kubesup::builder()
         .manifests(package.path())
-        .flag("--settle-quiet", "1h")
-        .flag("--settle-max", "1h")
+        .flag("--debounce", "1h")
+        .flag("--debounce-max", "1h")
         .start();
     kubesup.wait_ready();
     kubesup.wait_printed("up\n");

@@ -112,7 +112,7 @@ fn group_status_marks_differing_and_unreachable_pods() {
     let changes = merged["changes"].as_array().expect("changes");
     let times: Vec<u64> = changes
         .iter()
-        .filter_map(|change| change["at"].as_u64())
+        .filter_map(|change| change["last_seen_at"].as_u64())
         .collect();
     assert!(times.is_sorted() && times.len() >= 2, "{merged:#}");
     for name in ["demo-0", "demo-1"] {

@@ -58,15 +58,15 @@ fn edit_records_object_key_action_hook_and_result() {
     let kubesup = local(&dir).start();
     kubesup.wait_ready();
     let start = wait_latest_change(&kubesup, "the start is recorded", |change| {
-        change["decision"] == "start"
+        change["action"] == "start"
     });
     assert_eq!(start["cause"], "initial configuration");
     assert_eq!(start["hooks"][0]["hook"], "run");
-    assert_eq!(start["hooks"][0]["code"], Value::Null);
+    assert_eq!(start["hooks"][0]["exit_code"], Value::Null);
 
     configure(&dir, "geheim");
     let edit = wait_latest_change(&kubesup, "the edit is applied", |change| {
-        change["decision"] == "reconfigure" && change["result"]["state"] == "applied"
+        change["action"] == "reconfigure" && change["result"]["state"] == "applied"
     });
     assert_eq!(edit["changed"][0]["key"], "app.toml");
     assert!(
@@ -77,8 +77,8 @@ fn edit_records_object_key_action_hook_and_result() {
     );
     assert_eq!(edit["files"], json!(["config/app.conf"]));
     assert_eq!(edit["hooks"][0]["hook"], "reconfigure");
-    assert_eq!(edit["hooks"][0]["code"], 0);
-    assert!(edit["hooks"][0]["milliseconds"].is_u64());
+    assert_eq!(edit["hooks"][0]["exit_code"], 0);
+    assert!(edit["hooks"][0]["duration_ms"].is_u64());
     assert!(
         !edit.to_string().contains("geheim"),
         "no value is shown: {edit}"
@@ -86,15 +86,15 @@ fn edit_records_object_key_action_hook_and_result() {
 
     configure(&dir, "bad\\q");
     let rejected = wait_latest_change(&kubesup, "the edit is rejected", |change| {
-        change["decision"] == "reject"
+        change["action"] == "reject"
     });
     assert_eq!(rejected["result"]["state"], "rejected");
-    assert_ne!(rejected["result"]["problems"], json!([]));
+    assert_ne!(rejected["result"]["errors"], json!([]));
     let status = json_of(&kubesup, "/v1/status");
-    assert_eq!(status["configuration"]["incarnation"], 2);
+    assert_eq!(status["configuration"]["generation"], 2);
     assert_eq!(
         status["configuration"]["rejections"],
-        rejected["result"]["problems"]
+        rejected["result"]["errors"]
     );
     assert_eq!(status["ready"], true);
 }
@@ -119,7 +119,7 @@ fn failed_start_records_last_output_lines() {
             && cause.contains("failed to start"),
         "{cause}"
     );
-    assert_eq!(failure["decision"], "restart");
+    assert_eq!(failure["action"], "restart");
     let output = failure["hooks"][0]["output"].as_array().expect("lines");
     assert_eq!(output.len(), 20);
     assert_eq!(output[19], "it is broken");
@@ -135,7 +135,7 @@ fn history_survives_container_restart() {
     first.wait_ready();
     configure(&dir, "hey");
     wait_latest_change(&first, "the edit is applied", |change| {
-        change["decision"] == "reconfigure" && change["result"]["state"] == "applied"
+        change["action"] == "reconfigure" && change["result"]["state"] == "applied"
     });
     first.signal(15);
     assert_eq!(first.wait_exit(), 0);
@@ -150,7 +150,12 @@ fn history_survives_container_restart() {
         .collect();
     let shown: Vec<_> = history
         .iter()
-        .map(|change| (change["decision"].as_str(), change["former"].as_bool()))
+        .map(|change| {
+            (
+                change["action"].as_str(),
+                change["previous_container"].as_bool(),
+            )
+        })
         .collect();
     let expected = [
         (Some("start"), Some(false)),
@@ -248,9 +253,7 @@ fn watch_stream_sends_changes() {
     let data = lines
         .filter_map(|line| line.strip_prefix("data: ").map(str::to_owned))
         .map(|data| serde_json::from_str::<Value>(&data).expect("JSON"))
-        .find(|change| {
-            change["result"]["state"] == "applied" && change["decision"] == "reconfigure"
-        })
+        .find(|change| change["result"]["state"] == "applied" && change["action"] == "reconfigure")
         .expect("the change");
     assert_eq!(data["changed"][0]["key"], "app.toml");
 }
@@ -316,7 +319,7 @@ fn status_lists_watches_with_selector_and_age() {
         let age = watch["age_seconds"].as_f64().expect("an age");
         assert!((0.0..60.0).contains(&age), "{watch}");
         assert_eq!(
-            (&watch["errors"], &watch["trouble"]),
+            (&watch["errors"], &watch["error"]),
             (&json!(0), &Value::Null)
         );
     }

@@ -144,7 +144,7 @@ fn missing_file_is_reported() {
     assert!(!output.status.success());
     assert_eq!(
         String::from_utf8(output.stderr).expect("text"),
-        "cannot pack thing:1: nowhere is not there\n"
+        "cannot pack thing:1: nowhere does not exist\n"
     );
     assert!(!dir.path().join("image.tar").exists());
 }

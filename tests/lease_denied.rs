@@ -38,7 +38,7 @@ fn missing_lease_rule_is_reported_until_granted() {
         let status: Value = serde_json::from_str(&kubesup.get("/v1/status").1).expect("JSON");
         let watches = status["watches"].as_array().expect("watches").iter();
         let lease = watches.filter(|watch| watch["resource"] == "leases.coordination.k8s.io");
-        let text = |watch: &Value| watch["trouble"].as_str().unwrap_or_default().to_owned();
+        let text = |watch: &Value| watch["error"].as_str().unwrap_or_default().to_owned();
         lease.map(text).collect::<String>()
     };
     wait_until("the watch status reports the error", watch_error, |text| {

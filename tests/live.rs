@@ -116,7 +116,7 @@ fn control_requests_run_and_record_their_cause() {
     );
     assert_ne!(kubesup.main_pid(), pid);
 
-    let restarts = kubesup.run_subcommand(&["history", "--decision", "restart", "--since", "1h"]);
+    let restarts = kubesup.run_subcommand(&["history", "--action", "restart", "--since", "1h"]);
     assert_outcome(&restarts, 0, "restart: requested by kubesup restart");
     assert!(!restarts.stdout.contains("kubesup signal"), "{restarts:?}");
     let all = json_of(&kubesup.run_subcommand(&["history", "-o", "json"]));

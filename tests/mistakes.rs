@@ -11,11 +11,11 @@ use harness::{Call, Channel, Mistake, Setup, reproduce};
 use crate::support::repository;
 
 /// The places that report a blocked startup.
-const WAITING: &[Channel] = &[Log, Event("Waiting"), Readyz("synced")];
+const WAITING: &[Channel] = &[Log, Event("WaitingForDependency"), Readyz("synced")];
 /// The places that report a rejected configuration.
 const REJECTED: &[Channel] = &[Log, Event("ConfigurationRejected"), Readyz("rendered")];
 /// The places that report a failed program.
-const DOWN: &[Channel] = &[Log, Event("Failed"), Readyz("running")];
+const DOWN: &[Channel] = &[Log, Event("ProgramFailed"), Readyz("running")];
 
 /// Missing objects, missing permissions and invalid annotations.
 const CLUSTER: &[Mistake] = &[
@@ -73,7 +73,7 @@ const CLUSTER: &[Mistake] = &[
         }),
         cause: "is not (yet?) present in the census data",
         suggestion: "/postgres, or bind a different Service with the kubesup.dev/bind annotation",
-        channels: &[Log, Event("Waiting"), Readyz("binds")],
+        channels: &[Log, Event("WaitingForDependency"), Readyz("binds")],
         code: None,
     },
     Mistake {
@@ -106,7 +106,7 @@ const CLUSTER: &[Mistake] = &[
         }),
         cause: "unknown annotation kubesup.dev/confg",
         suggestion: "did you mean config?",
-        channels: &[Log, Event("Ignored")],
+        channels: &[Log, Event("InputIgnored")],
         code: None,
     },
 ];

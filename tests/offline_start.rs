@@ -20,7 +20,7 @@ use crate::support::timing::delays;
 use crate::support::wait_until;
 
 const CONFIG: &str = "demo-config";
-const CACHE_FILE: &str = "cache/observations";
+const CACHE_FILE: &str = "cache/state";
 
 struct Container {
     namespace: Namespace<'static>,
@@ -200,7 +200,7 @@ fn unresponsive_api_server_delays_start_by_offline_timeout() {
     let container = Container::with_config();
     let root = container.ran();
     container.proxy.pause();
-    let kubesup = container.kubesup(root).flag("--offline-after", "2s");
+    let kubesup = container.kubesup(root).flag("--offline-timeout", "2s");
     let kubesup = kubesup.start();
     kubesup.wait_ready();
     let log = kubesup.log();
@@ -260,7 +260,7 @@ fn secret_is_cached_only_in_memory() {
     kubesup.wait_ready();
     let expected = "not caching state for an offline start: Secret ";
     wait_until(expected, || kubesup.log(), |log| log.contains(expected));
-    assert!(!Path::new(&on_disk).join("observations").exists());
+    assert!(!Path::new(&on_disk).join("state").exists());
     drop(kubesup);
 
     let in_memory = tempfile::tempdir_in("/dev/shm").expect("a tmpfs");
@@ -270,7 +270,7 @@ fn secret_is_cached_only_in_memory() {
         .flag("--cache", &in_memory)
         .start();
     kubesup.wait_ready();
-    let root = kill(kubesup, &format!("{in_memory}/observations"));
+    let root = kill(kubesup, &format!("{in_memory}/state"));
     container.proxy.close();
     let kubesup = container.kubesup(root).flag("--cache", &in_memory).start();
     kubesup.wait_ready();
@@ -301,7 +301,7 @@ fn restart_after_failed_reload_uses_applied_revision() {
         .namespace
         .config_map(CONFIG, json!({"greeting": "bad"}));
     kubesup.wait_readyz("reconfigure hook failed with status 1");
-    let root = kill(kubesup, "cache/on-trial");
+    let root = kill(kubesup, "cache/unverified");
 
     let kubesup = container.kubesup(root).start();
     kubesup.wait_ready();
@@ -384,7 +384,10 @@ fn follower_remains_follower_after_offline_restart() {
 fn revision_applied_just_before_shutdown_is_cached() {
     let container = Container::with_config();
     let root = tempfile::tempdir().expect("a root");
-    let mut kubesup = container.kubesup(root).flag("--drain-max", "0s").start();
+    let mut kubesup = container
+        .kubesup(root)
+        .flag("--drain-timeout", "0s")
+        .start();
     let cache_file = kubesup.file("../..").join(CACHE_FILE);
     wait_until(
         "the state is cached",
@@ -400,7 +403,7 @@ fn revision_applied_just_before_shutdown_is_cached() {
     });
     let is_applied = |status: &serde_json::Value| {
         let revisions = &status["revisions"];
-        revisions["taken_over"]["id"] == revisions["candidate"]["id"]
+        revisions["applied"]["id"] == revisions["latest"]["id"]
     };
     let status = || serde_json::from_str(&kubesup.get("/v1/status").1).expect("JSON");
     wait_until("the edit is applied", status, is_applied);

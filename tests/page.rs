@@ -81,11 +81,11 @@ fn assert_accessible(browser: &Browser) {
 fn page_shows_status_and_escapes_untrusted_text() {
     let dir = demo(HTML_INJECTION, 2);
     let (kubesup, browser) = open(local(&dir));
-    assert_eq!(browser.text("#word"), "READY");
+    assert_eq!(browser.text("#readiness"), "READY");
     let pid = kubesup.main_pid().to_string();
     for (selector, parts) in [
         ("h1", &["demo.default"][..]),
-        ("#why", &[&*pid, "Health is OK", "✓ synced"]),
+        ("#reasons", &[&*pid, "Health is OK", "✓ synced"]),
         ("#health", &["OK"]),
         (
             "#members",
@@ -105,7 +105,7 @@ fn page_shows_status_and_escapes_untrusted_text() {
             "#changes",
             &["app.toml", "4 files", "first start", "applied"],
         ),
-        ("#view", &["does not watch a cluster"]),
+        ("#watches", &["does not watch a cluster"]),
         (
             "#routes",
             &["/readyz?verbose", "/services/demo/default", "/metrics"],
@@ -175,7 +175,7 @@ fn page_shows_command_to_compare_revisions() {
 #[test]
 #[ignore = "needs an API server, root and Debian programs: run make test"]
 fn cluster_page_shows_leader_and_watch_ages() {
-    let test = "page::in_a_cluster_the_page_shows_who_leads_and_when_each_watch_was_heard";
+    let test = "page::cluster_page_shows_leader_and_watch_ages";
     in_own_network_with_the_api_server(test, check_group_with_leader);
 }
 
@@ -209,7 +209,7 @@ fn check_group_with_leader() {
         );
     // No controller removes the endpoints, so each shutdown would wait for the drain timeout.
     let member = |number| {
-        let member = member_at(&namespace, number).flag("--drain-max", "0s");
+        let member = member_at(&namespace, number).flag("--drain-timeout", "0s");
         member.package(package.path())
     };
     let (kubesup, browser) = open(member(0));
@@ -229,9 +229,9 @@ fn check_group_with_leader() {
         "{members}"
     );
     let status: Value = serde_json::from_str(&kubesup.get("/v1/status").1).expect("JSON");
-    let revision = status["revisions"]["in_force"]["id"].as_str();
+    let revision = status["revisions"]["current"]["id"].as_str();
     browser.wait_text("#members", revision.expect("a revision"));
-    let watches = browser.text("#view");
+    let watches = browser.text("#watches");
     for watch in [
         "this Pod",
         "EndpointSlices",
@@ -242,7 +242,7 @@ fn check_group_with_leader() {
     ] {
         assert!(watches.contains(watch), "{watch}: {watches}");
     }
-    let metadata = browser.text("#facts");
+    let metadata = browser.text("#metadata");
     assert!(
         metadata.contains("web/demo-0") && metadata.contains(env!("CARGO_PKG_VERSION")),
         "{metadata}"
@@ -280,10 +280,10 @@ fn edits_and_rejections_appear_without_page_reload() {
     browser.wait_text("#changes", "reconfigure");
 
     dir.write("config/app.conf", "{{#if}}");
-    let why = browser.wait_text("#why", "The latest change is not applied");
+    let why = browser.wait_text("#reasons", "The latest change is not applied");
     assert!(why.contains("config/app.conf"), "{why}");
     browser.wait_text("#changes", "rejected");
-    assert_eq!(browser.text("#word"), "READY");
+    assert_eq!(browser.text("#readiness"), "READY");
     assert_accessible(&browser);
 
     // A health result is not a history change. The page polls periodically and when it becomes visible again.
@@ -296,7 +296,7 @@ fn edits_and_rejections_appear_without_page_reload() {
         },
         |text| text.contains("CRITICAL") && text.contains("the database is away"),
     );
-    assert_eq!(browser.text("#word"), "NOT READY");
+    assert_eq!(browser.text("#readiness"), "NOT READY");
     assert_eq!(browser.run("return window.mark"), "the same page");
 }
 
@@ -308,15 +308,15 @@ fn lost_connection_is_shown_until_reconnected() {
     let address = port.address();
     let local = || local(&dir).env("HAB_LISTEN_HTTP", &address);
     let (kubesup, browser) = open(local());
-    assert_eq!(browser.text("#cut"), "");
+    assert_eq!(browser.text("#outage"), "");
 
     drop(kubesup);
-    let cut = browser.wait_text("#cut", "Connection lost. Showing data from ");
+    let cut = browser.wait_text("#outage", "Connection lost. Showing data from ");
     assert!(
         cut.contains("Retrying in") || cut.contains("Reconnecting"),
         "{cut}"
     );
-    browser.wait_text("#word", "Last known: ");
+    browser.wait_text("#readiness", "Last known: ");
     assert_eq!(browser.text("#live"), "");
     assert!(
         browser.text("#config").contains("hi"),
@@ -328,11 +328,11 @@ fn lost_connection_is_shown_until_reconnected() {
     kubesup.wait_ready();
     wait_until(
         "the page shows READY again",
-        || browser.text("#word"),
+        || browser.text("#readiness"),
         |word| word == "READY",
     );
     browser.wait_text("#live", "live");
-    assert_eq!(browser.text("#cut"), "");
+    assert_eq!(browser.text("#outage"), "");
 }
 
 #[test]
@@ -382,7 +382,7 @@ fn page_without_token_shows_only_readiness_and_prompt() {
     let browser = Browser::at(kubesup.address());
     wait_until(
         "the page shows READY",
-        || browser.text("#word"),
+        || browser.text("#readiness"),
         |word| word == "READY",
     );
     let text = browser.text("body");
@@ -417,7 +417,7 @@ fn redacted_data_is_not_shown() {
     let (_kubesup, browser) = open(local(&dir).env("HAB_FEAT_REDACT_HTTP", "1"));
     for selector in ["#config", "#members"] {
         let text = browser.text(selector);
-        assert!(text.contains("Withheld"), "{text}");
+        assert!(text.contains("Redacted"), "{text}");
     }
     let text = browser.run("return document.body.textContent");
     assert!(!text.to_string().contains("8080"), "{text}");

@@ -1,19 +1,18 @@
 #!/usr/bin/env bash
-# Brings the real programs that tests run, of the examples and to compare with, each once, into a cache outside the checkout, and
-# prints the directory that has them. What is installed is used as it is; the rest is unpacked from Debian's packages: nothing is
-# installed, and no service is started.
+# Caches the third-party programs that the tests run, and prints their directory. Uses installed programs if available, and
+# unpacks the others from Debian packages without installing the packages or starting services.
 #
 #   tests/programs.sh [PROGRAM...]     default: redis-server redis-cli redis-check-rdb nginx ip tini
 #
-# KUBESUP_CACHE moves the cache (default: $XDG_CACHE_HOME/kubesup, else ~/.cache/kubesup).
+# KUBESUP_CACHE overrides the cache directory (default: $XDG_CACHE_HOME/kubesup or ~/.cache/kubesup).
 set -euo pipefail
 
 programs=("$@")
 [ ${#programs[@]} -gt 0 ] || programs=(redis-server redis-cli redis-check-rdb nginx ip tini)
-# Programs of administrators are not in everybody's PATH.
+# The PATH of a regular user may lack the sbin directories.
 PATH=$PATH:/usr/sbin:/sbin
 
-packages_of() { # program
+packages_of() { # PROGRAM
   case $1 in
     redis-server) echo redis-server ;;
     redis-cli | redis-check-rdb) echo redis-tools ;;
@@ -21,7 +20,7 @@ packages_of() { # program
     ip) echo iproute2 ;;
     chromedriver) echo chromium-driver ;;
     chromium-headless-shell) echo chromium-headless-shell chromium-common ;;
-    *) echo "tests/programs.sh knows no package with $1" >&2; exit 1 ;;
+    *) echo "tests/programs.sh has no package mapping for $1" >&2; exit 1 ;;
   esac
 }
 
@@ -30,7 +29,7 @@ key=$release-$(uname -m)-$(sha256sum "${BASH_SOURCE[0]}" | cut -c1-12)
 cache=${KUBESUP_CACHE:-${XDG_CACHE_HOME:-${HOME:?HOME is not set; set KUBESUP_CACHE}/.cache}/kubesup}/programs/$key
 bin=$cache/bin
 mkdir -p "$bin" "$cache/packages"
-# Two test runs at once unpack once.
+# Serialize concurrent test runs.
 exec 9>"$cache/.lock"
 flock 9
 
@@ -43,21 +42,21 @@ done
 if [ ${#missing[@]} -gt 0 ]; then
   for tool in apt-get apt-cache dpkg-deb dpkg-query; do
     command -v "$tool" >/dev/null || {
-      echo "cannot run all tests: ${missing[*]} not found, and without $tool it cannot be unpacked from Debian's packages; install it" >&2
+      echo "cannot unpack Debian packages: $tool is not in PATH; install these programs manually: ${missing[*]}" >&2
       exit 1
     }
   done
   packages=()
   for program in "${missing[@]}"; do
-    of=$(packages_of "$program")
-    read -ra of <<<"$of"
-    packages+=("${of[@]}")
+    names=$(packages_of "$program")
+    read -ra names <<<"$names"
+    packages+=("${names[@]}")
   done
   if ! apt-cache show --no-all-versions "${packages[@]}" >/dev/null 2>&1; then
-    apt-get update >&2 # a new machine has no lists yet; needs root
+    apt-get update >&2 # A new machine has no package lists. Requires root.
   fi
-  # Libraries that they need and that are not there. The C library always is. The driver of a browser names the browser with its whole
-  # desktop; of libraries it needs none that the browser without one has not.
+  # Find the required libraries that are not installed. chromium-driver depends on the full desktop browser, but needs
+  # only the libraries of chromium-common.
   mapfile -t libraries < <(
     apt-cache depends --recurse --no-recommends --no-suggests --no-conflicts --no-breaks --no-replaces --no-enhances \
       "${packages[@]/#chromium-driver/chromium-common}" | grep -E '^(lib|lua)[a-z0-9.+-]*$' | sort -u |
@@ -65,27 +64,26 @@ if [ ${#missing[@]} -gt 0 ]; then
         dpkg-query -W -f '${db:Status-Status}\n' "$name" 2>/dev/null | grep -qx installed || echo "$name"
       done
   )
-  echo "unpacking ${missing[*]} from Debian's packages into the cache; once" >&2
-  # What is virtual has no package of its own; who provides it is in the list too.
+  echo "unpacking ${missing[*]} from Debian packages (first run only)" >&2
   download() { (cd "$cache/packages" && apt-get download -q "$@" >&2); }
-  # What an old list names is not there any more: a browser has a new version each week.
+  # Stale package lists can name removed versions, because Chromium is updated weekly.
   download "${packages[@]}" || { apt-get update >&2 && download "${packages[@]}"; }
-  # Where one is virtual none comes.
+  # A virtual package fails the whole download, so retry individually. The list also contains its provider.
   download "${libraries[@]}" || for package in "${libraries[@]}"; do download "$package" || true; done
   for package in "$cache"/packages/*.deb; do dpkg-deb -x "$package" "$cache/root"; done
   rm -rf "$cache/packages"
   paths=
-  # Libraries of the sound server have a directory of their own.
+  # The PulseAudio libraries are in a separate directory.
   for directory in "$cache"/root/{usr/lib,lib}/{"$(uname -m)"-linux-gnu,"$(uname -m)"-linux-gnu/pulseaudio,}; do
     [ -d "$directory" ] && paths=$paths${paths:+:}$directory
   done
   for program in "${missing[@]}"; do
-    # The browser's file in bin is a script that looks for it where it would be installed.
+    # Prefer lib/chromium. The file in bin is a wrapper script that expects an installed browser.
     file=$(find "$cache/root" \( -type f -o -type l \) \( -path "*bin/$program" -o -path "*lib/chromium/$program" \) | sort | tail -1)
-    [ -n "$file" ] || { echo "the packages ${packages[*]} have no program $program" >&2; exit 1; }
-    # Not by a pipe into grep -q, which may end before ldd has written all: with pipefail that would count as "nothing is missing".
+    [ -n "$file" ] || { echo "the packages ${packages[*]} do not contain $program" >&2; exit 1; }
+    # Do not pipe into grep -q. If grep exits before ldd finishes, pipefail turns the match into a failure.
     needs=$(LC_ALL=C ldd "$file" 2>&1 || true)
-    if [[ $needs != *"not found"* ]]; then # a shell before it would show in what is measured
+    if [[ $needs != *"not found"* ]]; then # A wrapper script would distort benchmarks.
       ln -sf "$file" "$bin/$program"
       continue
     fi

@@ -128,8 +128,8 @@ fn rapid_edits_are_debounced_and_last_wins() {
     let kubesup = namespace
         .kubesup()
         .package(package.path())
-        .flag("--settle-quiet", "300ms")
-        .flag("--settle-max", "3s")
+        .flag("--debounce", "300ms")
+        .flag("--debounce-max", "3s")
         .start();
     kubesup.wait_ready();
 

@@ -69,9 +69,9 @@ fn each_edit_signals_only_main_process_once() {
         changes[0]["result"]["state"] == "applied" && changes[1]["result"]["state"] == "applied"
     });
     for change in [&history[0], &history[1]] {
-        assert_eq!(change["decision"], "reconfigure", "{history}");
+        assert_eq!(change["action"], "reconfigure", "{history}");
         assert_eq!(change["hooks"][0]["hook"], "reconfigure", "{history}");
-        assert_eq!(change["hooks"][0]["code"], 0, "{history}");
+        assert_eq!(change["hooks"][0]["exit_code"], 0, "{history}");
     }
     assert_eq!(kubesup.main_pid(), pid);
     assert_eq!(kubesup.read("var/reconfigured"), "");
@@ -144,7 +144,7 @@ fn failing_endpoint_is_reported_and_retried() {
         changes[0]["result"]["state"] == "applied"
     });
     let hooks = history[0]["hooks"].as_array().expect("the attempts");
-    let codes: Vec<&Value> = hooks.iter().map(|hook| &hook["code"]).collect();
+    let codes: Vec<&Value> = hooks.iter().map(|hook| &hook["exit_code"]).collect();
     assert_eq!(codes, [1, 1, 0], "{history}");
     assert_eq!(hooks[0]["output"], json!([reason]));
     assert!(!kubesup.readyz().contains("odd"), "{}", kubesup.readyz());
@@ -180,14 +180,14 @@ fn exit_status_3_restarts_once_per_change() {
         kubesup.wait_printed("greeting=one\nit takes a restart\ngreeting=two\n");
 
         let history = changes(&kubesup, "the restart is applied", |changes| {
-            changes[0]["decision"] == "restart" && changes[0]["result"]["state"] == "applied"
+            changes[0]["action"] == "restart" && changes[0]["result"]["state"] == "applied"
         });
         assert_eq!(
             history[0]["cause"], "the reconfigure hook requested a restart (status 3)",
             "{history}"
         );
         assert_eq!(history[0]["reason"], "app_config_updated", "{history}");
-        assert_eq!(history[1]["hooks"][0]["code"], 3, "{history}");
+        assert_eq!(history[1]["hooks"][0]["exit_code"], 3, "{history}");
         assert_eq!(history[1]["result"]["state"], "superseded", "{history}");
         let item = kubesup.item();
         assert_eq!(item["restart_count"], 0, "no failure");

@@ -88,17 +88,14 @@ fn crash_after_failed_reload_restarts_with_applied_revision() {
     wait_until(
         "the latest revision is current again",
         || revisions(&kubesup),
-        |state| state["candidate"]["id"] == state["in_force"]["id"],
+        |state| state["latest"]["id"] == state["current"]["id"],
     );
     kubesup.wait_readyz("reconfigure hook failed with status 1");
     let state = revisions(&kubesup);
-    assert_eq!(state["candidate"]["id"], state["in_force"]["id"], "{state}");
-    assert_ne!(
-        state["candidate"]["id"], state["taken_over"]["id"],
-        "{state}"
-    );
+    assert_eq!(state["latest"]["id"], state["current"]["id"], "{state}");
+    assert_ne!(state["latest"]["id"], state["applied"]["id"], "{state}");
     let history = kubesup.get("/v1/history").1;
-    let applied = state["taken_over"]["id"].as_str().expect("a revision ID");
+    let applied = state["applied"]["id"].as_str().expect("a revision ID");
     let applied = format!("rolling back to previously applied revision {applied}");
     assert!(history.contains(&applied), "{history}");
 
@@ -133,7 +130,7 @@ fn revision_rolls_back_after_two_failed_starts() {
     );
     assert_eq!(kubesup.read("config/app.conf"), "greeting=old\nport=8080\n");
     let state = revisions(&kubesup);
-    assert_ne!(state["candidate"]["id"], state["in_force"]["id"], "{state}");
+    assert_ne!(state["latest"]["id"], state["current"]["id"], "{state}");
     let metrics = kubesup.get("/metrics").1;
     assert!(
         metrics.contains("kubesup_configuration_rejected 1"),

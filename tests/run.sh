@@ -6,9 +6,9 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 # The unit tests of these crates only compute, so they run at the lowest priority.
 computing='kubesup_(common|election|lifecycle|render|service|state)-'
 black_box='capabilities-'
-# These black-box tests wait for up to a minute or take turns at the browser. Among the others, they would leave the CPUs idle.
-waiting=(api_outage:: idle_group:: page:: openapi::whoever_asks secrecy::what_a_failed_program signals::every_signal_that unread_output::)
-# The idle threads of kubectl and helm look for work before they sleep, which here is somebody else's time.
+# These black-box tests wait for up to a minute or share the browser. In the main run, they would leave the CPUs idle.
+waiting=(api_outage:: idle_group:: page:: openapi::schemathesis secrecy::secret_in_program_output signals::forwards_signals_to_group unread_output::)
+# Idle Go threads in kubectl and helm spin before they sleep, which takes CPU time from other tests.
 export GOMAXPROCS=1
 # The same defaults as in .cargo/config.toml, which only Cargo reads.
 export RUST_TEST_THREADS=${RUST_TEST_THREADS:-10} GOGC=${GOGC:-400}

@@ -91,7 +91,7 @@ fn forwards_signals_to_group_once_and_in_order() {
     let dir = TestDir::new();
     let kubesup = Kubesup::builder()
         .manifests(dir.path())
-        .flag("--signal-to", "group")
+        .flag("--signal-target", "group")
         .command(&["/bin/bash", "-c", LISTENER])
         .start();
     // These signals must neither reach the program nor terminate kubesup.
@@ -122,7 +122,7 @@ fn nested_subreaper_forwards_signals_and_adopts_orphans() {
         .command(&[
             &text(&binary()),
             "run",
-            "--signal-to",
+            "--signal-target",
             "group",
             "--listen-http",
             "none",
@@ -168,7 +168,7 @@ fn parent_of(pid: &str) -> u32 {
 #[test]
 #[ignore = "needs root: run make test"]
 fn pid_1_forwards_signals_and_stops_on_sigterm() {
-    let mut kubesup = AsPid1::start(&["--signal-to", "group"], LISTENER);
+    let mut kubesup = AsPid1::start(&["--signal-target", "group"], LISTENER);
     let pid = kubesup.pid();
     let output = send_all(pid, || kubesup.read("out"));
     assert_once_and_in_order(&output);
@@ -208,7 +208,7 @@ fn command_stop_signal_targets_only_main_process() {
             .command(&["/bin/bash", "-c", POOL])
     };
     assert_eq!(stopped(&mut pool().start()), "up\ntold\nfinished\n");
-    let output = stopped(&mut pool().flag("--signal-to", "group").start());
+    let output = stopped(&mut pool().flag("--signal-target", "group").start());
     assert!(
         output.contains("lost") && !output.contains("finished"),
         "{output}"
@@ -230,7 +230,7 @@ fn run_hook_stop_signal_targets_group_by_default() {
         output.contains("lost") && !output.contains("finished"),
         "{output}"
     );
-    let mut process_only = pool().flag("--signal-to", "process").start();
+    let mut process_only = pool().flag("--signal-target", "process").start();
     assert_eq!(stopped(&mut process_only), "up\ntold\nfinished\n");
 }
 

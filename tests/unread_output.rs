@@ -103,14 +103,7 @@ impl BlockedKubesup {
                 "--termination-log",
                 "none",
             ])
-            .args([
-                "--settle-quiet",
-                "0s",
-                "--settle-max",
-                "0s",
-                "--name",
-                "demo",
-            ])
+            .args(["--debounce", "0s", "--debounce-max", "0s", "--name", "demo"])
             .args(flags)
             .arg("--root")
             .arg(&root)

@@ -60,7 +60,7 @@ fn unexecutable_hook_is_rejected_and_program_keeps_running() {
         let report = wait_until(
             reason,
             || kubesup.readyz(),
-            |report| report.contains("[-]accepted") && report.contains(reason),
+            |report| report.contains("[-]config") && report.contains(reason),
         );
         assert!(report.contains("readyz check passed"), "{report}");
         assert_eq!(kubesup.main_pid(), pid);

@@ -54,7 +54,7 @@ fn edits(debounce: Option<&str>) -> (f64, f64) {
         );
     let mut kubesup = namespace.kubesup().package(package.path());
     if let Some(debounce) = debounce {
-        kubesup = kubesup.flag("--settle-quiet", debounce);
+        kubesup = kubesup.flag("--debounce", debounce);
     }
     let kubesup = kubesup.start();
     kubesup.wait_ready();

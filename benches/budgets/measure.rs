@@ -72,11 +72,7 @@ impl fmt::Display for Row {
         write!(
             f,
             " | {} |",
-            if self.meets_budget() {
-                "kept"
-            } else {
-                "MISSED"
-            }
+            if self.meets_budget() { "met" } else { "MISSED" }
         )
     }
 }

@@ -112,7 +112,7 @@ impl Group {
             .env("POD_NAME", &name)
             .package(&self.dir.path().join("package"))
             // Skip the drain, because no EndpointSlice controller is running.
-            .flag("--drain-max", "0s")
+            .flag("--drain-timeout", "0s")
             .at(listen, &self.root(number))
     }
 

@@ -143,7 +143,7 @@ impl fmt::Display for Table {
                     writeln!(
                         f,
                         " {max} | {} |",
-                        if within_budget { "kept" } else { "MISSED" }
+                        if within_budget { "met" } else { "MISSED" }
                     )?;
                 }
             }

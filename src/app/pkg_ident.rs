@@ -206,9 +206,9 @@ mod tests {
                 "kubesup does not install packages; run hab pkg install",
             ),
             ("nginx", "to run a program, use kubesup run --"),
-            ("a//b", "neither"),
-            ("a/../b", "neither"),
-            ("a/b/c/d/e", "neither"),
+            ("a//b", "expected ORIGIN/NAME"),
+            ("a/../b", "expected ORIGIN/NAME"),
+            ("a/b/c/d/e", "expected ORIGIN/NAME"),
         ] {
             let error = found(&root, package).expect_err("an error");
             assert!(error.contains(reason), "{error}");

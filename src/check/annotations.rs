@@ -163,7 +163,7 @@ mod tests {
         let manifests = Manifests::new(vec![object], "shop".to_owned());
         let findings = findings(&manifests).into_iter();
         findings
-            .map(|found| (found.problem, found.remedy))
+            .map(|found| (found.message, found.suggestion))
             .collect()
     }
 

@@ -122,8 +122,8 @@ mod tests {
                 json!({"args": ["run", "--group=$(G)", "$(X)", "$$(G)"], "env": [{"name": "G", "value": "blue"}]}),
                 "kubesup run --group=blue $(X) $$(G)",
             ),
-            (json!({"args": ["nginx"]}), "ByImage"),
-            (json!({}), "ByImage"),
+            (json!({"args": ["nginx"]}), "ImageDefault"),
+            (json!({}), "ImageDefault"),
             (json!({"command": ["nginx"]}), "Other"),
             (json!({"command": ["server", "run"]}), "Other"),
         ] {

@@ -28,7 +28,7 @@ pub(super) fn finding(
 ) -> Finding {
     let grace = pod_grace_period(&subject.pod);
     let is_served = settings.service.is_some() || !inventory.selecting_services.is_empty();
-    let drain = settings.drain_max * u32::from(is_served);
+    let drain = settings.drain_timeout * u32::from(is_served);
     let hook = match post_stop {
         PostStop::Present => settings.post_stop_timeout.min(POST_STOP_SHARE),
         PostStop::NotFound => Duration::ZERO,
@@ -39,7 +39,7 @@ pub(super) fn finding(
     let drains = drain.min(remaining.saturating_sub(share));
     let program = remaining.saturating_sub(drains);
     let parts = parts(&[
-        ("drain-max", Some(drain)),
+        ("drain-timeout", Some(drain)),
         ("shutdown-timeout", shutdown_timeout),
         ("post-stop", Some(hook)),
     ]);
@@ -124,7 +124,7 @@ pub(super) fn check_probes(subject: &Subject, settings: &Settings) -> Vec<Findin
             .and_then(|probe| probe.termination_grace_period_seconds)
             .and_then(|seconds| u64::try_from(seconds).ok())
             .map(Duration::from_secs);
-        let needed = settings.drain_max + settings.shutdown_timeout.unwrap_or_default();
+        let needed = settings.drain_timeout + settings.shutdown_timeout.unwrap_or_default();
         if let Some(grace) = grace.filter(|grace| *grace < pod_grace && *grace <= needed) {
             let text = format!(
                 "{name}.terminationGracePeriodSeconds is {}: if the probe fails, the drain is shortened and the \

@@ -60,10 +60,10 @@ pub struct Finding {
     #[serde(flatten)]
     pub place: Location,
     /// A single-line description.
-    pub problem: String,
+    pub message: String,
     /// The suggested fix, often as manifest lines. Empty if no action is needed.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub remedy: Vec<String>,
+    pub suggestion: Vec<String>,
 }
 
 /// The location of a finding.
@@ -108,14 +108,14 @@ impl Severity {
 
 impl Finding {
     /// Creates a finding for a violated rule, with the rule's severity.
-    pub fn violation(rule: Rule, problem: impl Into<String>) -> Finding {
+    pub fn violation(rule: Rule, message: impl Into<String>) -> Finding {
         Finding {
             rule,
             severity: rule.severity(),
             object: String::new(),
             place: Location::default(),
-            problem: problem.into(),
-            remedy: Vec::new(),
+            message: message.into(),
+            suggestion: Vec::new(),
         }
     }
 
@@ -148,16 +148,16 @@ impl Finding {
 
     /// Sets the suggested fix.
     pub fn with_suggestion<T: AsRef<str>>(mut self, lines: &[T]) -> Finding {
-        self.remedy = lines.iter().map(|line| line.as_ref().to_owned()).collect();
+        self.suggestion = lines.iter().map(|line| line.as_ref().to_owned()).collect();
         self
     }
 
     /// Returns the message, prefixed with the object if known.
     pub fn line(&self) -> String {
         if self.object.is_empty() {
-            return self.problem.clone();
+            return self.message.clone();
         }
-        format!("{}: {}", self.object, self.problem)
+        format!("{}: {}", self.object, self.message)
     }
 }
 

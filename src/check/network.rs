@@ -183,10 +183,10 @@ mod tests {
                 .line()
                 .starts_with("NetworkPolicy shop/closed: only the kubelet can reach port 9631")
         );
-        let lines: Value = serde_yaml::from_str(&warning.remedy.join("\n")).expect("YAML");
+        let lines: Value = serde_yaml::from_str(&warning.suggestion.join("\n")).expect("YAML");
         assert_eq!(lines["ingress"][0]["ports"][0]["port"], 9631);
         let other = check_policies("0.0.0.0:7000", &[allowing(json!([{"port": 9631}]))]);
-        assert!(other.is_some_and(|finding| finding.problem.contains("can reach port 7000")));
+        assert!(other.is_some_and(|finding| finding.message.contains("can reach port 7000")));
         for unreachable in ["none", "127.0.0.1:9631"] {
             assert_eq!(
                 check_policies(unreachable, std::slice::from_ref(&closed)),

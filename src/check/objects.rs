@@ -88,7 +88,7 @@ fn check_label(label: &Label, namespace: &str, found: Option<&bool>) -> Option<F
     })
 }
 
-/// What does not fit of the ConfigMaps that labels choose, of all that a [`View`](kubesup_state::View) warns of.
+/// Returns the warnings about ConfigMaps that are selected by label.
 pub fn file_conflicts(warnings: &[String]) -> Vec<Finding> {
     let file_conflicts = warnings.iter().filter(|line| line.starts_with("label"));
     file_conflicts

@@ -162,10 +162,10 @@ mod tests {
             .collect();
         assert_eq!(severities, [Severity::Ok, Severity::Error, Severity::Ok]);
         assert_eq!(
-            findings[1].remedy[1],
+            findings[1].suggestion[1],
             "  - {apiGroups: [\"\"], resources: [configmaps], resourceNames: [\"a\"], verbs: [list, watch]}"
         );
-        assert!(findings[2].problem.contains("(optional)"));
+        assert!(findings[2].message.contains("(optional)"));
         let unknown = check_objects(&[binding]);
         assert!(
             unknown
@@ -179,6 +179,6 @@ mod tests {
         let findings = check_objects(&[]);
         assert_eq!(findings.len(), 1, "{findings:#?}");
         assert_eq!(findings[0].severity, Severity::Warning);
-        assert!(findings[0].problem.contains("list, watch on configmaps a"));
+        assert!(findings[0].message.contains("list, watch on configmaps a"));
     }
 }

@@ -115,7 +115,7 @@ pub(super) fn runs_to_completion(subject: &Subject, settings: &Settings) -> bool
 
 pub(super) fn findings(pod: &Pod, settings: &Settings) -> Vec<Finding> {
     let mut findings = gate_typos(pod);
-    if settings.role_label == RoleLabel::Kept && settings.topology == Topology::Standalone {
+    if settings.role_label == RoleLabel::Managed && settings.topology == Topology::Standalone {
         let text = "role-label has no effect: the standalone topology has no leader";
         findings.push(
             Finding::violation(Rule::UnusedRoleLabel, text)

@@ -56,9 +56,9 @@ impl Report {
         let same = same.filter(|finding| finding.severity == severity);
         let truncated = same.take(MAX_PROBLEMS).map(|finding| Finding {
             object: truncate_middle(&finding.object),
-            problem: truncate_middle(&finding.problem),
-            remedy: finding
-                .remedy
+            message: truncate_middle(&finding.message),
+            suggestion: finding
+                .suggestion
                 .iter()
                 .map(|line| truncate_middle(line))
                 .collect(),

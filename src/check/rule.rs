@@ -28,28 +28,28 @@ macro_rules! rules {
 
 rules! {
     Usage "usage" Error "kubesup check has an invalid flag or settings file, or no cluster is configured";
-    PodUnavailable "own-pod" Error "The Pod does not exist or cannot be read from the cluster";
-    Manifest "manifest" Error "A manifest cannot be read, or the API server would reject its content";
+    PodUnavailable "pod-unavailable" Error "The Pod does not exist or cannot be read from the cluster";
+    Manifest "manifest" Error "A manifest cannot be read or decoded";
     NoPod "no-pod" Error "The manifests contain no Pod or workload";
-    AmbiguousPod "which-pod" Error "None of the Pods uses kubesup, or the requested Pod does not exist";
-    AmbiguousContainer "which-container" Error "The container that runs kubesup cannot be determined or does not exist";
-    UnknownField "unknown-field" Warning "a field that kubesup does not recognize: a typo, or a field from a newer Kubernetes version";
+    AmbiguousPod "ambiguous-pod" Error "None of the Pods uses kubesup, or the requested Pod does not exist";
+    AmbiguousContainer "ambiguous-container" Error "The container that runs kubesup cannot be determined or does not exist";
+    UnknownField "unknown-field" Warning "An object has a field that kubesup does not recognize, such as a typo or a field from a newer Kubernetes version";
     CommandLine "command-line" Error "The container's command and args are not a valid kubesup command line";
     NoProgram "no-program" Error "The package has no run hook, and no command follows --";
     UnknownVariable "unknown-variable" Error "A KUBESUP_ environment variable is not a known setting";
     UnknownAnnotation "unknown-annotation" Error "A kubesup.dev/ annotation is not a known setting, or names an unknown container";
     MisplacedAnnotation "misplaced-annotation" Error "A setting is ignored because it is on the workload instead of the Pod template, is a label, or has another \
      prefix";
-    InvalidSetting "wrong-setting" Error "A setting has an invalid value";
+    InvalidSetting "invalid-setting" Error "A setting has an invalid value";
     NoService "no-service" Warning "A Service selects the Pod, but the service setting is unset, so the group contains only this Pod";
-    UnusedRoleLabel "idle-role-label" Warning "role-label is set, but the topology is not leader";
+    UnusedRoleLabel "unused-role-label" Warning "role-label is set, but the topology is not leader";
     NoToken "no-token" Error "The container has no service account token, which kubesup needs to call the API server";
     UnknownGate "unknown-gate" Error "The Pod has a kubesup.dev/ readiness gate that kubesup never sets";
     ReadOnlyRoot "read-only-root" Error "kubesup's root directory is on a read-only file system or volume";
     Cache "cache" Warning "The cache directory is not on a volume, so a container restart deletes the cache";
-    ProbeDeadlock "probe-waits" Error "A liveness or startup probe fails while kubesup waits for a dependency, so the kubelet kills the container";
-    ProbeIneffective "probe-blind" Error "A readiness probe uses a path that returns 200 regardless of the program's state";
-    ProbeUnreachable "probe-unserved" Error "A probe targets a closed port, an unknown port name or an address that the kubelet cannot reach";
+    ProbeDeadlock "probe-deadlock" Error "A liveness or startup probe fails while kubesup waits for a dependency, so the kubelet kills the container";
+    ProbeIneffective "probe-ineffective" Error "A readiness probe uses a path that returns 200 regardless of the program's state";
+    ProbeUnreachable "probe-unreachable" Error "A probe targets a closed port, an unknown port name or an address that the kubelet cannot reach";
     ProbeScheme "probe-scheme" Error "A probe's scheme (HTTP or HTTPS) does not match the server, or the server requires a client certificate";
     ProbePort "probe-port" Warning "A probe targets a port that kubesup does not serve and the container does not declare";
     NoReadinessProbe "no-readiness-probe" Warning "The container has no readiness probe, so the Pod becomes ready before the program runs";
@@ -58,26 +58,26 @@ rules! {
     ProbeGrace "probe-grace" Warning "A probe overrides the Pod's grace period with too short a value";
     Package "package" Error "The package cannot be read or contains an invalid file";
     UnknownHook "unknown-hook" Error "A hook file does not have a valid hook name, such as run.sh";
-    HookNotExecutable "hook-start" Error "A hook cannot be executed because of a missing #! line, Windows line endings or a byte order mark";
+    HookNotExecutable "hook-not-executable" Error "A hook cannot be executed because of a missing #! line, Windows line endings or a byte order mark";
     Template "template" Error "A template has a syntax error, such as an unclosed block";
     UnknownHelper "unknown-helper" Error "A template calls an unknown helper";
-    DeprecatedPathSyntax "old-path" Warning "A template uses the deprecated path syntax a[b], which has no effect";
+    DeprecatedPathSyntax "deprecated-path-syntax" Warning "A template uses the deprecated path syntax a[b], which has no effect";
     Configuration "configuration" Error "The configuration cannot be merged or violates the package's schema, or an environment variable is invalid";
     Rendering "rendering" Error "A template parses but fails to render";
     FileModes "file-modes" Warning "A file-modes path matches no file, so the mode is not applied";
     ObjectMissing "object-missing" Error "A required ConfigMap or Secret does not exist";
     LabelUnmatched "label-unmatched" Warning "A label selects no ConfigMap";
-    FileConflict "chosen-files" Warning "A label-selected ConfigMap specifies an invalid directory, or its files conflict with other files";
+    FileConflict "file-conflict" Warning "A label-selected ConfigMap specifies an invalid directory, or its files conflict with other files";
     ServiceMissing "service-missing" Error "The Pod's Service does not exist or has no EndpointSlices";
     ServiceSelector "service-selector" Error "The Pod's Service does not select the Pod, or has the type `ExternalName`";
-    ServiceNotHeadless "service-names" Warning "The Pod's Service is not headless, so the DNS names of its Pods do not resolve";
+    ServiceNotHeadless "service-not-headless" Warning "The Pod's Service is not headless, so the DNS names of its Pods do not resolve";
     Bind "bind" Warning "A bound Service does not exist, has no endpoints, or lacks an export that the package requires";
     LeaseMissing "lease-missing" Error "The group's Lease does not exist, and kubesup does not create Leases";
-    SharedService "other-group" Warning "Another group has a Lease for the same Service";
-    PortBlocked "closed-port" Warning "Network policies block kubesup's HTTP port for all clients except the kubelet";
+    SharedService "shared-service" Warning "Another group has a Lease for the same Service";
+    PortBlocked "port-blocked" Warning "Network policies block kubesup's HTTP port for all clients except the kubelet";
     AdmissionPolicy "admission-policy" Warning "kubesup's admission policy is not enforced for a permission that RBAC cannot restrict";
-    PermissionMissing "right-missing" Error "A required permission is not granted";
-    PermissionUnknown "right-unknown" Warning "A permission cannot be verified, because the manifests contain no Role for the service account or the \
+    PermissionMissing "permission-missing" Error "A required permission is not granted";
+    PermissionUnknown "permission-unknown" Warning "A permission cannot be verified, because the manifests contain no Role for the service account or the \
      access review failed";
 }
 

@@ -40,7 +40,7 @@ pub(super) fn document(report: &Report) -> Value {
 
 fn result(finding: &Finding) -> Value {
     let mut text = finding.line();
-    for line in &finding.remedy {
+    for line in &finding.suggestion {
         text.push('\n');
         text.push_str(line);
     }

@@ -79,8 +79,8 @@ pub fn suggest_service(findings: &mut [Finding], selecting: &[String]) {
         return;
     };
     for finding in findings {
-        if finding.problem.contains("kubesup.dev/service: NAME") {
-            finding.remedy = lines.to_vec();
+        if finding.message.contains("kubesup.dev/service: NAME") {
+            finding.suggestion = lines.to_vec();
         }
     }
 }

@@ -244,7 +244,7 @@ mod tests {
         };
         subjects
             .map(|all| all.into_iter().map(name).collect())
-            .map_err(|finding| finding.problem)
+            .map_err(|finding| finding.message)
     }
 
     fn pod(name: &str, annotations: Value, containers: Value) -> Value {

@@ -84,7 +84,7 @@ fn violation_lines(findings: &[Finding]) -> Vec<String> {
         .iter()
         .filter(|finding| finding.severity != Severity::Ok);
     failed
-        .map(|finding| format!("{}: {}", finding.rule.id(), finding.problem))
+        .map(|finding| format!("{}: {}", finding.rule.id(), finding.message))
         .collect()
 }
 
@@ -123,7 +123,7 @@ fn liveness_probe_on_blocking_path_is_error() {
     ] {
         let probe = json!({"httpGet": {"path": path, "port": 9631}});
         let pod = with(&format!("{CONTAINER}livenessProbe"), probe);
-        assert_single(pod, &[], "probe-waits: liveness probe on /");
+        assert_single(pod, &[], "probe-deadlock: liveness probe on /");
     }
 }
 
@@ -131,10 +131,10 @@ fn liveness_probe_on_blocking_path_is_error() {
 fn swapped_startup_and_readiness_paths_are_errors() {
     let probe = json!({"httpGet": {"path": "/readyz", "port": 9631}});
     let pod = with(&format!("{CONTAINER}startupProbe"), probe);
-    assert_single(pod, &[], "probe-waits: startup probe on /readyz");
+    assert_single(pod, &[], "probe-deadlock: startup probe on /readyz");
     let probe = json!({"httpGet": {"path": "/livez", "port": 9631}});
     let pod = with(&format!("{CONTAINER}readinessProbe"), probe);
-    assert_single(pod, &[], "probe-blind: readiness probe on /livez");
+    assert_single(pod, &[], "probe-ineffective: readiness probe on /livez");
 }
 
 #[test]
@@ -154,7 +154,7 @@ fn undeclared_port_warns_and_unknown_name_fails() {
     assert_single(
         readiness(json!("htpp")),
         &[],
-        "probe-unserved: readiness probe: the container has no port named htpp",
+        "probe-unreachable: readiness probe: the container has no port named htpp",
     );
     for port in [json!(8080), json!("http"), json!(9631)] {
         assert_eq!(violations(readiness(port), &[]), Vec::<String>::new());
@@ -183,7 +183,7 @@ fn missing_readiness_probe_warns_with_suggestion() {
     );
     let mut findings = resolved.findings.iter();
     let warning = findings.find(|finding| finding.rule == Rule::NoReadinessProbe);
-    assert_eq!(warning.expect("a warning").remedy[0], "readinessProbe:");
+    assert_eq!(warning.expect("a warning").suggestion[0], "readinessProbe:");
 }
 
 #[test]
@@ -277,10 +277,10 @@ fn findings_point_to_their_fields() {
                 "unknown-annotation",
                 "/metadata/annotations/kubesup.dev~1confg"
             ),
-            ("wrong-setting", "/spec/containers/0/args"),
-            ("wrong-setting", ""),
+            ("invalid-setting", "/spec/containers/0/args"),
+            ("invalid-setting", ""),
             (
-                "wrong-setting",
+                "invalid-setting",
                 "/metadata/annotations/kubesup.dev~1on-exit"
             ),
         ],
@@ -301,7 +301,11 @@ fn ambiguous_container_is_error() {
         "/spec/containers",
         json!([{"name": "demo"}, {"name": "sidecar"}]),
     );
-    assert_single(pod, &[], "which-container: cannot tell which container");
+    assert_single(
+        pod,
+        &[],
+        "ambiguous-container: cannot determine which container",
+    );
 }
 
 #[test]
@@ -325,7 +329,7 @@ fn effective_settings_include_origin() {
         Some(("demo", "Pod shop/demo-0, spec.subdomain"))
     );
     assert_eq!(origin("group"), Some(("blue", "flag")));
-    assert_eq!(origin("drain-max"), Some(("10s", "built-in defaults")));
+    assert_eq!(origin("drain-timeout"), Some(("10s", "built-in defaults")));
     assert_eq!(origin("bind"), None);
 }
 
@@ -335,5 +339,5 @@ fn role_label_without_leader_topology_warns() {
         "/metadata/annotations",
         json!({"kubesup.dev/role-label": "true"}),
     );
-    assert_single(pod, &[], "idle-role-label: role-label has no effect");
+    assert_single(pod, &[], "unused-role-label: role-label has no effect");
 }

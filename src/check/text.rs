@@ -25,7 +25,7 @@ pub(super) fn text(report: &Report) -> String {
                 "{level:7}  {}",
                 printable::line(&format_finding(&finding))
             );
-            for line in &finding.remedy {
+            for line in &finding.suggestion {
                 let _ = writeln!(text, "             {}", printable::line(line));
             }
         }
@@ -34,11 +34,15 @@ pub(super) fn text(report: &Report) -> String {
         }
     }
     if !text.is_empty() {
+        let count = |severity, noun: &str| match report.count(severity) {
+            1 => format!("1 {noun}"),
+            count => format!("{count} {noun}s"),
+        };
         let _ = writeln!(
             text,
-            "\n{} errors, {} warnings",
-            report.count(Severity::Error),
-            report.count(Severity::Warning)
+            "\n{}, {}",
+            count(Severity::Error, "error"),
+            count(Severity::Warning, "warning")
         );
     }
     text
@@ -94,7 +98,7 @@ mod tests {
         findings.push(Finding::violation(Rule::NoService, "x".repeat(1 << 20)));
         let text = text(&Report::new(Vec::new(), findings));
         assert!(text.contains("no 49 [unknown-annotation]\nerror    and 19950 more\nwarning  xx"));
-        assert!(text.ends_with("\n20000 errors, 1 warnings\n"));
+        assert!(text.ends_with("\n20000 errors, 1 warning\n"));
         assert!(text.len() < 5_000, "{}", text.len());
     }
 
@@ -123,7 +127,7 @@ mod tests {
         let text = text(&Report::new(Vec::new(), vec![finding]));
         assert_eq!(
             text,
-            "error    pods/b.yaml:7: Pod a/b: it waits [probe-waits]\n             x: y\n\n1 errors, 0 warnings\n"
+            "error    pods/b.yaml:7: Pod a/b: it waits [probe-deadlock]\n             x: y\n\n1 error, 0 warnings\n"
         );
         assert_eq!(super::text(&Report::default()), "");
     }

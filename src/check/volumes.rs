@@ -66,7 +66,7 @@ pub(super) fn cache(subject: &Subject, settings: &Settings) -> Option<Finding> {
         return None;
     }
     // Warn only if the user configured the cache directory explicitly.
-    Some(if settings.written.contains_key(&Key::Cache) {
+    Some(if settings.raw_values.contains_key(&Key::Cache) {
         Finding::violation(Rule::Cache, text).with_field(subject.field())
     } else {
         Finding::ok(Rule::Cache, text)

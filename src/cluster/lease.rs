@@ -25,7 +25,7 @@ pub const TRANSFER: &str = "kubesup.dev/transfer";
 
 /// The annotation for the holder's acquire version: `<term> <resourceVersion>`. The acquiring write cannot know this
 /// version, so a renewal records it.
-pub const ACQUIRE_VERSION: &str = "kubesup.dev/fence";
+pub const ACQUIRE_VERSION: &str = "kubesup.dev/acquire-version";
 
 /// Number of characters to show of a holder identity that kubesup did not write.
 ///

@@ -255,14 +255,14 @@ impl Task {
                     self.schedule_permission_check();
                 }
                 if self.write_error.as_ref() != Some(&write_error) {
-                    warn!(problem = write_error, %error, "Lease write failed");
+                    warn!(error = write_error, cause = %error, "Lease write failed");
                     self.write_error = Some(write_error);
                 }
             }
             (None, WriteOutcome::Ok(_)) => {
                 self.permission_check = None;
                 if let Some(problem) = self.write_error.take() {
-                    info!(problem, "Lease write recovered");
+                    info!(error = problem, "Lease write recovered");
                     events.push(LeaseEvent::Rejected(None));
                 }
             }
@@ -320,7 +320,7 @@ impl Task {
             return Vec::new();
         }
         if let Some(problem) = self.write_error.take() {
-            info!(problem, "permission to write the Lease was granted");
+            info!(error = problem, "permission to write the Lease was granted");
         }
         vec![LeaseEvent::Rejected(None)]
     }

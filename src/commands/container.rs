@@ -147,7 +147,7 @@ mod tests {
         let args = |args: Value| read_container(json!({"name": "web", "args": args}));
         let errors = args(json!(["run", "--gruop", "x", "--listn"])).findings;
         assert_eq!(errors.len(), 2, "{errors:#?}");
-        assert!(errors[0].problem.contains("did you mean --group?"));
+        assert!(errors[0].message.contains("did you mean --group?"));
         for (arguments_json, image) in [
             (json!(["run"]), Image::Unused),
             (json!(["run", "--package", "/demo"]), Image::MayAddInputs),

@@ -253,7 +253,7 @@ fn text(object: &str, lease: &Lease, holder: HolderState, output: Output) -> Str
         (Some(holder), _) => holder.pod,
         (None, Some(foreign)) => format!("{foreign} (not kubesup)"),
         (None, None) if record.is_released() => format!("none (released in term {})", record.term),
-        (None, None) => "nobody".to_owned(),
+        (None, None) => "none".to_owned(),
     };
     let leader = match holder {
         HolderState::Active => leader,

@@ -74,17 +74,17 @@ pub(super) fn heading(key: Key) -> &'static str {
         Key::Package | Key::ConfigFrom | Key::Root | Key::UserToml | Key::FileModes | Key::Link | Key::LinkReplace
         | Key::Strict | Key::Config | Key::Secrets | Key::Hooks | Key::Templates | Key::Files | Key::Env
             => "Package and files",
-        Key::Cache | Key::OfflineAfter | Key::CacheSecrets | Key::CacheMax | Key::ReconnectPeriod
+        Key::Cache | Key::OfflineTimeout | Key::CacheSecrets | Key::CacheMaxSize | Key::ReconnectPeriod
             => "API server outages",
         Key::ListenHttp | Key::Key | Key::Certs | Key::CaCerts
             => "HTTP API",
         Key::Name | Key::Group | Key::Org | Key::BindingMode | Key::Bind | Key::Service
             => "Service group",
         Key::Topology | Key::SuitabilityInterval | Key::SuitabilityTimeout | Key::LeaseDuration | Key::RenewDeadline
-        | Key::RenewPeriod | Key::RetryPeriod | Key::DemotionTimeout | Key::Margin | Key::OnLostLease | Key::RoleLabel
+        | Key::RenewPeriod | Key::RetryPeriod | Key::DemotionTimeout | Key::LeaseSafetyMargin | Key::OnLostLease | Key::RoleLabel
             => "Leader election",
-        Key::CheckTimeout | Key::Reconfigure | Key::ReconfigureTimeout | Key::FileUpdatedTimeout | Key::SettleQuiet
-        | Key::SettleMax | Key::SettleRevision
+        Key::CheckTimeout | Key::Reconfigure | Key::ReconfigureTimeout | Key::FileUpdatedTimeout | Key::Debounce
+        | Key::DebounceMax | Key::ChangeSetTimeout
             => "Configuration changes",
         Key::HealthCheck | Key::HealthCheckInterval | Key::HealthCheckTimeout | Key::HealthCheckThreshold
         | Key::HealthCheckStartDelay | Key::OnHealthFailure
@@ -93,8 +93,8 @@ pub(super) fn heading(key: Key) -> &'static str {
         | Key::ServiceMinBackoffPeriod | Key::ServiceMaxBackoffPeriod | Key::ServiceRestartCooldownPeriod
         | Key::RestartBudget
             => "Startup and restarts",
-        Key::ShutdownTimeout | Key::PostStopTimeout | Key::StopSignal | Key::SignalTo | Key::RewriteSignal
-        | Key::RemapExit | Key::DrainLinger | Key::DrainMax
+        Key::ShutdownTimeout | Key::PostStopTimeout | Key::StopSignal | Key::SignalTarget | Key::RewriteSignal
+        | Key::RemapExit | Key::DrainDelay | Key::DrainTimeout
             => "Signals and shutdown",
         Key::Output | Key::LogFormat | Key::TerminationLog | Key::Events
             => "Logs and Events",

@@ -40,7 +40,7 @@ pub use reconfigure::Reconfigure;
 pub use resolve::resolve;
 pub use supervision::{
     HealthCheck, LogFormat, OnHealthFailure, Output, POST_STOP_SHARE, RemapExit, RewriteSignals,
-    RunAs, SignalTo, Stdin, TerminationLog,
+    RunAs, SignalTarget, Stdin, TerminationLog,
 };
 
 macro_rules! settings {
@@ -52,7 +52,7 @@ macro_rules! settings {
             /// The service's version, from `app.kubernetes.io/version`.
             pub version: String,
             /// The unparsed effective value of each key.
-            pub written: BTreeMap<Key, String>,
+            pub raw_values: BTreeMap<Key, String>,
         }
 
         impl Settings {
@@ -63,7 +63,7 @@ macro_rules! settings {
                 Settings {
                     $($( $field: of(Key::$key).$field.clone(), )?)*
                     version: self.version.clone(),
-                    written: self.written.clone(),
+                    raw_values: self.raw_values.clone(),
                 }
             }
         }
@@ -94,7 +94,7 @@ impl Settings {
 
     /// Returns whether kubesup manages the role label, which requires both `role-label` and the leader topology.
     pub fn manages_role_label(&self) -> bool {
-        self.role_label == RoleLabel::Kept && self.topology == Topology::Leader
+        self.role_label == RoleLabel::Managed && self.topology == Topology::Leader
     }
 }
 

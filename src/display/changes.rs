@@ -15,13 +15,13 @@ pub struct Change {
     /// The entry number.
     pub id: u64,
     /// A sequence number that increases with each update of the entry.
-    pub revision: u64,
+    pub sequence: u64,
     /// The time of the change, in Unix seconds.
-    pub at: u64,
+    pub last_seen_at: u64,
     /// The cause of the change.
     pub cause: String,
     /// The action that the change required.
-    pub decision: String,
+    pub action: String,
     changed: Vec<Changed>,
     files: Vec<String>,
     hooks: Vec<Hook>,
@@ -41,8 +41,8 @@ struct Changed {
 struct Hook {
     hook: String,
     pid: Option<i32>,
-    code: Option<i32>,
-    milliseconds: Option<u64>,
+    exit_code: Option<i32>,
+    duration_ms: Option<u64>,
     output: Vec<String>,
 }
 
@@ -50,7 +50,7 @@ struct Hook {
 #[serde(default)]
 struct Outcome {
     state: String,
-    problems: Vec<String>,
+    errors: Vec<String>,
 }
 
 /// The valid values of `--action`.
@@ -71,9 +71,9 @@ impl Change {
             "" | "applied" => String::new(),
             state => format!(" ({state})"),
         };
-        match self.decision.as_str() {
+        match self.action.as_str() {
             "" | "none" => self.cause.clone(),
-            decision => format!("{decision}{state}: {}", self.cause),
+            action => format!("{action}{state}: {}", self.cause),
         }
     }
 
@@ -88,9 +88,9 @@ impl Change {
 
     /// Formats the summary, followed by indented details. `pod` labels the entry if the output covers several Pods.
     pub fn lines(&self, pod: Option<&str>, color: ColorMode) -> String {
-        let at = i64::try_from(self.at).unwrap_or(i64::MAX);
-        let at =
-            Timestamp::from_second(at).map_or_else(|_| self.at.to_string(), |at| at.to_string());
+        let at = i64::try_from(self.last_seen_at).unwrap_or(i64::MAX);
+        let at = Timestamp::from_second(at)
+            .map_or_else(|_| self.last_seen_at.to_string(), |at| at.to_string());
         let pod = pod.map(|pod| format!("{pod}  ")).unwrap_or_default();
         let heading = format!("{at}  {pod}{}", self.summary());
         let mut text = colored(&printable::line(&heading), self.tone(), color);
@@ -119,8 +119,8 @@ impl Change {
                 add("", line);
             }
         }
-        for problem in &self.result.problems {
-            add("problem", problem);
+        for error in &self.result.errors {
+            add("error", error);
         }
         text
     }
@@ -129,7 +129,7 @@ impl Change {
 impl Hook {
     fn summary(&self) -> String {
         let name = &self.hook;
-        match (self.code, self.milliseconds) {
+        match (self.exit_code, self.duration_ms) {
             (Some(code), Some(milliseconds)) => {
                 format!("{name} exited with status {code} after {milliseconds} ms")
             }
@@ -154,8 +154,8 @@ pub struct ChangeFilter {
 impl ChangeFilter {
     /// Returns whether the entry passes the filter.
     pub fn matches_change(&self, change: &Change) -> bool {
-        self.since.is_none_or(|since| change.at >= since)
-            && (self.actions.is_empty() || self.actions.contains(&change.decision))
+        self.since.is_none_or(|since| change.last_seen_at >= since)
+            && (self.actions.is_empty() || self.actions.contains(&change.action))
     }
 }
 
@@ -167,11 +167,11 @@ mod tests {
 
     fn change() -> Change {
         serde_json::from_value(json!({
-            "id": 7, "revision": 12, "at": 1_764_000_000, "cause": "configuration changed",
+            "id": 7, "sequence": 12, "last_seen_at": 1_764_000_000, "cause": "configuration changed",
             "changed": [{"object": "ConfigMap shop/demo", "key": "app.toml", "change": "changed"}],
-            "files": ["config/app.conf"], "lead": null, "decision": "reconfigure", "reason": null,
-            "hooks": [{"hook": "reconfigure", "pid": 42, "started_at": 1, "code": 4, "milliseconds": 31, "output": ["no\u{1b}[2J"]}],
-            "result": {"state": "failed", "problems": ["reconfigure hook failed with status 4"]},
+            "files": ["config/app.conf"], "leadership": null, "action": "reconfigure", "reason": null,
+            "hooks": [{"hook": "reconfigure", "pid": 42, "started_at": 1, "exit_code": 4, "duration_ms": 31, "output": ["no\u{1b}[2J"]}],
+            "result": {"state": "failed", "errors": ["reconfigure hook failed with status 4"]},
         }))
         .expect("a change")
     }
@@ -184,7 +184,7 @@ mod tests {
             files     config/app.conf
             hook      reconfigure exited with status 4 after 31 ms
                       no\u{1b}[2J
-            problem   reconfigure hook failed with status 4
+            error     reconfigure hook failed with status 4
         ");
     }
 

@@ -45,7 +45,7 @@ pub fn unknown(pod: &str, error: &str) -> Status {
         checks: vec![CheckBody {
             name: String::new(),
             ok: false,
-            gating: true,
+            required: true,
             reasons: vec![error.to_owned()],
         }],
         ..Status::default()
@@ -56,7 +56,7 @@ pub fn unknown(pod: &str, error: &str) -> Status {
 fn reason(status: &Status) -> Option<String> {
     let failing = |required: bool| {
         let mut checks = status.checks.iter();
-        let check = checks.find(|check| !check.ok && check.gating == required)?;
+        let check = checks.find(|check| !check.ok && check.required == required)?;
         let reasons = check.reasons.join("; ");
         Some(match check.name.as_str() {
             "" => reasons,
@@ -68,7 +68,7 @@ fn reason(status: &Status) -> Option<String> {
 
 /// Returns the ID of the current revision.
 fn current(status: &Status) -> &str {
-    id(status.revisions.in_force.as_ref())
+    id(status.revisions.current.as_ref())
 }
 
 fn name(status: &Status) -> &str {
@@ -78,7 +78,7 @@ fn name(status: &Status) -> &str {
 }
 
 fn row(status: &Status, most_common: &str, now: u64, width: Width) -> Vec<Cell> {
-    let (in_force, taken_over) = (current(status), id(status.revisions.taken_over.as_ref()));
+    let (current, applied) = (current(status), id(status.revisions.applied.as_ref()));
     let reason = reason(status).unwrap_or_default();
     let since = |time: Option<u64>| time.map(|time| ago(time, now)).unwrap_or_default();
     let leader = status.leader.as_ref();
@@ -101,22 +101,22 @@ fn row(status: &Status, most_common: &str, now: u64, width: Width) -> Vec<Cell> 
             },
         ),
         match leader {
-            Some(leader) if leader.is_me => cell("leads", Tone::Success),
+            Some(leader) if leader.is_self => cell("self", Tone::Success),
             Some(leader) => plain(&leader.pod),
             None => plain(""),
         },
         // Mark a differing revision with `!`, which is visible without color.
-        if in_force == most_common || in_force.is_empty() {
-            plain(in_force)
+        if current == most_common || current.is_empty() {
+            plain(current)
         } else {
-            cell(&format!("{in_force} !"), Tone::Warning)
+            cell(&format!("{current} !"), Tone::Warning)
         },
-        if taken_over == in_force {
-            plain(if in_force.is_empty() { "" } else { "yes" })
-        } else if taken_over.is_empty() {
+        if applied == current {
+            plain(if current.is_empty() { "" } else { "yes" })
+        } else if applied.is_empty() {
             cell("no", Tone::Warning)
         } else {
-            cell(&format!("no: {taken_over}"), Tone::Warning)
+            cell(&format!("no: {applied}"), Tone::Warning)
         },
         match status.restart_count {
             0 if status.phase == UNKNOWN_PHASE => plain(""),
@@ -124,7 +124,7 @@ fn row(status: &Status, most_common: &str, now: u64, width: Width) -> Vec<Cell> 
             count => cell(&count.to_string(), Tone::Warning),
         },
         plain(&since(Some(status.started_at).filter(|time| *time > 0))),
-        plain(&since(status.since)),
+        plain(&since(status.last_transition_at)),
     ];
     if width == Width::Wide {
         cells.extend([
@@ -160,12 +160,12 @@ fn row(status: &Status, most_common: &str, now: u64, width: Width) -> Vec<Cell> 
 
 /// Describes the watches and returns whether they are stale. Returns `None` in local mode.
 fn watch_summary(status: &Status) -> Option<(String, bool)> {
-    let failing = status.watches.iter().find(|watch| watch.trouble.is_some());
+    let failing = status.watches.iter().find(|watch| watch.error.is_some());
     if let Some(watch) = failing {
-        let trouble = watch.trouble.as_deref().unwrap_or_default();
+        let error = watch.error.as_deref().unwrap_or_default();
         let (watch_name, heard) = (&watch.watch, last_contact(watch));
         return Some((
-            format!("stale: {watch_name}, last contact {heard}: {trouble}"),
+            format!("stale: {watch_name}, last contact {heard}: {error}"),
             true,
         ));
     }
@@ -203,10 +203,10 @@ pub fn rows(all: &[Status], now: u64, width: Width, color: ColorMode) -> String 
         "HEALTH",
         "LEADER",
         "REVISION",
-        "TAKEN OVER",
+        "APPLIED",
         "RESTARTS",
         "AGE",
-        "SINCE",
+        "LAST TRANSITION",
     ];
     if width == Width::Wide {
         headers.extend(["SERVICE", "TERM", "PID", "VERSION"]);
@@ -237,10 +237,10 @@ pub fn single(status: &Status, now: u64, width: Width, color: ColorMode) -> Stri
     let mut text = rows(std::slice::from_ref(status), now, width, color);
     text.push('\n');
     for check in status.checks.iter().filter(|check| !check.ok) {
-        let (name, tone) = if check.gating {
+        let (name, tone) = if check.required {
             ("not ready", Tone::Error)
         } else {
-            ("beside", Tone::Warning)
+            ("degraded", Tone::Warning)
         };
         for reason in &check.reasons {
             labeled_line(
@@ -256,12 +256,16 @@ pub fn single(status: &Status, now: u64, width: Width, color: ColorMode) -> Stri
         labeled_line(&mut text, "warning", warning, Tone::Warning, color);
     }
     if let Some(change) = status.last_changes.first() {
-        let summary = format!("{} ago: {}", ago(change.at, now), change.summary());
-        labeled_line(&mut text, "last", &summary, Tone::Plain, color);
+        let summary = format!(
+            "{} ago: {}",
+            ago(change.last_seen_at, now),
+            change.summary()
+        );
+        labeled_line(&mut text, "last change", &summary, Tone::Plain, color);
     }
     if let Some((summary, is_stale)) = watch_summary(status) {
         let tone = if is_stale { Tone::Warning } else { Tone::Plain };
-        labeled_line(&mut text, "view", &summary, tone, color);
+        labeled_line(&mut text, "watches", &summary, tone, color);
     }
     text
 }
@@ -282,12 +286,12 @@ pub fn restart_preview(status: &Status) -> String {
             status.phase
         )),
     }
-    let (in_force, taken_over) = (current(status), id(status.revisions.taken_over.as_ref()));
-    if in_force == taken_over {
-        add(&format!("would keep revision {in_force}"));
+    let (current, applied) = (current(status), id(status.revisions.applied.as_ref()));
+    if current == applied {
+        add(&format!("would keep revision {current}"));
     } else {
         add(&format!(
-            "would apply revision {in_force}, which the program has not loaded yet"
+            "would apply revision {current}, which the program has not loaded yet"
         ));
     }
     let configuration = &status.configuration;
@@ -299,12 +303,12 @@ pub fn restart_preview(status: &Status) -> String {
             "would not apply the rejected configuration: {line}"
         ));
     }
-    for line in &configuration.pending {
+    for line in &configuration.pending_settings {
         add(&format!(
             "would not apply a setting that requires a kubesup restart: {line}"
         ));
     }
-    if status.leader.as_ref().is_some_and(|leader| leader.is_me) {
+    if status.leader.as_ref().is_some_and(|leader| leader.is_self) {
         add(
             "this Pod would remain the leader during the restart; to transfer leadership first, run kubesup \
              leader transfer",
@@ -323,9 +327,9 @@ mod tests {
     fn status(pod: &str, revision: &str) -> Status {
         serde_json::from_value(json!({
             "pod": format!("shop/{pod}"), "version": "1", "started_at": 1_000, "service_group": "demo.default",
-            "ready": true, "checks": [], "phase": "running", "since": 1_040, "health": "OK", "pid": 42,
-            "leader": {"pod": "demo-1", "term": 7, "is_me": pod == "demo-1"},
-            "revisions": {"in_force": {"id": revision, "since": 1, "objects": {}}, "taken_over": {"id": revision}, "candidate": null},
+            "ready": true, "checks": [], "phase": "running", "last_transition_at": 1_040, "health": "OK", "pid": 42,
+            "leader": {"pod": "demo-1", "term": 7, "is_self": pod == "demo-1"},
+            "revisions": {"current": {"id": revision, "since": 1, "objects": {}}, "applied": {"id": revision}, "latest": null},
             "something": "from a newer version",
         }))
         .expect("a status")
@@ -337,19 +341,19 @@ mod tests {
         unhealthy.ready = false;
         unhealthy.health = "CRITICAL".into();
         unhealthy.restart_count = 3;
-        unhealthy.revisions.taken_over = Some(RevisionBody {
+        unhealthy.revisions.applied = Some(RevisionBody {
             id: "aaa".into(),
             ..RevisionBody::default()
         });
         unhealthy.checks = vec![
             CheckBody {
-                name: "accepted".into(),
+                name: "config".into(),
                 reasons: vec!["a typo".into()],
                 ..CheckBody::default()
             },
             CheckBody {
                 name: "healthy".into(),
-                gating: true,
+                required: true,
                 reasons: vec!["refused\n".into()],
                 ..CheckBody::default()
             },
@@ -362,11 +366,11 @@ mod tests {
             unreachable,
         ];
         insta::assert_snapshot!(rows(&all, 1_100, Width::Narrow, ColorMode::None), @r"
-        POD     READY  STATE    HEALTH    LEADER  REVISION  TAKEN OVER  RESTARTS  AGE   SINCE  REASON
-        demo-0  yes    running  OK        demo-1  aaa       yes         0         100s  60s    -
-        demo-1  yes    running  OK        leads   aaa       yes         0         100s  60s    -
-        demo-2  no     running  CRITICAL  demo-1  bbb !     no: aaa     3         100s  60s    healthy: refused\n
-        demo-3  ?      unknown  -         -       -         -           -         -     -      the Pod is Pending
+        POD     READY  STATE    HEALTH    LEADER  REVISION  APPLIED  RESTARTS  AGE   LAST TRANSITION  REASON
+        demo-0  yes    running  OK        demo-1  aaa       yes      0         100s  60s              -
+        demo-1  yes    running  OK        self    aaa       yes      0         100s  60s              -
+        demo-2  no     running  CRITICAL  demo-1  bbb !     no: aaa  3         100s  60s              healthy: refused\n
+        demo-3  ?      unknown  -         -       -         -        -         -     -                the Pod is Pending
         ");
     }
 
@@ -374,7 +378,7 @@ mod tests {
     fn details_show_failing_checks_and_stale_watches() {
         let mut supervisor = status("demo-0", "aaa");
         supervisor.checks = vec![CheckBody {
-            name: "fresh".into(),
+            name: "watches".into(),
             reasons: vec!["this Pod: refused".into()],
             ..CheckBody::default()
         }];
@@ -391,11 +395,11 @@ mod tests {
             },
         ];
         insta::assert_snapshot!(single(&supervisor, 1_100, Width::Narrow, ColorMode::None), @r"
-        POD     READY  STATE    HEALTH  LEADER  REVISION  TAKEN OVER  RESTARTS  AGE   SINCE  REASON
-        demo-0  yes    running  OK      demo-1  aaa       yes         0         100s  60s    fresh: this Pod: refused
+        POD     READY  STATE    HEALTH  LEADER  REVISION  APPLIED  RESTARTS  AGE   LAST TRANSITION  REASON
+        demo-0  yes    running  OK      demo-1  aaa       yes      0         100s  60s              watches: this Pod: refused
 
-        beside      fresh: this Pod: refused
-        view        up to date: oldest contact 50s ago
+        degraded    watches: this Pod: refused
+        watches     up to date: oldest contact 50s ago
         ");
         supervisor.watches[1].age_seconds = Some(900.0);
         let old = |status: &Status| watch_summary(status).expect("watches");
@@ -403,7 +407,7 @@ mod tests {
             old(&supervisor),
             ("stale: ConfigMap c, last contact 15m ago".into(), true)
         );
-        supervisor.watches[0].trouble = Some("refused".into());
+        supervisor.watches[0].error = Some("refused".into());
         assert_eq!(
             old(&supervisor),
             (
@@ -416,10 +420,10 @@ mod tests {
     #[test]
     fn restart_preview_lists_applied_and_skipped_changes() {
         let mut status = status("demo-1", "bbb");
-        status.revisions.taken_over = None;
+        status.revisions.applied = None;
         status.configuration = Configuration {
             rejections: vec!["a typo".into()],
-            pending: vec!["group".into()],
+            pending_settings: vec!["group".into()],
             drifted: vec!["config/app.conf".into()],
             ..Configuration::default()
         };

@@ -17,7 +17,7 @@ pub struct LeaseTimes {
     /// The time allowed for a demotion before the main process group is killed.
     pub demotion_timeout: Duration,
     /// The total allowance for process pauses, kill latency and clock drift within one lease duration.
-    pub margin: Duration,
+    pub safety_margin: Duration,
 }
 
 impl Default for LeaseTimes {
@@ -29,7 +29,7 @@ impl Default for LeaseTimes {
             renew_period: seconds(5),
             retry_period: seconds(2),
             demotion_timeout: seconds(3),
-            margin: seconds(1),
+            safety_margin: seconds(1),
         }
     }
 }
@@ -57,13 +57,13 @@ impl LeaseTimes {
     /// candidate observes that renewal earlier, so a longer lease duration prevents a second leader.
     pub fn problems(&self) -> Vec<String> {
         let mut problems = Vec::new();
-        let required = self.renew_deadline + self.demotion_timeout + self.margin;
+        let required = self.renew_deadline + self.demotion_timeout + self.safety_margin;
         if required >= self.lease_duration {
             problems.push(format!(
                 "lease-duration {:?} must be greater than renew-deadline {:?} + demotion-timeout {:?} + \
                  lease-safety-margin {:?} = {required:?} to prevent two simultaneous leaders; increase \
                  lease-duration or reduce the other values",
-                self.lease_duration, self.renew_deadline, self.demotion_timeout, self.margin
+                self.lease_duration, self.renew_deadline, self.demotion_timeout, self.safety_margin
             ));
         }
         if self.renew_period + self.retry_period > self.renew_deadline {
@@ -96,7 +96,7 @@ mod tests {
             renew_period: 5 * S,
             retry_period: 2 * S,
             demotion_timeout: 3 * S,
-            margin: S,
+            safety_margin: S,
         }
     }
 
@@ -104,7 +104,7 @@ mod tests {
     fn lease_must_exceed_deadline_demotion_and_margin() {
         assert_eq!(times().problems(), Vec::<String>::new());
         let equal = LeaseTimes {
-            margin: 2 * S,
+            safety_margin: 2 * S,
             ..times()
         };
         assert_eq!(

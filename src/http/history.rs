@@ -21,7 +21,7 @@ pub(super) struct HistoryBody<'a> {
 pub(super) struct HistoryQuery {
     limit: usize,
     /// The actions to include. An empty list matches all actions.
-    decisions: Vec<Decision>,
+    actions: Vec<Decision>,
     /// The earliest time to include, in Unix seconds.
     since: u64,
 }
@@ -30,7 +30,7 @@ impl Default for HistoryQuery {
     fn default() -> Self {
         HistoryQuery {
             limit: usize::MAX,
-            decisions: Vec::new(),
+            actions: Vec::new(),
             since: 0,
         }
     }
@@ -52,12 +52,12 @@ impl HistoryQuery {
                     parsed.limit =
                         limit.ok_or_else(|| invalid("expected a positive integer, such as 10"))?;
                 }
-                "decision" => {
+                "action" => {
                     for word in text.split(',') {
                         let word = StrDeserializer::<Unknown>::new(word);
-                        let decision = Decision::deserialize(word);
-                        let decision = decision.map_err(|error| invalid(&error.to_string()))?;
-                        parsed.decisions.push(decision);
+                        let action = Decision::deserialize(word);
+                        let action = action.map_err(|error| invalid(&error.to_string()))?;
+                        parsed.actions.push(action);
                     }
                 }
                 "since" => {
@@ -78,8 +78,8 @@ impl HistoryQuery {
     }
 
     fn includes(&self, change: &Change) -> bool {
-        let action_matches = self.decisions.is_empty() || self.decisions.contains(&change.decision);
-        action_matches && change.at >= self.since
+        let action_matches = self.actions.is_empty() || self.actions.contains(&change.action);
+        action_matches && change.last_seen_at >= self.since
     }
 }
 
@@ -116,12 +116,12 @@ mod tests {
         assert_eq!(parse(&[]), Ok(HistoryQuery::default()));
         let all = [
             ("limit", "3"),
-            ("decision", "reject,restart"),
+            ("action", "reject,restart"),
             ("since", "9000"),
         ];
         let parsed = HistoryQuery {
             limit: 3,
-            decisions: vec![Decision::Reject, Decision::Restart],
+            actions: vec![Decision::Reject, Decision::Restart],
             since: 9000,
         };
         assert_eq!(parse(&all), Ok(parsed));
@@ -138,11 +138,11 @@ mod tests {
             ("limit", "-1", "such as 10"),
             ("limit", "", "limit=: "),
             (
-                "decision",
+                "action",
                 "rejected",
                 "unknown variant `rejected`, expected one of `none`",
             ),
-            ("decision", "", "expected one of"),
+            ("action", "", "expected one of"),
             ("since", "yesterday", "since=yesterday: expected a time"),
             ("limt", "3", "expected limit, action or since"),
             ("a\nb", "\u{1b}[2J", "a\\nb="),

@@ -18,7 +18,7 @@ const MAX_MEMBERS: usize = 1000;
 pub(super) struct MembersBody<'a> {
     /// The members, starting with the local member.
     members: Vec<MemberBody<'a>>,
-    more_members: usize,
+    omitted_members: usize,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -30,7 +30,7 @@ struct MemberBody<'a> {
     terminating: bool,
     /// `leader` or `follower`, or `null` if the group has no leader.
     role: Option<&'static str>,
-    is_me: bool,
+    is_self: bool,
 }
 
 /// The cache key of the response, held as weak references.
@@ -81,7 +81,7 @@ impl<'a> MembersBody<'a> {
             .map(|member| member_body(member, &me, leader))
             .collect();
         MembersBody {
-            more_members: observed.members.len().saturating_sub(members.len()),
+            omitted_members: observed.members.len().saturating_sub(members.len()),
             members,
         }
     }
@@ -101,6 +101,6 @@ fn member_body<'a>(member: &'a Member, me: &str, leader: Option<&str>) -> Member
                 "follower"
             }
         }),
-        is_me: me == &*member.member_id,
+        is_self: me == &*member.member_id,
     }
 }

@@ -57,8 +57,8 @@ pub fn checks(snapshot: &Snapshot) -> Vec<Check> {
         required("rendered", rendered(snapshot)),
         required("running", running(snapshot)),
         required("healthy", healthy(snapshot)),
-        informational("fresh", watches(snapshot)),
-        informational("accepted", config(snapshot)),
+        informational("watches", watches(snapshot)),
+        informational("config", config(snapshot)),
     ];
     // Informational, because a failover must not remove all endpoints. `running` covers a program that waits for a
     // leader.

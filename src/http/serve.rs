@@ -109,14 +109,14 @@ async fn run_server(
     shutdown.run_until_cancelled(iterations).await;
 }
 
-/// Where connections come from.
+/// A listener on the HTTP port or the control socket.
 enum Listener {
     Port(TcpListener),
     Local(Socket),
 }
 
 impl Listener {
-    /// The next one, and whose it is: all of this machine are one peer. Cancel-safe.
+    /// Accepts a connection and identifies its peer. All local clients count as one peer. Cancel-safe.
     async fn accept(&self) -> Accepted {
         match self {
             Listener::Port(listener) => {

@@ -61,7 +61,7 @@ fn leader(leader: &Leader) -> LeaderBody {
     LeaderBody {
         pod: identity.map_or_else(|| leader.holder.clone(), |identity| identity.pod),
         term: leader.term,
-        is_me: leader.is_me,
+        is_self: leader.is_self,
     }
 }
 
@@ -109,7 +109,7 @@ pub(super) fn body(
     let state = service.map(|service| &service.cluster_state);
     let state = state.or(snapshot.observed.state.as_ref());
     let pod = state.map(|state| &state.pod);
-    let more_watches = watches.len().saturating_sub(MAX_WATCHES);
+    let omitted_watches = watches.len().saturating_sub(MAX_WATCHES);
     StatusBody {
         version: env!("CARGO_PKG_VERSION").to_owned(),
         started_at,
@@ -121,12 +121,12 @@ pub(super) fn body(
             .map(|check| CheckBody {
                 name: check.name.to_owned(),
                 ok: check.reasons.is_empty(),
-                gating: check.requirement == Requirement::Required,
+                required: check.requirement == Requirement::Required,
                 reasons: check.reasons,
             })
             .collect(),
         phase: phase(status.phase).to_owned(),
-        since: Some(status.process_state_entered).filter(|since| *since > 0),
+        last_transition_at: Some(status.process_state_entered).filter(|since| *since > 0),
         health: status.health.to_string(),
         health_reason: status.health_reason.as_deref().map(truncate::line),
         leader: state.and_then(|state| state.election.leader.as_ref().map(leader)),
@@ -134,23 +134,23 @@ pub(super) fn body(
         stopping: status.stopping,
         restart_count: status.restart_count,
         configuration: Configuration {
-            incarnation: service.map_or(0, |service| service.generation),
+            generation: service.map_or(0, |service| service.generation),
             rejections: truncate::lines(&snapshot.rejections),
-            pending: truncate::lines(&snapshot.pending),
+            pending_settings: truncate::lines(&snapshot.pending),
             drifted: truncate::lines(&snapshot.drifted),
             reconfigure_failure: status.reconfigure_failure.as_deref().map(truncate::line),
         },
         revisions: RevisionsBody {
-            candidate: snapshot.revisions.latest.as_ref().map(revision),
-            in_force: snapshot.revisions.current.as_ref().map(revision),
-            taken_over: snapshot.revisions.applied.as_ref().map(revision),
+            latest: snapshot.revisions.latest.as_ref().map(revision),
+            current: snapshot.revisions.current.as_ref().map(revision),
+            applied: snapshot.revisions.applied.as_ref().map(revision),
         },
         warnings: truncate::lines(&snapshot.observed.warnings),
         watches: watches
             .into_iter()
             .take(MAX_WATCHES)
             .map(|watch| WatchBody {
-                trouble: watch_errors
+                error: watch_errors
                     .get(&watch.watch)
                     .map(|problem| truncate::line(problem)),
                 watch: truncate::line(&watch.watch),
@@ -161,7 +161,7 @@ pub(super) fn body(
                 errors: watch.errors,
             })
             .collect(),
-        more_watches,
+        omitted_watches,
         last_changes: snapshot
             .history
             .newest(RECENT_CHANGES, RECENT_CHANGES_BYTES)

@@ -111,7 +111,7 @@ impl Follower {
             let data = serde_json::to_string(&*change).unwrap_or_default();
             let event = Event::default()
                 .event("change")
-                .id(change.revision.to_string())
+                .id(change.sequence.to_string())
                 .data(data);
             Some((Ok(event), follower))
         })
@@ -121,7 +121,7 @@ impl Follower {
     async fn next(&mut self) -> Option<Arc<Change>> {
         loop {
             if let Some(change) = self.waiting.pop_front() {
-                self.seen = change.revision;
+                self.seen = change.sequence;
                 return Some(change);
             }
             self.snapshots.changed().await.ok()?;

@@ -168,7 +168,7 @@ fn gauge_values<'a>(snapshot: &Snapshot, watches: &Watches) -> GaugeValues<'a> {
         up: snapshot.status.pid.is_some(),
         members,
         own_term: leader
-            .filter(|leader| leader.is_me)
+            .filter(|leader| leader.is_self)
             .map(|leader| leader.term),
         term: leader.map(|leader| leader.term),
         generation: service.map_or(0, |service| service.generation),
@@ -195,10 +195,10 @@ fn revision_states(revisions: &Revisions) -> [(&'static str, Option<(String, u64
         Some((info.id.to_string(), info.since))
     };
     [
-        ("candidate", of(&revisions.latest)),
+        ("latest", of(&revisions.latest)),
         ("accepted", of(&revisions.accepted)),
-        ("in_force", of(&revisions.current)),
-        ("taken_over", of(&revisions.applied)),
+        ("current", of(&revisions.current)),
+        ("applied", of(&revisions.applied)),
     ]
 }
 
@@ -206,11 +206,9 @@ fn revision_states(revisions: &Revisions) -> [(&'static str, Option<(String, u64
 fn is_unapplied(snapshot: &Snapshot) -> bool {
     let id = |info: &Option<RevisionInfo>| info.as_ref().map(|info| info.id.clone());
     let Revisions {
-        current: in_force,
-        applied: taken_over,
-        ..
+        current, applied, ..
     } = &snapshot.revisions;
-    snapshot.status.reconfigure_failure.is_some() || id(in_force) != id(taken_over)
+    snapshot.status.reconfigure_failure.is_some() || id(current) != id(applied)
 }
 
 #[cfg(test)]

@@ -42,7 +42,7 @@ use control::ControlRequest;
 use decision::{ControlAck, DecisionId, DecisionRecord, DecisionUpdate};
 pub use exit::ExitCause;
 use kubesup_common::Hook;
-use kubesup_common::settings::{Settings, SignalTo};
+use kubesup_common::settings::{Settings, SignalTarget};
 pub use kubesup_common::{Files, RemainingProcesses};
 pub use machine::Lifecycle;
 use status::TerminationReason;
@@ -143,7 +143,7 @@ pub enum Command {
         /// The signal.
         signal: i32,
         /// Whether to signal the process or its process group.
-        to: SignalTo,
+        to: SignalTarget,
     },
     /// Send SIGKILL to the job's process group.
     Kill(Hook),
@@ -459,7 +459,7 @@ pub struct Policy {
     /// Pod.
     pub probe_grace: Option<Duration>,
     /// Whether signals go to the main process or its process group.
-    pub signal_to: SignalTo,
+    pub signal_target: SignalTarget,
     /// The package's stop signal.
     pub stop_signal: Option<i32>,
     /// The source of health checks.

@@ -9,7 +9,7 @@ use decisions::Decisions;
 use exit::JobExit;
 use install::Install;
 use kubesup_common::EnvironmentDigest;
-use kubesup_common::settings::SignalTo;
+use kubesup_common::settings::SignalTarget;
 
 use super::health::HealthChecks;
 use super::reconfigure::Reconfigure;
@@ -425,8 +425,8 @@ impl Lifecycle {
     }
 
     /// Returns whether signals go to the main process or its process group.
-    pub fn signal_to(&self) -> SignalTo {
-        self.policy.signal_to
+    pub fn signal_target(&self) -> SignalTarget {
+        self.policy.signal_target
     }
 
     /// Returns the Pod's full grace period.

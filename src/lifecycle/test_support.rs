@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kubesup_common::settings::{Layers, Settings, SignalTo, resolve};
+use kubesup_common::settings::{Layers, Settings, SignalTarget, resolve};
 
 use crate::{CheckKind, Policy, ReconfigureKind};
 
@@ -19,7 +19,7 @@ impl Default for Policy {
             shutdown_timeout: None,
             grace: Duration::from_secs(30),
             probe_grace: None,
-            signal_to: SignalTo::Group,
+            signal_target: SignalTarget::Group,
             stop_signal: None,
             check: CheckKind::Hook,
             drain: None,

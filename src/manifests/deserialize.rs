@@ -353,7 +353,7 @@ impl de::Error for FieldError {
             Unexpected::Bool(_) => "a boolean",
             Unexpected::Unsigned(_) | Unexpected::Signed(_) | Unexpected::Float(_) => "a number",
             Unexpected::Str(_) | Unexpected::Char(_) => "a string",
-            Unexpected::Unit | Unexpected::Option => "nothing",
+            Unexpected::Unit | Unexpected::Option => "null",
             Unexpected::Seq => "a list",
             _ => "another type",
         };

@@ -144,7 +144,7 @@ mod tests {
                 "extensions/v1beta1",
                 "Deployment",
                 Kind::Other,
-                Some("there is no apiVersion extensions/v1beta1"),
+                Some("unknown apiVersion extensions/v1beta1"),
             ),
             ("v1", "pod", Kind::Other, Some("did you mean Pod?")),
             (

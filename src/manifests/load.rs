@@ -391,7 +391,7 @@ mod tests {
         ]);
         let notes = objects.expect("objects").notices;
         assert_eq!(notes.len(), 3, "{notes:#?}");
-        assert!(notes[1].contains("; -k /"), "{notes:#?}");
+        assert!(notes[1].contains("use -k /"), "{notes:#?}");
         // A file that is named explicitly is never skipped.
         let directory = directory(&[("a.json", "{\"tabWidth\": 2}")]);
         let errors = load(&options(&[directory.path().join("a.json")])).expect_err("an error");

@@ -1,7 +1,6 @@
-//! Owns YAML and JSON as kubectl reads them: a file becomes documents, each a tree that knows its lines. YAML is that of 1.1,
-//! merge keys included. Never knows what a document means.
+//! Parses YAML 1.1 (including merge keys) and JSON into document trees with line numbers.
 //!
-//! What is odd here is odd there: the rules are those of the library below kubectl, and `tests/library/kubectl.rs` compares both.
+//! The parser reproduces the behavior of kubectl, including its quirks. `tests/library/kubectl.rs` compares the two.
 
 mod compose;
 mod json;
@@ -105,7 +104,7 @@ impl Data {
     /// Returns the type name with its article, for messages.
     pub fn kind(&self) -> &'static str {
         match self {
-            Data::Null => "nothing",
+            Data::Null => "null",
             Data::Bool(_) => "a boolean",
             Data::Integer(_) | Data::Float(_) => "a number",
             Data::Text(_) => "a string",

@@ -10,10 +10,10 @@ use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite};
 
-/// The size of the response headers of a health check, a reconfigure request or a supervisor.
+/// The maximum size of the response headers from a health check, a reconfigure request or a supervisor.
 ///
-/// Limit: a status line and a few headers are much smaller.
-/// At it: the request fails.
+/// Rationale: a status line and a few headers are much smaller.
+/// At the limit: the request fails.
 const MAX_HEADER_BYTES: usize = 32 * 1024;
 
 type Connection = Pin<Box<dyn Future<Output = hyper::Result<()>>>>;

@@ -32,7 +32,7 @@ pub enum WriteMode {
     Direct,
 }
 
-/// What `KUBESUP_LOG` says: a level, or levels by module, such as `info,kubesup_cluster=debug`.
+/// Parses `KUBESUP_LOG`: a level, or levels by module, such as `info,kubesup_cluster=debug`.
 pub fn filter(text: Option<&str>) -> Result<Targets, String> {
     let text = text.map(str::trim).filter(|text| !text.is_empty());
     let text = text.unwrap_or("info");
@@ -301,7 +301,7 @@ mod tests {
             let _span = tracing::info_span!("watch", kind = "Pod").entered();
             tracing::warn!(seconds = 7, name = "a\"b\n", "the watch failed");
             let line = LogRecord::info("stopped")
-                .with("ran", "5s")
+                .with("duration", "5s")
                 .with("last_line", "a = b");
             let fields = tracing::field::display(line.joined());
             tracing::info!(fields, "{}", line.text);

@@ -118,7 +118,7 @@ pub struct GaugeValues<'a> {
 }
 
 /// Label values whose counters start at 0, so that graphs have no gaps and the first event shows as an increase.
-const CHANGES: [&str; 4] = ["gained", "given_up", "lost", "other"];
+const CHANGES: [&str; 4] = ["acquired", "stepped_down", "lost", "new_leader"];
 const RESULTS: [&str; 2] = ["accepted", "rejected"];
 const ACTIONS: [&str; 4] = ["none", "start", "reconfigure", "restart"];
 const REASONS: [&str; 7] = [
@@ -128,7 +128,7 @@ const REASONS: [&str; 7] = [
     "init_hook_updated",
     "run_hook_updated",
     "post_run_hook_updated",
-    "asked",
+    "manual",
 ];
 
 /// Responses take microseconds, and hooks take up to minutes.
@@ -206,17 +206,17 @@ impl Metrics {
             leader_term: new.add("kubesup_leader_term", "Term of the current leader, or 0 if no leader is known", &[], Gauge::default()),
             leader_changes: new.add("kubesup_leader_changes_total", "Number of leadership changes observed by this member: acquired, stepped_down, lost (not renewed in \
              time, or acquired by another member) or new_leader (another member became the leader)", &["change"], Family::default()),
-            generation: new.add("kubesup_configuration_incarnation", "Number of configurations accepted since kubesup started", &[], Gauge::default()),
+            generation: new.add("kubesup_configuration_generation", "Number of configurations accepted since kubesup started", &[], Gauge::default()),
             revisions: new.add("kubesup_revision_info", "Always 1, with the revision in each state (latest, accepted, current or applied) as labels", &["state", "revision"], Family::default()),
             revision_since: new.add("kubesup_revision_timestamp_seconds", "Time when the revision reached this state, in Unix seconds", &["state"], Family::default()),
             rejected: new.add("kubesup_configuration_rejected", "1 if the latest revision was rejected, otherwise 0", &[], Gauge::default()),
-            unapplied: new.add("kubesup_configuration_not_taken_over", "1 if the program has not applied the current revision, for example after a failed reconfigure hook, \
+            unapplied: new.add("kubesup_configuration_unapplied", "1 if the program has not applied the current revision, for example after a failed reconfigure hook, \
              otherwise 0", &[], Gauge::default()),
             checks: new.add("kubesup_readiness_check", "1 if this /readyz check passes, otherwise 0", &["check"], Family::default()),
             renders: new.add("kubesup_renders_total", "Number of renders, by result: accepted or rejected", &["result"], Family::default()),
             render_duration: new.add("kubesup_render_duration_seconds", "Duration of renders in seconds, including writing the files", &[], Histogram::new(RENDER_BUCKETS)),
-            actions: new.add("kubesup_reactions_total", "Number of rendered changes, by required action: start, reconfigure, restart or none (includes \
-             changes that only update files)", &["reaction"], Family::default()),
+            actions: new.add("kubesup_actions_total", "Number of rendered changes, by required action: start, reconfigure, restart or none (includes \
+             changes that only update files)", &["action"], Family::default()),
             restarts: new.add("kubesup_restarts_total", "Number of completed restarts of the main process, by Habitat termination reason or manual", &["reason"], Family::default()),
             hook_exits: new.add("kubesup_hook_exits_total", "Number of hook exits, by result: ok (status 0) or failed", &["hook", "result"], Family::default()),
             orphans: new.add("kubesup_orphans_reaped_total", "Number of orphaned processes that kubesup reaped", &[], Counter::default()),
@@ -237,7 +237,7 @@ impl Metrics {
     fn init_counters(&self) {
         init_labels(&self.leader_changes, "change", &CHANGES);
         init_labels(&self.renders, "result", &RESULTS);
-        init_labels(&self.actions, "reaction", &ACTIONS);
+        init_labels(&self.actions, "action", &ACTIONS);
         init_labels(&self.restarts, "reason", &REASONS);
         for hook in Hook::names_except_run() {
             for result in ["ok", "failed"] {
@@ -283,7 +283,7 @@ impl Metrics {
 
     /// Records the action that a change required.
     pub fn record_action(&self, action: &'static str) {
-        self.actions.get_or_create(&[("reaction", action)]).inc();
+        self.actions.get_or_create(&[("action", action)]).inc();
     }
 
     /// Records a leadership change.

@@ -44,7 +44,7 @@ pub fn condition(snapshot: &Snapshot) -> Condition {
     }
     if status.pid.is_none() {
         let started = status.last_process.is_some();
-        return unhealthy(if started { "Down" } else { "Starting" });
+        return unhealthy(if started { "NotRunning" } else { "Starting" });
     }
     match status.health {
         Health::Ok | Health::Warning => Condition {
@@ -76,7 +76,7 @@ const MAX_MESSAGE_BYTES: usize = 1000;
 /// Tracks which history entries have been reported as Events.
 #[derive(Debug, Default)]
 pub struct EventTracker {
-    revision: u64,
+    sequence: u64,
     reported: BTreeMap<u64, (Decision, State)>,
 }
 
@@ -88,15 +88,18 @@ const MAX_TRACKED: usize = 200;
 impl EventTracker {
     /// Returns the Events for new history updates. Each outcome of a change is reported once.
     pub fn events(&mut self, history: &History) -> Vec<PodEvent> {
-        let changes = history.since(self.revision);
-        self.revision = history.sequence();
+        let changes = history.since(self.sequence);
+        self.sequence = history.sequence();
         let mut events = Vec::new();
         // A previous container reported its own entries.
-        for change in changes.into_iter().filter(|change| !change.former) {
-            let outcome = (change.decision, change.result.state);
+        for change in changes
+            .into_iter()
+            .filter(|change| !change.previous_container)
+        {
+            let outcome = (change.action, change.result.state);
             let before = self.reported.insert(change.id, outcome);
             if before.is_none() {
-                events.extend(change.lead.as_ref().and_then(leadership_event));
+                events.extend(change.leadership.as_ref().and_then(leadership_event));
                 events.extend(exit_event(&change));
             }
             if before != Some(outcome) {
@@ -114,12 +117,12 @@ impl EventTracker {
 fn exit_event(change: &Change) -> Option<PodEvent> {
     let reason = change.reason.filter(|reason| reason.is_failure())?;
     let mut runs = change.hooks.iter().rev();
-    let run = runs.find(|run| run.code.is_some());
-    if run.is_some_and(|run| run.code == Some(0)) {
-        return Some(match change.decision {
+    let run = runs.find(|run| run.exit_code.is_some());
+    if run.is_some_and(|run| run.exit_code == Some(0)) {
+        return Some(match change.action {
             // A task completed.
-            Decision::Stop => reported(false, "Completed", change.cause.clone()),
-            _ => reported(true, "Failed", format!("run hook {EXITED_CLEANLY}")),
+            Decision::Stop => reported(false, "ProgramCompleted", change.cause.clone()),
+            _ => reported(true, "ProgramFailed", format!("run hook {EXITED_CLEANLY}")),
         });
     }
     let mut lines = run.into_iter().flat_map(|run| run.output.iter().rev());

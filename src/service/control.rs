@@ -208,7 +208,7 @@ mod tests {
         let history = shell.service.history();
         let change = history.changes().last().expect("a change");
         assert_eq!(change.cause, "requested by kubesup restart");
-        assert_eq!(change.decision, Decision::Restart);
+        assert_eq!(change.action, Decision::Restart);
         assert_eq!(change.result.state, State::Applied);
         assert_eq!(shell.logged("requested by kubesup restart").len(), 2);
     }
@@ -225,7 +225,7 @@ mod tests {
         let history = shell.service.history();
         assert_eq!(history.changes().len(), before + 1);
         let last = history.changes().last().expect("a change");
-        assert_eq!(last.at, shell.now.as_secs());
+        assert_eq!(last.last_seen_at, shell.now.as_secs());
     }
 
     #[test]

@@ -164,9 +164,9 @@ impl CurrentState {
         });
         let generation = known.map_or(0, |known| known.generation) + u64::from(changed);
         if changed {
-            log(LogRecord::info("configuration accepted").with("incarnation", generation));
+            log(LogRecord::info("configuration accepted").with("generation", generation));
         } else {
-            log(LogRecord::debug("rendered").with("incarnation", generation));
+            log(LogRecord::debug("rendered").with("generation", generation));
         }
         let none = (BTreeMap::new(), BTreeMap::new());
         let (files, numbers) = known.map_or((&none.0, &none.1), |known| {

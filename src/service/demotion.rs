@@ -158,7 +158,7 @@ impl Service {
 
     /// Returns the progress of the program's promotion.
     fn promotion_progress(&self, status: &Status) -> PromotionProgress {
-        let own_term = |leader: &Leader| leader.is_me.then_some(leader.term);
+        let own_term = |leader: &Leader| leader.is_self.then_some(leader.term);
         // A start that is still comparing its files does not count as progress.
         let accepted = self
             .current

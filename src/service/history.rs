@@ -45,7 +45,7 @@ pub struct Attempt {
     /// The differences from the previous render.
     pub differences: Vec<Difference>,
     /// The revision, if it changed.
-    pub configuration: Option<String>,
+    pub revision: Option<String>,
     /// The last write to each changed object.
     pub edits: Vec<Edited>,
     /// The files that were added, changed or removed, if the render was accepted.
@@ -70,9 +70,9 @@ impl History {
         let newer = self
             .changes
             .iter()
-            .filter(|change| change.revision > sequence);
+            .filter(|change| change.sequence > sequence);
         let mut newer: Vec<_> = newer.cloned().collect();
-        newer.sort_by_key(|change| change.revision);
+        newer.sort_by_key(|change| change.sequence);
         newer
     }
 
@@ -81,24 +81,24 @@ impl History {
         self.sequence += 1;
         self.changes.push_back(Arc::new(Change {
             id: self.next_id,
-            revision: self.sequence,
-            at: wall,
-            first_at: wall,
+            sequence: self.sequence,
+            last_seen_at: wall,
+            first_seen_at: wall,
             count: 1,
-            former: false,
+            previous_container: false,
             cause: truncate::line(cause),
             changed: Vec::new(),
-            configuration: None,
+            revision: None,
             edits: Vec::new(),
             files: Vec::new(),
-            lead: None,
-            decision: Decision::None,
+            leadership: None,
+            action: Decision::None,
             decided: None,
             reason: None,
             hooks: Vec::new(),
             result: Outcome {
                 state: State::Pending,
-                problems: Vec::new(),
+                errors: Vec::new(),
             },
         }));
         let last = self.changes.back_mut();
@@ -108,12 +108,13 @@ impl History {
     /// Updates the latest matching change. Changes from a previous container are never updated.
     fn update(&mut self, predicate: impl Fn(&Change) -> bool, update: impl FnOnce(&mut Change)) {
         let mut own = self.changes.iter_mut().rev();
-        let Some(change) = own.find(|change| !change.former && predicate(change)) else {
+        let Some(change) = own.find(|change| !change.previous_container && predicate(change))
+        else {
             return;
         };
         self.sequence += 1;
         let change = Arc::make_mut(change);
-        change.revision = self.sequence;
+        change.sequence = self.sequence;
         update(change);
     }
 }

@@ -41,7 +41,7 @@ impl Service {
         let mut observed = self.store.observed_state();
         let settings = observed.startup_settings.as_ref();
         let settings = settings.unwrap_or_else(|| self.current.settings());
-        let (timeout, now) = (settings.settle_revision, clocks.lifecycle.mono);
+        let (timeout, now) = (settings.change_set_timeout, clocks.lifecycle.mono);
         if let Some(warning) = self.change_set.hold(&mut observed, timeout, now) {
             self.log(LogRecord::warn(warning));
         }
@@ -91,7 +91,7 @@ impl Service {
         }
         if self.pod_termination.is_none() {
             let line = LogRecord::info("this Pod is terminating, restarts are disabled");
-            self.log(line.with("departing", format!("{termination:?}")));
+            self.log(line.with("terminating", format!("{termination:?}")));
             self.leadership.leave(match termination {
                 PodTermination::Deleted { .. } => Leaving::Stopping,
                 PodTermination::Gone => Leaving::Gone,
@@ -164,7 +164,7 @@ impl Service {
             Rewritten::To(other) => other,
             Rewritten::Dropped => return,
         };
-        let to = self.lifecycle.signal_to();
+        let to = self.lifecycle.signal_target();
         self.outputs.push(Output::Forward { signal, to });
     }
 
@@ -215,7 +215,7 @@ fn line(notice: &Notice, ended: Option<&Ended>) -> LogRecord {
             let line = LogRecord::warn(notice.to_string());
             let line = match (notice, ended) {
                 (Notice::Failed { .. }, Some(ended)) => {
-                    line.with("ran", format!("{:.1?}", ended.duration))
+                    line.with("duration", format!("{:.1?}", ended.duration))
                 }
                 // The notice already includes the duration.
                 _ => line,
@@ -223,7 +223,7 @@ fn line(notice: &Notice, ended: Option<&Ended>) -> LogRecord {
             let advice = advice(&last_line);
             let line = line.with("last_line", last_line);
             match advice {
-                Some(advice) => line.with("advice", advice),
+                Some(advice) => line.with("hint", advice),
                 None => line,
             }
         }

@@ -58,7 +58,7 @@ use control::PendingRequests;
 use current::CurrentState;
 pub use kubesup_common::log_record::{Level, LogRecord};
 use kubesup_common::paths::Paths;
-use kubesup_common::settings::{Settings, SignalTo, TerminationLog};
+use kubesup_common::settings::{Settings, SignalTarget, TerminationLog};
 use kubesup_common::truncate;
 use kubesup_election::{self as election, ElectionConfig, Moment, Role};
 use kubesup_lifecycle::control::{ControlRequest, ControlResponse};
@@ -196,7 +196,7 @@ pub enum Output {
         /// The signal number.
         signal: i32,
         /// Whether to signal the process or its process group.
-        to: SignalTo,
+        to: SignalTarget,
     },
     /// Watch the endpoints of the Pod with this UID and respond with `Event::Drained`.
     Drain(String),

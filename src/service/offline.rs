@@ -57,7 +57,7 @@ pub struct UnverifiedRevision {
     pub pod: String,
     /// The revision ID and its failure counts.
     #[serde(flatten)]
-    pub suspect: RevisionFailures,
+    pub failures: RevisionFailures,
 }
 
 /// The state of an offline start.
@@ -89,14 +89,17 @@ impl Service {
         // Two containers in a Pod may share a root directory.
         let is_foreign = |cached: &CachedState| {
             let own = self.store.container();
-            own.is_some_and(|own| own != cached.world.pod.container.name)
+            own.is_some_and(|own| own != cached.cluster_state.pod.container.name)
         };
         if cache.cached.as_ref().is_some_and(is_foreign) {
             let line = "ignoring a cache that belongs to another container; set cache to a separate directory for each container";
             return self.log(LogRecord::info(line));
         }
         if let Some(cached) = &cache.cached {
-            let (inputs, last_known_good) = (&cached.world.inputs, cached.proved.as_ref());
+            let (inputs, last_known_good) = (
+                &cached.cluster_state.inputs,
+                cached.last_known_good.as_ref(),
+            );
             // With `once`, the program would exit after a rollback without ever loading the latest revision.
             let runs_once = self.current.settings().once;
             let unverified = cache.unverified.filter(|_| !runs_once);
@@ -143,7 +146,7 @@ impl Service {
             let error = error.map(|error| format!(": {error}"));
             let line = format!(
                 "starting from state cached at {}{}",
-                cached.at,
+                cached.cached_at,
                 error.unwrap_or_default()
             );
             self.log(LogRecord::warn(line));

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kubesup_common::settings::{Reconfigure, Settings, SignalTo};
+use kubesup_common::settings::{Reconfigure, Settings, SignalTarget};
 use kubesup_common::signal;
 use kubesup_lifecycle::{CheckKind, Drain, Policy, ReconfigureKind};
 use kubesup_render::package::{Package, Run};
@@ -33,12 +33,12 @@ pub(super) fn policy(
         probe_grace: pod
             .and_then(|pod| pod.container.probe_grace)
             .map(Duration::from_secs),
-        signal_to: settings
-            .signal_to
-            .unwrap_or_else(|| match package.and_then(Package::run) {
-                Some(Run::Command(_)) => SignalTo::Process,
-                Some(Run::Hook(_)) | None => SignalTo::Group,
-            }),
+        signal_target: settings.signal_target.unwrap_or_else(|| {
+            match package.and_then(Package::run) {
+                Some(Run::Command(_)) => SignalTarget::Process,
+                Some(Run::Hook(_)) | None => SignalTarget::Group,
+            }
+        }),
         stop_signal: metadata
             .and_then(|metadata| metadata.shutdown_signal.as_deref())
             .and_then(signal::number),
@@ -48,8 +48,8 @@ pub(super) fn policy(
             CheckKind::Hook
         },
         drain: Some(Drain {
-            linger: settings.drain_linger,
-            max: settings.drain_max,
+            linger: settings.drain_delay,
+            max: settings.drain_timeout,
         }),
         seed: pod.map_or(1, |pod| seed(&pod.uid)),
     }

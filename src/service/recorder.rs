@@ -178,7 +178,7 @@ impl Recorder {
         );
         if let Some(leadership) = &leadership {
             outputs.push(Output::Metric(MetricUpdate::Leadership(
-                leadership.what.as_str(),
+                leadership.event.as_str(),
             )));
         }
         let before = before.map(|known| &known.inputs.revision);
@@ -280,7 +280,7 @@ impl Recorder {
                     }
                     let label = match decided.cause {
                         // Habitat has no termination reason for a manual restart.
-                        Cause::Control(_) => Some("asked"),
+                        Cause::Control(_) => Some("manual"),
                         _ => decided.reason.map(TerminationReason::as_str),
                     };
                     if let (LifecycleAction::Restart, Some(label)) = (decided.action, label) {

@@ -155,8 +155,7 @@ impl Service {
         let due = if self.gate.is_first() {
             self.debouncer.due(Duration::ZERO, Duration::ZERO)
         } else {
-            self.debouncer
-                .due(settings.settle_quiet, settings.settle_max)
+            self.debouncer.due(settings.debounce, settings.debounce_max)
         };
         let retries = [self.rendering.retry_at, self.rendering.refresh_retry_at()];
         retries.into_iter().flatten().chain(due).min()

@@ -101,19 +101,19 @@ impl Service {
         let is_unverified = |given: &RevisionInputs| {
             unverified
                 .as_ref()
-                .is_some_and(|unverified| unverified.suspect.revision == *given.id())
+                .is_some_and(|unverified| unverified.failures.revision == *given.id())
         };
         // The program reloaded this revision, but then failed to start with it.
         let (given, last_known_good) = match last_known_good {
             Some(last_known_good) if is_unverified(&applied) => (last_known_good, None),
             last_known_good => (applied, last_known_good),
         };
-        let suspect = unverified.map(|unverified| unverified.suspect);
-        let suspect = suspect.filter(|suspect| suspect.revision != *given.id());
-        let failed = suspect.as_ref().map(|suspect| suspect.revision.clone());
+        let failures = unverified.map(|unverified| unverified.failures);
+        let failures = failures.filter(|failures| failures.revision != *given.id());
+        let failed = failures.as_ref().map(|failures| failures.revision.clone());
         self.rollback
             .tracker
-            .restore(given, last_known_good, suspect);
+            .restore(given, last_known_good, failures);
         if let (Some(failed), Some(back)) = (failed, self.rollback.tracker.rollback()) {
             let before = back.to.id();
             let then = match back.retry {
@@ -186,7 +186,7 @@ impl Service {
             || matches!(self.shutdown_state, ShutdownState::Held { .. });
         let unproved = || tracker.unverified().filter(|_| !is_to_stop);
         Some(UnverifiedRevision {
-            suspect: tracker.rejected().or_else(unproved)?,
+            failures: tracker.rejected().or_else(unproved)?,
             pod: self.observed.pod.as_ref()?.uid.clone(),
         })
     }

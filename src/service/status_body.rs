@@ -27,7 +27,7 @@ pub struct StatusBody<C> {
     /// The lifecycle phase.
     pub phase: String,
     /// The time at which the main process last started or exited, in Unix seconds.
-    pub since: Option<u64>,
+    pub last_transition_at: Option<u64>,
     /// The health, in Habitat's spelling.
     pub health: String,
     /// The reason why the health is not `OK`.
@@ -50,7 +50,7 @@ pub struct StatusBody<C> {
     pub watches: Vec<WatchBody>,
     /// The number of omitted watches.
     #[serde(skip_serializing_if = "is_zero")]
-    pub more_watches: usize,
+    pub omitted_watches: usize,
     /// The most recent changes, newest first.
     pub last_changes: Vec<C>,
 }
@@ -65,7 +65,7 @@ pub struct LeaderBody {
     /// The election term.
     pub term: u64,
     /// Whether this member is the leader.
-    pub is_me: bool,
+    pub is_self: bool,
 }
 
 /// A check of `/readyz`.
@@ -78,7 +78,7 @@ pub struct CheckBody {
     /// Whether the check passes.
     pub ok: bool,
     /// Whether readiness requires this check.
-    pub gating: bool,
+    pub required: bool,
     /// The reasons why the check fails.
     pub reasons: Vec<String>,
 }
@@ -89,11 +89,11 @@ pub struct CheckBody {
 #[serde(default)]
 pub struct RevisionsBody {
     /// The latest revision.
-    pub candidate: Option<RevisionBody>,
+    pub latest: Option<RevisionBody>,
     /// The current revision.
-    pub in_force: Option<RevisionBody>,
+    pub current: Option<RevisionBody>,
     /// The revision that the program has applied.
-    pub taken_over: Option<RevisionBody>,
+    pub applied: Option<RevisionBody>,
 }
 
 /// One revision.
@@ -115,11 +115,11 @@ pub struct RevisionBody {
 #[serde(default)]
 pub struct Configuration {
     /// The number of accepted configurations.
-    pub incarnation: u64,
+    pub generation: u64,
     /// The reasons why the latest configuration was rejected.
     pub rejections: Vec<String>,
     /// Edited settings that take effect when kubesup next starts.
-    pub pending: Vec<String>,
+    pub pending_settings: Vec<String>,
     /// Files that another process changed or removed. The next start restores them.
     pub drifted: Vec<String>,
     /// The reason why the program has not applied the configuration.
@@ -144,7 +144,7 @@ pub struct WatchBody {
     /// The number of failures.
     pub errors: u64,
     /// The current error.
-    pub trouble: Option<String>,
+    pub error: Option<String>,
 }
 
 #[expect(

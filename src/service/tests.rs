@@ -160,7 +160,7 @@ fn retried_edit_is_recorded_with_key_and_revision() {
     let last = changes.iter().max_by_key(|change| change.id).expect("one");
     let keys: Vec<_> = last.changed.iter().map(|one| one.key.as_deref()).collect();
     assert_eq!(keys, [Some("a.toml")]);
-    assert_eq!(last.configuration, revisions(&shell)[1]);
+    assert_eq!(last.revision, revisions(&shell)[1]);
 }
 
 #[test]

@@ -17,22 +17,22 @@ use super::{ClusterState, Inputs};
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct CachedState {
     /// The time of caching, formatted for display.
-    pub at: String,
+    pub cached_at: String,
     /// This Pod, which is needed to resolve the settings.
     pub pod: Arc<Pod>,
     /// The cluster state that the program ran with.
-    pub world: Arc<ClusterState>,
+    pub cluster_state: Arc<ClusterState>,
     /// The last known good inputs, if they differ from the inputs of the cached cluster state.
     #[serde(default)]
-    pub proved: Option<Arc<Inputs>>,
+    pub last_known_good: Option<Arc<Inputs>>,
 }
 
 impl CachedState {
     /// Returns the name of any Secret in the cached state, such as `Secret shop/tls`.
     pub fn secret(&self) -> Option<&str> {
-        let proved = self.proved.as_ref();
-        let proved = proved.and_then(|proved| proved.secret());
-        self.world.inputs.secret().or(proved)
+        let last_known_good = self.last_known_good.as_ref();
+        let last_known_good = last_known_good.and_then(|last_known_good| last_known_good.secret());
+        self.cluster_state.inputs.secret().or(last_known_good)
     }
 }
 
@@ -54,7 +54,7 @@ pub enum CacheError {
 }
 
 /// The first line. It includes the crate version, because the format depends on the crate's types.
-pub(crate) const HEADER: &str = concat!("kubesup ", env!("CARGO_PKG_VERSION"), " observations 3\n");
+pub(crate) const HEADER: &str = concat!("kubesup ", env!("CARGO_PKG_VERSION"), " state 4\n");
 
 /// The length of the checksum line: 64 hex digits and a newline.
 ///
@@ -169,13 +169,13 @@ mod tests {
         );
         let pod = json!({"metadata": {"name": "db-0", "uid": UID}});
         CachedState {
-            at: "2026-01-02T03:04:05Z".into(),
+            cached_at: "2026-01-02T03:04:05Z".into(),
             pod: Arc::new(serde_json::from_value(pod).expect("a Pod")),
-            world: Arc::new(ClusterState {
+            cluster_state: Arc::new(ClusterState {
                 inputs: Arc::new(inputs),
                 ..ClusterState::default()
             }),
-            proved: None,
+            last_known_good: None,
         }
     }
 
@@ -191,8 +191,11 @@ mod tests {
     fn round_trips_only_for_same_pod() {
         let bytes = written();
         let read = CachedState::read(&bytes, UID).expect("a valid cache");
-        assert_eq!((&read.at, &read.pod), (&cached().at, &cached().pod));
-        assert_eq!(read.world, cached().world);
+        assert_eq!(
+            (&read.cached_at, &read.pod),
+            (&cached().cached_at, &cached().pod)
+        );
+        assert_eq!(read.cluster_state, cached().cluster_state);
         for other in ["u-1", ""] {
             assert!(matches!(
                 CachedState::read(&bytes, other),
@@ -211,13 +214,15 @@ mod tests {
             (Arc::clone(&member.member_id), member)
         };
         let mut many = cached();
-        Arc::make_mut(&mut many.world).members = Arc::new((0..100).map(member).collect());
+        Arc::make_mut(&mut many.cluster_state).members = Arc::new((0..100).map(member).collect());
         let mut bytes = Vec::new();
         many.write(&mut bytes, 1 << 20)
             .expect("within the size limit");
         assert_eq!(
-            CachedState::read(&bytes, UID).expect("a valid cache").world,
-            many.world
+            CachedState::read(&bytes, UID)
+                .expect("a valid cache")
+                .cluster_state,
+            many.cluster_state
         );
         let each = (bytes.len() - written().len()) / 100;
         assert!(each < 100, "{each}");

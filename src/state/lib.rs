@@ -213,7 +213,7 @@ pub struct Election {
 impl Election {
     /// Returns whether this member is the leader.
     pub fn is_self_leader(&self) -> bool {
-        self.leader.as_ref().is_some_and(|leader| leader.is_me)
+        self.leader.as_ref().is_some_and(|leader| leader.is_self)
     }
 }
 
@@ -243,9 +243,9 @@ pub struct Leader {
     /// The leader's suitability when it acquired the Lease, or 0 without a `suitability` hook.
     pub suitability: u64,
     /// The `resourceVersion` of the acquiring write. Empty until a follower learns the value.
-    pub fence: String,
+    pub acquire_version: String,
     /// Whether the leader is this member.
-    pub is_me: bool,
+    pub is_self: bool,
 }
 
 /// The data of one ConfigMap or Secret that serves as live configuration.

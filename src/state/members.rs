@@ -174,7 +174,7 @@ pub fn join<'a>(slices: impl Iterator<Item = &'a Slice>, own: &LocalPod) -> Memb
         .entry(own.member_id().into())
         .or_insert_with(|| Arc::new(local_member(own)));
     // The Pod object shows the deletion before the slices do, and after the slices have dropped the endpoint.
-    if own.departing && !me.terminating {
+    if own.terminating && !me.terminating {
         Arc::make_mut(me).terminating = true;
     }
     members
@@ -324,7 +324,7 @@ mod tests {
             json!({"addressType": "IPv4", "endpoints": [endpoint("a-0", "10.0.0.1", json!({"ready": true})), endpoint("b", "10.0.0.2", json!({}))]}),
         );
         let deleted = LocalPod {
-            departing: true,
+            terminating: true,
             ..own()
         };
         let departs = |own: &LocalPod, slices: &[Slice]| join(slices.iter(), own)["a0"].terminating;

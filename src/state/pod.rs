@@ -38,7 +38,7 @@ pub struct LocalPod {
     /// `deletionGracePeriodSeconds`. Defaults to `terminationGracePeriodSeconds`, then to 30.
     pub grace_seconds: i64,
     /// Whether the Pod has a `deletionTimestamp`.
-    pub departing: bool,
+    pub terminating: bool,
     /// The container that kubesup runs in.
     pub container: Container,
 }
@@ -140,7 +140,7 @@ impl LocalPod {
                 .deletion_grace_period_seconds
                 .or_else(|| spec.and_then(|spec| spec.termination_grace_period_seconds))
                 .unwrap_or(DEFAULT_GRACE_SECONDS),
-            departing: pod.metadata.deletion_timestamp.is_some(),
+            terminating: pod.metadata.deletion_timestamp.is_some(),
             container: container(pod, identity)?,
             name,
         })

@@ -238,7 +238,7 @@ impl Store {
                 .collect(),
             watch_errors: self.watch_errors.clone(),
             warnings,
-            termination: self.departing(),
+            termination: self.termination(),
             role: match &self.pod {
                 PodState::Present(present) => present.role.clone(),
                 _ => None,
@@ -305,11 +305,13 @@ impl Store {
         }
     }
 
-    fn departing(&self) -> Option<PodTermination> {
+    fn termination(&self) -> Option<PodTermination> {
         match &self.pod {
-            PodState::Present(present) if present.own.departing => Some(PodTermination::Deleted {
-                grace_seconds: present.own.grace_seconds,
-            }),
+            PodState::Present(present) if present.own.terminating => {
+                Some(PodTermination::Deleted {
+                    grace_seconds: present.own.grace_seconds,
+                })
+            }
             PodState::Absent if self.identity.pod_uid.is_some() => Some(PodTermination::Gone),
             _ => None,
         }

@@ -1,6 +1,6 @@
 //! Runs blocking disk operations on short-lived threads, so that a stalled disk cannot block supervision.
 //!
-//! `tokio::task::spawn_blocking` does not fit: it panics if the Pod's process limit prevents a new thread.
+//! `tokio::task::spawn_blocking` is unsuitable: it panics if the Pod's process limit prevents a new thread.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::mpsc;

@@ -219,17 +219,17 @@ impl CacheWriter {
         };
         let CacheUpdate {
             pod,
-            cluster_state: world,
-            last_known_good: proved,
+            cluster_state,
+            last_known_good,
         } = cache_update;
         let at = clock::wall().strftime("%Y-%m-%dT%H:%M:%SZ").to_string();
         self.writing = Blocking::spawn("cache", move || {
             let began = clock::boot();
             let ended = cache.save(&CachedState {
-                at,
+                cached_at: at,
                 pod,
-                world,
-                proved,
+                cluster_state,
+                last_known_good,
             });
             (ended, clock::boot().saturating_sub(began))
         });
@@ -287,7 +287,7 @@ mod tests {
     }
 
     fn unverified_revision(revision: &str) -> Option<UnverifiedRevision> {
-        serde_json::from_value(json!({"pod": "u", "revision": revision, "ends": 0})).expect("one")
+        serde_json::from_value(json!({"pod": "u", "revision": revision, "exits": 0})).expect("one")
     }
 
     #[tokio::test(start_paused = true)]
@@ -311,7 +311,7 @@ mod tests {
         assert_eq!(began.elapsed(), RELOAD_RECORD_DELAY);
         writer.set_unverified(unverified_revision("b"), true);
         assert!(writer.wait_for_record().await && writer.record_at.is_none());
-        let record = std::fs::read_to_string(dir.path().join("on-trial"));
+        let record = std::fs::read_to_string(dir.path().join("unverified"));
         assert!(
             record
                 .expect("the unverified revision record")
@@ -324,6 +324,6 @@ mod tests {
         let (mut writer, dir) = writer();
         writer.set_unverified(unverified_revision("a"), true);
         writer.finish().await;
-        assert!(dir.path().join("on-trial").exists());
+        assert!(dir.path().join("unverified").exists());
     }
 }

@@ -16,9 +16,9 @@ use tempfile::NamedTempFile;
 use tracing::{debug, info};
 
 /// The file that stores the cached cluster state and the last known good inputs.
-const STATE_FILE: &str = "observations";
+const STATE_FILE: &str = "state";
 /// The file that records the unverified revision.
-const UNVERIFIED_FILE: &str = "on-trial";
+const UNVERIFIED_FILE: &str = "unverified";
 /// The prefix of all of kubesup's temporary files.
 const TEMPORARY: &str = ".kubesup-";
 /// The mode of the cache directory. Only kubesup's user has access.
@@ -105,10 +105,10 @@ impl Cache {
     pub fn save(&self, state: &CachedState) -> Result<(), CacheWriteError> {
         match self.save_all(state) {
             Err(CacheWriteError::Secret { .. } | CacheWriteError::TooLarge(_))
-                if state.proved.is_some() =>
+                if state.last_known_good.is_some() =>
             {
                 let reduced = CachedState {
-                    proved: None,
+                    last_known_good: None,
                     ..state.clone()
                 };
                 self.save_all(&reduced)
@@ -257,13 +257,13 @@ mod tests {
         );
         let pod = json!({"metadata": {"name": "db-0", "uid": UID}});
         CachedState {
-            at: "now".into(),
+            cached_at: "now".into(),
             pod: Arc::new(serde_json::from_value(pod).expect("a Pod")),
-            world: Arc::new(ClusterState {
+            cluster_state: Arc::new(ClusterState {
                 inputs: Arc::new(inputs),
                 ..ClusterState::default()
             }),
-            proved: None,
+            last_known_good: None,
         }
     }
 
@@ -294,9 +294,9 @@ mod tests {
         let mode = fs::metadata(&path).expect("a file").mode() & 0o777;
         assert_eq!(mode, 0o600);
         let read = cache.read(UID).cached.expect("cached state");
-        assert_eq!(read.world, state(Sensitivity::Public).world);
+        assert_eq!(read.cluster_state, state(Sensitivity::Public).cluster_state);
         assert!(cache.read("u-1").cached.is_none());
-        // Another user could have modified a world-writable file.
+        // Another user could have modified a cluster_state-writable file.
         fs::set_permissions(&path, fs::Permissions::from_mode(0o666))
             .expect("the test owns the file");
         assert!(cache.read(UID).cached.is_none());
@@ -335,7 +335,7 @@ mod tests {
         let dir = tempfile::tempdir_in("/var/tmp").expect("a directory");
         let cache = cache(dir.path());
         let both = CachedState {
-            proved: Some(Arc::clone(&state(Sensitivity::Secret).world.inputs)),
+            last_known_good: Some(Arc::clone(&state(Sensitivity::Secret).cluster_state.inputs)),
             ..state(Sensitivity::Public)
         };
         cache.save(&both).expect("the write succeeds");
@@ -354,10 +354,14 @@ mod tests {
             .expect("the write succeeds");
         let record_unverified = UnverifiedRevision {
             pod: UID.into(),
-            suspect: RevisionFailures {
-                revision: state(Sensitivity::Public).world.inputs.revision.clone(),
-                ends: 1,
-                before: None,
+            failures: RevisionFailures {
+                revision: state(Sensitivity::Public)
+                    .cluster_state
+                    .inputs
+                    .revision
+                    .clone(),
+                exits: 1,
+                rollback_exits: None,
             },
         };
         cache

@@ -185,7 +185,7 @@ impl Disk {
             let files = files.map_err(|error| vec![error.to_string()])?;
             self.files = Some(files.with_modes(settings.file_modes.clone()));
             let links = settings.links.clone();
-            self.links = Some(Links::new(links, settings.in_the_way, &paths.svc));
+            self.links = Some(Links::new(links, settings.on_link_conflict, &paths.svc));
             // Remove staged files left by a crash.
             self.unstage();
         }

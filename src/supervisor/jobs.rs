@@ -19,7 +19,7 @@ use futures::StreamExt as _;
 use futures::future::{AbortHandle, abortable};
 use futures::stream::FuturesUnordered;
 use kubesup_common::Hook;
-use kubesup_common::settings::SignalTo;
+use kubesup_common::settings::SignalTarget;
 use kubesup_common::signal::KILL;
 use kubesup_lifecycle::exit::OutOfMemory;
 use kubesup_lifecycle::{Event, ExitCause};
@@ -275,17 +275,17 @@ impl Jobs {
     }
 
     /// Signals a job or its process group.
-    pub(super) fn signal(&self, job: Hook, signal: i32, to: SignalTo) {
+    pub(super) fn signal(&self, job: Hook, signal: i32, to: SignalTarget) {
         for child in self.children.iter().filter(|child| child.job == job) {
             match to {
-                SignalTo::Process => self.processes.signal(child.pid, signal),
-                SignalTo::Group => self.processes.signal_group(child.pid, signal),
+                SignalTarget::Process => self.processes.signal(child.pid, signal),
+                SignalTarget::Group => self.processes.signal_group(child.pid, signal),
             };
         }
     }
 
     /// Forwards a signal to the main process.
-    pub(super) fn forward(&self, signal: i32, to: SignalTo) {
+    pub(super) fn forward(&self, signal: i32, to: SignalTarget) {
         debug!(signal, "forwarded");
         self.signal(Hook::Run, signal, to);
     }

@@ -62,7 +62,7 @@ fn leader(namespace: &Namespace<'_>, package: &TestDir) -> Kubesup {
     namespace.pod(fast_election_annotations());
     package.write(
         "config/app.conf",
-        "{{#if kube.leader.is_me}}leads{{else}}follows{{/if}}\n",
+        "{{#if kube.leader.is_self}}leads{{else}}follows{{/if}}\n",
     );
     let kubesup = namespace.kubesup().package(package.path()).start();
     wait_for_config(&kubesup, "leads\n");

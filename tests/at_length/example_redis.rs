@@ -66,7 +66,7 @@ fn assert_all_have(group: &Group, keys: &[u64]) {
 #[ignore = "needs an API server, root and Debian programs: run make test"]
 fn replicated_writes_survive_killed_leaders() {
     run_serially(
-        "at_length::example_redis::no_acknowledged_write_that_was_replicated_is_lost_when_leaders_are_killed",
+        "at_length::example_redis::replicated_writes_survive_killed_leaders",
         || {
             let rounds = if std::env::var_os("KUBESUP_SOAK").is_some() {
                 10
@@ -124,7 +124,7 @@ fn replicated_writes_survive_killed_leaders() {
 #[ignore = "needs an API server, root and Debian programs: run make test"]
 fn unreplicated_writes_do_not_replace_newer_data() {
     run_serially(
-        "at_length::example_redis::what_a_leader_wrote_alone_does_not_come_back_over_what_the_group_wrote_since",
+        "at_length::example_redis::unreplicated_writes_do_not_replace_newer_data",
         || {
             let mut group = Group::start();
             let isolated = group.wait_stable(FAILOVER);
@@ -184,7 +184,7 @@ fn unreplicated_writes_do_not_replace_newer_data() {
 #[ignore = "needs an API server, root and Debian programs: run make test"]
 fn loading_replica_does_not_become_leader() {
     run_serially(
-        "at_length::example_redis::a_replica_that_is_loading_does_not_lead",
+        "at_length::example_redis::loading_replica_does_not_become_leader",
         || {
             let mut group = Group::start();
             let killed = group.wait_stable(FAILOVER);
@@ -247,7 +247,7 @@ fn loading_replica_does_not_become_leader() {
 #[ignore = "needs an API server, root and Debian programs: run make test"]
 fn graceful_stop_keeps_writes_and_edit_avoids_restart() {
     run_serially(
-        "at_length::example_redis::a_leader_that_is_stopped_loses_nothing_acknowledged_and_a_setting_is_changed_without_a_restart",
+        "at_length::example_redis::graceful_stop_keeps_writes_and_edit_avoids_restart",
         || {
             let mut group = Group::start();
             let leader = group.wait_stable(FAILOVER);

@@ -25,7 +25,7 @@ fn assert_becomes_leader(has_endpoints: bool) {
 
 #[test]
 #[ignore = "needs an API server and time for 200 starts: run make soak"]
-fn soak_a_member_sees_its_endpoints_and_leads_whether_they_were_there_before_it_or_come_after() {
+fn soak_member_leads_with_early_or_late_endpoints() {
     std::thread::scope(|scope| {
         for _ in 0..THREADS {
             scope.spawn(|| {

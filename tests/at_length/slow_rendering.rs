@@ -55,7 +55,7 @@ fn probes_succeed_until_slow_render_is_rejected() {
         slowest = slowest.max(probe(&kubesup));
         probes += 1;
         let readyz = kubesup.readyz();
-        if readyz.contains("[-]accepted") {
+        if readyz.contains("[-]config") {
             Ok(readyz)
         } else {
             Err(readyz)

@@ -13,7 +13,7 @@ fn quiet_prints_only_errors_and_warnings() {
     assert_eq!(bad.code, Some(1));
     let mut lines = bad.stdout.lines().filter(|line| !line.is_empty());
     assert!(
-        lines.all(|line| ["error ", "warning ", "    ", "1 errors"]
+        lines.all(|line| ["error ", "warning ", "    ", "1 error,"]
             .iter()
             .any(|start| line.starts_with(start))),
         "{}",

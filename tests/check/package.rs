@@ -50,14 +50,14 @@ fn template_and_hook_errors_have_file_and_line() {
         (
             "config/app.conf",
             "a\n{{cfg.greeting}}\n{{#if cfg.no}}{{a[b]}}{{/if}}\n",
-            "old-path",
+            "deprecated-path-syntax",
             3,
         ),
-        ("hooks/run", "exec sleep 1\n", "hook-start", 1),
+        ("hooks/run", "exec sleep 1\n", "hook-not-executable", 1),
         (
             "hooks/run",
             "#!/bin/sh\r\nexec sleep 1\r\n",
-            "hook-start",
+            "hook-not-executable",
             1,
         ),
         ("hooks/reconfigure.sh", "#!/bin/sh\n", "unknown-hook", 0),

@@ -90,7 +90,7 @@ fn piped_input_is_read_once() {
 fn missing_permission_error_shows_rule_to_add() {
     assert_findings(&format!("{GOOD}{ROLE}"), &[]);
     let narrowed = valid_with("resourceNames: [demo-config]", "resourceNames: [other]");
-    assert_findings(&narrowed, &[("right-missing", 12)]);
+    assert_findings(&narrowed, &[("permission-missing", 12)]);
     let text = check(&narrowed, &["-q"]).stdout;
     let rule = "  - {apiGroups: [\"\"], resources: [configmaps], resourceNames: [demo-config], verbs: [list, watch]}";
     assert!(
@@ -98,7 +98,7 @@ fn missing_permission_error_shows_rule_to_add() {
         "{text}"
     );
     // If no manifest mentions the service account, its permissions may be defined elsewhere.
-    assert_findings(GOOD, &[("right-unknown", 12)]);
+    assert_findings(GOOD, &[("permission-unknown", 12)]);
     // The output of `kubesup rbac` satisfies the check.
     let dir = TestDir::new();
     dir.write("all.yaml", GOOD);
@@ -146,11 +146,11 @@ fn container_args_are_parsed_like_command_line() {
     );
     assert_findings(
         &args("[run, --on-exit, never, --, demo]"),
-        &[("wrong-setting", 16)],
+        &[("invalid-setting", 16)],
     );
     assert_findings(
         &args("[run, --listen-http, none, --, demo]"),
-        &[("probe-unserved", 17)],
+        &[("probe-unreachable", 17)],
     );
     assert_findings(&args("[run]"), &[("no-program", 14)]);
     let shown = check(&args("[run, --group, blue, --, demo]"), &[]).stdout;

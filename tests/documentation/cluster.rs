@@ -56,7 +56,7 @@ impl Fixture {
     fn for_page(file: &str) -> (Fixture, Option<Group>) {
         let server = cluster();
         match file {
-            "docs/explanation/leader.md" | "docs/how-to/at-three-in-the-morning.md" => {
+            "docs/explanation/leader.md" | "docs/how-to/diagnose-a-pod.md" => {
                 // Start a group with a leader. The commands on one of the pages require the namespace `shop`.
                 let namespace = if file.contains("explanation") {
                     Namespace::named(server, "shop".to_owned())
@@ -67,7 +67,7 @@ impl Fixture {
                 // concurrently.
                 let times = json!({
                     "kubesup.dev/lease-duration": "15s", "kubesup.dev/renew-deadline": "10s", "kubesup.dev/renew-period": "5s",
-                    "kubesup.dev/retry-period": "2s", "kubesup.dev/demotion-timeout": "3s", "kubesup.dev/margin": "1s",
+                    "kubesup.dev/retry-period": "2s", "kubesup.dev/demotion-timeout": "3s", "kubesup.dev/lease-safety-margin": "1s",
                 });
                 let fixture = Fixture::new(pair_in(namespace, &[], &times));
                 account::make(&fixture.namespace);
@@ -81,7 +81,7 @@ impl Fixture {
                 second.wait_ready();
                 (fixture, Some((first, second, package)))
             }
-            "docs/how-to/check-before-you-start.md" => {
+            "docs/how-to/validate-manifests.md" => {
                 let fixture = Fixture::new(Namespace::new(server));
                 fixture
                     .shell("kubectl apply -f manifests/")

@@ -30,8 +30,7 @@ fn run_all(mode: Mode, mut run: impl FnMut(&str) -> Result<String, String>) {
 #[ignore = "needs root and Debian programs: run make test"]
 fn demo_starts_and_serves_documented_requests() {
     // The documented ports, 8080 and 9631, require a separate network namespace.
-    let test =
-        "documentation::here::the_demo_starts_as_it_is_told_and_answers_all_that_it_is_asked";
+    let test = "documentation::local::demo_starts_and_serves_documented_requests";
     in_own_network(test, || {
         let mut known = known_commands();
         known.retain(|(_, mode)| *mode == Mode::StartDemo);
@@ -73,7 +72,7 @@ fn assert_history_matches_docs(place: &Workdir) {
             http_get("127.0.0.1:9631", "/v1/history").map_err(|error| error.to_string())?;
         let history: Value = serde_json::from_str(&text).map_err(|error| error.to_string())?;
         let latest = history["changes"][0].clone();
-        let is_done = latest["decision"] == "reconfigure" && latest["result"]["state"] == "applied";
+        let is_done = latest["action"] == "reconfigure" && latest["result"]["state"] == "applied";
         if is_done { Ok(latest) } else { Err(text) }
     });
     for block in files(BlockKind::Change) {

@@ -62,10 +62,9 @@ const MAXMEMORY: &str = "redis-cli config get maxmemory";
 #[test]
 #[ignore = "needs root and Debian programs: run make test"]
 fn entrypoint_guide_configures_redis_and_applies_edit() {
-    let test =
-        "documentation::coming::redis_of_an_entrypoint_script_is_configured_and_an_edit_reaches_it";
+    let test = "documentation::migration::entrypoint_guide_configures_redis_and_applies_edit";
     in_own_network(test, || {
-        let page = "docs/how-to/coming-from-an-entrypoint.md";
+        let page = "docs/how-to/migrate-from-an-entrypoint.md";
         let workdir = workdir(page);
         let mut kubesup = run_page(page, &workdir, &[]);
         wait_for_output(&workdir, MAXMEMORY, "67108864");
@@ -83,9 +82,9 @@ const WEB: &str = "apiVersion: v1\nkind: Service\nmetadata: {name: web}\nspec: {
 #[test]
 #[ignore = "needs root and Debian programs: run make test"]
 fn consul_template_guide_updates_nginx_upstreams() {
-    let test = "documentation::coming::nginx_of_a_template_tool_has_the_members_of_the_service_as_they_come";
+    let test = "documentation::migration::consul_template_guide_updates_nginx_upstreams";
     in_own_network(test, || {
-        let page = "docs/how-to/coming-from-consul-template.md";
+        let page = "docs/how-to/migrate-from-consul-template.md";
         let workdir = workdir(page);
         // Use the HTTP server of kubesup as the backend.
         let mut kubesup = run_page(page, &workdir, &[("HAB_LISTEN_HTTP", "[::]:9631")]);
@@ -113,9 +112,9 @@ printf '#!/bin/sh\nexec redis-server {{pkg.svc_config_path}}/redis.config\n' >$p
 #[test]
 #[ignore = "needs root and Debian programs: run make test"]
 fn habitat_guide_runs_redis_with_config_map_values() {
-    let test = "documentation::coming::redis_of_a_habitat_package_runs_with_what_was_applied";
+    let test = "documentation::migration::habitat_guide_runs_redis_with_config_map_values";
     in_own_network(test, || {
-        let page = "docs/how-to/coming-from-habitat.md";
+        let page = "docs/how-to/migrate-from-habitat.md";
         let workdir = workdir(page);
         workdir.run(PACKAGE, &[]).expect("a package");
         let root = workdir.path("hab").display().to_string();

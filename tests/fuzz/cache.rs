@@ -30,8 +30,8 @@ pub fn hold(input: &[u8]) {
         .expect("the cache is written");
     let round_trip = CachedState::read(&round_trip, UID).expect("the cache is valid");
     assert_eq!(
-        (&round_trip.world, &round_trip.pod),
-        (&cached.world, &cached.pod)
+        (&round_trip.cluster_state, &round_trip.pod),
+        (&cached.cluster_state, &cached.pod)
     );
     run_offline_start(cached);
 }

@@ -24,7 +24,7 @@ pub fn hold(input: &[u8]) {
         "the history must round-trip"
     );
     for change in history.changes() {
-        assert!(change.former && change.result.state != State::Pending);
+        assert!(change.previous_container && change.result.state != State::Pending);
         for hook in &change.hooks {
             assert_single_line(hook.hook);
         }
@@ -43,6 +43,6 @@ pub fn hold(input: &[u8]) {
     };
     history.record_render(attempt, now);
     let latest: &Change = history.changes().next_back().expect("the new entry");
-    assert!(!latest.former && Some(latest.id) > max_id);
+    assert!(!latest.previous_container && Some(latest.id) > max_id);
     assert_eq!(history.since(seen).len(), 1);
 }

@@ -79,10 +79,10 @@ fn assert_cache_round_trips(observed: ObservedState) {
     let Some(state) = observed.state else { return };
     let pod = serde_json::json!({"metadata": {"uid": "u-0"}});
     let cached = CachedState {
-        at: String::new(),
-        proved: None,
+        cached_at: String::new(),
+        last_known_good: None,
         pod: serde_json::from_value(pod).expect("a Pod"),
-        world: state,
+        cluster_state: state,
     };
     let mut bytes = Vec::new();
     cached
@@ -91,10 +91,10 @@ fn assert_cache_round_trips(observed: ObservedState) {
     let round_trip = CachedState::read(&bytes, "u-0").expect("the cache is valid");
     // The cache rebuilds the Pod from its API object, so exclude that field from the comparison.
     let round_trip = ClusterState {
-        pod: cached.world.pod.clone(),
-        ..ClusterState::clone(&round_trip.world)
+        pod: cached.cluster_state.pod.clone(),
+        ..ClusterState::clone(&round_trip.cluster_state)
     };
-    assert_eq!(round_trip, *cached.world);
+    assert_eq!(round_trip, *cached.cluster_state);
 }
 
 fn assert_check_output_valid(survey: ScanResult, given: &LoadOptions) {

@@ -164,7 +164,7 @@ fn program_without_reconfigure_exits_before_next_leader() {
 
 /// Starts `worker_count` workers with the `run` hook script in `work`. Asserts that all workers stop before another
 /// member becomes the leader.
-fn are_killed_before_another_leads(worker_count: usize, work: &str) {
+fn assert_killed_before_failover(worker_count: usize, work: &str) {
     let group = Group::new(Timing::Relaxed);
     group.namespace.role_of(User::Second, super::group::rules());
     group.hook(
@@ -238,13 +238,13 @@ fn are_killed_before_another_leads(worker_count: usize, work: &str) {
 #[test]
 #[ignore = "needs an API server: run make test"]
 fn hanging_demotion_kills_program_before_next_leader() {
-    are_killed_before_another_leads(1, "works");
+    assert_killed_before_failover(1, "works");
 }
 
 #[test]
 #[ignore = "needs an API server and root: run make test"]
 fn detached_descendants_are_killed_before_next_leader() {
-    are_killed_before_another_leads(
+    assert_killed_before_failover(
         3,
         "setsid $0 worker &\n(setsid $0 worker &)\nsetsid su root -c \"$0 worker\" &\nexec sleep 1000",
     );

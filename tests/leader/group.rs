@@ -64,7 +64,8 @@ pub fn rules() -> Value {
 }
 
 /// A template that renders the member's role and term.
-pub const ROLE: &str = "{{#if kube.leader.is_me}}leads {{kube.leader.term}}{{else}}follows{{/if}}";
+pub const ROLE: &str =
+    "{{#if kube.leader.is_self}}leads {{kube.leader.term}}{{else}}follows{{/if}}";
 
 /// The Pods, the Lease and the package of a group.
 pub struct Group {
@@ -94,7 +95,7 @@ impl Group {
         released_lease(&namespace);
         let mut annotations = timing.annotations();
         // No controller removes endpoints in the test, so every stop would wait for the drain timeout.
-        annotations["kubesup.dev/drain-max"] = json!("0s");
+        annotations["kubesup.dev/drain-timeout"] = json!("0s");
         let all = annotations.as_object_mut().expect("an object");
         all.extend(more.as_object().expect("an object").clone());
         let group = Group {

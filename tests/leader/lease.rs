@@ -150,7 +150,7 @@ fn shell_syntax_in_lease_is_never_rendered() {
     for edit in [
         json!({"spec": {"holderIdentity": "$(id)/demo/u/x"}}),
         json!({"spec": {"holderIdentity": "demo-9/demo/u/`id`", "leaseTransitions": 50}}),
-        json!({"metadata": {"annotations": {"kubesup.dev/fence": "51 $(id)"}}, "spec": {"holderIdentity": "demo-9/demo/u/x", "leaseTransitions": 51}}),
+        json!({"metadata": {"annotations": {"kubesup.dev/acquire-version": "51 $(id)"}}, "spec": {"holderIdentity": "demo-9/demo/u/x", "leaseTransitions": 51}}),
     ] {
         group.edit(&edit);
         term = wait_single_leader("another client edited the Lease", &group, &members, term);

@@ -10,7 +10,7 @@ use crate::support::package::TestDir;
 use crate::support::wait_until;
 
 /// Like the group's `ROLE` template, but fails to render on the leader if `cfg.barred` is true.
-const ROLE: &str = "{{#if kube.leader.is_me}}{{#if cfg.barred}}{{required \"it is barred\" cfg.nothing}}{{/if}}leads {{kube.leader.term}}\
+const ROLE: &str = "{{#if kube.leader.is_self}}{{#if cfg.barred}}{{required \"it is barred\" cfg.nothing}}{{/if}}leads {{kube.leader.term}}\
     {{else}}follows{{/if}}";
 
 /// Starts a member whose promotion fails while its `user.toml` sets `barred`.

@@ -31,5 +31,5 @@ fn group_fails_over_while_edit_is_rejected() {
     group.assert_terms();
 
     edit("size = 2");
-    members[0].kubesup.wait_readyz("[+]accepted ok");
+    members[0].kubesup.wait_readyz("[+]config ok");
 }

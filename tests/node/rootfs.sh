@@ -1,6 +1,5 @@
 #!/usr/bin/env bash
-# Makes the archive of an image from Debian's packages, as a distribution's image would be: nothing of kubesup in it. Cached
-# outside the checkout by the list of packages. Prints its path.
+# Builds and caches an image archive from Debian packages, and prints its path. The image does not contain kubesup.
 #
 #   tests/node/rootfs.sh NAME STOP_SIGNAL ENTRYPOINT PACKAGE...
 set -euo pipefail
@@ -15,7 +14,7 @@ if [ ! -e "$archive" ]; then
   work=$(mktemp -d)
   trap 'rm -rf "$work"' EXIT
   mkdir -p "$work"/{debs/partial,root/etc,root/tmp}
-  # As on a machine that has nothing installed: all that the packages depend on comes along.
+  # An empty dpkg status file makes apt download all dependencies.
   apt-get install -y -qq --no-install-recommends --download-only -o Dir::State::status=/dev/null -o Dir::Cache::archives="$work/debs" \
     -o APT::Sandbox::User=root "$@" dash coreutils >&2
   for package in "$work"/debs/*.deb; do dpkg-deb -x "$package" "$work/root"; done

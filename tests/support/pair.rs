@@ -55,7 +55,7 @@ pub fn fast_election_annotations() -> Value {
         "kubesup.dev/renew-period": "500ms",
         "kubesup.dev/retry-period": "300ms",
         "kubesup.dev/demotion-timeout": "1s",
-        "kubesup.dev/margin": "200ms",
+        "kubesup.dev/lease-safety-margin": "200ms",
     })
 }
 
@@ -76,7 +76,7 @@ fn pod(namespace: &Namespace<'_>, number: u8, more: &Value) {
 pub fn package() -> TestDir {
     let package = TestDir::new();
     package
-        .write("config/role", "{{kube.leader.is_me}}")
+        .write("config/role", "{{kube.leader.is_self}}")
         .write("hooks/run", "#!/bin/sh\nexec sleep 60\n")
         .write("hooks/reconfigure", "#!/bin/sh\n");
     package

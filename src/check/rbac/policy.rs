@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::{LEASE_WRITES, POD_ROLE, POD_STATUS, Permission, Rule};
 
 /// The label by which the policies select a `ServiceAccount`.
-pub const ACCOUNT: (&str, &str) = ("kubesup.dev/account", "own-pod");
+pub const ACCOUNT: (&str, &str) = ("kubesup.dev/account", "self-only");
 
 /// An admission policy that restricts a permission.
 #[derive(Debug, PartialEq, Eq)]

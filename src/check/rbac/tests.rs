@@ -150,7 +150,7 @@ fn manifest_includes_policies_and_labeled_account() {
     assert_eq!(count("kind: ValidatingAdmissionPolicy"), 3);
     assert_eq!(count("kind: ValidatingAdmissionPolicyBinding"), 3);
     assert_eq!(count("kind: ServiceAccount"), 1);
-    assert_eq!(count("  labels: {kubesup.dev/account: own-pod}"), 1);
+    assert_eq!(count("  labels: {kubesup.dev/account: self-only}"), 1);
     let plain = manifest(
         &rules(&self::settings(&[]), PodFeatures::default()),
         &subject,

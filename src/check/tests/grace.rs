@@ -30,20 +30,20 @@ fn short_drain_warns_with_sufficient_grace_period() {
     );
     assert!(
         short
-            .problem
+            .message
             .ends_with("the drain ends after 5s, and the program has 5s"),
         "{}",
-        short.problem
+        short.message
     );
     assert_eq!(
-        short.remedy,
+        short.suggestion,
         ["spec:", "  terminationGracePeriodSeconds: 21"]
     );
     assert_eq!(
         with_grace(21, &[], PostStop::NotFound).severity,
         Severity::Ok
     );
-    let none = with_grace(0, &[], PostStop::NotFound).problem;
+    let none = with_grace(0, &[], PostStop::NotFound).message;
     assert!(none.starts_with("grace period 0s is too short"), "{none}");
 }
 
@@ -53,7 +53,7 @@ fn pod_without_service_does_not_drain() {
     let empty = Inventory::default();
     let ok = grace_finding(alone.clone(), &[], PostStop::NotFound, &empty);
     assert_eq!(
-        (ok.severity, ok.problem.as_str()),
+        (ok.severity, ok.message.as_str()),
         (Severity::Ok, "grace period 5s: the program has 5s")
     );
     let selected = Inventory {
@@ -72,7 +72,7 @@ fn shutdown_timeout_shortfall_sets_severity() {
     let error = with_grace(20, &flags, PostStop::NotFound);
     assert_eq!(error.severity, Severity::Error);
     assert_eq!(
-        error.remedy,
+        error.suggestion,
         ["spec:", "  terminationGracePeriodSeconds: 36"]
     );
     assert_eq!(
@@ -88,13 +88,13 @@ fn grace_period_includes_post_stop_hook() {
     assert_eq!(short.rule, Rule::ShortDrain);
     assert!(
         short
-            .problem
-            .contains("drain-max 10s and shutdown-timeout 25s and post-stop 5s"),
+            .message
+            .contains("drain-timeout 10s and shutdown-timeout 25s and post-stop 5s"),
         "{}",
-        short.problem
+        short.message
     );
     assert_eq!(
-        short.remedy,
+        short.suggestion,
         ["spec:", "  terminationGracePeriodSeconds: 41"]
     );
     assert_eq!(
@@ -103,8 +103,8 @@ fn grace_period_includes_post_stop_hook() {
     );
     let plain = with_grace(30, &[], PostStop::Present);
     assert_eq!(
-        plain.problem,
-        "grace period 30s for drain-max 10s and post-stop 5s: the program has 15s"
+        plain.message,
+        "grace period 30s for drain-timeout 10s and post-stop 5s: the program has 15s"
     );
     let short_hook = [(Key::ShutdownTimeout, "25s"), (Key::PostStopTimeout, "1s")];
     assert_eq!(

@@ -63,7 +63,7 @@ fn missing_object_is_error_unless_optional() {
         format!("Error service-missing: {pod}Service shop/demo: not found"),
         format!("Warning bind: {pod}bind db: Service shop/pg: not found"),
         format!("Error lease-missing: {pod}Lease shop/kubesup.demo.default: not found"),
-        "Warning other-group: Service shop/demo: another group has a Lease for this Service (kubesup.demo.green)".to_owned(),
+        "Warning shared-service: Service shop/demo: another group has a Lease for this Service (kubesup.demo.green)".to_owned(),
         format!("Warning admission-policy: {pod}no ValidatingAdmissionPolicy restricts update"),
         format!("Warning admission-policy: {pod}no ValidatingAdmissionPolicy restricts patch"),
     ];
@@ -215,7 +215,7 @@ fn suggestion_names_selecting_service() {
         let mut findings = findings.into_iter();
         let finding = findings.find(|finding| finding.rule == Rule::NoService);
         let finding = finding.expect("a finding");
-        (finding.severity, finding.remedy.get(2).cloned())
+        (finding.severity, finding.suggestion.get(2).cloned())
     };
     assert_eq!(suggestion(&[]), (Severity::Ok, None));
     let warning = |line: &str| (Severity::Warning, Some(line.to_owned()));

@@ -43,7 +43,7 @@ fn check_files(
     };
     let findings = check_package(&subject(valid_pod()), &input).into_iter();
     findings
-        .map(|found| (found.rule.id(), found.place.line, found.problem))
+        .map(|found| (found.rule.id(), found.place.line, found.message))
         .collect()
 }
 
@@ -71,7 +71,12 @@ fn template_errors_include_line() {
             Some(2),
             "did you mean toJson?",
         ),
-        ("\n\n{{cfg.a[b]}}", "old-path", Some(3), "old path syntax"),
+        (
+            "\n\n{{cfg.a[b]}}",
+            "deprecated-path-syntax",
+            Some(3),
+            "deprecated path syntax",
+        ),
     ] {
         let found = check_files(&[run, ("config/a", text)], Completeness::Complete);
         assert!(
@@ -92,7 +97,7 @@ fn reports_invalid_shebang() {
     ] {
         let found = check_files(&[("hooks/run", text)], Completeness::Complete);
         assert!(
-            found.len() == 1 && found[0].0 == "hook-start" && found[0].2.contains(part),
+            found.len() == 1 && found[0].0 == "hook-not-executable" && found[0].2.contains(part),
             "{found:#?}"
         );
     }

@@ -31,7 +31,7 @@ fn election_config() -> ElectionConfig {
             renew_period: 5 * second,
             retry_period: 2 * second,
             demotion_timeout: 3 * second,
-            margin: second,
+            safety_margin: second,
         },
         on_lost: OnLost::Demote,
         manages_role_label: true,

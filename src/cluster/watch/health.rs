@@ -92,10 +92,10 @@ impl WatchHealth {
         let logged = known.filter(|_| !due).map_or(now, |failure| failure.logged);
         match (due, kind) {
             (true, Failure::NoResponse) => {
-                warn!(problem = line, %error, "the API server is unreachable, continuing with the last known state");
+                warn!(error = line, cause = %error, "the API server is unreachable, continuing with the last known state");
             }
-            (true, Failure::BadResponse) => warn!(problem = line, %error, "watch failed"),
-            (false, _) => debug!(problem = line, %error, "watch failed again"),
+            (true, Failure::BadResponse) => warn!(error = line, cause = %error, "watch failed"),
+            (false, _) => debug!(error = line, cause = %error, "watch failed again"),
         }
         if kind == Failure::BadResponse {
             self.end_outage(now);
@@ -116,7 +116,7 @@ impl WatchHealth {
             match failure.kind {
                 Failure::NoResponse => debug!(seconds, "watch recovered"),
                 Failure::BadResponse => {
-                    info!(seconds, problem = failure.line, "watch recovered");
+                    info!(seconds, error = failure.line, "watch recovered");
                 }
             }
         }
@@ -221,7 +221,7 @@ mod tests {
     /// Returns the reported error, `well` for a recovery, or `None` if the error is unchanged.
     fn reported(health: &mut WatchHealth) -> Option<String> {
         health.take_update().map(|take_update| match take_update {
-            WatchUpdate::Error { error: problem, .. } => problem.unwrap_or("well".into()),
+            WatchUpdate::Error { error: problem, .. } => problem.unwrap_or("recovered".into()),
             other => panic!("{other:?}"),
         })
     }
@@ -238,7 +238,7 @@ mod tests {
         health.failed("b".into(), Failure::BadResponse, &"", now);
         assert_eq!(reported(&mut health), Some("b".into()));
         health.recovered(now);
-        assert_eq!(reported(&mut health), Some("well".into()));
+        assert_eq!(reported(&mut health), Some("recovered".into()));
         assert_eq!(reported(&mut health), None);
     }
 
@@ -274,7 +274,7 @@ mod tests {
         health.recovered(Instant::now());
         assert_eq!(reported(&mut health), Some(problem));
         health.decodable("c");
-        assert_eq!(reported(&mut health), Some("well".into()));
+        assert_eq!(reported(&mut health), Some("recovered".into()));
     }
 
     #[test]

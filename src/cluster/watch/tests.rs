@@ -50,7 +50,7 @@ impl Harness {
                 error: Some(problem),
                 ..
             } => format!("error: {problem}"),
-            WatchUpdate::Error { error: None, .. } => "well".into(),
+            WatchUpdate::Error { error: None, .. } => "recovered".into(),
             other => panic!("{other:?}"),
         }
     }

@@ -98,15 +98,15 @@ pub struct HistoryFilter {
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     pub since: Option<Duration>,
     /// Comma-separated list of actions to show [default: all]
-    #[arg(long = "decision", value_name = "ACTION", value_delimiter = ',', value_parser = ACTIONS)]
-    pub decisions: Vec<String>,
+    #[arg(long = "action", value_name = "ACTION", value_delimiter = ',', value_parser = ACTIONS)]
+    pub actions: Vec<String>,
 }
 
 impl HistoryFilter {
     /// Converts the maximum age to an absolute time. `now` is in Unix seconds.
     pub(super) fn resolve(&self, now: u64) -> ChangeFilter {
         let since = self.since.map(|since| now.saturating_sub(since.as_secs()));
-        let actions = self.decisions.clone();
+        let actions = self.actions.clone();
         ChangeFilter { since, actions }
     }
 }
@@ -157,7 +157,7 @@ pub(in crate::commands) enum LiveCommand {
     },
     /// Show recent changes, the actions that they caused, and the results
     #[command(after_help = help(QUERY_STATUS, &[
-        ("Show the restarts of the last hour", "kubesup history --since 1h --decision restart"),
+        ("Show the restarts of the last hour", "kubesup history --since 1h --action restart"),
         ("Merge the histories of all Pods of a Service", "kubesup history --service web"),
     ]))]
     History {

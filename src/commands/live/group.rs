@@ -121,7 +121,7 @@ pub(super) async fn history(
     }
     changes.retain(|(change, ..)| wanted.matches_change(change));
     // Within the same second, preserve each Pod's order.
-    changes.sort_by_key(|(change, ..)| (change.at, change.id));
+    changes.sort_by_key(|(change, ..)| (change.last_seen_at, change.id));
     match output {
         Output::Json | Output::Yaml => {
             let changes: Vec<Value> = changes

@@ -37,7 +37,7 @@ pub(super) async fn show(
     for value in history.changes {
         changes.push((read(&value)?, value));
     }
-    let last_event_id = changes.iter().map(|(change, _)| change.revision).max();
+    let last_event_id = changes.iter().map(|(change, _)| change.sequence).max();
     changes.retain(|(change, _)| wanted.matches_change(change));
     match output {
         Output::Json | Output::Yaml if !follow => {

@@ -11,7 +11,7 @@ pub const ANNOTATION_PREFIX: &str = "kubesup.dev/";
 pub const ENVIRONMENT_PREFIX: &str = "KUBESUP_";
 
 macro_rules! keys {
-    ($( $key:ident [$name:literal $value:literal $scope:ident $preset:ident($text:literal)] $help:literal $(+ $more:literal)? $({ $($field:tt)* })?; )*) => {
+    ($( $key:ident [$name:literal $value:literal $scope:ident $default:ident($text:literal)] $help:literal $(+ $more:literal)? $({ $($field:tt)* })?; )*) => {
         /// Identifies a setting.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub enum Key { $( #[doc = $help] $key, )* }
@@ -37,7 +37,7 @@ macro_rules! keys {
             pub fn more_help(self) -> &'static str { match self { $( Key::$key => concat!($($more)?), )* } }
 
             /// Returns the default value or an example.
-            pub fn preset(self) -> KeyDefault { match self { $( Key::$key => KeyDefault::$preset($text), )* } }
+            pub fn default_or_example(self) -> KeyDefault { match self { $( Key::$key => KeyDefault::$default($text), )* } }
         }
     };
 }
@@ -72,7 +72,7 @@ impl Key {
 
     /// Returns the unparsed default value, if any.
     pub fn default(self) -> Option<&'static str> {
-        match self.preset() {
+        match self.default_or_example() {
             KeyDefault::Is(text) => Some(text),
             KeyDefault::Unset(_) => None,
         }
@@ -104,11 +104,38 @@ impl Key {
     }
 }
 
-/// Returns the closest known name if `unknown` is a likely typo.
+/// Previous setting names and their replacements. They are used only for suggestions and are never accepted.
+const RENAMED: [(&str, Key); 9] = [
+    ("settle-quiet", Key::Debounce),
+    ("settle-max", Key::DebounceMax),
+    ("settle-revision", Key::ChangeSetTimeout),
+    ("margin", Key::LeaseSafetyMargin),
+    ("drain-linger", Key::DrainDelay),
+    ("drain-max", Key::DrainTimeout),
+    ("offline-after", Key::OfflineTimeout),
+    ("cache-max", Key::CacheMaxSize),
+    ("signal-to", Key::SignalTarget),
+];
+
+/// Returns the replacement for a previous setting name or its environment variable.
+fn replacement(unknown: &str) -> Option<String> {
+    let variable = unknown.strip_prefix(ENVIRONMENT_PREFIX);
+    RENAMED.iter().find_map(|(old, key)| match variable {
+        Some(variable) => {
+            (variable == old.replace('-', "_").to_ascii_uppercase()).then(|| key.environment_name())
+        }
+        None => (unknown == *old).then(|| key.name().to_owned()),
+    })
+}
+
+/// Returns the known name that replaces `unknown`, or the closest known name if `unknown` is a likely typo.
 pub fn did_you_mean<'a>(
     unknown: &str,
     known: impl IntoIterator<Item = &'a str>,
 ) -> Option<&'a str> {
+    if let Some(new) = replacement(unknown) {
+        return known.into_iter().find(|name| *name == new);
+    }
     let length = unknown.chars().count();
     let is_near = |distance: usize, name: &str| distance <= 1 + name.len() / 4;
     known
@@ -141,6 +168,22 @@ mod tests {
             Key::HealthCheckInterval.environment_name(),
             "KUBESUP_HEALTH_CHECK_INTERVAL"
         );
+    }
+
+    #[test]
+    fn previous_name_is_unknown_and_suggests_replacement() {
+        let names = || Key::ALL.iter().map(|key| key.name());
+        let variables: Vec<String> = Key::ALL.iter().map(|key| key.environment_name()).collect();
+        for (old, key) in RENAMED {
+            assert_eq!(Key::from_name(old), None);
+            assert_eq!(did_you_mean(old, names()), Some(key.name()));
+            assert_eq!(did_you_mean(old, ["config"]), None);
+            let variable = format!("KUBESUP_{}", old.replace('-', "_").to_ascii_uppercase());
+            assert_eq!(
+                did_you_mean(&variable, variables.iter().map(String::as_str)),
+                Some(key.environment_name().as_str())
+            );
+        }
     }
 
     #[test]

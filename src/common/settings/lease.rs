@@ -20,9 +20,9 @@ pub fn is_of_other_group(lease: &str, own: &str) -> bool {
 pub enum RoleLabel {
     /// kubesup does not modify the label.
     #[default]
-    Unkept,
+    Unmanaged,
     /// kubesup sets the label to `leader` or `follower`.
-    Kept,
+    Managed,
 }
 
 #[cfg(test)]

@@ -16,9 +16,9 @@ pub struct Link {
 pub enum OnConflict {
     /// Keep the file, and fail to create the link.
     #[default]
-    Kept,
+    Keep,
     /// Replace the file with the link.
-    Replaced,
+    Replace,
 }
 
 /// The directories that a link can point into. The first directory is the default.

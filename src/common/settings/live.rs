@@ -7,9 +7,9 @@ impl Settings {
     /// Returns a message for each changed setting that is read only at startup.
     pub fn pending(&self, now: &Settings) -> Vec<String> {
         let keys = Key::ALL.iter().filter(|key| key.scope() == KeyScope::Pod);
-        let differs = keys.filter(|key| self.written.get(key) != now.written.get(key));
+        let differs = keys.filter(|key| self.raw_values.get(key) != now.raw_values.get(key));
         let mut lines: Vec<String> = differs
-            .map(|key| line(key.name(), now.written.get(key)))
+            .map(|key| line(key.name(), now.raw_values.get(key)))
             .collect();
         if self.version != now.version {
             lines.push(line("version", Some(&now.version)));
@@ -55,14 +55,14 @@ mod tests {
             Key::RenewDeadline => "9s",
             Key::RenewPeriod | Key::RetryPeriod => "3s",
             Key::DemotionTimeout => "2s",
-            Key::Margin => "1500ms",
+            Key::LeaseSafetyMargin => "1500ms",
             Key::RestartBudget => "7/1m",
             Key::OnExit => "exit",
             Key::StopSignal => "USR2",
             Key::RemapExit => "143=0",
             Key::FileModes => "app.conf=0640",
             Key::Link => "app.conf=/etc/app.conf",
-            Key::SignalTo => "process",
+            Key::SignalTarget => "process",
             Key::RewriteSignal => "TERM=QUIT",
             Key::Output => "inherit",
             Key::Stdin => "null",
@@ -72,7 +72,11 @@ mod tests {
             Key::HealthCheckThreshold => "9",
             Key::OnHealthFailure => "restart",
             Key::OnLostLease => "kill",
-            _ if key.value_name() == "BOOL" && key.preset() == KeyDefault::Is("true") => "false",
+            _ if key.value_name() == "BOOL"
+                && key.default_or_example() == KeyDefault::Is("true") =>
+            {
+                "false"
+            }
             _ if key.value_name() == "BOOL" => "true",
             _ if key.value_name() == "DURATION" => "77s",
             _ => "another",
@@ -125,7 +129,7 @@ mod tests {
             let service = (Key::Service, "peers");
             let edited = settings_with(&[service, (*key, non_default_value(*key))]);
             let mut effective = before.with_live(&edited);
-            effective.written.clone_from(&before.written);
+            effective.raw_values.clone_from(&before.raw_values);
             assert_eq!(
                 effective != before,
                 key.scope() == KeyScope::Live,

@@ -18,7 +18,7 @@ use references::AcceptedReferences;
 
 use super::layers::{Layer, Layers, Origin, Problem, Value};
 use super::supervision::{
-    HealthCheck, OnHealthFailure, Output, RemapExit, RewriteSignals, RunAs, SignalTo, Stdin,
+    HealthCheck, OnHealthFailure, Output, RemapExit, RewriteSignals, RunAs, SignalTarget, Stdin,
 };
 use super::table::table;
 use super::{
@@ -86,7 +86,7 @@ macro_rules! fields {
             Settings {
                 $($( $field: from.$method(Key::$key $(, $argument)*) $($then)*, )?)*
                 version: "0.0.0".to_owned(),
-                written: from.written(),
+                raw_values: from.raw_values(),
             }
         }
     };

@@ -169,7 +169,7 @@ impl fmt::Display for RunAs {
 
 /// The target of signals for the program. `SIGKILL` always goes to all of the program's processes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum SignalTo {
+pub enum SignalTarget {
     /// The process that kubesup started.
     Process,
     /// The process group of the main process.
@@ -193,7 +193,7 @@ pub enum TerminationLog {
 pub enum Output {
     /// A pipe to kubesup, which forwards the output and retains the last lines.
     #[default]
-    Pass,
+    Pipe,
     /// kubesup's own stdout and stderr.
     Inherit,
 }
@@ -224,7 +224,7 @@ pub enum LogFormat {
 pub enum OnHealthFailure {
     /// Only report the failure.
     #[default]
-    Nothing,
+    Ignore,
     /// Restart the main process when the number of consecutive failures reaches the threshold.
     Restart,
 }

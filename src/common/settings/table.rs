@@ -38,13 +38,13 @@ macro_rules! table {
                 + "The cache contains the Pod, the members, and the ConfigMaps and Secrets that the program has \
                  applied. Use a directory that survives container restarts, such as an emptyDir volume."
                 { cache: CacheSettings = cache() };
-            OfflineAfter ["offline-after" "DURATION" Local Is("10s")]
+            OfflineTimeout ["offline-timeout" "DURATION" Local Is("10s")]
                 "Time to wait for a slow API server at startup before starting from the cache";
             CacheSecrets ["cache-secrets" "BOOL" Local Is("false")]
                 "Allow caching Secrets on disk. If false, Secrets are cached only if the cache directory is on a \
                  tmpfs"
                 + "An emptyDir volume with medium: Memory is a tmpfs.";
-            CacheMax ["cache-max" "SIZE" Local Is("32Mi")]
+            CacheMaxSize ["cache-max-size" "SIZE" Local Is("32Mi")]
                 "Maximum size of the cached state. A larger state is not cached"
                 + "Specify a number of bytes with an optional Ki, Mi or Gi suffix.";
             ReconnectPeriod ["reconnect-period" "DURATION" Local Is("4s")]
@@ -69,13 +69,13 @@ macro_rules! table {
             Name ["name" "NAME" Pod Unset("web")]
                 "Service name. Defaults to the Pod's app.kubernetes.io/name label, then to the name of the \
                  package, the Pod's owner or the Pod"
-                { name: String = word().unwrap_or_default() };
+                { name: String = name_segment().unwrap_or_default() };
             Group ["group" "GROUP" Pod Is("default")]
                 "Group name. The service group is NAME.GROUP"
-                { group: String = word().unwrap_or_default() };
+                { group: String = name_segment().unwrap_or_default() };
             Org ["org" "ORG" Pod Unset("acme")]
                 "Habitat organization. If set, the service group is NAME.GROUP@ORG"
-                { org: Option<String> = word() };
+                { org: Option<String> = name_segment() };
             Topology ["topology" "TOPOLOGY" Pod Is("standalone")]
                 "Group topology: \"standalone\" or \"leader\""
                 + "With \"leader\", the members of the group use a Lease to elect a leader."
@@ -128,7 +128,7 @@ macro_rules! table {
                 { links: Vec<Link> = links() };
             LinkReplace ["link-replace" "BOOL" Pod Is("false")]
                 "Replace an existing file at the path of a link"
-                { in_the_way: OnConflict = one_of(&[("true", OnConflict::Replaced), ("false", OnConflict::Kept)]).unwrap_or_default() };
+                { on_link_conflict: OnConflict = one_of(&[("true", OnConflict::Replace), ("false", OnConflict::Keep)]).unwrap_or_default() };
             CheckTimeout ["check-timeout" "DURATION" Pod Is("60s")]
                 "Timeout for the check hook"
                 + "kubesup kills any hook that exceeds its timeout."
@@ -162,14 +162,14 @@ macro_rules! table {
                 { post_stop_timeout: Duration = positive() };
             ServiceMinBackoffPeriod ["service-min-backoff-period" "DURATION" Pod Is("1s")]
                 "Initial backoff before restarting a failed program"
-                { service_min_backoff_period: Duration = time() };
+                { service_min_backoff_period: Duration = duration_or_zero() };
             ServiceMaxBackoffPeriod ["service-max-backoff-period" "DURATION" Pod Is("30s")]
                 "Maximum backoff before restarting a failed program"
                 + "The delay grows with jitter up to this value."
-                { service_max_backoff_period: Duration = time() };
+                { service_max_backoff_period: Duration = duration_or_zero() };
             ServiceRestartCooldownPeriod ["service-restart-cooldown-period" "DURATION" Pod Is("300s")]
                 "Time that the program must run before the restart backoff resets"
-                { service_restart_cooldown_period: Duration = time() };
+                { service_restart_cooldown_period: Duration = duration_or_zero() };
             RestartBudget ["restart-budget" "N/DURATION" Pod Is("5/5m")]
                 "Exit after N program failures within DURATION, or \"unlimited\""
                 + "kubesup exits with the program's exit status, so that Kubernetes reports CrashLoopBackOff and \
@@ -191,11 +191,11 @@ macro_rules! table {
                 "Map the program's exit codes to other exit codes, such as 143=0"
                 + "A code without =CODE maps to 0."
                 { remap_exit: RemapExit = parsed(RemapExit::parse).unwrap_or_default() };
-            SignalTo ["signal-to" "TARGET" Pod Unset("process")]
+            SignalTarget ["signal-target" "TARGET" Pod Unset("process")]
                 "Target of signals sent to the program: \"process\" or \"group\" (its process group) [default: \
                  process for a command, group for a run hook]"
                 + "Docker, Kubernetes and tini signal the process. Habitat signals the process group."
-                { signal_to: Option<SignalTo> = one_of(&[("process", SignalTo::Process), ("group", SignalTo::Group)]) };
+                { signal_target: Option<SignalTarget> = one_of(&[("process", SignalTarget::Process), ("group", SignalTarget::Group)]) };
             RewriteSignal ["rewrite-signal" "SIGNAL=SIGNAL,…" Pod Unset("TERM=QUIT")]
                 "Replace signals before they reach the program, such as TERM=QUIT. SIGNAL=none drops a signal"
                 { rewrite_signal: RewriteSignals = parsed(RewriteSignals::parse).unwrap_or_default() };
@@ -208,16 +208,16 @@ macro_rules! table {
             Once ["once" "BOOL" Local Is("false")]
                 "Render the files, run the program once and exit with its status. Use for Jobs and init containers"
                 + "Implies on-exit: exit."
-                { once: bool = yes() };
+                { once: bool = boolean() };
             Tty ["tty" "BOOL" Local Is("false")]
                 "Attach the program to kubesup's terminal, so that it receives Ctrl-C"
                 + "Use in a container with tty: true. Job control is supported."
-                { tty: bool = yes() };
-            Output ["output" "MODE" Pod Is("pass")]
+                { tty: bool = boolean() };
+            Output ["output" "MODE" Pod Is("pipe")]
                 "Handling of the program's output: \"pipe\" (forward through kubesup) or \"inherit\" (write \
                  directly to kubesup's stdout and stderr)"
                 + "With \"pipe\", kubesup retains the last lines of output."
-                { output: Output = one_of(&[("pass", Output::Pass), ("inherit", Output::Inherit)]).unwrap_or_default() };
+                { output: Output = one_of(&[("pipe", Output::Pipe), ("inherit", Output::Inherit)]).unwrap_or_default() };
             Stdin ["stdin" "MODE" Pod Unset("inherit")]
                 "Standard input of the program: \"inherit\" (kubesup's stdin) or \"null\" (no input)"
                 + "The default is \"inherit\" if output is \"inherit\", or if you use once with a command after \
@@ -245,26 +245,26 @@ macro_rules! table {
                 { health_check_threshold: u32 = parsed(count).unwrap_or(1) };
             HealthCheckStartDelay ["health-check-start-delay" "DURATION" Pod Is("0s")]
                 "Delay between the start of the program and the first health check"
-                { health_check_start_delay: Duration = time() };
-            OnHealthFailure ["on-health-failure" "ACTION" Pod Is("nothing")]
+                { health_check_start_delay: Duration = duration_or_zero() };
+            OnHealthFailure ["on-health-failure" "ACTION" Pod Is("ignore")]
                 "Action when failed health checks reach the threshold: \"ignore\" or \"restart\""
                 { on_health_failure: OnHealthFailure =
-                    one_of(&[("nothing", OnHealthFailure::Nothing), ("restart", OnHealthFailure::Restart)]).unwrap_or_default() };
+                    one_of(&[("ignore", OnHealthFailure::Ignore), ("restart", OnHealthFailure::Restart)]).unwrap_or_default() };
             PostRunTimeout ["post-run-timeout" "DURATION" Pod Unset("5m")]
                 "Timeout for the post-run hook [default: no timeout]"
                 { post_run_timeout: Option<Duration> = duration() };
             InitTimeout ["init-timeout" "DURATION" Pod Unset("5m")]
                 "Timeout for the init and install hooks [default: no timeout]"
                 { init_timeout: Option<Duration> = duration() };
-            DrainLinger ["drain-linger" "DURATION" Pod Is("3s")]
+            DrainDelay ["drain-delay" "DURATION" Pod Is("3s")]
                 "Time to keep the program running during shutdown after the Pod is removed from the Service's \
                  endpoints"
                 + "The delay gives kube-proxy and load balancers time to stop sending traffic."
-                { drain_linger: Duration = time() };
-            DrainMax ["drain-max" "DURATION" Pod Is("10s")]
+                { drain_delay: Duration = duration_or_zero() };
+            DrainTimeout ["drain-timeout" "DURATION" Pod Is("10s")]
                 "Maximum time that shutdown waits for endpoint removal, including the drain delay. 0s disables \
                  draining"
-                { drain_max: Duration = time() };
+                { drain_timeout: Duration = duration_or_zero() };
             LeaseDuration ["lease-duration" "DURATION" Pod Is("15s")]
                 "Time without an observed renewal after which the Lease expires"
                 + "Must be greater than renew-deadline + demotion-timeout + lease-safety-margin. Use the same \
@@ -278,7 +278,7 @@ macro_rules! table {
                 "Interval between retries of a failed Lease renewal, and the timeout for each attempt";
             DemotionTimeout ["demotion-timeout" "DURATION" Pod Is("3s")]
                 "Time allowed for demoting the program before kubesup kills it";
-            Margin ["margin" "DURATION" Pod Is("1s")]
+            LeaseSafetyMargin ["lease-safety-margin" "DURATION" Pod Is("1s")]
                 "Allowance for process pauses, kill latency and clock drift within one lease duration";
             OnLostLease ["on-lost-lease" "ACTION" Pod Is("demote")]
                 "Action on the program when leadership is lost: \"demote\" or \"kill\""
@@ -289,26 +289,26 @@ macro_rules! table {
                 "Set this Pod's kubesup.dev/role label to \"leader\" or \"follower\""
                 + "A Service can use the label to select the leader. Requires permission to patch Pods (see \
                  manifests/role-label)."
-                { role_label: RoleLabel = one_of(&[("true", RoleLabel::Kept), ("false", RoleLabel::Unkept)]).unwrap_or_default() };
+                { role_label: RoleLabel = one_of(&[("true", RoleLabel::Managed), ("false", RoleLabel::Unmanaged)]).unwrap_or_default() };
             Events ["events" "BOOL" Pod Is("true")]
                 "Record Kubernetes Events on this Pod"
                 + "Set to false if the Pod has no permission to create Events, to avoid a rejected request at each \
                  startup. An annotation cannot disable Events while kubesup cannot read the Pod's annotations."
-                { events: bool = yes() };
-            SettleQuiet ["settle-quiet" "DURATION" Pod Is("50ms")]
+                { events: bool = boolean() };
+            Debounce ["debounce" "DURATION" Pod Is("50ms")]
                 "Time to wait for further changes before applying a change"
-                { settle_quiet: Duration = time() };
-            SettleMax ["settle-max" "DURATION" Pod Is("500ms")]
+                { debounce: Duration = duration_or_zero() };
+            DebounceMax ["debounce-max" "DURATION" Pod Is("500ms")]
                 "Maximum time that debouncing can delay a change"
-                { settle_max: Duration = time() };
-            SettleRevision ["settle-revision" "DURATION" Pod Is("60s")]
+                { debounce_max: Duration = duration_or_zero() };
+            ChangeSetTimeout ["change-set-timeout" "DURATION" Pod Is("60s")]
                 "Maximum time to wait for all ConfigMaps and Secrets with a kubesup.dev/change-set annotation to \
                  have the same value"
-                { settle_revision: Duration = time() };
+                { change_set_timeout: Duration = duration_or_zero() };
             Strict ["strict" "BOOL" Pod Is("false")]
                 "Treat undefined values in templates as errors"
                 + "By default, an undefined value renders as an empty string, as in Habitat."
-                { strict: bool = yes() };
+                { strict: bool = boolean() };
         }
     };
 }

@@ -204,7 +204,7 @@ fn single_candidate(faults: Faults) -> Bounds {
     }
 }
 
-const REFUSAL: Faults = Faults {
+const ONE_CONFLICT: Faults = Faults {
     conflicts: 1,
     ..NONE
 };
@@ -212,8 +212,8 @@ const REFUSAL: Faults = Faults {
 #[test]
 #[ignore = "needs minutes of CPU time: run make test"]
 fn elects_leader_after_spurious_conflict() {
-    check_properties(single_candidate(REFUSAL));
-    assert_holds(bounds(REFUSAL));
+    check_properties(single_candidate(ONE_CONFLICT));
+    assert_holds(bounds(ONE_CONFLICT));
 }
 
 const RESTORE: Faults = Faults {
@@ -288,7 +288,7 @@ fn single_leader_with_three_candidates() {
 
 /// Defines a soak test for each row of candidate count and faults. Each test takes minutes and reports its result
 /// separately.
-macro_rules! at_length {
+macro_rules! soak_tests {
     ($($name:ident: $candidates:literal, $($fault:ident: $times:literal),+;)+) => {$(
         #[test]
         #[ignore = "needs minutes of CPU time: run make soak"]
@@ -299,22 +299,22 @@ macro_rules! at_length {
     )+};
 }
 
-at_length! {
-    soak_one_of_two_leads_after_a_pause_and_a_loss: 2, pauses: 1, losses: 1;
-    soak_one_of_two_leads_after_a_pause_and_a_drift: 2, pauses: 1, drifts: 1;
-    soak_one_of_two_leads_after_a_crash_and_a_loss: 2, crashes: 1, losses: 1;
-    soak_one_of_two_leads_after_a_crash_and_a_leave: 2, crashes: 1, leaves: 1;
-    soak_one_of_two_leads_after_an_edit_and_a_loss: 2, edits: 1, losses: 1;
-    soak_one_of_two_leads_after_two_crashes: 2, crashes: 2;
-    soak_one_of_two_leads_after_a_refusal_and_a_loss: 2, conflicts: 1, losses: 1;
-    soak_one_of_two_leads_after_a_restore_and_a_gap: 2, restores: 1, gaps: 1;
-    soak_one_of_two_leads_after_a_pause_and_a_kill_that_misses: 2, pauses: 1, misses: 1, losses: 1;
-    soak_one_of_two_leads_after_a_gap_and_a_loss: 2, gaps: 1, losses: 1;
-    soak_one_of_two_leads_after_a_lag_and_a_loss: 2, lags: 1, losses: 1;
-    soak_one_of_two_leads_after_a_barred_program_and_a_crash: 2, stuck_promotions: 1, crashes: 1;
-    soak_one_of_three_leads_after_a_leave: 3, leaves: 1;
-    soak_one_of_three_leads_after_a_crash: 3, crashes: 1;
-    soak_one_of_three_leads_after_a_loss: 3, losses: 1;
+soak_tests! {
+    soak_single_leader_after_pause_and_loss: 2, pauses: 1, losses: 1;
+    soak_single_leader_after_pause_and_drift: 2, pauses: 1, drifts: 1;
+    soak_single_leader_after_crash_and_loss: 2, crashes: 1, losses: 1;
+    soak_single_leader_after_crash_and_leave: 2, crashes: 1, leaves: 1;
+    soak_single_leader_after_edit_and_loss: 2, edits: 1, losses: 1;
+    soak_single_leader_after_two_crashes: 2, crashes: 2;
+    soak_single_leader_after_conflict_and_loss: 2, conflicts: 1, losses: 1;
+    soak_single_leader_after_restore_and_gap: 2, restores: 1, gaps: 1;
+    soak_single_leader_after_pause_and_missed_kill: 2, pauses: 1, misses: 1, losses: 1;
+    soak_single_leader_after_gap_and_loss: 2, gaps: 1, losses: 1;
+    soak_single_leader_after_lag_and_loss: 2, lags: 1, losses: 1;
+    soak_single_leader_after_stuck_promotion_and_crash: 2, stuck_promotions: 1, crashes: 1;
+    soak_single_leader_of_three_after_leave: 3, leaves: 1;
+    soak_single_leader_of_three_after_crash: 3, crashes: 1;
+    soak_single_leader_of_three_after_loss: 3, losses: 1;
 }
 
 // Each of the following tests removes a safety or liveness mechanism, to show that the model checker detects the
@@ -405,7 +405,7 @@ fn missing_read_after_conflict_blocks_election() {
         flaw: Some(Flaw::NeverReads),
         ..single_candidate(faults)
     };
-    assert_caught("a leader in time", flawed(REFUSAL));
+    assert_caught("a leader in time", flawed(ONE_CONFLICT));
     assert_caught("a leader in time", flawed(RESTORE));
 }
 

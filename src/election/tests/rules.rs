@@ -47,7 +47,7 @@ impl Test {
             renew_period: 5 * S,
             retry_period: 2 * S,
             demotion_timeout: 3 * S,
-            margin: S,
+            safety_margin: S,
         };
         let me = HolderIdentity::parse(ME).expect("an identity");
         let mut test = Test {

@@ -91,7 +91,7 @@ async fn native_responses_are_truncated_to_1_mib() {
     let rejections = status["configuration"]["rejections"].as_array();
     let last = rejections.expect("a list").last().expect("a line").clone();
     assert_eq!(last, "and 79941 more");
-    assert_eq!(status["more_watches"], 4900);
+    assert_eq!(status["omitted_watches"], 4900);
     assert!(
         status["last_changes"]
             .as_array()
@@ -100,7 +100,7 @@ async fn native_responses_are_truncated_to_1_mib() {
     let readyz = router.get("/readyz?verbose").await;
     assert!(readyz.text().contains("more\n"), "the lists are truncated");
     let history = router.get("/v1/history").await.json();
-    let problems = history["changes"][0]["result"]["problems"]
+    let problems = history["changes"][0]["result"]["errors"]
         .as_array()
         .expect("a list");
     assert_eq!(problems.last().expect("a line"), "and 441 more");
@@ -113,7 +113,7 @@ async fn repeated_long_rejection_is_deduplicated() {
     for second in 0..3 {
         let rejections = many(80_000);
         let attempt = Attempt {
-            cause: "the view or the package changed".to_owned(),
+            cause: "ConfigMap shop/demo-config changed".to_owned(),
             rejections,
             ..Attempt::default()
         };

@@ -252,7 +252,7 @@ fn native_routes(builder: &mut DocumentBuilder) {
             json!({"type": "integer", "minimum": 1}),
         ),
         (
-            "decision",
+            "action",
             "Return only changes with one of these actions",
             json!({"type": "array", "items": decision, "minItems": 1}),
         ),
@@ -397,7 +397,7 @@ async fn responses_match_description() {
                     seen.insert(check_response(&router, &document, route, &path).await);
                 }
             }
-            for query in ["limit=1", "limit=x", "since=1h&decision=reject"] {
+            for query in ["limit=1", "limit=x", "since=1h&action=reject"] {
                 let path = format!("/v1/history?{query}");
                 seen.insert(check_response(&router, &document, "/v1/history", &path).await);
             }

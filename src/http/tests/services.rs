@@ -366,7 +366,7 @@ async fn census_includes_bound_group_once_present() {
     assert_eq!(group["service_config"], Value::Null);
     assert_eq!(group["election_status"], "None");
     let members = group["population"].as_object().expect("members");
-    assert_eq!(members.len(), 2, "includes departing members");
+    assert_eq!(members.len(), 2, "includes terminating members");
     for member in members.values() {
         assert_eq!(keys(member), MEMBER);
         assert_eq!(

@@ -26,7 +26,7 @@ fn change(history: &mut History, key: &str) {
             key: Some(key.to_owned()),
             change: Kind::Changed,
         }],
-        configuration: Some("3f9ac0ffee12".to_owned()),
+        revision: Some("3f9ac0ffee12".to_owned()),
         edits: vec![Edited {
             object: "ConfigMap shop/demo".to_owned(),
             manager: "kubectl-edit".to_owned(),
@@ -81,22 +81,22 @@ async fn status_shows_watches_configuration_and_recent_changes() {
     assert_eq!(status["phase"], "running");
     assert_eq!(
         status["configuration"],
-        json!({"incarnation": 1, "rejections": ["port is no integer"], "pending": [], "drifted": [], "reconfigure_failure": null})
+        json!({"generation": 1, "rejections": ["port is no integer"], "pending_settings": [], "drifted": [], "reconfigure_failure": null})
     );
     assert_eq!(
         status["watches"],
         json!([{
             "watch": "this Pod", "resource": "pods", "selector": "metadata.name=demo-0",
-            "age_seconds": 1.5, "relists": 2, "errors": 3, "trouble": "connection refused",
+            "age_seconds": 1.5, "relists": 2, "errors": 3, "error": "connection refused",
         }])
     );
     assert_eq!(status["last_changes"].as_array().map(Vec::len), Some(10));
     assert_eq!(status["last_changes"][0]["changed"][0]["key"], "key-11");
     let accepted = status["checks"].as_array().expect("checks").iter();
-    let accepted = accepted.clone().find(|check| check["name"] == "accepted");
+    let accepted = accepted.clone().find(|check| check["name"] == "config");
     assert_eq!(
         accepted.expect("the check"),
-        &json!({"name": "accepted", "ok": false, "gating": false, "reasons": ["port is no integer"]})
+        &json!({"name": "config", "ok": false, "required": false, "reasons": ["port is no integer"]})
     );
 }
 
@@ -108,7 +108,7 @@ async fn status_is_available_before_sync() {
         .json();
     assert_eq!(status["service_group"], Value::Null);
     assert_eq!(status["ready"], false);
-    assert_eq!(status["configuration"]["incarnation"], 0);
+    assert_eq!(status["configuration"]["generation"], 0);
 }
 
 #[tokio::test]
@@ -121,14 +121,14 @@ async fn history_lists_newest_first_with_all_keys() {
     assert_eq!(
         history["changes"][0],
         json!({
-            "id": 2, "revision": 2, "at": 1_700_000_000, "first_at": 1_700_000_000, "count": 1, "former": false,
+            "id": 2, "sequence": 2, "last_seen_at": 1_700_000_000, "first_seen_at": 1_700_000_000, "count": 1, "previous_container": false,
             "cause": "the view changed",
             "changed": [{"object": "ConfigMap shop/demo", "key": "b", "change": "changed"}],
-            "configuration": "3f9ac0ffee12",
+            "revision": "3f9ac0ffee12",
             "edits": [{"object": "ConfigMap shop/demo", "manager": "kubectl-edit", "time": "2026-03-01T10:00:00Z"}],
-            "files": ["config/app.conf"], "lead": null,
-            "decision": "none", "reason": null, "hooks": [],
-            "result": {"state": "pending", "problems": []},
+            "files": ["config/app.conf"], "leadership": null,
+            "action": "none", "reason": null, "hooks": [],
+            "result": {"state": "pending", "errors": []},
         })
     );
 }
@@ -153,7 +153,7 @@ async fn members_lists_observed_members_with_self_first() {
     let members = body["members"].as_array().expect("a list");
     assert_eq!(
         members[0],
-        json!({"name": "demo-0", "address": "10.0.0.1", "ready": false, "terminating": false, "role": null, "is_me": true})
+        json!({"name": "demo-0", "address": "10.0.0.1", "ready": false, "terminating": false, "role": null, "is_self": true})
     );
     let of = |name: &str| {
         members
@@ -168,7 +168,7 @@ async fn members_lists_observed_members_with_self_first() {
         ),
         (json!(false), json!(true))
     );
-    assert_eq!(body["more_members"], 0);
+    assert_eq!(body["omitted_members"], 0);
 
     // The observed members are listed even if they are not rendered.
     let mut rejected = peers(1).snapshot();
@@ -180,20 +180,20 @@ async fn members_lists_observed_members_with_self_first() {
     assert_eq!(
         (
             body["members"].as_array().map(Vec::len),
-            &body["more_members"]
+            &body["omitted_members"]
         ),
         (Some(1000), &json!(201))
     );
-    assert_eq!(body["members"][0]["is_me"], true);
+    assert_eq!(body["members"][0]["is_self"], true);
 
     let none = TestRouter::new(Snapshot::default());
     assert_eq!(
         none.get("/v1/members").await.json(),
-        json!({"members": [], "more_members": 0})
+        json!({"members": [], "omitted_members": 0})
     );
     assert_eq!(
         none.get("/v1/config").await.json(),
-        json!({"values": [], "more_values": 0})
+        json!({"values": [], "omitted_values": 0})
     );
 }
 
@@ -205,7 +205,7 @@ async fn config_values_include_source() {
         .json();
     assert_eq!(
         values["values"][1],
-        json!({"path": "server.port", "value": "8080", "from": "the test"})
+        json!({"path": "server.port", "value": "8080", "source": "the test"})
     );
 }
 
@@ -221,12 +221,12 @@ async fn history_filters_and_rejects_invalid_queries() {
         response.json()["changes"].as_array().map(Vec::len)
     };
     assert_eq!(count("limit=2").await, Some(2));
-    assert_eq!(count("decision=none%2Creject&limit=1").await, Some(1));
-    assert_eq!(count("decision=reject").await, Some(0));
+    assert_eq!(count("action=none%2Creject&limit=1").await, Some(1));
+    assert_eq!(count("action=reject").await, Some(0));
     assert_eq!(count("since=1700000000").await, Some(3));
     assert_eq!(count("since=1m").await, Some(0));
     assert_eq!(count("").await, Some(3));
-    for query in ["limit=none", "decision=%00", "since=soon", "page=2"] {
+    for query in ["limit=none", "action=%00", "since=soon", "page=2"] {
         let response = router.get(&format!("/v1/history?{query}")).await;
         assert_eq!(response.status, StatusCode::BAD_REQUEST, "{query}");
         let body = response.json();
@@ -360,7 +360,7 @@ async fn requests_are_counted_by_route_including_rejections() {
         "kubesup_health{health=\"ok\"} 1",
         "kubesup_main_process_up 1",
         "kubesup_members{state=\"not_ready\"} 1",
-        "kubesup_configuration_incarnation 1",
+        "kubesup_configuration_generation 1",
         "kubesup_watch_age_seconds{watch=\"this Pod\"} 1.5",
         "kubesup_watch_relists_total{watch=\"this Pod\"} 2",
     ] {

@@ -1,6 +1,6 @@
 //! Executes, merges or rejects control requests, depending on the lifecycle stage.
 
-use kubesup_common::settings::SignalTo;
+use kubesup_common::settings::SignalTarget;
 use kubesup_common::signal::{KILL, TERM};
 
 use super::super::control::{ControlRequest, SHUTTING_DOWN};
@@ -44,8 +44,8 @@ impl Lifecycle {
             return ControlAck::Rejected(NOT_UP);
         }
         let to = match signal {
-            KILL => SignalTo::Group,
-            _ => self.policy.signal_to,
+            KILL => SignalTarget::Group,
+            _ => self.policy.signal_target,
         };
         self.decide_for_request(
             ControlRequest::Signal(signal),

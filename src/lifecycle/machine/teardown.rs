@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use kubesup_common::settings::{OnExit, SignalTo};
+use kubesup_common::settings::{OnExit, SignalTarget};
 use kubesup_common::signal::KILL;
 
 use super::super::decision::Cause;
@@ -259,12 +259,12 @@ impl Lifecycle {
     pub(super) fn signal(&mut self, job: Hook, signal: i32, commands: &mut Vec<Command>) {
         let to = match (job, signal) {
             // SIGKILL always goes to the whole group.
-            (Hook::Run, signal) if signal != KILL => self.policy.signal_to,
-            _ => SignalTo::Group,
+            (Hook::Run, signal) if signal != KILL => self.policy.signal_target,
+            _ => SignalTarget::Group,
         };
         if let Some(running) = self.jobs.get_mut(&job) {
             running.signaled.insert(signal);
-            running.group_signaled |= to == SignalTo::Group;
+            running.group_signaled |= to == SignalTarget::Group;
             commands.push(Command::Signal { job, signal, to });
         }
     }

@@ -14,7 +14,7 @@ mod shutdown;
 mod starting;
 
 use kubesup_common::EnvironmentDigest;
-use kubesup_common::settings::{OnExit, OnHealthFailure, RewriteSignals, SignalTo};
+use kubesup_common::settings::{OnExit, OnHealthFailure, RewriteSignals, SignalTarget};
 
 use super::super::decision::{ControlAck, DecisionUpdate};
 use super::super::{CheckKind, Drain, Drained, ExitCause, ReconfigureKind};
@@ -103,8 +103,8 @@ impl Harness {
                 }
                 Command::Signal { job, signal, to } => {
                     let target = match to {
-                        SignalTo::Group => "",
-                        SignalTo::Process => " alone",
+                        SignalTarget::Group => "",
+                        SignalTarget::Process => " alone",
                     };
                     commands.push(format!("signal {} {signal}{target}", job.name()));
                 }

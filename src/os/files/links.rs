@@ -121,7 +121,7 @@ impl Links {
                 let found = Path::new(std::ffi::OsStr::from_bytes(found.as_bytes()));
                 // A link into this service's directory, or that of a previous service, belongs to kubesup.
                 let managed = self.svc.parent().unwrap_or(&self.svc);
-                if !found.starts_with(managed) && self.on_conflict == OnConflict::Kept {
+                if !found.starts_with(managed) && self.on_conflict == OnConflict::Keep {
                     return Err(format!(
                         "a link to {} already exists; {REMOVE}",
                         found.display()
@@ -134,7 +134,7 @@ impl Links {
                         .to_owned(),
                 );
             }
-            Ok(_) if self.on_conflict == OnConflict::Kept => {
+            Ok(_) if self.on_conflict == OnConflict::Keep => {
                 return Err(format!("a file already exists; {REMOVE}"));
             }
             Ok(_) => {}
@@ -252,15 +252,15 @@ mod tests {
     #[test]
     fn creates_link_once_and_recreates_after_removal() {
         let fixture = Fixture::new();
-        assert_eq!(fixture.create("etc/app.conf", OnConflict::Kept), Ok(1));
+        assert_eq!(fixture.create("etc/app.conf", OnConflict::Keep), Ok(1));
         assert_eq!(fixture.read("etc/app.conf"), "1");
-        assert_eq!(fixture.create("etc/app.conf", OnConflict::Kept), Ok(0));
+        assert_eq!(fixture.create("etc/app.conf", OnConflict::Keep), Ok(0));
         fs::remove_file(fixture.path("etc/app.conf")).expect("a link");
-        assert_eq!(fixture.create("etc/app.conf", OnConflict::Kept), Ok(1));
+        assert_eq!(fixture.create("etc/app.conf", OnConflict::Keep), Ok(1));
         // A link to a file of another kubesup service is replaced.
         fs::remove_file(fixture.path("etc/app.conf")).expect("a link");
         symlink(fixture.path("root/svc/old/x"), fixture.path("etc/app.conf")).expect("a link");
-        assert_eq!(fixture.create("etc/app.conf", OnConflict::Kept), Ok(1));
+        assert_eq!(fixture.create("etc/app.conf", OnConflict::Keep), Ok(1));
         assert_eq!(fixture.read("etc/app.conf"), "1");
         assert_eq!(
             fs::read_dir(fixture.path("etc"))
@@ -279,7 +279,7 @@ mod tests {
             ("etc/file", "a file already exists"),
             ("etc/link", "a link to file already exists"),
         ] {
-            let failure = fixture.create(name, OnConflict::Kept).expect_err(name);
+            let failure = fixture.create(name, OnConflict::Keep).expect_err(name);
             assert!(
                 failure.contains(expected) && failure.contains("link-replace"),
                 "{failure}"
@@ -287,11 +287,11 @@ mod tests {
             assert_eq!(fixture.read(name), "theirs");
         }
         for name in ["etc/link", "etc/file"] {
-            assert_eq!(fixture.create(name, OnConflict::Replaced), Ok(1));
+            assert_eq!(fixture.create(name, OnConflict::Replace), Ok(1));
             assert_eq!(fixture.read(name), "1");
         }
         fs::create_dir(fixture.path("etc/folder")).expect("a directory");
-        let failure = fixture.create("etc/folder", OnConflict::Replaced);
+        let failure = fixture.create("etc/folder", OnConflict::Replace);
         assert!(
             failure
                 .expect_err("a directory")
@@ -305,7 +305,7 @@ mod tests {
         let links = |path: &str| {
             let text = format!("app.conf={}", fixture.path(path).display());
             let links = Link::parse(&text).expect("a link");
-            Links::new(links, OnConflict::Kept, &fixture.path("root/svc/demo"))
+            Links::new(links, OnConflict::Keep, &fixture.path("root/svc/demo"))
         };
         let failure = |path: &str| {
             let mut errors = links(path).create().expect_err("a file");
@@ -321,7 +321,7 @@ mod tests {
         assert!(!managed.is_replaced_by_program(&failure("etc/app.conf"), ""));
         assert!(!managed.is_replaced_by_program(&failure("etc/other"), &record));
         // A container with another image has a different directory at the same path.
-        fs::rename(fixture.path("etc"), fixture.path("former")).expect("a directory");
+        fs::rename(fixture.path("etc"), fixture.path("previous")).expect("a directory");
         fs::create_dir(fixture.path("etc")).expect("a directory");
         fs::write(fixture.path("etc/app.conf"), "the image's").expect("a file");
         assert!(!managed.is_replaced_by_program(&failure("etc/app.conf"), &record));
@@ -349,7 +349,7 @@ mod tests {
                 "the path is inside kubesup's root directory",
             ),
         ] {
-            let failure = fixture.create(path, OnConflict::Replaced).expect_err(path);
+            let failure = fixture.create(path, OnConflict::Replace).expect_err(path);
             assert!(failure.contains(expected), "{path}: {failure}");
         }
         assert_eq!(

@@ -22,7 +22,7 @@ fn initial_values() -> GaugeValues<'static> {
         own_term: None,
         term: None,
         generation: 0,
-        revisions: ["candidate", "accepted", "in_force", "taken_over"].map(|step| (step, None)),
+        revisions: ["latest", "accepted", "current", "applied"].map(|step| (step, None)),
         rejected: false,
         unapplied: false,
         checks: Vec::new(),
@@ -40,7 +40,7 @@ fn text() -> String {
     metrics.record_action("restart");
     metrics.restarted("run_hook_failed");
     metrics.orphans_reaped(7);
-    metrics.record_leadership_change("gained");
+    metrics.record_leadership_change("acquired");
     let _client = metrics.stream_client();
     metrics.text(&GaugeValues {
         service_group: Some("demo.default".to_owned()),
@@ -53,14 +53,14 @@ fn text() -> String {
         term: Some(3),
         generation: 4,
         revisions: [
-            ("candidate", Some(("bbbb".to_owned(), 1_700_000_100))),
+            ("latest", Some(("bbbb".to_owned(), 1_700_000_100))),
             ("accepted", Some(("aaaa".to_owned(), 1_700_000_000))),
-            ("in_force", Some(("aaaa".to_owned(), 1_700_000_001))),
-            ("taken_over", None),
+            ("current", Some(("aaaa".to_owned(), 1_700_000_001))),
+            ("applied", None),
         ],
         rejected: false,
         unapplied: true,
-        checks: vec![("synced", true), ("fresh", false)],
+        checks: vec![("synced", true), ("watches", false)],
         watches: vec![("ConfigMap a".to_owned(), Some(1.5), 2, 3)],
         usage: usage(),
     })
@@ -98,10 +98,10 @@ fn labeled_counters_start_at_zero() {
     let text = metrics.text(&initial_values());
     let mut expected = vec!["hab_sup_http_gateway_requests_total{path=\"/livez\"} 0".to_owned()];
     for event in [
-        LeadershipEvent::Gained,
-        LeadershipEvent::GivenUp,
+        LeadershipEvent::Acquired,
+        LeadershipEvent::SteppedDown,
         LeadershipEvent::Lost,
-        LeadershipEvent::Other,
+        LeadershipEvent::NewLeader,
     ] {
         let event = event.as_str();
         expected.push(format!(
@@ -136,7 +136,7 @@ fn labeled_counters_start_at_zero() {
     }
     for line in [
         "kubesup_renders_total{result=\"rejected\"} 0",
-        "kubesup_reactions_total{reaction=\"restart\"} 0",
+        "kubesup_actions_total{action=\"restart\"} 0",
     ] {
         expected.push(line.to_owned());
     }
@@ -158,19 +158,19 @@ fn recorded_values_are_exported() {
         "kubesup_members{state=\"ready\"} 3",
         "kubesup_leader 1",
         "kubesup_leader_term 3",
-        "kubesup_leader_changes_total{change=\"gained\"} 1",
+        "kubesup_leader_changes_total{change=\"acquired\"} 1",
         "kubesup_watch_age_seconds{watch=\"ConfigMap a\"} 1.5",
         "kubesup_watch_errors_total{watch=\"ConfigMap a\"} 3",
         "hab_sup_open_file_descriptors_total 12",
         "hab_sup_cpu_time_nanoseconds 5000000",
         "kubesup_stream_clients 1",
         "kubesup_service_info{service_group=\"demo.default\",peers=\"demo-peers\"} 1",
-        "kubesup_revision_info{state=\"candidate\",revision=\"bbbb\"} 1",
-        "kubesup_revision_info{state=\"in_force\",revision=\"aaaa\"} 1",
-        "kubesup_revision_timestamp_seconds{state=\"in_force\"} 1700000001",
-        "kubesup_configuration_not_taken_over 1",
+        "kubesup_revision_info{state=\"latest\",revision=\"bbbb\"} 1",
+        "kubesup_revision_info{state=\"current\",revision=\"aaaa\"} 1",
+        "kubesup_revision_timestamp_seconds{state=\"current\"} 1700000001",
+        "kubesup_configuration_unapplied 1",
         "kubesup_readiness_check{check=\"synced\"} 1",
-        "kubesup_readiness_check{check=\"fresh\"} 0",
+        "kubesup_readiness_check{check=\"watches\"} 0",
         "process_cpu_seconds_total 0.005",
         "process_resident_memory_bytes 7000000",
         "process_open_fds 12",
@@ -217,7 +217,7 @@ fn old_revisions_are_removed() {
     let scrape = |revision: &str| {
         let of = |step| (step, Some((revision.to_owned(), 1)));
         metrics.text(&GaugeValues {
-            revisions: ["candidate", "accepted", "in_force", "taken_over"].map(of),
+            revisions: ["latest", "accepted", "current", "applied"].map(of),
             ..initial_values()
         })
     };

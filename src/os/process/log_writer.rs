@@ -19,10 +19,10 @@ use tracing::warn;
 
 use super::log_file::{LogAccess, LogFile};
 
-/// Bytes of one file that wait for the disk.
+/// The maximum amount of output that is queued for one log file.
 ///
-/// Limit: a disk that is slow for a moment, and little memory for one that stands still.
-/// At it: further output is dropped, and a line in the file states how many bytes are missing.
+/// Rationale: absorbs a short disk delay, but uses little memory if the disk stalls.
+/// At the limit: kubesup drops further output and writes the number of dropped bytes to the file.
 const MAX_QUEUED_BYTES: usize = 1024 * 1024;
 
 /// Maximum number of hook log files that are written concurrently.

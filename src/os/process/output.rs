@@ -20,7 +20,7 @@ use crate::stdio::{self, OutputWriter};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum OutputMode {
     /// Forwards output to kubesup's stdout and stderr, and retains the tail.
-    Pass,
+    Pipe,
     /// Also writes output to two log files, which are truncated first.
     Logged {
         /// The file for stdout.
@@ -74,7 +74,7 @@ pub(super) fn copiers(
     };
     let [stdout_file, stderr_file] = files;
     let retention = match mode {
-        OutputMode::Pass => Retention::Recent,
+        OutputMode::Pipe => Retention::Recent,
         _ => Retention::Elsewhere,
     };
     let stderr_to = match format.stderr_to() {

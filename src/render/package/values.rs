@@ -26,7 +26,7 @@ const MAX_BYTES: usize = 128 * 1024;
 pub struct Values {
     values: Vec<ValueEntry>,
     /// The number of omitted values.
-    more_values: usize,
+    omitted_values: usize,
 }
 
 /// A configuration value. Each field is truncated to one short line.
@@ -38,7 +38,7 @@ struct ValueEntry {
     /// The value as inline TOML.
     value: String,
     /// The source layer, such as `/package/default.toml` or `ConfigMap shop/demo-config, key app.toml`.
-    from: String,
+    source: String,
 }
 
 impl Values {
@@ -52,18 +52,18 @@ impl Values {
             .map(|leaf| ValueEntry {
                 value: line(&display::value(&leaf)),
                 path: line(&leaf.path),
-                from: line(&leaf.origin),
+                source: line(&leaf.origin),
             });
         let values: Vec<ValueEntry> = shown
             .take_while(|shown| {
-                let size = shown.path.len() + shown.value.len() + shown.from.len();
+                let size = shown.path.len() + shown.value.len() + shown.source.len();
                 let fits = size <= remaining;
                 remaining = remaining.saturating_sub(size);
                 fits
             })
             .collect();
         Values {
-            more_values: layers.count().saturating_sub(values.len()),
+            omitted_values: layers.count().saturating_sub(values.len()),
             values,
         }
     }
@@ -107,10 +107,10 @@ mod tests {
         );
         assert_eq!(
             shown,
-            serde_json::json!({"more_values": 0, "values": [
-                {"path": "greeting", "value": "\"hello\"", "from": "/package/default.toml"},
-                {"path": "server.port", "value": "8080", "from": "ConfigMap a/b, key server.port"},
-                {"path": "server.password", "value": "\"<redacted>\"", "from": "Secret a/c, key server.password"},
+            serde_json::json!({"omitted_values": 0, "values": [
+                {"path": "greeting", "value": "\"hello\"", "source": "/package/default.toml"},
+                {"path": "server.port", "value": "8080", "source": "ConfigMap a/b, key server.port"},
+                {"path": "server.password", "value": "\"<redacted>\"", "source": "Secret a/c, key server.password"},
             ]})
         );
     }
@@ -123,7 +123,7 @@ mod tests {
         });
         let shown = of(many, &[]);
         assert_eq!(shown["values"].as_array().map(Vec::len), Some(MAX_VALUES));
-        assert_eq!(shown["more_values"], 2000 - MAX_VALUES);
+        assert_eq!(shown["omitted_values"], 2000 - MAX_VALUES);
         assert_eq!(shown["values"][MAX_VALUES - 1]["path"], "a.k499");
 
         let long = "x".repeat(100_000);
@@ -134,7 +134,7 @@ mod tests {
         let shown = of(long, &[]);
         let count = shown["values"].as_array().map_or(0, Vec::len);
         assert!((100..150).contains(&count), "{count}");
-        assert_eq!(shown["more_values"], 400 - count);
+        assert_eq!(shown["omitted_values"], 400 - count);
         assert!(shown.to_string().len() < 2 * MAX_BYTES);
     }
 }

@@ -97,7 +97,7 @@ fn event_names_revision() {
     let mut reported = Vec::new();
     let attempt = |rejections| Attempt {
         cause: "cluster state changed".to_owned(),
-        configuration: Some("3f9ac0ffee12".to_owned()),
+        revision: Some("3f9ac0ffee12".to_owned()),
         files: vec!["config/a".to_owned()],
         rejections,
         ..Attempt::default()
@@ -156,16 +156,16 @@ fn unexpected_exit_is_reported_once() {
     let events = tracker.events(&history);
     assert_eq!(
         (events.len(), events[0].warning, events[0].reason),
-        (1, true, "Failed")
+        (1, true, "ProgramFailed")
     );
     assert!(events[0].text.contains("137"), "{events:?}");
     conclude(&mut history, 1, DecisionState::Done);
     let reasons =
         |events: Vec<PodEvent>| events.iter().map(|event| event.reason).collect::<Vec<_>>();
-    assert_eq!(reasons(tracker.events(&history)), ["Restarted"]);
+    assert_eq!(reasons(tracker.events(&history)), ["ProgramRestarted"]);
     assert_eq!(
         reasons(EventTracker::default().events(&history)),
-        ["Failed", "Restarted"]
+        ["ProgramFailed", "ProgramRestarted"]
     );
 }
 
@@ -197,23 +197,23 @@ fn startup_failure_is_reported_once() {
     decide(&mut history, 2, failed, LifecycleAction::Restart);
     events.extend(tracker.events(&history));
     let reasons: Vec<_> = events.iter().map(|event| event.reason).collect();
-    assert_eq!(reasons, ["Failed"], "{events:?}");
+    assert_eq!(reasons, ["ProgramFailed"], "{events:?}");
 }
 
 #[test]
 fn leadership_change_is_reported_once_by_leader() {
     let mut history = History::default();
     let leadership = |event, reason: Option<&str>| LeadershipChange {
-        what: event,
+        event: event,
         term: 3,
         pod: "db-0".into(),
-        why: reason.map(str::to_owned),
+        reason: reason.map(str::to_owned),
     };
     let changes = [
-        leadership(LeadershipEvent::Gained, None),
+        leadership(LeadershipEvent::Acquired, None),
         leadership(LeadershipEvent::Lost, Some("no renewal succeeded in time")),
-        leadership(LeadershipEvent::GivenUp, Some("leaving")),
-        leadership(LeadershipEvent::Other, None),
+        leadership(LeadershipEvent::SteppedDown, Some("leaving")),
+        leadership(LeadershipEvent::NewLeader, None),
     ];
     let mut tracker = EventTracker::default();
     let mut events = Vec::new();

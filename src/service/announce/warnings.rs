@@ -24,8 +24,12 @@ pub struct WarningTracker {
 impl WarningTracker {
     /// Returns the Events for new conditions. All blockers share one Event.
     pub fn events(&mut self, snapshot: &Snapshot) -> Vec<PodEvent> {
-        let waits = event_if_new(&mut self.waiting, &snapshot.waiting, "Waiting");
-        let ignored = event_if_new(&mut self.ignored, &snapshot.observed.warnings, "Ignored");
+        let waits = event_if_new(&mut self.waiting, &snapshot.waiting, "WaitingForDependency");
+        let ignored = event_if_new(
+            &mut self.ignored,
+            &snapshot.observed.warnings,
+            "InputIgnored",
+        );
         let status = &snapshot.status;
         let health_reason = match status.health {
             // The exit of the program has its own Event.
@@ -111,7 +115,7 @@ mod tests {
             .iter()
             .map(|event| (event.reason, &*event.text))
             .collect();
-        assert_eq!(events, [("Ignored", typo)]);
+        assert_eq!(events, [("InputIgnored", typo)]);
         assert_eq!(tracker.events(&snapshot), []);
     }
 

@@ -18,29 +18,29 @@ pub struct Change {
     /// The entry ID, starting at 1.
     pub id: u64,
     /// The sequence number of the entry's last update, which is also the event ID in `/v1/watch`.
-    pub revision: u64,
+    pub sequence: u64,
     /// When the event last occurred, in Unix seconds.
-    pub at: u64,
+    pub last_seen_at: u64,
     /// When the event first occurred, in Unix seconds.
-    pub first_at: u64,
+    pub first_seen_at: u64,
     /// The number of occurrences. Repeated events without effect are merged into one entry.
     pub count: u64,
     /// Whether the entry comes from a previous container with the same root directory.
-    pub former: bool,
+    pub previous_container: bool,
     /// A one-line description of the event.
     pub cause: String,
     /// The objects and keys that changed. Values are never included.
     pub changed: Vec<Difference>,
     /// The ID of the new revision, as in `/v1/status`, or null if the revision is unchanged.
-    pub configuration: Option<String>,
+    pub revision: Option<String>,
     /// The last write to each changed ConfigMap or Secret, if the API server reports it.
     pub edits: Vec<Edited>,
     /// The rendered files that were added, changed or removed.
     pub files: Vec<String>,
     /// The leadership change, if any.
-    pub lead: Option<LeadershipChange>,
+    pub leadership: Option<LeadershipChange>,
     /// The action that the event required.
-    pub decision: Decision,
+    pub action: Decision,
     /// The lifecycle decision for this entry.
     #[serde(skip)]
     pub decided: Option<DecisionId>,
@@ -97,9 +97,9 @@ pub struct HookRun {
     /// The start time, in Unix seconds.
     pub started_at: u64,
     /// The exit status (128+n for signal n), or null while the hook is running.
-    pub code: Option<i32>,
+    pub exit_code: Option<i32>,
     /// The run time in milliseconds, or null while the hook is running.
-    pub milliseconds: Option<u64>,
+    pub duration_ms: Option<u64>,
     /// The last lines of output, if the hook failed.
     pub output: Vec<String>,
     /// The start time, relative to the start of kubesup.
@@ -117,7 +117,7 @@ pub struct Outcome {
     /// The state of the change.
     pub state: State,
     /// The error messages, one line each.
-    pub problems: Vec<String>,
+    pub errors: Vec<String>,
 }
 
 /// The state of a change.
@@ -175,23 +175,23 @@ impl Change {
 
     /// Returns the unfinished run of this hook.
     pub(super) fn open_hook(&mut self, hook: &str) -> Option<&mut HookRun> {
-        let open = |run: &&mut HookRun| run.hook == hook && run.code.is_none();
+        let open = |run: &&mut HookRun| run.hook == hook && run.exit_code.is_none();
         self.hooks.iter_mut().rev().find(open)
     }
 
     pub(super) fn has_open_hook(&self, hook: &str) -> bool {
         self.hooks
             .iter()
-            .any(|run| run.hook == hook && run.code.is_none())
+            .any(|run| run.hook == hook && run.exit_code.is_none())
     }
 }
 
 impl Outcome {
     pub(super) fn add_error(&mut self, line: &str) {
-        if self.problems.len() >= MAX_ERRORS {
-            self.problems.remove(0);
+        if self.errors.len() >= MAX_ERRORS {
+            self.errors.remove(0);
         }
-        self.problems.push(truncate::line(line));
+        self.errors.push(truncate::line(line));
     }
 }
 

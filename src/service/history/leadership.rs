@@ -11,13 +11,13 @@ use serde::{Deserialize, Serialize};
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LeadershipChange {
     /// The event, from this member's point of view.
-    pub what: LeadershipEvent,
+    pub event: LeadershipEvent,
     /// The term.
     pub term: u64,
     /// The Pod that is or was the leader in this term.
     pub pod: String,
     /// Why this member's leadership ended.
-    pub why: Option<String>,
+    pub reason: Option<String>,
 }
 
 /// A leadership event, from this member's point of view.
@@ -26,23 +26,23 @@ pub struct LeadershipChange {
 #[serde(rename_all = "snake_case")]
 pub enum LeadershipEvent {
     /// This member became the leader.
-    Gained,
+    Acquired,
     /// This member stepped down voluntarily.
-    GivenUp,
+    SteppedDown,
     /// This member lost leadership, for example because the Lease was not renewed in time.
     Lost,
     /// Another member became the leader.
-    Other,
+    NewLeader,
 }
 
 impl LeadershipEvent {
     /// Returns the value used in JSON.
     pub fn as_str(self) -> &'static str {
         match self {
-            LeadershipEvent::Gained => "gained",
-            LeadershipEvent::GivenUp => "given_up",
+            LeadershipEvent::Acquired => "acquired",
+            LeadershipEvent::SteppedDown => "stepped_down",
             LeadershipEvent::Lost => "lost",
-            LeadershipEvent::Other => "other",
+            LeadershipEvent::NewLeader => "new_leader",
         }
     }
 }
@@ -51,21 +51,21 @@ impl LeadershipEvent {
 pub fn between(
     old: Option<&Leader>,
     new: Option<&Leader>,
-    why: LeadershipEndReason,
+    reason: LeadershipEndReason,
 ) -> Option<LeadershipChange> {
-    let own = old.filter(|old| old.is_me);
-    let of = |what, leader: &Leader| {
+    let own = old.filter(|old| old.is_self);
+    let of = |event, leader: &Leader| {
         let identity = HolderIdentity::parse(&leader.holder);
         LeadershipChange {
-            what,
+            event,
             term: leader.term,
             pod: identity.map_or_else(|| leader.holder.clone(), |identity| identity.pod),
-            why: None,
+            reason: None,
         }
     };
     match (own, new) {
-        (Some(own), new) if new.is_none_or(|new| !new.is_me) => {
-            let what = match why {
+        (Some(own), new) if new.is_none_or(|new| !new.is_self) => {
+            let event = match reason {
                 LeadershipEndReason::Deadline
                 | LeadershipEndReason::LeaseLost
                 | LeadershipEndReason::Gone => LeadershipEvent::Lost,
@@ -73,21 +73,21 @@ pub fn between(
                 | LeadershipEndReason::Failed
                 | LeadershipEndReason::Critical
                 | LeadershipEndReason::Stuck
-                | LeadershipEndReason::Transfer => LeadershipEvent::GivenUp,
+                | LeadershipEndReason::Transfer => LeadershipEvent::SteppedDown,
             };
             Some(LeadershipChange {
-                why: Some(why.to_string()),
-                ..of(what, own)
+                reason: Some(reason.to_string()),
+                ..of(event, own)
             })
         }
         (_, Some(new)) => {
             let key = |leader: &Leader| (leader.holder.clone(), leader.term);
-            let what = if new.is_me {
-                LeadershipEvent::Gained
+            let event = if new.is_self {
+                LeadershipEvent::Acquired
             } else {
-                LeadershipEvent::Other
+                LeadershipEvent::NewLeader
             };
-            (old.map(key) != Some(key(new))).then(|| of(what, new))
+            (old.map(key) != Some(key(new))).then(|| of(event, new))
         }
         (_, None) => None,
     }
@@ -96,12 +96,12 @@ pub fn between(
 impl fmt::Display for LeadershipChange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let LeadershipChange { term, pod, .. } = self;
-        let why = self.why.as_deref().unwrap_or_default();
-        match self.what {
-            LeadershipEvent::Gained => write!(f, "became leader in term {term}"),
-            LeadershipEvent::GivenUp => write!(f, "stepping down in term {term}: {why}"),
-            LeadershipEvent::Lost => write!(f, "lost leadership in term {term}: {why}"),
-            LeadershipEvent::Other => write!(f, "{pod} is the leader in term {term}"),
+        let reason = self.reason.as_deref().unwrap_or_default();
+        match self.event {
+            LeadershipEvent::Acquired => write!(f, "became leader in term {term}"),
+            LeadershipEvent::SteppedDown => write!(f, "stepping down in term {term}: {reason}"),
+            LeadershipEvent::Lost => write!(f, "lost leadership in term {term}: {reason}"),
+            LeadershipEvent::NewLeader => write!(f, "{pod} is the leader in term {term}"),
         }
     }
 }
@@ -114,7 +114,7 @@ mod tests {
         Leader {
             holder: format!("{pod}/db/uid/nonce"),
             term,
-            is_me: pod == "me",
+            is_self: pod == "me",
             ..Leader::default()
         }
     }
@@ -122,10 +122,10 @@ mod tests {
     fn describe(
         old: Option<Leader>,
         new: Option<Leader>,
-        why: LeadershipEndReason,
+        reason: LeadershipEndReason,
     ) -> Option<String> {
-        let change = between(old.as_ref(), new.as_ref(), why)?;
-        Some(format!("{}: {change}", change.what.as_str()))
+        let change = between(old.as_ref(), new.as_ref(), reason)?;
+        Some(format!("{}: {change}", change.event.as_str()))
     }
 
     #[test]
@@ -134,30 +134,30 @@ mod tests {
             |term| Some(leader("me", term)),
             |term| Some(leader("db-1", term)),
         );
-        let why = LeadershipEndReason::Leaving;
+        let reason = LeadershipEndReason::Leaving;
         let is = |describe: Option<String>, text: &str| assert_eq!(describe.as_deref(), Some(text));
         is(
-            describe(None, me(3), why),
+            describe(None, me(3), reason),
             "acquired: became leader in term 3",
         );
         is(
-            describe(db(2), me(3), why),
+            describe(db(2), me(3), reason),
             "acquired: became leader in term 3",
         );
         is(
-            describe(me(3), me(5), why),
+            describe(me(3), me(5), reason),
             "acquired: became leader in term 5",
         );
         is(
-            describe(None, db(4), why),
+            describe(None, db(4), reason),
             "new_leader: db-1 is the leader in term 4",
         );
         is(
-            describe(db(4), db(5), why),
+            describe(db(4), db(5), reason),
             "new_leader: db-1 is the leader in term 5",
         );
         is(
-            describe(me(3), None, why),
+            describe(me(3), None, reason),
             "stepped_down: stepping down in term 3: leaving",
         );
         is(
@@ -165,7 +165,7 @@ mod tests {
             "lost: lost leadership in term 3: this member no longer holds the Lease",
         );
         for (old, new) in [(None, None), (me(3), me(3)), (db(3), db(3)), (db(3), None)] {
-            assert_eq!(describe(old, new, why), None);
+            assert_eq!(describe(old, new, reason), None);
         }
     }
 }

@@ -44,12 +44,12 @@ impl History {
         self.collapse();
         for change in &self.changes {
             let measured = self.sizes.0.get(&change.id);
-            if measured.is_some_and(|(revision, _)| *revision == change.revision) {
+            if measured.is_some_and(|(sequence, _)| *sequence == change.sequence) {
                 continue;
             }
             // Serialization cannot fail, because all map keys are strings.
             let size = serde_json::to_vec(&**change).map_or(0, |json| json.len() + 1);
-            self.sizes.0.insert(change.id, (change.revision, size));
+            self.sizes.0.insert(change.id, (change.sequence, size));
         }
         while self.sizes.of(&self.changes).sum::<usize>() > MAX_BYTES {
             if !CLASSES.into_iter().any(|class| self.evict_oldest(class)) {

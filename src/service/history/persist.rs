@@ -41,14 +41,14 @@ impl History {
         let lines = record.split(|byte| *byte == b'\n');
         let changes = lines.filter_map(|line| serde_json::from_slice::<Change>(line).ok());
         let mut changes: Vec<Change> = changes
-            .filter(|change| change.id < MAX_ID && change.revision < MAX_ID)
+            .filter(|change| change.id < MAX_ID && change.sequence < MAX_ID)
             .collect();
         changes.sort_by_key(|change| change.id);
         changes.dedup_by_key(|change| change.id);
-        let newest = changes.iter().map(|change| change.revision).max();
+        let newest = changes.iter().map(|change| change.sequence).max();
         let Some(newest) = newest else { return };
         for mut change in changes {
-            change.former = true;
+            change.previous_container = true;
             if change.result.state == State::Pending {
                 // The outcome will never be reported.
                 change.result.state = State::Superseded;

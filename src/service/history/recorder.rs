@@ -36,18 +36,18 @@ impl History {
         let change = self.add(&attempt.cause, now.wall);
         let id = change.id;
         if let Some(before) = before {
-            change.first_at = before.first_at;
+            change.first_seen_at = before.first_seen_at;
             change.count = before.count.saturating_add(1);
         }
-        change.lead = attempt.leadership;
+        change.leadership = attempt.leadership;
         change.changed = attempt.differences;
-        change.configuration = attempt.configuration;
+        change.revision = attempt.revision;
         change.edits = attempt.edits;
         change.files = attempt.files;
         if rejected {
-            change.decision = Decision::Reject;
+            change.action = Decision::Reject;
             change.result.state = State::Rejected;
-            change.result.problems = attempt.rejections;
+            change.result.errors = attempt.rejections;
             return;
         }
         if let Some(before) = self.pending_change.replace(id) {
@@ -63,10 +63,10 @@ impl History {
     /// an error if that rejection is the latest entry, which makes this attempt a plain retry.
     fn same_rejection(&mut self, attempt: &Attempt) -> Result<Option<Arc<Change>>, ()> {
         let is_same = |change: &Change| {
-            !change.former
-                && change.lead.is_none()
-                && change.decision == Decision::Reject
-                && change.result.problems == attempt.rejections
+            !change.previous_container
+                && change.leadership.is_none()
+                && change.action == Decision::Reject
+                && change.result.errors == attempt.rejections
         };
         let counts = |change: &Arc<Change>| RetentionClass::of(change) != RetentionClass::NoEffect;
         let Some(last) = self.changes.iter().rposition(counts) else {
@@ -122,9 +122,9 @@ impl History {
                     |change| change.has_open_hook(hook),
                     |change| {
                         if let Some(run) = change.open_hook(hook) {
-                            run.code = Some(*code);
+                            run.exit_code = Some(*code);
                             let duration = now.mono.saturating_sub(run.since);
-                            run.milliseconds =
+                            run.duration_ms =
                                 Some(u64::try_from(duration.as_millis()).unwrap_or(u64::MAX));
                             if *code != 0 {
                                 run.output = last_lines(output);
@@ -144,8 +144,8 @@ impl History {
             hook: job.name(),
             pid: None,
             started_at: now.wall,
-            code: None,
-            milliseconds: None,
+            exit_code: None,
+            duration_ms: None,
             output: Vec::new(),
             since: now.mono,
         };
@@ -175,7 +175,7 @@ impl History {
             |change| change.id == id,
             |change| {
                 change.decided = Some(decided.id);
-                change.decision = decided.action.into();
+                change.action = decided.action.into();
                 change.reason = decided.reason;
                 if decided.action.is_done() {
                     change.result.state = State::Applied;
@@ -196,7 +196,7 @@ impl History {
                     DecisionState::Failed => {
                         result.state = State::Failed;
                         // Keep only the error of the last attempt.
-                        result.problems.clear();
+                        result.errors.clear();
                     }
                 }
                 if let Some(line) = &concluded.message {
@@ -210,16 +210,23 @@ impl History {
     fn merge_repeat(&mut self, cause: &Cause, now: Now) -> Option<u64> {
         let last = self.changes.back()?;
         let id = (last.cause == cause.to_string()).then_some(last.id)?;
-        self.update(|change| change.id == id, |change| change.at = now.wall);
+        self.update(
+            |change| change.id == id,
+            |change| change.last_seen_at = now.wall,
+        );
         Some(id)
     }
 
     /// Returns the last completed run of this job.
     fn last_run(&self, job: Hook) -> Option<HookRun> {
-        let own = self.changes.iter().rev().filter(|change| !change.former);
+        let own = self
+            .changes
+            .iter()
+            .rev()
+            .filter(|change| !change.previous_container);
         own.into_iter().find_map(|change| {
             let run = change.hooks.iter().rev().find(|run| run.hook == job.name());
-            run.filter(|run| run.code.is_some()).cloned()
+            run.filter(|run| run.exit_code.is_some()).cloned()
         })
     }
 }

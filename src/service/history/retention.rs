@@ -51,15 +51,15 @@ impl RetentionClass {
         let is_user_edit = change.changed.iter().any(super::Difference::is_user_edit);
         // Only other cluster objects changed, such as endpoints.
         let is_live = !change.changed.is_empty() && !is_user_edit;
-        let is_quiet = match (change.decision, change.result.state) {
+        let is_quiet = match (change.action, change.result.state) {
             (Decision::None, State::Applied) => is_live || change.files.is_empty(),
             (Decision::RenderOnly, State::Applied)
             | (Decision::None, State::Pending | State::Superseded) => is_live,
             _ => false,
         };
-        if is_quiet && change.lead.is_none() && change.hooks.is_empty() {
+        if is_quiet && change.leadership.is_none() && change.hooks.is_empty() {
             RetentionClass::NoEffect
-        } else if is_user_edit && change.decision != Decision::Start {
+        } else if is_user_edit && change.action != Decision::Start {
             RetentionClass::UserEdit
         } else {
             RetentionClass::Event

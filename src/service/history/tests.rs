@@ -30,7 +30,7 @@ fn edit(files: &[&str]) -> Attempt {
             key: Some("app.toml".to_owned()),
             change: Kind::Changed,
         }],
-        configuration: None,
+        revision: None,
         edits: Vec::new(),
         files: files.iter().map(|file| (*file).to_owned()).collect(),
         rejections: Vec::new(),
@@ -134,13 +134,13 @@ fn running() -> History {
 #[test]
 fn startup_is_recorded_with_hooks() {
     let change = last(&running());
-    assert_eq!((change.id, change.at), (1, 1_700_000_000));
-    assert_eq!(change.decision, Decision::Start);
+    assert_eq!((change.id, change.last_seen_at), (1, 1_700_000_000));
+    assert_eq!(change.action, Decision::Start);
     assert_eq!(change.result.state, State::Applied);
     let hooks: Vec<_> = change
         .hooks
         .iter()
-        .map(|run| (run.hook, run.pid, run.code, run.milliseconds))
+        .map(|run| (run.hook, run.pid, run.exit_code, run.duration_ms))
         .collect();
     assert_eq!(
         hooks,
@@ -162,7 +162,7 @@ fn reconfigure_is_pending_until_hook_succeeds() {
     ];
     history.record_step(&rendered(), &commands, at(10));
     let change = last(&history);
-    assert_eq!(change.decision, Decision::Reconfigure);
+    assert_eq!(change.action, Decision::Reconfigure);
     assert_eq!(change.result.state, State::Pending);
     assert_eq!(change.changed[0].key.as_deref(), Some("app.toml"));
     history.record_step(
@@ -172,7 +172,7 @@ fn reconfigure_is_pending_until_hook_succeeds() {
     );
     let change = last(&history);
     assert_eq!(change.result.state, State::Failed);
-    assert_eq!(change.hooks[0].code, Some(3));
+    assert_eq!(change.hooks[0].exit_code, Some(3));
     assert_eq!(change.hooks[0].output, ["no such port"]);
     // The retry.
     history.record_step(&Event::Tick, &[start(Hook::Reconfigure, 2)], at(12));
@@ -208,7 +208,7 @@ fn restart_records_termination_reason() {
         at(11),
     );
     let change = last(&history);
-    assert_eq!(change.decision, Decision::Restart);
+    assert_eq!(change.action, Decision::Restart);
     assert_eq!(change.reason, reason);
     assert_eq!(change.result.state, State::Applied);
     let json = serde_json::to_value(&change).expect("JSON");
@@ -239,9 +239,9 @@ fn rejection_is_recorded_once_with_errors() {
         .skip(1)
         .map(|change| {
             (
-                change.decision,
+                change.action,
                 change.result.state,
-                change.result.problems.clone(),
+                change.result.errors.clone(),
             )
         })
         .collect();
@@ -282,7 +282,7 @@ fn repeated_failure_keeps_latest_errors() {
         let degraded = concluded(2, DecisionState::Degraded, Some(&line));
         history.record_step(&Event::Tick, &[degraded], at(11 + number));
     }
-    let errors = last(&history).result.problems;
+    let errors = last(&history).result.errors;
     let entries: Vec<_> = (40..100)
         .map(|number| format!("post-run failed on attempt {number}"))
         .collect();
@@ -324,10 +324,10 @@ fn failure_adds_entry_with_last_output() {
     );
     let change = last(&history);
     assert_eq!(change.cause, "run hook exited with status 1");
-    assert_eq!(change.decision, Decision::Restart);
+    assert_eq!(change.action, Decision::Restart);
     assert_eq!(change.reason, reason);
     assert_eq!(change.hooks[0].output, ["boom"]);
-    assert_eq!(change.hooks[0].milliseconds, Some(1000));
+    assert_eq!(change.hooks[0].duration_ms, Some(1000));
     history.record_step(&Event::Tick, &[start(Hook::Run, 2)], at(4));
     history.record_step(
         &Event::Tick,
@@ -355,11 +355,11 @@ fn shutdown_is_applied_when_kubesup_exits() {
     );
     let change = last(&history);
     assert_eq!(
-        (change.cause.as_str(), change.decision),
+        (change.cause.as_str(), change.action),
         ("stop signal 15", Decision::Stop)
     );
     assert_eq!(change.result.state, State::Applied);
-    assert_eq!(change.result.problems, [line]);
+    assert_eq!(change.result.errors, [line]);
 }
 
 #[test]

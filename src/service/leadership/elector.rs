@@ -167,7 +167,7 @@ impl Elector {
         });
         if self.exhausted != last {
             outputs.push(Output::Log(match &last {
-                Some(error) => LogRecord::warn("leader election is blocked").with("problem", error),
+                Some(error) => LogRecord::warn("leader election is blocked").with("error", error),
                 None => LogRecord::info("election term was reset".to_owned()),
             }));
             self.exhausted = last;

@@ -52,8 +52,8 @@ impl Leadership {
                 member_id: config.me.member_id(),
                 term,
                 suitability,
-                fence: acquire_version,
-                is_me: true,
+                acquire_version,
+                is_self: true,
             });
         let other = || {
             let (holder, term) = holder.as_ref()?;
@@ -67,8 +67,8 @@ impl Leadership {
                 member_id: identity.member_id(),
                 term: *term,
                 suitability,
-                fence: acquire_version.unwrap_or_default().to_owned(),
-                is_me: false,
+                acquire_version: acquire_version.unwrap_or_default().to_owned(),
+                is_self: false,
             })
         };
         kubesup_state::Election {
@@ -126,7 +126,7 @@ impl Leadership {
             return None;
         }
         let is_leader = self.leader_term().is_some_and(|(term, _)| {
-            applied.is_some_and(|leader| leader.is_me && leader.term == term)
+            applied.is_some_and(|leader| leader.is_self && leader.term == term)
         });
         match self.leaving {
             // A different Pod may now have this name.

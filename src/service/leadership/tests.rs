@@ -104,9 +104,9 @@ impl Member {
 fn member_is_leader_only_until_demotion_begins() {
     let mut member = Member::leading();
     let leader = member.leadership.election(at(2)).leader.expect("a leader");
-    assert!(leader.is_me);
+    assert!(leader.is_self);
     assert_eq!(
-        (leader.term, &*leader.fence, &*leader.holder),
+        (leader.term, &*leader.acquire_version, &*leader.holder),
         (4, "11", ME)
     );
     member.leadership.begin_demotion(4);
@@ -127,8 +127,8 @@ fn other_member_is_leader_if_lease_names_it() {
     member.observe(held("db-1/db/u-1/x", "10", 2));
     member.observe(held("db-2/db/u-2/x", "11", 3));
     let leader = member.leadership.election(at(1)).leader.expect("a leader");
-    assert!(!leader.is_me);
-    assert_eq!((leader.term, leader.fence.as_str()), (3, "11"));
+    assert!(!leader.is_self);
+    assert_eq!((leader.term, leader.acquire_version.as_str()), (3, "11"));
 }
 
 #[test]

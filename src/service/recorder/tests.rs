@@ -132,9 +132,9 @@ impl Harness {
                 let result = &change.result;
                 (
                     change.cause.clone(),
-                    change.decision,
+                    change.action,
                     result.state,
-                    result.problems.len(),
+                    result.errors.len(),
                 )
             })
             .collect()
@@ -362,7 +362,7 @@ proptest! {
         }
         let edits = |decisions: &[Decision]| {
             let edits = changes.iter().filter(|change| change.cause == EDIT);
-            edits.filter(|change| decisions.contains(&change.decision)).count()
+            edits.filter(|change| decisions.contains(&change.action)).count()
         };
         for (word, decisions) in [
             ("none", &[Decision::None, Decision::RenderOnly] as &[Decision]),
@@ -381,7 +381,7 @@ proptest! {
             TerminationReason::PostRunHookUpdated,
         ] {
             let done = changes.iter().filter(|change| {
-                change.decision == Decision::Restart
+                change.action == Decision::Restart
                     && change.result.state == State::Applied
                     && change.reason == Some(reason)
             });

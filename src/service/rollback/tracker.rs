@@ -78,7 +78,7 @@ pub struct Rollback {
     pub to: RevisionInputs,
     pub retry: RetryPolicy,
     /// How often the program exited soon after starting with the rollback target.
-    pub ends: u32,
+    pub exits: u32,
 }
 
 /// The failure counts of an unverified revision.
@@ -87,10 +87,10 @@ pub struct RevisionFailures {
     /// The revision ID.
     pub revision: RevisionId,
     /// How often the program exited with this revision.
-    pub ends: u32,
+    pub exits: u32,
     /// How often the program exited soon after starting with the rollback target, or `None` if no rollback is active.
     #[serde(default)]
-    pub before: Option<u32>,
+    pub rollback_exits: Option<u32>,
 }
 
 /// Tracks the revisions that the program ran with, and their failures.
@@ -126,8 +126,8 @@ impl RollbackTracker {
     ) {
         if let Some(RevisionFailures {
             revision,
-            ends,
-            before,
+            exits: ends,
+            rollback_exits: before,
         }) = failures
         {
             // The container's exit counts as one more failure of the revision that was running.
@@ -146,7 +146,7 @@ impl RollbackTracker {
                     } else {
                         RetryPolicy::WhenUp
                     },
-                    ends: before,
+                    exits: before,
                 });
             }
         }
@@ -164,7 +164,7 @@ impl RollbackTracker {
         self.rollback = Some(Rollback {
             to: to.clone(),
             retry: RetryPolicy::WhenUp,
-            ends: 0,
+            exits: 0,
         });
         self.latest = Some(latest.clone());
         true
@@ -184,11 +184,11 @@ impl RollbackTracker {
             let latest = self.latest.as_ref()?;
             return Some(RevisionFailures {
                 revision: latest.clone(),
-                ends: match rollback.retry {
+                exits: match rollback.retry {
                     RetryPolicy::Never => MAX_FAILURES,
                     RetryPolicy::WhenUp => self.failure_count(latest),
                 },
-                before: Some(rollback.ends),
+                rollback_exits: Some(rollback.exits),
             });
         }
         let applied = self.applied.as_ref()?;
@@ -198,7 +198,7 @@ impl RollbackTracker {
 
     /// Returns whether a reload is pending and the program has not failed with that revision.
     pub fn is_reload_pending(&self) -> bool {
-        self.rollback.is_none() && self.rejected().is_some_and(|reloaded| reloaded.ends == 0)
+        self.rollback.is_none() && self.rejected().is_some_and(|reloaded| reloaded.exits == 0)
     }
 
     /// Returns the revision that the program started with, if that revision is unverified and a rollback target exists.
@@ -218,8 +218,8 @@ impl RollbackTracker {
     fn failures_of(&self, revision: &RevisionId) -> RevisionFailures {
         RevisionFailures {
             revision: revision.clone(),
-            ends: self.failure_count(revision),
-            before: None,
+            exits: self.failure_count(revision),
+            rollback_exits: None,
         }
     }
 
@@ -267,7 +267,7 @@ impl RollbackTracker {
         self.rollback = Some(Rollback {
             to: applied.clone(),
             retry: RetryPolicy::WhenUp,
-            ends: 0,
+            exits: 0,
         });
         Some(applied.id())
     }
@@ -348,7 +348,7 @@ impl RollbackTracker {
             || self
                 .rollback
                 .as_ref()
-                .is_some_and(|rollback| rollback.ends > 0);
+                .is_some_and(|rollback| rollback.exits > 0);
         let retry_at = self
             .waits_for_up()
             .then(|| self.retry_at.max(since + STABILITY_WINDOW));
@@ -384,8 +384,8 @@ impl RollbackTracker {
                 .as_mut()
                 .filter(|rollback| rollback.to.is(given));
             let ends = rollback.map_or(0, |rollback| {
-                rollback.ends += u32::from(is_young);
-                rollback.ends
+                rollback.exits += u32::from(is_young);
+                rollback.exits
             });
             if ends >= MAX_FAILURES {
                 // The rollback target fails too, for example after a password rotation. Retry the latest revision.
@@ -416,7 +416,11 @@ impl RollbackTracker {
             RetryPolicy::WhenUp
         };
         self.applied = Some(to.clone());
-        self.rollback = Some(Rollback { to, retry, ends: 0 });
+        self.rollback = Some(Rollback {
+            to,
+            retry,
+            exits: 0,
+        });
         true
     }
 
@@ -447,7 +451,7 @@ impl RollbackTracker {
                 .as_ref()
                 .is_some_and(|started| started.is(rollback.to.id()))
         {
-            rollback.ends = 0;
+            rollback.exits = 0;
         }
         if uptime >= STABILITY_WINDOW
             && let Some(started) = &self.started

@@ -21,7 +21,8 @@ use crate::{
     Request, Service, ServiceParams, Write, WriteError, WriteReport,
 };
 
-pub const CONFIG: &str = "{{cfg.greeting}} leads={{#if kube.leader.is_me}}true{{else}}false{{/if}}";
+pub const CONFIG: &str =
+    "{{cfg.greeting}} leads={{#if kube.leader.is_self}}true{{else}}false{{/if}}";
 
 #[expect(
     clippy::struct_excessive_bools,

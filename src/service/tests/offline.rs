@@ -19,10 +19,10 @@ fn cached(shell: &Simulator) -> CachedState {
         last_known_good,
     } = shell.service.cache_update().expect("the program is up");
     CachedState {
-        at: "yesterday".into(),
+        cached_at: "yesterday".into(),
         pod,
-        world: cluster_state,
-        proved: last_known_good,
+        cluster_state,
+        last_known_good,
     }
 }
 
@@ -207,7 +207,7 @@ fn next_start_skips_unverified_revision() {
     before.see_config("b");
     before.advance(S);
     let unverified = before.service.unverified().expect("the hook is running");
-    assert_eq!(unverified.suspect.ends, 0);
+    assert_eq!(unverified.failures.exits, 0);
     assert!(before.service.is_reload_pending());
     let mut shell = next(cached, Some(unverified), &[]);
     shell.see_pod(json!({}));

@@ -81,7 +81,7 @@ impl Member {
             Cause::EnvKey => shell.see_pod(json!({"kubesup.dev/env": "X=c/missing"})),
             Cause::Check => shell.see_config("fails-check"),
             Cause::Reload => shell.see_config("fails-reload"),
-            Cause::Annotation => shell.see_pod(json!({"kubesup.dev/settle-quiet": "soon"})),
+            Cause::Annotation => shell.see_pod(json!({"kubesup.dev/debounce": "soon"})),
             Cause::MissingConfigMap => {
                 shell.see_pod(json!({"kubesup.dev/config": "c, missing"}));
                 let watch = WatchKey::ConfigMap {

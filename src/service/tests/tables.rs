@@ -119,7 +119,7 @@ fn leader_depends_on_lease_and_elapsed_time() {
         shell.see_lease(lease.clone());
         shell.advance(seconds * S);
         let leader = shell.service.leadership.election(clocks(shell.now)).leader;
-        let leader = leader.map(|leader| (leader.is_me, leader.term));
+        let leader = leader.map(|leader| (leader.is_self, leader.term));
         assert_eq!(leader, own_and_term, "{lease:?} after {seconds} s");
     }
 }

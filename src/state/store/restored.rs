@@ -85,14 +85,14 @@ impl Store {
             pod: LocalPod::clone(&present.own),
             // The current leader is unknown.
             election: Election::default(),
-            ..ClusterState::clone(&cached.world)
+            ..ClusterState::clone(&cached.cluster_state)
         }));
         self.startup_settings = self
             .startup_settings
             .take()
             .or_else(|| self.settings.clone());
         self.restored = Some(RestoredState {
-            at: cached.at.as_str().into(),
+            at: cached.cached_at.as_str().into(),
             allow_partial: false,
         });
     }

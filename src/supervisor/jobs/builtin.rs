@@ -8,7 +8,7 @@ use http::Method;
 use kubesup_common::Hook;
 use kubesup_common::printable;
 use kubesup_common::settings::supervision::Host;
-use kubesup_common::settings::{Reconfigure, Settings, SignalTo};
+use kubesup_common::settings::{Reconfigure, Settings, SignalTarget};
 use kubesup_common::signal;
 use kubesup_os::http_client::Response;
 use tokio::time::timeout;
@@ -37,7 +37,7 @@ impl Jobs {
             (Hook::Reconfigure, _, Some(Reconfigure::Signal(signal))) => {
                 // Unlike a stop signal, the default target is the main process, as in systemd. The signal could
                 // terminate worker processes.
-                let to = settings.signal_to.unwrap_or(SignalTo::Process);
+                let to = settings.signal_target.unwrap_or(SignalTarget::Process);
                 Some(Box::pin(ready(to_probe_result(
                     self.send_reload_signal(*signal, to),
                 ))))
@@ -54,7 +54,7 @@ impl Jobs {
 
     /// Sends the reload signal to the main process. Fails without sending if the process has no handler yet, because
     /// the signal would terminate it.
-    fn send_reload_signal(&self, signal: i32, to: SignalTo) -> Result<(), String> {
+    fn send_reload_signal(&self, signal: i32, to: SignalTarget) -> Result<(), String> {
         let main = self.children.iter().find(|child| child.job == Hook::Run);
         let Some(main) = main else {
             return Err(NOT_RUNNING.to_owned());
@@ -67,8 +67,8 @@ impl Jobs {
             ));
         }
         let is_sent = match to {
-            SignalTo::Process => self.processes.signal(main.pid, signal),
-            SignalTo::Group => self.processes.signal_group(main.pid, signal),
+            SignalTarget::Process => self.processes.signal(main.pid, signal),
+            SignalTarget::Group => self.processes.signal_group(main.pid, signal),
         };
         is_sent.then_some(()).ok_or_else(|| NOT_RUNNING.to_owned())
     }

@@ -67,7 +67,7 @@ impl Jobs {
             output: match (job, settings.tty, settings.output) {
                 (Hook::Run, true, _) => OutputMode::Terminal,
                 (Hook::Run, false, Output::Inherit) => OutputMode::Inherit,
-                (Hook::Run, false, Output::Pass) => OutputMode::Pass,
+                (Hook::Run, false, Output::Pipe) => OutputMode::Pipe,
                 _ => OutputMode::Logged {
                     stdout: log("stdout"),
                     stderr: log("stderr"),

@@ -29,7 +29,7 @@ impl Programs {
     pub fn check_history(&mut self, history: &Value) -> Result<(), String> {
         let changes = history["changes"].as_array().into_iter().flatten().rev();
         let mut hook_changed = false;
-        for change in changes.filter(|change| change["former"] == false) {
+        for change in changes.filter(|change| change["previous_container"] == false) {
             let mut keys = change["changed"].as_array().into_iter().flatten();
             hook_changed |= keys.any(|entry| entry["key"] == RUN_HOOK_KEY);
             let hooks = change["hooks"].as_array().into_iter().flatten();

@@ -218,7 +218,7 @@ impl Slot {
         let mut status = self.get_json("/v1/status");
         let mut leader = status["leader"].take();
         if let Some(leader) = leader.as_object_mut() {
-            leader.remove("is_me");
+            leader.remove("is_self");
         }
         let checks = status["checks"].as_array().into_iter().flatten();
         let failed = checks.filter(|check| check["ok"] != true);

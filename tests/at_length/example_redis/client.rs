@@ -111,7 +111,7 @@ impl Writer {
             let mut key = 0;
             while run.load(Ordering::SeqCst) {
                 // After any error, look up the leader again.
-                let _tried_again = write_until_error(&finder, &run, &log, &mut key);
+                let _retried = write_until_error(&finder, &run, &log, &mut key);
                 std::thread::sleep(Duration::from_millis(50));
             }
         });

@@ -132,7 +132,7 @@ impl Group {
             ("renew-period", "500ms"),
             ("retry-period", "300ms"),
             ("demotion-timeout", "3s"),
-            ("margin", "200ms"),
+            ("lease-safety-margin", "200ms"),
             ("health-check-interval", "2s"),
         ] {
             metadata["annotations"][format!("kubesup.dev/{setting}")] = json!(time);

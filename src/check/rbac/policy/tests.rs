@@ -15,7 +15,7 @@ fn shipped() -> Admission {
         policies: documents,
         bindings: vec![binding],
         accounts: vec![
-            json!({"metadata": {"name": "web", "labels": {"kubesup.dev/account": "own-pod"}}}),
+            json!({"metadata": {"name": "web", "labels": {"kubesup.dev/account": "self-only"}}}),
         ],
     }
 }

@@ -103,12 +103,12 @@ async fn undecodable_object_is_reported_and_watch_continues() {
             .await;
         watch.event("MODIFIED", &config_map("2", "102")).await;
         assert_eq!(harness.next_summary().await, "apply conf=2");
-        assert_eq!(harness.next_summary().await, "well");
+        assert_eq!(harness.next_summary().await, "recovered");
         watch.event("MODIFIED", &broken("103")).await;
         harness.expect_error("read ConfigMap").await;
         watch.event("DELETED", &broken("104")).await;
         assert_eq!(harness.next_summary().await, "delete conf");
-        assert_eq!(harness.next_summary().await, "well");
+        assert_eq!(harness.next_summary().await, "recovered");
     })
     .await;
 }
@@ -124,7 +124,7 @@ async fn list_with_undecodable_object_deletes_no_objects() {
         harness.expect_error("read ConfigMap").await;
         watch.event("MODIFIED", &config_map("2", "102")).await;
         assert_eq!(harness.next_summary().await, "apply conf=2");
-        assert_eq!(harness.next_summary().await, "well");
+        assert_eq!(harness.next_summary().await, "recovered");
         // All objects decode now, so the watch relists.
         server
             .list("configmaps")

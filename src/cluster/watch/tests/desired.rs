@@ -15,7 +15,7 @@ async fn removed_watch_closes_and_clears_error() {
         server.list("configmaps").await.reject(403).await;
         harness.expect_error("403").await;
         harness.desired.send_replace(DesiredWatches::new());
-        assert_eq!(harness.next_summary().await, "well");
+        assert_eq!(harness.next_summary().await, "recovered");
     })
     .await;
 }

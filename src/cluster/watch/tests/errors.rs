@@ -48,7 +48,7 @@ async fn forbidden_watch_is_isolated_and_recovers_when_granted() {
             }
         }
         assert_eq!(harness.next_summary().await, "reset ");
-        assert_eq!(harness.next_summary().await, "well");
+        assert_eq!(harness.next_summary().await, "recovered");
     })
     .await;
 }
@@ -71,7 +71,7 @@ async fn reestablished_idle_watch_clears_error() {
             .await
             .respond_with_version("100")
             .await;
-        assert_eq!(harness.next_summary().await, "well");
+        assert_eq!(harness.next_summary().await, "recovered");
     })
     .await;
 }

@@ -72,7 +72,7 @@ async fn resumes_from_last_version_after_partial_event() {
         watch.event("MODIFIED", &config_map("2", "108")).await;
         // Depending on how the disconnect is detected, an error and a recovery may come first.
         let mut observed = harness.next_summary().await;
-        while observed.starts_with("error: ") || observed == "well" {
+        while observed.starts_with("error: ") || observed == "recovered" {
             observed = harness.next_summary().await;
         }
         assert_eq!(observed, "apply conf=2");
@@ -91,7 +91,7 @@ async fn invalid_stream_data_triggers_relist() {
             .list_and_watch("configmaps", &[config_map("1", "1")])
             .await;
         assert_eq!(harness.next_summary().await, "reset conf=1");
-        assert_eq!(harness.next_summary().await, "well");
+        assert_eq!(harness.next_summary().await, "recovered");
         watch.event("ERROR", &status(500)).await;
         harness.expect_error("500 internal server error").await;
         server.list("configmaps").await.items(&[]).await;

@@ -57,7 +57,7 @@ async fn pending_version_probe_is_reported() {
             .contains("to report its resourceVersion")
         {}
         probe.respond_with_version("100").await;
-        assert_eq!(harness.next_summary().await, "well");
+        assert_eq!(harness.next_summary().await, "recovered");
     })
     .await;
 }

@@ -37,7 +37,7 @@ async fn watch_ahead_of_server_relists_restored_content() {
         probe.respond_with_version("150").await;
         listed_at(&server, "150", &[config_map("1", "99")]).await;
         let mut summary = harness.next_summary().await;
-        while summary.starts_with("error: ") || summary == "well" {
+        while summary.starts_with("error: ") || summary == "recovered" {
             summary = harness.next_summary().await;
         }
         assert_eq!(summary, "reset conf=1");
@@ -46,7 +46,7 @@ async fn watch_ahead_of_server_relists_restored_content() {
         watch.head(200).await;
         watch.event("MODIFIED", &config_map("3", "151")).await;
         let mut summary = harness.next_summary().await;
-        while summary == "well" {
+        while summary == "recovered" {
             summary = harness.next_summary().await;
         }
         assert_eq!(summary, "apply conf=3");

@@ -76,7 +76,7 @@ async fn streaming_list_with_undecodable_object_deletes_no_objects() {
         harness.expect_error("read ConfigMap").await;
         watch.event("MODIFIED", &config_map("2", "102")).await;
         assert_eq!(harness.next_summary().await, "apply conf=2");
-        assert_eq!(harness.next_summary().await, "well");
+        assert_eq!(harness.next_summary().await, "recovered");
         let mut watch = streamed(&server).await;
         watch.event("ADDED", &config_map("2", "102")).await;
         end(&mut watch, "102").await;
@@ -178,7 +178,7 @@ async fn restarted_server_gets_only_streaming_lists_despite_403() {
         let mut watch = streamed(&server).await;
         end(&mut watch, "200").await;
         assert_eq!(harness.next_summary().await, "reset ");
-        assert_eq!(harness.next_summary().await, "well");
+        assert_eq!(harness.next_summary().await, "recovered");
     })
     .await;
 }

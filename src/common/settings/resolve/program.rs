@@ -46,7 +46,7 @@ impl Reader<'_> {
             renew_period: self.positive(Key::RenewPeriod),
             retry_period: self.positive(Key::RetryPeriod),
             demotion_timeout: self.positive(Key::DemotionTimeout),
-            margin: self.positive(Key::Margin),
+            safety_margin: self.positive(Key::LeaseSafetyMargin),
         }
     }
 }

@@ -67,7 +67,7 @@ impl Reader<'_> {
     }
 
     /// Returns the unparsed value of each key that is set.
-    pub(super) fn written(&self) -> BTreeMap<Key, String> {
+    pub(super) fn raw_values(&self) -> BTreeMap<Key, String> {
         let given = self.values.keys();
         given
             .filter_map(|key| Some((*key, self.text(*key)?.to_owned())))
@@ -76,7 +76,7 @@ impl Reader<'_> {
 
     /// Reads a service, group or organization name. The characters `#`, `@`, `.` and `/` would make `service.group@org`
     /// ambiguous.
-    pub(super) fn word(&mut self, key: Key) -> Option<String> {
+    pub(super) fn name_segment(&mut self, key: Key) -> Option<String> {
         let text = self.text(key)?.to_owned();
         let is_invalid = |c: char| c.is_whitespace() || c.is_control() || "#@./".contains(c);
         if text.contains(is_invalid) {
@@ -103,7 +103,7 @@ impl Reader<'_> {
         found
     }
 
-    pub(super) fn yes(&mut self, key: Key) -> bool {
+    pub(super) fn boolean(&mut self, key: Key) -> bool {
         self.one_of(key, &[("true", true), ("false", false)])
             .unwrap_or(false)
     }
@@ -121,7 +121,7 @@ impl Reader<'_> {
     }
 
     /// Reads a duration that is zero if unset.
-    pub(super) fn time(&mut self, key: Key) -> Duration {
+    pub(super) fn duration_or_zero(&mut self, key: Key) -> Duration {
         self.duration(key).unwrap_or_default()
     }
 

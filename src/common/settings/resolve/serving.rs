@@ -43,16 +43,18 @@ impl Reader<'_> {
             Some(directory) => Some(PathBuf::from(directory)),
             None => root,
         };
-        let secrets = if self.yes(Key::CacheSecrets) {
+        let secrets = if self.boolean(Key::CacheSecrets) {
             Secrets::Anywhere
         } else {
             Secrets::InMemory
         };
         CacheSettings {
             directory,
-            offline_timeout: self.time(Key::OfflineAfter),
+            offline_timeout: self.duration_or_zero(Key::OfflineTimeout),
             secrets,
-            max_bytes: self.parsed(Key::CacheMax, cache::size).unwrap_or_default(),
+            max_bytes: self
+                .parsed(Key::CacheMaxSize, cache::size)
+                .unwrap_or_default(),
         }
     }
 

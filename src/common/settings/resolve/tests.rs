@@ -35,21 +35,21 @@ fn built_in_defaults_resolve() {
             within: Duration::from_secs(300)
         })
     );
-    assert_eq!(settings.settle_quiet, Duration::from_millis(50));
+    assert_eq!(settings.debounce, Duration::from_millis(50));
 }
 
 #[test]
 fn unset_and_empty_values_use_defaults() {
     let defaults = resolve(&layers(&[]), None).expect("defaults");
     let without = resolve(&Layers::default(), None).expect("settings");
-    assert_eq!(without.settle_quiet, Duration::from_millis(50));
+    assert_eq!(without.debounce, Duration::from_millis(50));
     let names = Key::ALL.iter().map(|key| (*key, ""));
     let emptied = resolve(&layers(&names.collect::<Vec<_>>()), None).expect("settings");
     for settings in [without, emptied] {
-        let written = defaults.written.clone();
+        let raw_values = defaults.raw_values.clone();
         assert_eq!(
             Settings {
-                written,
+                raw_values,
                 ..settings
             },
             defaults

@@ -87,7 +87,7 @@ pub(in super::super) fn times(
     renew: u32,
     retry: u32,
     demotion: u32,
-    margin: u32,
+    safety_margin: u32,
 ) -> LeaseTimes {
     LeaseTimes {
         lease_duration: TICK * lease,
@@ -95,6 +95,6 @@ pub(in super::super) fn times(
         renew_period: TICK * renew,
         retry_period: TICK * retry,
         demotion_timeout: TICK * demotion,
-        margin: TICK * margin,
+        safety_margin: TICK * safety_margin,
     }
 }

@@ -21,13 +21,13 @@ fn acquires_released_lease_within_rank_delay() {
     test.ok(&write, "11");
     let Directive::Lead {
         term,
-        acquire_version: fence,
+        acquire_version,
         until,
     } = test.election.directive()
     else {
         panic!("{:?}", test.election.directive());
     };
-    assert_eq!((term, fence.as_str()), (4, "11"));
+    assert_eq!((term, acquire_version.as_str()), (4, "11"));
     assert!(
         until <= 1010 * S + ms(150),
         "the deadline is 10 s after the write was sent: {until:?}"

@@ -180,7 +180,7 @@ fn clean_exit_with_remaining_processes_suggests_daemon() {
 fn demotion_timeout_kills_all_descendants() {
     let mut life = with_remaining(policy());
     life.rendered(&[RUN]);
-    let killed = ["kill run", "sweep Lead 9"];
+    let killed = ["kill run", "sweep Leadership 9"];
     assert_eq!(life.feed(Event::KillProgram), killed);
     report_remaining(&mut life);
     assert!(
@@ -194,7 +194,7 @@ fn demotion_timeout_kills_all_descendants() {
         "the main process has not exited yet"
     );
     // Processes that the first cleanup missed get no grace period.
-    assert_eq!(life.ended(Hook::Run, 137), ["sweep Lead 9"]);
+    assert_eq!(life.ended(Hook::Run, 137), ["sweep Leadership 9"]);
     assert!(!life.machine.has_applied());
     assert_eq!(life.feed(Event::CleanedUp), ["start run"]);
     // A later crash gets the normal grace period.
@@ -210,7 +210,7 @@ fn demotion_timeout_kills_processes_during_restart_cleanup() {
         change: None,
     });
     life.ended(Hook::Run, 143);
-    assert_eq!(life.feed(Event::KillProgram), ["sweep Lead 9"]);
+    assert_eq!(life.feed(Event::KillProgram), ["sweep Leadership 9"]);
     assert!(!life.machine.has_applied());
     assert_eq!(life.feed(Event::CleanedUp), ["start run"]);
 }

@@ -187,7 +187,7 @@ fn requested_health_check_does_not_count_as_failure() {
 fn requested_signal_is_sent_even_during_shutdown() {
     let mut life = Harness::new(
         Policy {
-            signal_to: SignalTo::Process,
+            signal_target: SignalTarget::Process,
             ..policy()
         }
         .with(|settings| {

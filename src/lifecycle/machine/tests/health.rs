@@ -39,8 +39,7 @@ fn reconfigure_during_check_triggers_another_check() {
 #[test]
 fn setting_check_starts_after_delay_without_hook() {
     let mut life = Harness::new(
-        checked(OnHealthFailure::Nothing)
-            .with(|settings| settings.health_check_start_delay = 7 * S),
+        checked(OnHealthFailure::Ignore).with(|settings| settings.health_check_start_delay = 7 * S),
     );
     assert_eq!(life.rendered(&[RUN]), ["start run"]);
     assert_eq!(life.machine.status().health, Health::Unknown);
@@ -113,7 +112,7 @@ fn restart_requires_consecutive_failures_and_setting() {
         assert_eq!(life.ended(Hook::HealthCheck, code), [""; 0]);
         assert_eq!(life.next(), ["start health-check"]);
     }
-    let mut ignoring = Harness::new(checked(OnHealthFailure::Nothing));
+    let mut ignoring = Harness::new(checked(OnHealthFailure::Ignore));
     ignoring.rendered(&[RUN]);
     for _ in 0..10 {
         assert_eq!(ignoring.ended(Hook::HealthCheck, 2), [""; 0]);

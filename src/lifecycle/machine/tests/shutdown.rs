@@ -79,7 +79,7 @@ fn different_signal_during_drain_sends_both() {
 #[test]
 fn process_target_applies_only_to_main_process() {
     let mut life = Harness::new(Policy {
-        signal_to: SignalTo::Process,
+        signal_target: SignalTarget::Process,
         ..policy()
     });
     life.rendered(&[RUN, INIT_HOOK]);
@@ -88,7 +88,7 @@ fn process_target_applies_only_to_main_process() {
     assert_eq!(life.next(), ["kill run"]);
 
     let mut starting = Harness::new(Policy {
-        signal_to: SignalTo::Process,
+        signal_target: SignalTarget::Process,
         ..policy()
     });
     starting.rendered(&[RUN, INIT_HOOK]);

@@ -343,7 +343,7 @@ mod tests {
             (Format::Yaml, "a: 1\n---\nb: 1", "more than one document"),
             (Format::Yaml, "a: 1\n---\n- b", "more than one document"),
             (Format::Yaml, "a: *nowhere", "unknown anchor"),
-            (Format::Json, r#"{"a": 1, "a": 2}"#, "twice"),
+            (Format::Json, r#"{"a": 1, "a": 2}"#, "duplicate key"),
         ] {
             let error = parse(format, text).unwrap_err();
             assert!(error.reason.contains(part), "{text}: {error:?}");

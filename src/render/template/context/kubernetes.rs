@@ -34,8 +34,8 @@ pub(super) fn tree(state: &ClusterState) -> Value {
         "leader": state.election.leader.as_ref().map(|leader| json!({
             "term": leader.term,
             "holder": leader.holder,
-            "is_me": leader.is_me,
-            "fence": leader.fence,
+            "is_self": leader.is_self,
+            "acquire_version": leader.acquire_version,
         })),
         "endpoints": value(&endpoints(&state.members)),
         "binds": value(&binds),

@@ -20,7 +20,7 @@ fn restored_entries_are_marked_as_previous_container() {
     let shown = |history: &History| -> Vec<_> {
         let changes = history.changes();
         changes
-            .map(|change| (change.id, change.former, change.result.state))
+            .map(|change| (change.id, change.previous_container, change.result.state))
             .collect()
     };
     assert_eq!(
@@ -33,15 +33,18 @@ fn restored_entries_are_marked_as_previous_container() {
         "a pending entry becomes superseded"
     );
     let hooks = &history.changes().next().expect("the startup entry").hooks;
-    assert_eq!((hooks[0].hook, hooks[0].code), ("init", Some(0)));
+    assert_eq!((hooks[0].hook, hooks[0].exit_code), ("init", Some(0)));
     // A client receives new entries even if it saw sequence numbers that were never persisted.
     let seen = previous.sequence() + 5;
     history.record_render(rejected("port is no integer"), at(20));
     assert_eq!(history.since(seen).len(), 1);
-    assert_eq!((last(&history).id, last(&history).former), (4, false));
+    assert_eq!(
+        (last(&history).id, last(&history).previous_container),
+        (4, false)
+    );
     history.record_step(&ended(Hook::Run, 1), &[], at(21));
     let run = &history.changes().next().expect("the startup entry").hooks[1];
-    assert_eq!(run.code, None, "the exit belongs to a different run");
+    assert_eq!(run.exit_code, None, "the exit belongs to a different run");
     history.restore(&previous.record());
     assert_eq!(
         history.changes().len(),
@@ -61,7 +64,7 @@ fn invalid_lines_are_skipped() {
     let text = String::from_utf8(good).expect("text");
     for (old, new) in [
         ("\"id\":1,", format!("\"id\":{},", u64::MAX)),
-        ("\"revision\":", "\"revision\":99999999999999999".to_owned()),
+        ("\"sequence\":", "\"sequence\":99999999999999999".to_owned()),
         ("\"hook\":\"init\"", "\"hook\":\"of-my-own\"".to_owned()),
     ] {
         let foreign = text.replacen(old, &new, 1);

@@ -27,7 +27,7 @@ fn record_change(history: &mut History, attempt: Attempt, id: u64, action: Lifec
 fn entries(history: &History) -> Vec<(Decision, u64)> {
     let changes = history.changes();
     changes
-        .map(|change| (change.decision, change.count))
+        .map(|change| (change.action, change.count))
         .collect()
 }
 
@@ -53,8 +53,11 @@ fn flapping_peer_evicts_no_other_entries() {
     }
     assert_eq!(entries(&history).get(..before.len()), Some(&before[..]));
     let flips = last(&history);
-    assert_eq!((flips.decision, flips.count), (Decision::None, 200));
-    assert_eq!((flips.first_at, flips.at), (at(100).wall, at(299).wall));
+    assert_eq!((flips.action, flips.count), (Decision::None, 200));
+    assert_eq!(
+        (flips.first_seen_at, flips.last_seen_at),
+        (at(100).wall, at(299).wall)
+    );
     assert_eq!(flips.changed.len(), 1, "the same peer");
     assert_eq!(
         history.since(history.sequence() - 1).len(),
@@ -167,7 +170,10 @@ fn repeated_bad_edit_and_fix_are_merged() {
         .changes()
         .nth(before.len() + 1)
         .expect("the bad edit");
-    assert_eq!((bad.first_at, bad.at), (at(0).wall, at(490).wall));
+    assert_eq!(
+        (bad.first_seen_at, bad.last_seen_at),
+        (at(0).wall, at(490).wall)
+    );
 }
 
 #[test]

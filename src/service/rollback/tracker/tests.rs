@@ -210,12 +210,12 @@ fn restored_failures_roll_back_next_container() {
         (Some((2, Some(1))), "b", None),
     ] {
         let mut tracker = RollbackTracker::default();
-        let suspect = unverified.map(|(ends, before)| RevisionFailures {
+        let failures = unverified.map(|(ends, before)| RevisionFailures {
             revision: given("b").id().clone(),
-            ends,
-            before,
+            exits: ends,
+            rollback_exits: before,
         });
-        tracker.restore(given("a"), None, suspect);
+        tracker.restore(given("a"), None, failures);
         tracker.observe_latest(given(newest).id());
         let again = tracker.rollback().map(|back| back.retry);
         assert_eq!(again, then, "{newest}");
@@ -229,10 +229,10 @@ fn restored_failures_roll_back_next_container() {
 fn unverified_revision_is_reported_if_rollback_target_exists() {
     let unverified = |script: &str| {
         let program = Program::default().run_script(script);
-        let name = |suspect: RevisionFailures| {
-            let is_it = |name: &&str| given(name).is(&suspect.revision);
+        let name = |failures: RevisionFailures| {
+            let is_it = |name: &&str| given(name).is(&failures.revision);
             let name = ["a", "b"].into_iter().find(is_it);
-            (name.expect("known revision"), suspect.ends)
+            (name.expect("known revision"), failures.exits)
         };
         [program.tracker.rejected(), program.tracker.unverified()].map(|found| found.map(name))
     };
@@ -279,8 +279,8 @@ fn rejection_at_startup_rolls_back_until_program_is_up() {
     );
     assert!(tracker.rollback().is_none());
     assert!(tracker.roll_back_at_startup(given("b").id()));
-    let suspect = tracker.rejected().expect("b");
-    assert_eq!((suspect.ends, suspect.before), (0, Some(0)));
+    let failures = tracker.rejected().expect("b");
+    assert_eq!((failures.exits, failures.rollback_exits), (0, Some(0)));
     tracker.on_start(given("a"), S);
     tracker.on_spawn(S);
     assert!(

@@ -196,7 +196,7 @@ fn change_set_annotation_does_not_affect_inputs() {
     let before = store.observed_state();
     assert_eq!(before.change_sets, BTreeMap::new());
     let change_set = "r".repeat(1_000);
-    let annotated = json!({"metadata": {"name": "a", "annotations": {"kubesup.dev/revision": change_set}}, "data": {"k": "1"}});
+    let annotated = json!({"metadata": {"name": "a", "annotations": {"kubesup.dev/change-set": change_set}}, "data": {"k": "1"}});
     store.apply(
         WatchKey::ConfigMap { name: "a".into() }
             .update(Change::ConfigMaps(Delta::Reset(vec![object(annotated)]))),
