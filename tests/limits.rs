@@ -1,185 +1,201 @@
-//! Every bound is written down: docs/reference/limits.md is made from the constants and what their docs say, and a constant
-//! that says nothing fails here. Reads the source as text.
+//! Generates `docs/reference/limits.md` from the doc comments of constants, and checks that the page is up to date.
+//!
+//! Every numeric constant must explain its value in a `Rationale:` line, or contain a `Not a limit` line. A limit that
+//! users can reach also has an `At the limit:` line, and only those limits appear on the page.
 
 use std::fmt::Write as _;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Constants with these types may be bounds.
+use kubesup_e2e::repository;
+
+/// The types of constants that can be limits.
 const TYPES: [&str; 9] = [
     "Duration", "f64", "i64", "u128", "u16", "u32", "u64", "u8", "usize",
 ];
 
-/// The page's sections: what a reader looks for, and the files whose bounds it has, in this order.
+/// The sections of the page, each with the path prefixes of its source files. A limit belongs to the section with the
+/// longest matching prefix.
 const SECTIONS: [(&str, &[&str]); 8] = [
-    ("HTTP", &["http"]),
     (
-        "Templates, documents, schemas, files of a package",
+        "Configuration, templates and packages",
         &[
-            "render/template",
-            "render/package",
+            "render/",
             "supervisor/package",
-            "render/revision.rs",
-            "service/rendering.rs",
-            "supervisor/worker.rs",
+            "supervisor/worker",
+            "service/rendering",
         ],
     ),
     (
-        "Processes, their output and their end",
-        &[
-            "os/process",
-            "lifecycle/machine",
-            "lifecycle/restart.rs",
-            "lifecycle/health.rs",
-            "lifecycle/stop.rs",
-            "lifecycle/suitability.rs",
-            "service/ending.rs",
-            "supervisor",
-            "os/log.rs",
-        ],
-    ),
-    ("Files", &["os/files"]),
-    ("The API server", &["cluster"]),
-    (
-        "The lead",
-        &["election", "service/leadership", "common/settings/lease.rs"],
+        "Processes and output",
+        &["lifecycle/", "os/", "supervisor/", "service/"],
     ),
     (
-        "History, Events, last words",
-        &[
-            "service/history",
-            "service/announce",
-            "service/termination.rs",
-        ],
+        "Files",
+        &["os/files", "supervisor/cache", "supervisor/disk"],
     ),
-    ("Everything else", &[""]),
+    ("HTTP API", &["http/"]),
+    ("Kubernetes API", &["cluster/", "state/"]),
+    (
+        "Leader election",
+        &["election/", "service/leadership", "common/settings/lease"],
+    ),
+    (
+        "History, Events and termination messages",
+        &["service/history", "service/announce", "service/termination"],
+    ),
+    ("Commands, manifests and settings", &[""]),
 ];
 
 const PAGE: &str = "docs/reference/limits.md";
-const HEAD: &str = "# Limits\n\n\
-Every bound of kubesup: what is bounded, at which number and why, and what happens there. Made from the constants in the source \
-by `KUBESUP_WRITE_DOCS=1 cargo test limits`; a test fails when one is missing. What can be set is in [config/kubesup.yaml](../../config/kubesup.yaml).\n";
+const HEADER: &str = "\
+# Limits
 
-#[derive(Debug)]
-struct Bound {
-    /// The file below `src`.
-    file: String,
-    name: String,
+This page lists the fixed limits that you can reach. For values that you can change, see [Settings](settings.md).
+
+<!-- Generated from the source by `KUBESUP_WRITE_DOCS=1 cargo test limits`. -->
+";
+
+/// A limit that users can reach.
+#[derive(Debug, PartialEq)]
+struct Limit {
+    description: String,
     value: String,
-    what: String,
-    why: String,
-    at: String,
+    effect: String,
 }
 
-fn root() -> PathBuf {
-    crate::support::repository().to_owned()
+/// The constants of one or more source files.
+#[derive(Default)]
+struct Constants {
+    /// Each limit with the title of its section.
+    limits: Vec<(&'static str, Limit)>,
+    /// The constants that do not explain their value.
+    unexplained: Vec<String>,
 }
 
-/// All source files that are no tests.
-fn sources(folder: &Path, found: &mut Vec<PathBuf>) {
-    let mut entries: Vec<PathBuf> = fs::read_dir(folder)
-        .expect("a folder of the source")
+impl Constants {
+    fn of_repository() -> Constants {
+        let (mut constants, mut files) = (Constants::default(), Vec::new());
+        let src = repository().join("src");
+        production_files(&src, &mut files);
+        for path in files {
+            let file = path.strip_prefix(&src).expect("a path in src");
+            let text = fs::read_to_string(&path).expect("a source file");
+            constants.scan(&file.to_string_lossy(), &text);
+        }
+        constants
+    }
+
+    fn scan(&mut self, file: &str, text: &str) {
+        let production = text.split("#[cfg(test)]\nmod tests {").next();
+        let mut lines = production.unwrap_or_default().lines().map(str::trim);
+        let mut docs = Vec::new();
+        while let Some(line) = lines.next() {
+            if let Some(doc) = line.strip_prefix("///") {
+                docs.push(doc.trim());
+                continue;
+            }
+            if line.starts_with("#[") {
+                continue;
+            }
+            if let Some((visibility, rest)) = line.split_once("const ")
+                && (visibility.is_empty() || visibility.starts_with("pub"))
+                && !rest.starts_with("fn ")
+            {
+                let mut declaration = rest.to_owned();
+                while !declaration.ends_with(';')
+                    && let Some(more) = lines.next()
+                {
+                    declaration.extend([" ", more]);
+                }
+                self.add(file, &declaration, &docs);
+            }
+            docs.clear();
+        }
+    }
+
+    /// Adds the constant with the declaration `NAME: TYPE = VALUE;`.
+    fn add(&mut self, file: &str, declaration: &str, docs: &[&str]) {
+        let (name, rest) = declaration.split_once(':').unwrap_or_default();
+        let (kind, value) = rest.split_once('=').unwrap_or_default();
+        let has = |label: &str| docs.iter().any(|line| line.starts_with(label));
+        if !TYPES.contains(&kind.trim()) || has("Not a limit") {
+            return;
+        }
+        if !has("Rationale:") {
+            self.unexplained.push(format!("{file}: {name}"));
+        } else if has("At the limit:") {
+            let limit = Limit {
+                description: paragraph(docs, ""),
+                value: format_value(value.trim_matches([' ', ';'])),
+                effect: paragraph(docs, "At the limit:"),
+            };
+            self.limits.push((section(file), limit));
+        }
+    }
+
+    fn page(&self) -> String {
+        let mut page = HEADER.to_owned();
+        for (title, _) in SECTIONS {
+            let _ = write!(
+                page,
+                "\n## {title}\n\n| Limit | Value | At the limit |\n|---|---|---|\n"
+            );
+            for (_, limit) in self.limits.iter().filter(|(section, _)| *section == title) {
+                let (description, effect) = (cell(&limit.description), cell(&limit.effect));
+                let _ = writeln!(page, "| {description} | {} | {effect} |", limit.value);
+            }
+        }
+        page
+    }
+}
+
+fn production_files(directory: &Path, found: &mut Vec<PathBuf>) {
+    let entries = fs::read_dir(directory).expect("a source directory");
+    let mut paths: Vec<_> = entries
         .map(|entry| entry.expect("an entry").path())
         .collect();
-    entries.sort();
-    for path in entries {
-        let name = path.file_name().expect("a name").to_string_lossy();
-        if path.is_dir() && name != "tests" && name != "test_support" {
-            sources(&path, found);
-        } else if name.ends_with(".rs") && name != "tests.rs" {
+    paths.sort();
+    for path in paths {
+        if path
+            .file_stem()
+            .is_some_and(|stem| stem == "tests" || stem == "test_support")
+        {
+            continue;
+        }
+        if path.is_dir() {
+            production_files(&path, found);
+        } else if path.extension().is_some_and(|extension| extension == "rs") {
             found.push(path);
         }
     }
 }
 
-/// The bounds of a file, and the constants that do not say whether they are one.
-fn bounds(file: &str, text: &str) -> (Vec<Bound>, Vec<String>) {
-    let (mut bounds, mut silent) = (Vec::new(), Vec::new());
-    let mut docs: Vec<&str> = Vec::new();
-    // The tests of a file stand at its end.
-    let text = text
-        .split("#[cfg(test)]\nmod tests {")
-        .next()
-        .expect("a part");
-    let mut lines = text.lines().peekable();
-    while let Some(line) = lines.next() {
-        let line = line.trim();
-        if let Some(doc) = line.strip_prefix("///") {
-            docs.push(doc.trim());
-            continue;
-        }
-        if line.starts_with("#[") {
-            continue;
-        }
-        let mut declaration = line.to_owned();
-        if is_declaration(&declaration) {
-            while !declaration.ends_with(';') {
-                let Some(more) = lines.next() else { break };
-                declaration.push(' ');
-                declaration.push_str(more.trim());
-            }
-            match bound(file, &declaration, &docs) {
-                Some(Ok(bound)) => bounds.push(bound),
-                Some(Err(name)) => silent.push(format!("{file}: {name}")),
-                None => {}
-            }
-        }
-        docs.clear();
-    }
-    (bounds, silent)
+fn section(file: &str) -> &'static str {
+    let prefixes = SECTIONS
+        .iter()
+        .flat_map(|(title, prefixes)| prefixes.iter().map(move |prefix| (*title, *prefix)));
+    let matching = prefixes.filter(|(_, prefix)| file.starts_with(prefix));
+    matching
+        .max_by_key(|(_, prefix)| prefix.len())
+        .expect("the empty prefix")
+        .0
 }
 
-fn is_declaration(line: &str) -> bool {
-    let line = line
-        .split_once("const ")
-        .filter(|(before, _)| before.is_empty() || before.starts_with("pub"));
-    line.is_some_and(|(_, rest)| !rest.starts_with("fn "))
-}
-
-/// `None`: a constant that cannot be a bound. `Err`: one that does not say.
-fn bound(file: &str, declaration: &str, docs: &[&str]) -> Option<Result<Bound, String>> {
-    let (_, rest) = declaration.split_once("const ")?;
-    let (name, rest) = rest.split_once(':')?;
-    let (kind, value) = rest.split_once('=')?;
-    if !TYPES.contains(&kind.trim()) {
-        return None;
-    }
-    if docs.iter().any(|line| line.starts_with("Not a limit")) {
-        return None;
-    }
-    let part = |from: &str, to: &[&str]| -> Option<String> {
-        let mut lines = docs.iter().skip_while(|line| !line.starts_with(from));
-        let first = lines.next()?.strip_prefix(from)?.trim();
-        let rest = lines
-            .take_while(|line| !line.is_empty() && !to.iter().any(|next| line.starts_with(next)))
-            .copied();
-        Some(
-            std::iter::once(first)
-                .chain(rest)
-                .collect::<Vec<_>>()
-                .join(" "),
-        )
-    };
-    let what: Vec<&str> = docs
+/// Returns the text from the first line that starts with `label` to the end of its paragraph, without the label.
+fn paragraph(docs: &[&str], label: &str) -> String {
+    let lines = docs
         .iter()
         .copied()
-        .take_while(|line| !line.is_empty())
+        .skip_while(|line| !line.starts_with(label));
+    let lines: Vec<_> = lines
+        .take_while(|line| !line.is_empty() && !line.starts_with("Rationale:"))
         .collect();
-    let (Some(why), Some(at)) = (part("Limit:", &["At it:"]), part("At it:", &["Limit:"])) else {
-        return Some(Err(name.to_owned()));
-    };
-    Some(Ok(Bound {
-        file: file.to_owned(),
-        name: name.to_owned(),
-        value: shown(value.trim().trim_end_matches(';').trim()),
-        what: what.join(" "),
-        why,
-        at,
-    }))
+    lines.join(" ")[label.len()..].trim().to_owned()
 }
 
-/// A value as people write it.
-fn shown(value: &str) -> String {
+/// Formats a Rust expression for readers: `4 * 1024` becomes `4 KiB`.
+fn format_value(value: &str) -> String {
     for (call, unit) in [
         ("Duration::from_secs(", "s"),
         ("Duration::from_millis(", "ms"),
@@ -202,123 +218,59 @@ fn shown(value: &str) -> String {
     }
 }
 
+/// Formats a doc comment as a table cell. Rustdoc links do not resolve on the page, so they become plain code.
 fn cell(text: &str) -> String {
-    let text = text.trim_end_matches('.').replace('|', "\\|");
-    // Links of the source lead nowhere on a page.
-    text.replace("[`", "`").replace("`]", "`")
-}
-
-fn page(bounds: &[Bound]) -> String {
-    let mut page = HEAD.to_owned();
-    let mut left: Vec<&Bound> = bounds.iter().collect();
-    for (title, places) in SECTIONS {
-        let is_here = |bound: &&Bound| {
-            let more_exact = SECTIONS
-                .iter()
-                .flat_map(|(other, places)| places.iter().filter(move |_| *other != title));
-            let longest = |places: &mut dyn Iterator<Item = &&str>| {
-                places
-                    .filter(|place| {
-                        let rest = bound.file.strip_prefix(**place);
-                        rest.is_some_and(|rest| {
-                            place.is_empty()
-                                || rest.is_empty()
-                                || rest.starts_with('/')
-                                || rest.starts_with('.')
-                        })
-                    })
-                    .map(|place| place.len() + 1)
-                    .max()
-                    .unwrap_or(0)
-            };
-            let here = longest(&mut places.iter());
-            here > 0 && here > longest(&mut more_exact.into_iter())
-        };
-        let (here, rest): (Vec<_>, Vec<_>) = left.into_iter().partition(is_here);
-        left = rest;
-        if here.is_empty() {
-            continue;
-        }
-        let _ = write!(
-            page,
-            "\n## {title}\n\n| what | limit | why | what happens there |\n|---|---|---|---|\n"
-        );
-        for bound in here {
-            let _ = writeln!(
-                page,
-                "| {} | {} | {} | {} |",
-                cell(&bound.what),
-                bound.value,
-                cell(&bound.why),
-                cell(&bound.at)
-            );
-        }
+    let mut text = text
+        .replace('|', "\\|")
+        .replace("[`", "`")
+        .replace("`]", "`");
+    if let Some(first) = text.get_mut(..1) {
+        first.make_ascii_uppercase();
     }
-    assert!(left.is_empty(), "in no section: {left:?}");
-    page
-}
-
-fn all() -> (Vec<Bound>, Vec<String>) {
-    let (mut files, mut found, mut silent) = (Vec::new(), Vec::new(), Vec::new());
-    let src = root().join("src");
-    sources(&src, &mut files);
-    for path in files {
-        let text = fs::read_to_string(&path).expect("a source file");
-        let file = path
-            .strip_prefix(&src)
-            .expect("below src")
-            .to_string_lossy();
-        let (bounds, without) = bounds(&file, &text);
-        found.extend(bounds);
-        silent.extend(without);
-    }
-    (found, silent)
+    text.replacen("Kubesup", "kubesup", 1)
 }
 
 #[test]
-fn every_constant_that_may_be_a_bound_says_what_it_bounds_why_and_what_happens_there() {
-    let (_, silent) = all();
+fn every_numeric_constant_has_rationale() {
+    let unexplained = Constants::of_repository().unexplained;
     assert!(
-        silent.is_empty(),
-        "say `Limit:` and `At it:` in their docs, or `Not a limit` and why:\n{}",
-        silent.join("\n")
+        unexplained.is_empty(),
+        "add a `Rationale:` or `Not a limit` line to the doc comments of these constants:\n{}",
+        unexplained.join("\n")
     );
 }
 
 #[test]
-fn the_page_of_limits_has_every_bound_as_the_source_has_it() {
-    let (bounds, _) = all();
-    assert!(bounds.len() > 50, "only {} found", bounds.len());
-    let page = page(&bounds);
-    let path = root().join(PAGE);
+fn limits_page_matches_source() {
+    let constants = Constants::of_repository();
+    assert!(
+        constants.limits.len() > 50,
+        "found only {} limits",
+        constants.limits.len()
+    );
+    let (path, page) = (repository().join(PAGE), constants.page());
     if std::env::var_os("KUBESUP_WRITE_DOCS").is_some() {
-        fs::write(&path, &page).expect("the page is written");
+        fs::write(&path, &page).expect("the page is writable");
     }
-    let written = fs::read_to_string(&path).unwrap_or_default();
     assert!(
-        written == page,
-        "{PAGE} is not what the constants say; run KUBESUP_WRITE_DOCS=1 cargo test limits"
+        fs::read_to_string(&path).unwrap_or_default() == page,
+        "{PAGE} is out of date; run KUBESUP_WRITE_DOCS=1 cargo test limits"
     );
 }
 
 #[test]
-fn a_bound_without_its_reason_is_found() {
-    let text = "/// Things.\n///\n/// Limit: many.\n/// At it: less.\nconst A: usize = 4 * 1024;\n\
+fn scan_finds_limits_and_unexplained_constants() {
+    let text = "/// Things.\n///\n/// Rationale: many.\n/// At the limit: less.\nconst A: usize = 4 * 1024;\n\
         /// Other things.\npub(super) const B: Duration = Duration::from_secs(1);\n\
-        /// The mode.\n/// Not a limit: it is a mode.\nconst C: u32 = 1;\nconst D: &str = \"\";\n";
-    let (bounds, silent) = bounds("a.rs", text);
-    let [bound] = &bounds[..] else {
-        panic!("{bounds:?}")
+        /// The mode.\n/// Not a limit: it is a mode.\nconst C: u32 = 1;\nconst D: &str = \"\";\n\
+        /// A buffer.\n///\n/// Rationale: one page.\nconst E: usize = 4096;\n";
+    let mut constants = Constants::default();
+    constants.scan("http/a.rs", text);
+    let limit = Limit {
+        description: "Things.".into(),
+        value: "4 KiB".into(),
+        effect: "less.".into(),
     };
-    assert_eq!(
-        [
-            &bound.name,
-            &bound.value,
-            &bound.what,
-            &bound.why,
-            &bound.at
-        ],
-        ["A", "4 KiB", "Things.", "many.", "less."]
-    );
-    assert_eq!(silent, ["a.rs: B"]);
+    assert_eq!(constants.limits, [("HTTP API", limit)]);
+    assert_eq!(constants.unexplained, ["http/a.rs: B"]);
 }

@@ -1,4 +1,9 @@
-//! Generates `config/kubesup.yaml` from the settings table, and checks that the file is up to date.
+//! Generates `config/kubesup.yaml` and `docs/reference/settings.md` from the settings table, and checks that both files
+//! are up to date.
+#![expect(
+    clippy::disallowed_methods,
+    reason = "these tests read and write generated files"
+)]
 
 use super::*;
 use crate::settings::keys::KeyDefault;
@@ -12,18 +17,83 @@ const HEADER: &str = "\
 # (KUBESUP_GROUP=blue) or a Pod annotation (kubesup.dev/group: blue), and kubesup reads the value only at startup.
 # In order of increasing precedence: defaults, the --config file, the Pod, environment variables, flags.
 #
-# Generated from the settings table by `KUBESUP_WRITE_DOCS=1 cargo test --lib settings_file`.
+# Generated from the settings table by `KUBESUP_WRITE_DOCS=1 cargo test settings_file`.
 ";
 
-fn comment(text: &str) -> String {
+const PAGE_HEADER: &str = "\
+# Settings
+
+Each entry lists the ways in which you can set the setting. In order of increasing precedence, kubesup reads the
+defaults, the `--config` file, the Pod's annotations, environment variables and flags.
+[config/kubesup.yaml](../../config/kubesup.yaml) is a complete settings file.
+
+A duration requires a unit: `500ms`, `30s`, `5m` or `1h`. A size is a number of bytes with an optional `Ki`, `Mi` or
+`Gi` suffix. Annotation values are strings, so quote numbers and booleans in a manifest.
+
+<!-- Generated from the settings table by `KUBESUP_WRITE_DOCS=1 cargo test settings_file`. -->
+";
+
+/// Wraps `text` at 120 columns, and starts each line with `prefix`.
+fn wrap(prefix: &str, text: &str) -> String {
     let mut lines: Vec<String> = Vec::new();
     for word in text.split_whitespace() {
         match lines.last_mut() {
-            Some(line) if line.len() + word.len() < 130 => line.extend([" ", word]),
-            _ => lines.push(format!("# {word}")),
+            Some(line) if line.len() + word.len() < 120 => line.extend([" ", word]),
+            _ => lines.push(format!("{prefix}{word}")),
         }
     }
     lines.join("\n")
+}
+
+/// Asserts that the file at `path` contains `generated`. With `KUBESUP_WRITE_DOCS`, writes the file first.
+fn assert_generated(path: &str, generated: &str) {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join("../..")
+        .join(path);
+    if std::env::var_os("KUBESUP_WRITE_DOCS").is_some() {
+        std::fs::write(&path, generated).expect("the file is writable");
+    }
+    assert!(
+        std::fs::read_to_string(&path).unwrap_or_default() == generated,
+        "{} is out of date; run KUBESUP_WRITE_DOCS=1 cargo test settings_file",
+        path.display()
+    );
+}
+
+fn page_entry(key: Key) -> String {
+    let (name, variable) = (key.name(), key.environment_name());
+    let description = wrap("", &format!("{}. {}", key.help(), key.more_help()));
+    let (default, example) = match key.default_or_example() {
+        KeyDefault::Is(text) => (format!("`{text}`"), text),
+        KeyDefault::Unset(example) => ("not set".to_owned(), example),
+    };
+    let (sources, example) = match key.scope() {
+        KeyScope::Local => (
+            format!("`--{name}` or `{variable}`, read at startup"),
+            format!("{variable}='{example}'"),
+        ),
+        KeyScope::Pod => (
+            format!("the annotation, `--{name}` or `{variable}`, read at startup"),
+            format!("kubesup.dev/{name}: \"{example}\""),
+        ),
+        KeyScope::Live => (
+            "the annotation, which you can change while kubesup runs".to_owned(),
+            format!("kubesup.dev/{name}: \"{example}\""),
+        ),
+    };
+    format!(
+        "\n## `{name}`\n\n{description}\n\n- Type: `{}`\n- Default: {default}\n- Set with: {sources}\n- Example: `{example}`\n",
+        key.value_name()
+    )
+}
+
+#[test]
+fn settings_page_matches_table() {
+    let entries: String = Key::ALL.iter().copied().map(page_entry).collect();
+    assert_generated(
+        "docs/reference/settings.md",
+        &format!("{PAGE_HEADER}{entries}"),
+    );
 }
 
 fn entry(key: Key) -> String {
@@ -34,8 +104,11 @@ fn entry(key: Key) -> String {
             "Not available as a flag or environment variable. Changes to the annotation apply while kubesup runs."
         }
     };
-    let comment = comment(&format!("{}. {} {reach}", key.help(), key.more_help()));
-    let (mark, text) = match key.preset() {
+    let comment = wrap(
+        "# ",
+        &format!("{}. {} {reach}", key.help(), key.more_help()),
+    );
+    let (mark, text) = match key.default_or_example() {
         KeyDefault::Is(text) => ("", text),
         KeyDefault::Unset(example) => ("# ", example),
     };
@@ -47,16 +120,8 @@ fn entry(key: Key) -> String {
 fn settings_file_matches_table_and_defaults() {
     let entries: String = Key::ALL.iter().copied().map(entry).collect();
     let generated = format!("{HEADER}{entries}");
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../config/kubesup.yaml");
-    if std::env::var_os("KUBESUP_WRITE_DOCS").is_some() {
-        std::fs::write(&path, &generated).expect("the file is written");
-    }
-    let text = std::fs::read_to_string(&path).expect("the file");
-    assert!(
-        text == generated,
-        "run KUBESUP_WRITE_DOCS=1 cargo test --lib settings_file"
-    );
-    let (layer, problems) = file(&path, Ok(text));
+    assert_generated("config/kubesup.yaml", &generated);
+    let (layer, problems) = file(Path::new("kubesup.yaml"), Ok(generated));
     assert_eq!(problems, []);
     let settings = |layer| resolve(&single_layer(layer), None).expect("settings");
     assert_eq!(settings(layer), settings(defaults()));
@@ -65,7 +130,7 @@ fn settings_file_matches_table_and_defaults() {
 #[test]
 fn example_values_are_valid() {
     let examples = Key::ALL.iter().fold(defaults(), |layer, key| {
-        let (KeyDefault::Is(text) | KeyDefault::Unset(text)) = key.preset();
+        let (KeyDefault::Is(text) | KeyDefault::Unset(text)) = key.default_or_example();
         layer.with(*key, text)
     });
     assert_eq!(resolve(&single_layer(examples), None).err(), None);
