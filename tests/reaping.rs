@@ -172,7 +172,7 @@ fn zombies_are_rare_while_hooks_run_continuously() {
     for pair in words.chunks(2) {
         assert!(pair == ["begin", "end"] || pair == ["begin"], "{words:?}");
     }
-    assert!(!kubesup.log().contains("no child"), "{}", kubesup.log());
+    assert!(!kubesup.log().contains("No child"), "{}", kubesup.log());
 }
 
 /// The script makes the kernel reuse the PID of the exited program. If a kubesup thread gets that PID first, the
@@ -180,10 +180,11 @@ fn zombies_are_rare_while_hooks_run_continuously() {
 #[test]
 #[ignore = "needs root: run make test"]
 fn reused_pid_belongs_to_new_program() {
+    // Each failed run resets the PID counter to the same value, because kubesup's threads also use PIDs.
     let script = "trap 'echo told; exit 0' TERM; rm -f left; \
-         if [ ! -e was.$$ ]; then touch was.$$; \
+         if [ ! -e was.$$ ]; then touch was.$$; [ -e first ] || echo $$ > first; read first < first; \
          (setsid sh -c \"trap '' TERM; touch left; while [ -e /proc/$$ ]; do sleep 0.01; done; \
-         echo $(($$ - 1)) > /proc/sys/kernel/ns_last_pid\" &); \
+         echo $((first - 1)) > /proc/sys/kernel/ns_last_pid\" &); \
          until [ -e left ]; do sleep 0.01; done; exit 3; fi; echo up; while :; do read -t 0.02 -u 3 ignored 3<> <(:); done";
     let mut kubesup = AsPid1::start(
         &[

@@ -17,7 +17,8 @@ impl TestDir {
     pub fn write(&self, path: &str, text: &str) -> &Self {
         let file = self.0.path().join(path);
         std::fs::create_dir_all(file.parent().expect("a parent")).expect("a directory");
-        let temp_file = file.with_extension("part");
+        // kubesup ignores editor backups, so it does not load the temporary file as a template.
+        let temp_file = file.with_extension("part~");
         std::fs::write(&temp_file, text).expect("a file");
         let mode = if path.starts_with("hooks/") {
             0o755
