@@ -68,7 +68,7 @@ pub enum Cause {
 impl fmt::Display for Cause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Cause::Rendered { .. } => write!(f, "cluster state or package changed"),
+            Cause::Rendered { .. } => write!(f, "rendered files changed"),
             Cause::UnknownConfig => write!(
                 f,
                 "the program's configuration may differ from the files on disk"

@@ -136,47 +136,54 @@ fn exit_event(change: &Change) -> Option<PodEvent> {
         reason.as_str(),
         last_output.unwrap_or_default()
     );
-    Some(reported(true, "Failed", text))
+    Some(reported(true, "ProgramFailed", text))
 }
 
 /// Returns the Event for a change in this member's own leadership.
 fn leadership_event(leadership: &LeadershipChange) -> Option<PodEvent> {
-    let (warning, reason) = match leadership.what {
-        LeadershipEvent::Gained => (false, "BecameLeader"),
-        LeadershipEvent::GivenUp => (false, "GaveUpLead"),
+    let (warning, reason) = match leadership.event {
+        LeadershipEvent::Acquired => (false, "BecameLeader"),
+        LeadershipEvent::SteppedDown => (false, "SteppedDown"),
         LeadershipEvent::Lost => (true, "LostLease"),
-        LeadershipEvent::Other => return None,
+        LeadershipEvent::NewLeader => return None,
     };
     Some(reported(warning, reason, leadership.to_string()))
 }
 
 fn change_event(change: &Change) -> Option<PodEvent> {
     // Put the revision first, because long messages are truncated.
-    let revision = |stage: &str, text: String| match &change.configuration {
+    let revision = |stage: &str, text: String| match &change.revision {
         Some(revision) => format!("revision {revision} {stage}: {text}"),
         None => text,
     };
-    let errors = change.result.problems.join("; ");
+    let errors = change.result.errors.join("; ");
     let description = if change.changed.is_empty() {
         change.cause.clone()
     } else {
         let objects: Vec<_> = change.changed.iter().map(describe_difference).collect();
-        format!("{}: {}", change.cause, objects.join(", "))
+        // Omit a title that only names the objects again.
+        if change.cause == crate::history::title(&change.changed) {
+            format!("changed {}", objects.join(", "))
+        } else {
+            format!("{}: {}", change.cause, objects.join(", "))
+        }
     };
     let applied = |text| revision("applied", text);
-    Some(match (change.decision, change.result.state) {
+    Some(match (change.action, change.result.state) {
         (Decision::Reject, _) => {
             let errors = revision("rejected", errors);
             reported(true, "ConfigurationRejected", errors)
         }
-        (Decision::Start, State::Applied) => reported(false, "Started", applied(description)),
+        (Decision::Start, State::Applied) => {
+            reported(false, "ProgramStarted", applied(description))
+        }
         (Decision::Restart, State::Applied) => {
             let reason = change
                 .reason
                 .map(|reason| format!(" ({})", reason.as_str()));
             reported(
                 false,
-                "Restarted",
+                "ProgramRestarted",
                 applied(format!("{description}{}", reason.unwrap_or_default())),
             )
         }

@@ -14,8 +14,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 pub use change::{Change, Decision, Edited, HookRun, Outcome, State};
-pub use difference::Difference;
-pub use difference::Kind;
+pub use difference::{Difference, Kind, title};
 use kubesup_common::truncate;
 pub use leadership::LeadershipChange;
 use limits::Sizes;

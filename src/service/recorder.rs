@@ -191,11 +191,11 @@ impl Recorder {
                     (Some(leadership), _) => leadership.to_string(),
                     (None, Some(cause)) => cause.clone(),
                     (None, None) if first => "initial configuration".to_owned(),
-                    (None, None) => "cluster state or package changed".to_owned(),
+                    (None, None) => crate::history::title(&differences),
                 },
                 leadership,
                 differences,
-                configuration: is_new_revision.then(|| cluster_state.inputs.revision.to_string()),
+                revision: is_new_revision.then(|| cluster_state.inputs.revision.to_string()),
                 edits,
                 files: if rejected {
                     Vec::new()

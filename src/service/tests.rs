@@ -433,3 +433,31 @@ fn every_start_blocker_is_logged() {
         "{text}"
     );
 }
+
+#[test]
+fn history_title_names_changed_objects() {
+    use crate::history::{Difference, Kind, title};
+
+    let mut shell = Simulator::new(&[]);
+    shell.see_pod(json!({}));
+    shell.see_config("a");
+    shell.advance(S);
+    shell.see_config("b");
+    shell.advance(S);
+    let history = shell.service.snapshot().history;
+    let change = history.changes().last().expect("an entry");
+    let object = &change.changed[0].object;
+    assert!(object.starts_with("ConfigMap "), "{object}");
+    assert_eq!(change.cause, format!("{object} changed"));
+
+    let title_of = |objects: &[&str]| {
+        let difference = |object: &&str| Difference {
+            object: (*object).to_owned(),
+            key: None,
+            change: Kind::Changed,
+        };
+        title(&objects.iter().map(difference).collect::<Vec<_>>())
+    };
+    assert_eq!(title_of(&["A", "B", "A"]), "A and B changed");
+    assert_eq!(title_of(&["A", "B", "C"]), "A and 2 other objects changed");
+}

@@ -63,6 +63,23 @@ pub fn between(old: Option<&ClusterState>, new: &ClusterState) -> Vec<Difference
     found.0
 }
 
+/// Returns a title that names the changed objects, such as `ConfigMap shop/demo-config changed`.
+pub fn title(differences: &[Difference]) -> String {
+    let mut objects: Vec<&str> = Vec::new();
+    for difference in differences {
+        if !objects.contains(&difference.object.as_str()) {
+            objects.push(&difference.object);
+        }
+    }
+    match objects[..] {
+        // Changes to `user.toml` are not listed as differences.
+        [] => "configuration changed".to_owned(),
+        [only] => format!("{only} changed"),
+        [first, second] => format!("{first} and {second} changed"),
+        [first, ..] => format!("{first} and {} other objects changed", objects.len() - 1),
+    }
+}
+
 /// Returns the differences between two versions of the base package.
 pub fn of_packages(old: &Package, new: &Package) -> Vec<Difference> {
     let mut found = Collector::default();

@@ -74,21 +74,24 @@ impl Change {
             change.result.state == State::Applied
                 && RetentionClass::of(change) == RetentionClass::NoEffect
         };
-        !self.former
-            && self.decision == later.decision
+        !self.previous_container
+            && self.action == later.action
             && has_no_effect(self)
             && has_no_effect(later)
     }
 
     fn merge(&mut self, later: &Change) {
-        self.revision = self.revision.max(later.revision);
-        self.at = later.at;
+        self.sequence = self.sequence.max(later.sequence);
+        self.last_seen_at = later.last_seen_at;
         self.count = self.count.saturating_add(later.count);
         self.cause.clone_from(&later.cause);
-        if later.configuration.is_some() {
-            self.configuration.clone_from(&later.configuration);
+        if later.revision.is_some() {
+            self.revision.clone_from(&later.revision);
         }
         add_missing(&mut self.changed, &later.changed);
+        if later.cause == super::title(&later.changed) {
+            self.cause = super::title(&self.changed);
+        }
         add_missing(&mut self.files, &later.files);
         // Keep the latest write to each object.
         let known = std::mem::take(&mut self.edits).into_iter();
