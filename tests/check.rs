@@ -38,7 +38,7 @@ kind: ConfigMap
 metadata: {name: demo-config}
 ";
 
-/// A Role and RoleBinding that grant all required permissions.
+/// A Role and `RoleBinding` that grant all required permissions.
 const ROLE: &str = "---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role

@@ -199,7 +199,7 @@ fn change_records_config_map_field_manager() {
     assert!(time.starts_with("20") && time.ends_with('Z'), "{time}");
 }
 
-/// A client generated from the OpenAPI document can parse the responses of a running supervisor.
+/// A client generated from the `OpenAPI` document can parse the responses of a running supervisor.
 #[test]
 fn responses_match_openapi_schemas() {
     let dir = demo_package();

@@ -128,18 +128,21 @@ impl Finding {
     }
 
     /// Sets the affected object.
+    #[must_use]
     pub fn with_object(mut self, object: impl Into<String>) -> Finding {
         self.object = object.into();
         self
     }
 
     /// Sets the affected field.
+    #[must_use]
     pub fn with_field(mut self, field: impl Into<String>) -> Finding {
         self.place.field = field.into();
         self
     }
 
     /// Sets the file and line.
+    #[must_use]
     pub fn in_file(mut self, file: impl Into<String>, line: Option<usize>) -> Finding {
         self.place.file = Some(file.into());
         self.place.line = line;
@@ -147,6 +150,7 @@ impl Finding {
     }
 
     /// Sets the suggested fix.
+    #[must_use]
     pub fn with_suggestion<T: AsRef<str>>(mut self, lines: &[T]) -> Finding {
         self.suggestion = lines.iter().map(|line| line.as_ref().to_owned()).collect();
         self

@@ -224,7 +224,7 @@ async fn show(group_lease: &GroupLease, output: Output) -> Result<i32, Failure> 
     };
     match output {
         Output::Table | Output::Wide => {
-            print(&text(&group_lease.object(), &lease, holder, output))?
+            print(&text(&group_lease.object(), &lease, holder, output))?;
         }
         Output::Json | Output::Yaml => {
             document(

@@ -121,7 +121,7 @@ impl LeaderElector {
         self.on_time(now, &mut outputs);
         match input {
             Input::Observed(lease, observed_by) => {
-                self.on_observed(lease, observed_by, now, &mut outputs)
+                self.on_observed(lease, observed_by, now, &mut outputs);
             }
             Input::WatchFailing(watch_failing) => self.watch_failing = watch_failing,
             Input::Candidate(candidate) => self.on_candidate(candidate, now),

@@ -89,7 +89,7 @@ impl Socket {
                     "rejected control socket connection from another user"
                 ),
                 Err(error) => {
-                    debug!(%error, "cannot read the peer credentials of a control socket connection")
+                    debug!(%error, "cannot read the peer credentials of a control socket connection");
                 }
             }
         }

@@ -81,7 +81,7 @@ impl Tls {
                     current.config = Arc::new(config);
                 }
                 Err(error) => {
-                    warn!(%error, "cannot reload HTTPS certificates, keeping the previous certificates")
+                    warn!(%error, "cannot reload HTTPS certificates, keeping the previous certificates");
                 }
             }
         }

@@ -73,7 +73,7 @@ pub async fn run(
         tokio::select! {
             () = shutdown.cancelled() => return,
             () = changes.changed() => is_read = false,
-            changed = desired.changed() => if changed.is_err() { return },
+            result = desired.changed() => if result.is_err() { return },
         }
     }
 }

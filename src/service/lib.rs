@@ -412,7 +412,7 @@ impl Service {
             Input::WriteReport(written) => self.on_written(written, clocks),
             Input::Lifecycle(event) => self.on_lifecycle_event(event, clocks),
             Input::SuitabilityResult { ended, stdout } => {
-                self.on_suitability_result(&ended, &stdout, clocks)
+                self.on_suitability_result(&ended, &stdout, clocks);
             }
             Input::Signal(signal) => self.on_signal(signal, clocks),
             Input::Control { number, request } => self.on_control_request(number, request, clocks),

@@ -281,7 +281,7 @@ impl Service {
         }
         match (render_state, result.revision) {
             (RenderState::Preempted, _) if is_change => {
-                self.debouncer.changed(clocks.lifecycle.mono)
+                self.debouncer.changed(clocks.lifecycle.mono);
             }
             (RenderState::Wanted, Some(revision))
                 if !is_change || !self.is_final_rendering_done() =>

@@ -34,6 +34,7 @@ pub enum Leader {
 
 impl StartGate {
     /// Returns the state after evaluating the binds.
+    #[must_use]
     pub fn after_binds(self, binds: Binds) -> StartGate {
         match (self, binds) {
             (StartGate::WaitsForState | StartGate::WaitsForBinds, Binds::Awaited) => {
@@ -45,6 +46,7 @@ impl StartGate {
     }
 
     /// Returns the state after writing rendered files.
+    #[must_use]
     pub fn after_writing(self, leader: Leader) -> StartGate {
         match (self, leader) {
             (StartGate::Open, _) | (_, Leader::Satisfied) => StartGate::Open,

@@ -119,7 +119,7 @@ impl HistoryWriter {
     async fn wait_for_write(&mut self) {
         match self.writing.wait().await {
             Some(Ok(Ok(()))) if std::mem::take(&mut self.failing) => {
-                info!("saving the history works again")
+                info!("saving the history works again");
             }
             Some(Ok(Ok(()))) | None => {}
             Some(Ok(Err(error))) => self.failed(&error),

@@ -56,7 +56,7 @@ use writer::{Done, Task, Writer};
 /// Runs the service until it stops, and returns kubesup's exit status.
 pub async fn run(channels: SupervisorChannels, dependencies: Dependencies) -> i32 {
     match Worker::start() {
-        Ok(worker) => Supervisor::new(channels, dependencies, worker).run().await,
+        Ok(worker) => Box::pin(Supervisor::new(channels, dependencies, worker).run()).await,
         Err(error) => {
             error!(%error, "cannot start the render thread; the Pod may have reached its process limit");
             EX_OSERR

@@ -40,7 +40,7 @@ impl Supervisor {
             Output::SetStopSignals(signals) => self.signals.set_extra_stop_signals(signals),
             Output::Lease(request) => self.send_lease_request(request),
             Output::ControlResponse(number, response) => {
-                self.channels.control.reply(number, response)
+                self.channels.control.reply(number, response);
             }
             Output::Metric(update) => self.channels.publisher.measure(update),
             Output::Log(line) => log_record(&line),

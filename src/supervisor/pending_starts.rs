@@ -98,7 +98,7 @@ impl Supervisor {
     fn report_start(&mut self, job: Hook, event: Option<Event>) {
         match event {
             Some(event) if job == Hook::Suitability => {
-                self.on_suitability_event(event, String::new())
+                self.on_suitability_event(event, String::new());
             }
             event => self.push_event(event),
         }

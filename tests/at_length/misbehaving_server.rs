@@ -44,7 +44,7 @@ fn invalid_responses_back_off_without_following_redirects() {
     let redirects = MockApiServer::start(move |_, stream| write_http_response(stream, &to, ""));
     let html = "200 OK\r\nContent-Type: text/html";
     let pages = MockApiServer::start(move |_, stream| {
-        write_http_response(stream, html, "<html>log in</html>")
+        write_http_response(stream, html, "<html>log in</html>");
     });
     let package = demo_package();
     let dirs = [TestDir::new(), TestDir::new()];

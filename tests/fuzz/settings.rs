@@ -22,7 +22,7 @@ pub fn hold(input: &[u8]) {
     match resolve(&layers, None) {
         // The reported effective settings must reproduce the same settings.
         Ok(settings) if is_full => {
-            assert_eq!(resolve(&effective_as_file(&layers), None), Ok(settings))
+            assert_eq!(resolve(&effective_as_file(&layers), None), Ok(settings));
         }
         Ok(settings) => assert!(!settings.name.is_empty()),
         Err(errors) => assert!(!errors.is_empty()),

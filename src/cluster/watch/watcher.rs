@@ -367,12 +367,12 @@ impl<K: Watched> Watcher<K> {
             Failure::NoResponse => &mut self.outage_backoff,
             Failure::BadResponse => &mut self.error_backoff,
         };
-        let back_off = backoff.next(self.random.f64(), retry_after);
-        debug!(pause = ?back_off, "waiting before the next attempt");
+        let delay = backoff.next(self.random.f64(), retry_after);
+        debug!(?delay, "waiting before the next attempt");
         if self.last_failure == Failure::BadResponse {
-            return sleep(back_off).await;
+            return sleep(delay).await;
         }
-        self.wait_or_reconnect(Instant::now() + back_off).await;
+        self.wait_or_reconnect(Instant::now() + delay).await;
     }
 
     /// Waits until `then`, or until another request reconnects. In the second case, adds jitter to spread the requests.

@@ -73,7 +73,7 @@ pub(super) async fn status(
             let color = color_mode(process_env);
             match output {
                 Output::Table => {
-                    print_escaped(&status::rows(&statuses, now(), Width::Narrow, color))?
+                    print_escaped(&status::rows(&statuses, now(), Width::Narrow, color))?;
                 }
                 Output::Wide => print_escaped(&status::rows(&statuses, now(), Width::Wide, color))?,
                 Output::Json | Output::Yaml => {

@@ -74,7 +74,7 @@ fn print_change(
 ) -> Result<(), Failure> {
     match output {
         Output::Table | Output::Wide => {
-            print_escaped(&change.lines(None, color_mode(&supervisor.process_env)))?
+            print_escaped(&change.lines(None, color_mode(&supervisor.process_env)))?;
         }
         Output::Json => print(&format!("{value}\n"))?,
         Output::Yaml => print(&format!(

@@ -138,7 +138,7 @@ impl LeaderElector {
         match &self.state {
             State::Following => 0.hash(state),
             State::Campaigning(since) => {
-                (1, canonical.future(self.acquires_at(*since))).hash(state)
+                (1, canonical.future(self.acquires_at(*since))).hash(state);
             }
             State::Releasing => 2.hash(state),
             State::Leading(held) => {

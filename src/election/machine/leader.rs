@@ -31,7 +31,7 @@ impl LeaderElector {
                 self.writes.next_at = now.boot;
             }
             Relation::Tampered | Relation::Lost => {
-                self.lose(LeadershipEndReason::LeaseLost, now, outputs)
+                self.lose(LeadershipEndReason::LeaseLost, now, outputs);
             }
         }
     }

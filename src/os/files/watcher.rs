@@ -387,14 +387,14 @@ mod tests {
     #[tokio::test]
     async fn watches_replacement_directory() {
         let (dir, _) = directory();
-        let (watched, away) = (dir.path().join("watched"), dir.path().join("away"));
-        fs::create_dir(&watched).unwrap();
-        let mut watcher = DirWatcher::start(vec![watched.clone()]);
-        fs::rename(&watched, &away).unwrap();
-        fs::create_dir(&watched).unwrap();
+        let (path, away) = (dir.path().join("watched"), dir.path().join("away"));
+        fs::create_dir(&path).unwrap();
+        let mut watcher = DirWatcher::start(vec![path.clone()]);
+        fs::rename(&path, &away).unwrap();
+        fs::create_dir(&path).unwrap();
         expect_change(&mut watcher, "replacement").await;
         drain(&mut watcher).await;
-        fs::write(watched.join("a.yaml"), "1").unwrap();
+        fs::write(path.join("a.yaml"), "1").unwrap();
         expect_change(&mut watcher, "file in the new directory").await;
     }
 

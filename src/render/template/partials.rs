@@ -52,7 +52,7 @@ pub(super) fn find_error(templates: &HashMap<String, Template>) -> Option<Partia
                 includers
                     .entry((*part).clone())
                     .or_default()
-                    .push(name.clone())
+                    .push(name.clone());
             })
             .count();
         match count + usize::from(node.computed) {

@@ -204,7 +204,7 @@ fn startup_failure_is_reported_once() {
 fn leadership_change_is_reported_once_by_leader() {
     let mut history = History::default();
     let leadership = |event, reason: Option<&str>| LeadershipChange {
-        event: event,
+        event,
         term: 3,
         pod: "db-0".into(),
         reason: reason.map(str::to_owned),

@@ -50,7 +50,7 @@ fn detects_modified_unbound_and_inapplicable_policies() {
     };
     assert_eq!(verdict_after(lax), Verdict::Other(name()));
     let ignored = |admission: &mut Admission| {
-        admission.policies[0]["spec"]["failurePolicy"] = json!("Ignore")
+        admission.policies[0]["spec"]["failurePolicy"] = json!("Ignore");
     };
     assert_eq!(verdict_after(ignored), Verdict::Other(name()));
     assert_eq!(
