@@ -7,8 +7,8 @@
 //!                     └ transport: one HTTP/2 connection, timeouts, last contact time
 //! ```
 //!
-//! All API server calls are in this module. Each function that makes a call lists its RBAC rules in a `# RBAC` doc
-//! section, one rule per line: `rbac: "<group>" <resource> <verb>,<verb>`.
+//! All API server calls are in this crate. `# RBAC` doc sections list the rules that the supervisor needs, one rule
+//! per line: `rbac: "<group>" <resource> <verb>,<verb>`.
 
 pub mod access;
 pub mod announce;

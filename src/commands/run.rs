@@ -12,7 +12,8 @@ use crate::app::Arguments;
 
 const HELP: &str = "\
 A flag overrides its environment variable. You can also set most settings with a Pod annotation,
-such as kubesup.dev/group. kubesup ignores the other flags of `hab sup run` and logs a warning.
+such as kubesup.dev/group. For compatibility with Chef Habitat, kubesup accepts the other flags of
+`hab sup run`, but ignores them and logs a warning.
 
 In local mode (-f or -k), --listen-http defaults to 127.0.0.1:9631, and --root defaults to
 $XDG_RUNTIME_DIR/kubesup or ./.kubesup.
@@ -81,7 +82,7 @@ pub(super) struct SharedFlags {
     #[arg(short = 'R', long, requires = "filename", help_heading = SOURCE)]
     recursive: bool,
     #[arg(long, value_name = "[NAMESPACE/]NAME", help_heading = SOURCE)]
-    #[arg(help = "Pod to use, or its workload if the manifests define several [env: POD_NAME]")]
+    #[arg(help = "Name of the Pod, or of a workload in the manifests [env: POD_NAME]")]
     pod: Option<String>,
     #[arg(short, long, value_name = "NAME", help_heading = SOURCE)]
     #[arg(help = "Namespace of the Pod, and of manifests that specify none [env: POD_NAMESPACE]")]

@@ -64,7 +64,7 @@ Examples:
 #[derive(clap::Subcommand)]
 #[command(after_help = HELP)]
 pub(in crate::commands) enum LeaderCommand {
-    /// Show the leader of a service group and its term
+    /// Show the leader of a service group and the election term
     #[command(after_help = SHOW)]
     Show {
         /// Output format

@@ -135,7 +135,8 @@ fn help(exit_status: &str, examples: &[(&str, &str)]) -> String {
         .map(|(description, line)| format!("  # {description}\n  {line}"))
         .collect();
     format!(
-        "To reach the supervisor's control socket, run this command in its container with kubectl exec.\n\n\
+        "This command connects to the supervisor (the kubesup run process) through its control socket.\n\
+         In a cluster, use kubectl exec to run the command in the supervisor's container.\n\n\
          Exit status: {exit_status}.\n\nExamples:\n{}",
         examples.join("\n\n")
     )

@@ -25,7 +25,8 @@ Examples:
 #[derive(Args)]
 #[command(after_help = HELP)]
 pub(in crate::commands) struct RbacFlags {
-    /// Override for Pods that use the shared "default" service account, which kubesup otherwise rejects
+    /// RBAC manifests even for Pods that use the shared "default" service account. Without this flag, kubesup
+    /// rejects those Pods
     #[arg(long)]
     force: bool,
     #[command(flatten)]

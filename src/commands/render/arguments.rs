@@ -87,7 +87,7 @@ pub(in crate::commands) struct RenderFlags {
     /// TOML file with the default cfg values for TEMPLATE
     #[arg(short, long, value_name = "FILE", default_value = "./default.toml")]
     default_toml: PathBuf,
-    /// JSON file whose top-level objects override the context of TEMPLATE
+    /// JSON file whose top-level objects override the values that TEMPLATE reads
     #[arg(short, long, value_name = "FILE")]
     mock_data: Option<PathBuf>,
     /// Copy of the rendered TEMPLATE on stdout

@@ -29,8 +29,8 @@ macro_rules! table {
                 + "In local mode, the default is $XDG_RUNTIME_DIR/kubesup, or ./.kubesup if that variable is not set."
                 { root: PathBuf = text().map(PathBuf::from).unwrap_or_default() };
             UserToml ["user-toml" "FILE" Local Unset("/config/user.toml")]
-                "TOML file that overrides configuration values from the environment [default: \
-                 ROOT/user/NAME/config/user.toml]"
+                "TOML file with configuration values that override default.toml and environment variables \
+                 [default: ROOT/user/NAME/config/user.toml]"
                 + "kubesup watches the file, so you can create, edit or delete it at any time."
                 { user_toml: Option<PathBuf> = text().map(PathBuf::from) };
             Cache ["cache" "DIR" Local Unset("/kubesup/cache")]
@@ -67,8 +67,8 @@ macro_rules! table {
                 "PEM file with CA certificates. If set, clients must present a certificate signed by one of \
                  these CAs. Requires --key and --certs";
             Name ["name" "NAME" Pod Unset("web")]
-                "Service name. Defaults to the Pod's app.kubernetes.io/name label, then to the name of the \
-                 package, the Pod's owner or the Pod"
+                "Name of the supervised service. Defaults to the Pod's app.kubernetes.io/name label, then to the \
+                 name of the package, the Pod's owner or the Pod"
                 { name: String = name_segment().unwrap_or_default() };
             Group ["group" "GROUP" Pod Is("default")]
                 "Group name. The service group is NAME.GROUP"
@@ -82,24 +82,26 @@ macro_rules! table {
                 { topology: Topology =
                     one_of(&[("standalone", Topology::Standalone), ("leader", Topology::Leader)]).unwrap_or(Topology::Standalone) };
             BindingMode ["binding-mode" "MODE" Pod Is("strict")]
-                "Whether the first start waits for binds: \"strict\" (wait) or \"relaxed\" (do not wait)"
+                "Whether the first start waits for the Services in the bind setting: \
+                 \"strict\" (wait) or \"relaxed\" (do not wait)"
                 + "With \"strict\", kubesup starts the program only after all binds are satisfied."
                 { binding_mode: BindingMode =
                     one_of(&[("strict", BindingMode::Strict), ("relaxed", BindingMode::Relaxed)]).unwrap_or(BindingMode::Strict) };
             Bind ["bind" "BINDS" Pod Unset("db:postgres")]
                 "Services that the program depends on, as a comma-separated list of NAME:[NAMESPACE/]SERVICE[.GROUP]"
+                + "Templates read the endpoints of each Service from bind.NAME."
                 { binds: Vec<Bind> = binds() };
             Service ["service" "SERVICE" Pod Unset("web")]
                 "Kubernetes Service whose endpoints are the members of the group [default: the Pod's spec.subdomain]"
                 + "Without a Service, this Pod is the only member."
                 { service: Option<String> = object_name() };
             Config ["config" "NAMES" Live Unset("web-config,web-local?")]
-                "ConfigMaps with configuration values, in order of increasing precedence. NAME? is optional, and \
-                 label:KEY=VALUE selects by label"
+                "ConfigMaps with configuration values, in order of increasing precedence. A trailing ? marks a \
+                 ConfigMap as optional, and label:KEY=VALUE selects ConfigMaps by label"
                 { config: Vec<ObjectRef> = objects(AcceptedReferences::Labels) };
             Secrets ["secrets" "NAMES" Live Unset("web-passwords")]
                 "Secrets with configuration values, in order of increasing precedence. Secrets override \
-                 ConfigMaps. NAME? is optional"
+                 ConfigMaps. A trailing ? marks a Secret as optional"
                 { secrets: Vec<ObjectRef> = objects(AcceptedReferences::Names) };
             Hooks ["hooks" "NAMES" Live Unset("web-hooks")]
                 "ConfigMaps whose keys add or replace hooks"
@@ -109,8 +111,8 @@ macro_rules! table {
                  subdirectory"
                 { templates: Vec<ObjectRef> = objects(AcceptedReferences::Directories) };
             Files ["files" "NAMES" Live Unset("secret/web-tls")]
-                "ConfigMaps (NAME) or Secrets (secret/NAME) whose keys are written unchanged to files/. NAME? is \
-                 optional"
+                "ConfigMaps (NAME) or Secrets (secret/NAME) whose keys are written unchanged to files/. A trailing ? \
+                 marks an object as optional"
                 { files: Vec<FilesRef> = files() };
             Env ["env" "NAMES" Live Unset("web-env")]
                 "ConfigMaps (NAME) or Secrets (secret/NAME) whose keys become environment variables. \
@@ -184,8 +186,8 @@ macro_rules! table {
                  shutdown timeout, or to the rest of the Pod's grace period"
                 { shutdown_timeout: Option<Duration> = duration() };
             StopSignal ["stop-signal" "SIGNAL" Pod Unset("USR1")]
-                "Additional signal that stops the service. SIGTERM, SIGINT, SIGQUIT and the container's stop \
-                 signal always do"
+                "Signal that stops the service, in addition to SIGTERM, SIGINT, SIGQUIT and the container's \
+                 stop signal"
                 { stop_signal: Option<i32> = signal() };
             RemapExit ["remap-exit" "CODE=CODE,…" Pod Unset("143")]
                 "Map the program's exit codes to other exit codes, such as 143=0"
@@ -240,8 +242,8 @@ macro_rules! table {
                 { health_check: Option<HealthCheck> = parsed(HealthCheck::parse) };
             HealthCheckThreshold ["health-check-threshold" "N" Pod Is("3")]
                 "Number of consecutive failed health checks that triggers the on-health-failure action"
-                + "A check in the health-check setting reports WARNING until this threshold, and then CRITICAL. \
-                 Results of the hook are reported immediately."
+                + "With the health-check setting, failures report WARNING until they reach the threshold, and then \
+                 CRITICAL. With the health-check hook, kubesup reports each result immediately."
                 { health_check_threshold: u32 = parsed(count).unwrap_or(1) };
             HealthCheckStartDelay ["health-check-start-delay" "DURATION" Pod Is("0s")]
                 "Delay between the start of the program and the first health check"
@@ -277,7 +279,7 @@ macro_rules! table {
             RetryPeriod ["retry-period" "DURATION" Pod Is("2s")]
                 "Interval between retries of a failed Lease renewal, and the timeout for each attempt";
             DemotionTimeout ["demotion-timeout" "DURATION" Pod Is("3s")]
-                "Time allowed for demoting the program before kubesup kills it";
+                "Time allowed for reconfiguring the leader as a follower before kubesup kills the program";
             LeaseSafetyMargin ["lease-safety-margin" "DURATION" Pod Is("1s")]
                 "Allowance for process pauses, kill latency and clock drift within one lease duration";
             OnLostLease ["on-lost-lease" "ACTION" Pod Is("demote")]
@@ -293,7 +295,7 @@ macro_rules! table {
             Events ["events" "BOOL" Pod Is("true")]
                 "Record Kubernetes Events on this Pod"
                 + "Set to false if the Pod has no permission to create Events, to avoid a rejected request at each \
-                 startup. An annotation cannot disable Events while kubesup cannot read the Pod's annotations."
+                 startup. The annotation takes effect only after kubesup has read the Pod."
                 { events: bool = boolean() };
             Debounce ["debounce" "DURATION" Pod Is("50ms")]
                 "Time to wait for further changes before applying a change"
@@ -302,8 +304,8 @@ macro_rules! table {
                 "Maximum time that debouncing can delay a change"
                 { debounce_max: Duration = duration_or_zero() };
             ChangeSetTimeout ["change-set-timeout" "DURATION" Pod Is("60s")]
-                "Maximum time to wait for all ConfigMaps and Secrets with a kubesup.dev/change-set annotation to \
-                 have the same value"
+                "Maximum time to wait until the kubesup.dev/change-set annotations of the Pod's ConfigMaps and \
+                 Secrets have the same value"
                 { change_set_timeout: Duration = duration_or_zero() };
             Strict ["strict" "BOOL" Pod Is("false")]
                 "Treat undefined values in templates as errors"

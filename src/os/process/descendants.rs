@@ -57,7 +57,7 @@ const RESCAN_INTERVAL: Duration = Duration::from_millis(500);
 pub struct CleanupSpec {
     /// A process group that already received the signal. The cleanup only waits for its members.
     pub notified: Option<i32>,
-    /// The signal that every other process receives once. `SIGKILL` also goes to the notified group.
+    /// The signal that every other process receives once. [`ProcessCleanup::kill`] also signals the notified group.
     pub signal: i32,
     /// Children that are excluded, together with their descendants.
     pub excluded: BTreeSet<i32>,
