@@ -86,7 +86,7 @@ fn one_command_answers_each_diagnostic_question() {
     // Why did the program restart?
     let pid = i32::try_from(kubesup.main_pid()).expect("a pid");
     signal_process(pid, KILL);
-    let cause = "restart: run hook was killed by signal 9 (SIGKILL), not by kubesup";
+    let cause = "restart: run hook was killed by an external SIGKILL (status 137)";
     wait_for_output(&kubesup, &["history", "--action", "restart"], cause);
     kubesup.wait_ready();
 

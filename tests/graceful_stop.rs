@@ -193,7 +193,7 @@ fn second_deletion_with_shorter_grace_shortens_shutdown() {
     wait_until(
         "shutdown has started with the full grace period",
         || kubesup.log(),
-        |log| log.contains("SIGKILL in 359"),
+        |log| log.contains("with SIGTERM, waiting up to 359"),
     );
     // The test has no kubelet, so the second deletion does not cause a second signal.
     namespace.delete_gracefully::<Pod>(POD, 1);

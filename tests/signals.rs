@@ -147,7 +147,7 @@ fn nested_subreaper_forwards_signals_and_adopts_orphans() {
         wait_until(
             "kubesup receives SIGTERM",
             || proxy.log(),
-            |log| log.matches("stop signal").count() >= count,
+            |log| log.matches("received SIGTERM, shutting down").count() >= count,
         );
     }
     assert_eq!(proxy.wait_exit(), 0, "{}", proxy.log());
@@ -337,7 +337,7 @@ fn signals_are_rewritten_swapped_and_dropped() {
     wait_until(
         "SIGINT is dropped",
         || kubesup.log(),
-        |log| log.contains("ignoring stop signal because of rewrite-signal"),
+        |log| log.contains("ignoring SIGTERM because of rewrite-signal"),
     );
     kubesup.signal(15);
     assert_eq!(kubesup.wait_exit(), 0);

@@ -42,6 +42,11 @@ pub fn name(signal: i32) -> Option<&'static str> {
     Some(signal.as_str().trim_start_matches("SIG"))
 }
 
+/// Formats a signal for a message, such as `SIGTERM`, or `signal 35` for a real-time signal.
+pub fn display(signal: i32) -> String {
+    name(signal).map_or_else(|| format!("signal {signal}"), |name| format!("SIG{name}"))
+}
+
 /// The first real-time signal, as numbered by container runtimes. The C library reserves the previous two.
 const RTMIN: i32 = 34;
 const RTMAX: i32 = 64;

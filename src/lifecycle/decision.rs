@@ -4,6 +4,8 @@
 
 use std::fmt;
 
+use kubesup_common::signal;
+
 use super::control::ControlRequest;
 use super::status::TerminationReason;
 use super::{Hook, Notice};
@@ -84,7 +86,7 @@ impl fmt::Display for Cause {
             ),
             Cause::Control(request) => write!(f, "requested by {request}"),
             Cause::DemotionTimeout => write!(f, "demotion timed out"),
-            Cause::Stop { signal } => write!(f, "stop signal {signal}"),
+            Cause::Stop { signal } => write!(f, "received {}", signal::display(*signal)),
             Cause::Deleted => write!(f, "this Pod is terminating"),
         }
     }

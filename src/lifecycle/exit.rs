@@ -2,7 +2,7 @@
 
 use std::fmt::{self, Write as _};
 
-use kubesup_common::signal::{KILL, name};
+use kubesup_common::signal::{KILL, display, name};
 
 /// The exit status of a shell whose child received SIGKILL.
 const KILLED: i32 = 137;
@@ -32,23 +32,27 @@ pub struct OutOfMemory {
 impl ExitCause {
     /// Describes the exit, and always includes the status, because users search for values such as 137.
     pub fn with_code(self, code: i32) -> String {
-        let text = self.describe(code);
-        match self.signal {
-            Some(_) => format!("{text}, status {code}"),
-            None => text,
-        }
+        let text = match self.signal {
+            Some(_) => format!("{} (status {code})", self.summary(code)),
+            None => self.summary(code),
+        };
+        self.with_oom_kills(text, code)
     }
 
     /// Describes an unexpected exit. The text follows the name of the process.
     pub fn describe(self, code: i32) -> String {
-        let mut text = match self.signal {
-            Some(KILL) => "was killed by signal 9 (SIGKILL), not by kubesup".to_owned(),
-            Some(number) => match name(number) {
-                Some(name) => format!("was terminated by signal {number} (SIG{name})"),
-                None => format!("was terminated by signal {number}"),
-            },
+        self.with_oom_kills(self.summary(code), code)
+    }
+
+    fn summary(self, code: i32) -> String {
+        match self.signal {
+            Some(KILL) => "was killed by an external SIGKILL".to_owned(),
+            Some(number) => format!("was terminated by {}", display(number)),
             None => format!("exited with status {}", Code(code)),
-        };
+        }
+    }
+
+    fn with_oom_kills(self, mut text: String, code: i32) -> String {
         // Writing to a `String` cannot fail.
         let _ = match self.out_of_memory {
             None => Ok(()),
@@ -166,19 +170,16 @@ mod tests {
             describe(127, None, None),
             "exited with status 127 (command not found)"
         );
-        assert_eq!(
-            describe(139, Some(11), None),
-            "was terminated by signal 11 (SIGSEGV)"
-        );
+        assert_eq!(describe(139, Some(11), None), "was terminated by SIGSEGV");
         assert_eq!(describe(163, Some(35), None), "was terminated by signal 35");
         assert_eq!(describe(143, None, None), "exited with status 143 (TERM)");
         assert_eq!(
             describe(137, Some(9), None),
-            "was killed by signal 9 (SIGKILL), not by kubesup"
+            "was killed by an external SIGKILL"
         );
         assert_eq!(
             describe(137, Some(9), Some(MEMORY)),
-            "was killed by signal 9 (SIGKILL), not by kubesup: out of memory (limit 64Mi)"
+            "was killed by an external SIGKILL: out of memory (limit 64Mi)"
         );
         assert_eq!(
             describe(137, None, Some(MEMORY)),

@@ -356,7 +356,7 @@ impl fmt::Display for Notice {
             Notice::Drained(Drained::Gone) => write!(f, "this Pod's endpoints were removed"),
             Notice::Remaining { remaining, grace } => write!(
                 f,
-                "waiting for remaining processes to exit, SIGKILL in {grace:.1?}: {remaining}"
+                "waiting up to {grace:.1?} for remaining processes to exit: {remaining}"
             ),
             Notice::Daemonized(remaining) => write!(f, "run hook {}", daemonized(remaining)),
             Notice::ExitedCleanly => write!(f, "run hook {EXITED_CLEANLY}"),
@@ -368,14 +368,15 @@ impl fmt::Display for Notice {
                 "some processes are still running after SIGKILL, continuing without waiting"
             ),
             Notice::RestartDue { reason, after } if after.is_zero() => {
-                write!(f, "restarting now: {}", reason.as_str())
+                write!(f, "restarting now: {}", reason.description())
             }
             Notice::RestartDue { reason, after } => {
-                write!(f, "restarting in {after:.1?}: {}", reason.as_str())
+                write!(f, "restarting in {after:.1?}: {}", reason.description())
             }
             Notice::Stopping { signal, grace } => write!(
                 f,
-                "stopping the main process with signal {signal}, SIGKILL in {grace:.1?}"
+                "stopping the main process with {}, waiting up to {grace:.1?} for it to exit",
+                kubesup_common::signal::display(*signal)
             ),
             Notice::Killed(job) => {
                 write!(f, "{} hook did not stop in time and was killed", job.name())

@@ -203,6 +203,18 @@ impl TerminationReason {
         )
     }
 
+    /// Describes the reason for a log message.
+    pub fn description(self) -> &'static str {
+        match self {
+            TerminationReason::InitHookFailed => "the init hook failed",
+            TerminationReason::RunHookFailed => "the main process exited",
+            TerminationReason::AppConfigUpdated => "the configuration or environment changed",
+            TerminationReason::InitHookUpdated => "the init hook changed",
+            TerminationReason::RunHookUpdated => "the run hook changed",
+            TerminationReason::PostRunHookUpdated => "the post-run hook changed",
+        }
+    }
+
     /// Returns the value that `/services` uses.
     pub fn as_str(self) -> &'static str {
         match self {

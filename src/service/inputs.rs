@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use kubesup_common::Hook;
 use kubesup_common::settings::supervision::Rewritten;
-use kubesup_common::signal::HUP;
+use kubesup_common::signal::{self, HUP};
 use kubesup_common::truncate;
 use kubesup_election::Leaving;
 use kubesup_lifecycle::exit::advice;
@@ -142,11 +142,14 @@ impl Service {
                 self.outputs.push(Output::Rescan);
             }
             Signal::Stop(signal) if self.rewritten(signal) == Rewritten::Dropped => {
-                let line = LogRecord::info("ignoring stop signal because of rewrite-signal");
-                self.log(line.with("signal", signal));
+                let name = signal::display(signal);
+                self.log(LogRecord::info(format!(
+                    "ignoring {name} because of rewrite-signal"
+                )));
             }
             Signal::Stop(signal) => {
-                self.log(LogRecord::info("received stop signal").with("signal", signal));
+                let name = signal::display(signal);
+                self.log(LogRecord::info(format!("received {name}, shutting down")));
                 self.stop(signal, clocks);
             }
             Signal::Forward(signal) => self.forward(signal),

@@ -168,7 +168,7 @@ mod tests {
         assert_eq!(
             reported(killed).as_deref(),
             Some(
-                "the main process was killed by signal 9 (SIGKILL), not by kubesup: out of memory (limit \
+                "the main process was killed by an external SIGKILL: out of memory (limit \
                  64Mi)\none\ntwo\n"
             )
         );

@@ -62,15 +62,16 @@ fn oom_kill_is_reported_in_all_outputs() {
         .flag("--restart-budget", "2/1m")
         .flag("--termination-log", &termination_log.display().to_string())
         .start();
-    let reason = "was killed by signal 9 (SIGKILL), not by kubesup: out of memory (limit 64Mi)";
+    let reason = "was killed by an external SIGKILL: out of memory (limit 64Mi)";
     kubesup.wait_readyz(&format!("the run hook {reason}"));
+    let with_status = "was killed by an external SIGKILL (status 137): out of memory (limit 64Mi)";
     assert!(
-        kubesup.log().contains(&format!("run hook {reason}")),
+        kubesup.log().contains(&format!("run hook {with_status}")),
         "{}",
         kubesup.log()
     );
     let history = kubesup.get("/v1/history").1;
-    assert!(history.contains(reason), "{history}");
+    assert!(history.contains(with_status), "{history}");
     let metrics = kubesup.get("/metrics").1;
     assert!(metrics.contains("kubesup_oom_kills_total 1"), "{metrics}");
     wait_until(

@@ -266,6 +266,6 @@ fn oom_kill_is_reported_with_limit() {
     });
     decide(&mut history, 1, failed, LifecycleAction::Restart);
     let events = EventTracker::default().events(&history);
-    let expected = "not by kubesup: out of memory (limit 64Mi)";
+    let expected = "an external SIGKILL (status 137): out of memory (limit 64Mi)";
     assert!(events[0].text.contains(expected), "{events:?}");
 }

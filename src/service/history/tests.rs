@@ -356,7 +356,7 @@ fn shutdown_is_applied_when_kubesup_exits() {
     let change = last(&history);
     assert_eq!(
         (change.cause.as_str(), change.action),
-        ("stop signal 15", Decision::Stop)
+        ("received SIGTERM", Decision::Stop)
     );
     assert_eq!(change.result.state, State::Applied);
     assert_eq!(change.result.errors, [line]);

@@ -177,7 +177,7 @@ fn health_message_includes_first_line_and_exit() {
     );
     assert_eq!(
         life,
-        "health is CRITICAL: the check was killed by signal 9 (SIGKILL), not by kubesup: out of memory (limit \
+        "health is CRITICAL: the check was killed by an external SIGKILL: out of memory (limit \
          64Mi) after 2.0s"
     );
 }
