@@ -238,7 +238,7 @@ fn invalid_first_configuration_blocks_startup_without_writes() {
     let package = demo_package();
     let kubesup = namespace.kubesup().package(package.path()).start();
 
-    kubesup.wait_readyz("[-]rendered failed: cannot use configuration");
+    kubesup.wait_readyz("[-]rendered failed: cannot load ConfigMap");
     assert!(!kubesup.file("config").exists());
 
     namespace.config_map("demo-config", json!({"app.toml": GOOD}));

@@ -287,7 +287,7 @@ fn invalid_nginx_configuration_is_never_loaded() {
             wait_until(
                 "nginx is reconfigured",
                 || kubesup.log(),
-                |log| log.contains("reconfigured"),
+                |log| log.contains("reconfigured the program"),
             );
             assert_eq!(send_request(), Ok("0".to_owned()));
 

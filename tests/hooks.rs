@@ -60,7 +60,7 @@ fn hanging_reconfigure_is_killed_and_retried() {
     wait_until(
         "the hook is retried",
         || kubesup.log(),
-        |log| log.contains(" reconfigured"),
+        |log| log.contains(" reconfigured the program"),
     );
     assert_eq!(kubesup.main_pid(), pid);
 }

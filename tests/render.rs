@@ -241,8 +241,8 @@ fn template_errors_are_all_listed_without_writing() {
     );
     assert_eq!((outcome.code, outcome.stdout.as_str()), (Some(1), ""));
     for expected in [
-        "cannot use configuration: ./default.toml, line 1",
-        "cannot use configuration: mock.json, line 2",
+        "cannot load ./default.toml, line 1",
+        "cannot load mock.json, line 2",
         "cannot parse template: config/app.conf, line 2",
     ] {
         assert!(

@@ -6,7 +6,7 @@ metadata:
 spec:
   serviceName: demo
   replicas: 3
-  # Start all Pods together. kubesup discovers peers through the API server, so the order does not matter.
+  # Start all Pods together. kubesup discovers members through the API server, so the order does not matter.
   podManagementPolicy: Parallel
   selector:
     matchLabels: {app.kubernetes.io/name: demo}

@@ -1,4 +1,4 @@
-//! Checks the Pod's Service, whose endpoints are the peers, and the bound Services. Unreadable Services are skipped.
+//! Checks the Pod's Service, whose endpoints are the members, and the bound Services. Unreadable Services are skipped.
 
 use std::collections::BTreeSet;
 
@@ -110,7 +110,7 @@ fn check_peer_service(
             (Some(None), _) => missing("not found, so startup waits for its EndpointSlices"),
             // kubesup reads only the EndpointSlices and may lack permission to read the Service.
             (None, Some(true)) => {
-                Finding::ok(Rule::ServiceMissing, "provides the peers").with_object(name)
+                Finding::ok(Rule::ServiceMissing, "provides the members").with_object(name)
             }
             (None, Some(false)) => missing(
                 "has no EndpointSlices, which blocks startup: the Service does not exist or has no selector",
@@ -133,7 +133,7 @@ fn check_membership(pod: &Pod, name: &str, service: &Service) -> Finding {
     let unmet = unmet(service, pod);
     if !unmet.is_empty() {
         let text = format!(
-            "the selector does not match this Pod, so peers cannot discover the Pod; missing labels: {}",
+            "the selector does not match this Pod, so other members cannot discover the Pod; missing labels: {}",
             unmet.join(", ")
         );
         let labels = format!("  labels: {{{}}}", unmet.join(", "));
@@ -150,7 +150,7 @@ fn check_membership(pod: &Pod, name: &str, service: &Service) -> Finding {
             .with_field("/spec")
             .with_suggestion(&["spec:", "  clusterIP: None"]);
     }
-    let mut text = "provides the peers".to_owned();
+    let mut text = "provides the members".to_owned();
     if spec.selector.unwrap_or_default().is_empty() {
         text.push_str("; without a selector, another controller must manage the endpoints");
     } else if is_headless && spec.publish_not_ready_addresses != Some(true) {

@@ -25,7 +25,7 @@ struct IgnoredFlag {
 }
 
 const RING: &str =
-    "kubesup discovers peers through the EndpointSlices of the Pod's Service (kubesup.dev/service)";
+    "kubesup discovers members through the EndpointSlices of the Pod's Service (kubesup.dev/service)";
 const UPDATES: &str = "kubesup does not update packages in place, so roll out a new image";
 const CONTROL: &str =
     "kubesup has no control gateway, so edit the Pod's ConfigMaps and use the HTTP API";

@@ -69,6 +69,7 @@ impl Change {
     pub fn summary(&self) -> String {
         let state = match self.result.state.as_str() {
             "" | "applied" => String::new(),
+            "rejected" if self.action == "reject" => String::new(),
             state => format!(" ({state})"),
         };
         match self.action.as_str() {
@@ -186,6 +187,14 @@ mod tests {
                       no\u{1b}[2J
             error     reconfigure hook failed with status 4
         ");
+    }
+
+    #[test]
+    fn rejection_summary_omits_redundant_state() {
+        let mut change = change();
+        change.action = "reject".to_owned();
+        change.result.state = "rejected".to_owned();
+        assert_eq!(change.summary(), "reject: configuration changed");
     }
 
     #[test]

@@ -382,7 +382,7 @@ impl fmt::Display for Notice {
                 write!(f, "{} hook did not stop in time and was killed", job.name())
             }
             Notice::TimedOut(job) => write!(f, "{} hook timed out and was killed", job.name()),
-            Notice::Reconfigured => write!(f, "reconfigured"),
+            Notice::Reconfigured => write!(f, "reconfigured the program"),
             Notice::ReconfigureFailed { code, error, retry } => {
                 let failure = reconfigure::failure(*code, error.as_deref());
                 write!(f, "{failure}, retrying in {retry:.1?}")

@@ -21,12 +21,12 @@ pub(super) fn line(settings: &Settings, base: &BasePackage, pod: &LocalPod) -> S
         },
         Err(_) => "unreadable package".to_owned(),
     };
-    let peers = match &settings.service {
-        Some(service) => format!("peers from Service {service}"),
-        None => "no peers (no Service configured)".to_owned(),
+    let members = match &settings.service {
+        Some(service) => format!("members from Service {service}"),
+        None => "no other members (no Service configured)".to_owned(),
     };
     format!(
-        "kubesup {} starting service {group}: {package}, Pod {}/{}, {peers}",
+        "kubesup {} starting service {group}: {package}, Pod {}/{}, {members}",
         env!("CARGO_PKG_VERSION"),
         pod.namespace,
         pod.name
@@ -61,7 +61,7 @@ mod tests {
     use crate::test_support::settings;
 
     #[test]
-    fn startup_message_names_package_pod_and_peers() {
+    fn startup_message_names_package_pod_and_members() {
         let pod = LocalPod {
             namespace: "shop".into(),
             name: "db-0".into(),
@@ -80,12 +80,12 @@ mod tests {
         });
         assert_eq!(
             of(&package, &[]),
-            "default: command nginx, Pod shop/db-0, no peers (no Service configured)"
+            "default: command nginx, Pod shop/db-0, no other members (no Service configured)"
         );
         package.metadata.path = "/package".into();
         assert_eq!(
             of(&package, &[(Key::Group, "blue"), (Key::Service, "db")]),
-            "blue: package /package, Pod shop/db-0, peers from Service db"
+            "blue: package /package, Pod shop/db-0, members from Service db"
         );
         let broken: BasePackage = Err(vec!["x".to_owned()]);
         assert!(line(&settings(&[]), &broken, &pod).contains("unreadable package"));

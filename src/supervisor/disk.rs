@@ -215,10 +215,10 @@ impl Disk {
         let mut drifted = written.drifted;
         let written = files.write(rendered, confirmed, secrecy)?;
         for path in &written.written {
-            info!(%path, "written");
+            info!(%path, "wrote rendered file");
         }
         for path in &written.removed {
-            info!(%path, "removed");
+            info!(%path, "removed rendered file");
         }
         drifted.extend(written.drifted);
         for path in drifted.iter().filter(|path| !self.drifted.contains(path)) {

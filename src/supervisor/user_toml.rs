@@ -114,7 +114,7 @@ impl UserTomlFile {
             Err(Error::TimedOut(_)) => {
                 let path = self.path.display();
                 Err(format!(
-                    "cannot use configuration: {path}: read timed out after {READ_TIMEOUT:?}; check whether the \
+                    "cannot load {path}: read timed out after {READ_TIMEOUT:?}; check whether the \
                      volume is stalled"
                 ))
             }
@@ -160,7 +160,7 @@ fn read(path: &Path) -> UserToml {
     let origin = path.display().to_string();
     match watched_file::read(path) {
         Ok(text) => Ok(text.map(|text| Source { origin, text })),
-        Err(error) => Err(format!("cannot use configuration: {origin}: {error}")),
+        Err(error) => Err(format!("cannot load {origin}: {error}")),
     }
 }
 

@@ -109,15 +109,15 @@ fn peer_service_must_select_pod() {
     for (spec, start) in [
         (
             json!({"clusterIP": "None", "selector": {name: "demo"}, "publishNotReadyAddresses": true}),
-            "Ok Service shop/demo: provides the peers",
+            "Ok Service shop/demo: provides the members",
         ),
         (
             json!({"clusterIP": "None", "selector": {name: "demo"}}),
-            "Ok Service shop/demo: provides the peers; a Pod has a DNS name only when ready",
+            "Ok Service shop/demo: provides the members; a Pod has a DNS name only when ready",
         ),
         (
             json!({"clusterIP": "None"}),
-            "Ok Service shop/demo: provides the peers; without a selector",
+            "Ok Service shop/demo: provides the members; without a selector",
         ),
         (
             json!({"clusterIP": "None", "selector": {name: "demos", "tier": "db"}}),
@@ -166,7 +166,7 @@ fn uses_endpoint_slices_if_service_is_unreadable() {
     assert_eq!(services(&[], None, &[]), Vec::<String>::new());
     assert_eq!(
         services(&[], Some(true), &[]),
-        ["Ok Service shop/demo: provides the peers"]
+        ["Ok Service shop/demo: provides the members"]
     );
     let messages = services(&[], Some(false), &[]);
     assert!(

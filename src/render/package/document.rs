@@ -84,7 +84,7 @@ impl fmt::Display for Position {
 /// An error in a configuration layer.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "cannot use configuration: {object}{}{}: {reason}",
+    "cannot load {object}{}{}: {reason}",
     .key.as_ref().map(|key| format!(", key {key}")).unwrap_or_default(),
     .position.map(|position| format!(", {position}")).unwrap_or_default()
 )]
@@ -341,11 +341,11 @@ mod tests {
         assert_eq!(layers, []);
         let all: Vec<_> = errors.iter().map(ToString::to_string).collect();
         for (error, start) in all.iter().zip([
-            "cannot use configuration: ConfigMap shop/demo, key a.toml, line 2, column 5: ",
-            "cannot use configuration: ConfigMap shop/demo, key b.json, line 2, column 1: ",
-            "cannot use configuration: ConfigMap shop/demo, key c.yaml, line 2, column ",
-            "cannot use configuration: ConfigMap shop/demo, key d.yaml: invalid UTF-8 at byte 0",
-            "cannot use configuration: ConfigMap shop/demo, key e.yaml: the document is a list",
+            "cannot load ConfigMap shop/demo, key a.toml, line 2, column 5: ",
+            "cannot load ConfigMap shop/demo, key b.json, line 2, column 1: ",
+            "cannot load ConfigMap shop/demo, key c.yaml, line 2, column ",
+            "cannot load ConfigMap shop/demo, key d.yaml: invalid UTF-8 at byte 0",
+            "cannot load ConfigMap shop/demo, key e.yaml: the document is a list",
         ]) {
             assert!(
                 error.starts_with(start),
@@ -386,7 +386,7 @@ mod tests {
         );
         assert!(
             all[0].starts_with(
-                "cannot use configuration: Secret shop/demo, key a.toml, line 1, column 11: malformed TOML"
+                "cannot load Secret shop/demo, key a.toml, line 1, column 11: malformed TOML"
             ),
             "{all:#?}"
         );
@@ -427,7 +427,7 @@ mod tests {
         assert_eq!(layer, None);
         assert_eq!(
             errors[0].to_string(),
-            "cannot use configuration: ConfigMap shop/demo, key logo: expected a document (.toml, .yaml, .json) \
+            "cannot load ConfigMap shop/demo, key logo: expected a document (.toml, .yaml, .json) \
              or a dotted key with a single-line value, found a file; also list the ConfigMap in the \
              kubesup.dev/templates annotation (to render the file into config/) or in kubesup.dev/files (to \
              write it unchanged)"
@@ -490,7 +490,7 @@ mod tests {
             assert_eq!(errors.len(), MAX_PROBLEMS + 1);
             assert_eq!(
                 errors[MAX_PROBLEMS].to_string(),
-                "cannot use configuration: ConfigMap shop/demo: 1950 more values are invalid"
+                "cannot load ConfigMap shop/demo: 1950 more values are invalid"
             );
         }
     }

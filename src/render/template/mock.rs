@@ -112,11 +112,11 @@ mod tests {
         let errors: Vec<String> = errors.iter().map(ToString::to_string).collect();
         assert_eq!(errors.len(), 3, "{errors:#?}");
         assert!(
-            errors[0].starts_with("cannot use configuration: it, line 1"),
+            errors[0].starts_with("cannot load it, line 1"),
             "{errors:#?}"
         );
         assert!(
-            errors[1].starts_with("cannot use configuration: it, line 2"),
+            errors[1].starts_with("cannot load it, line 2"),
             "{errors:#?}"
         );
         assert!(errors[2].contains("the document is a list"), "{errors:#?}");

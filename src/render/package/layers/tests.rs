@@ -123,7 +123,7 @@ fn variable_is_parsed_as_toml_then_json() {
     let error = push("{port").unwrap_err().to_string();
     assert!(
         error.starts_with(
-            "cannot use configuration: environment variable HAB_DEMO: the value is neither TOML (line 1"
+            "cannot load environment variable HAB_DEMO: the value is neither TOML (line 1"
         ) && error.contains("nor JSON (line 1"),
         "{error}"
     );
@@ -145,10 +145,10 @@ fn errors_from_all_layers_are_reported_together() {
     let all: Vec<_> = errors.iter().map(ToString::to_string).collect();
     assert_eq!(all.len(), 4, "{all:#?}");
     assert!(
-        all[0].starts_with("cannot use configuration: /package/default.toml, line 1, column 1: ")
+        all[0].starts_with("cannot load /package/default.toml, line 1, column 1: ")
     );
-    assert!(all[2].starts_with("cannot use configuration: ConfigMap shop/one, key port: "));
-    assert!(all[3].starts_with("cannot use configuration: ConfigMap shop/two, key a.b: "));
+    assert!(all[2].starts_with("cannot load ConfigMap shop/one, key port: "));
+    assert!(all[3].starts_with("cannot load ConfigMap shop/two, key a.b: "));
 }
 
 /// Builds a ConfigMap and a Secret with `count` documents each. Every document has a shared table and a unique table.
