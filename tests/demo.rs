@@ -82,7 +82,10 @@ fn demo_runs_locally_and_applies_config_map_edits() {
     wait_until(
         "the hook has exited",
         || kubesup.log() + &kubesup.output(),
-        |printed| printed.contains(" reconfigured the program\n") && printed.contains("Edited from demo-0"),
+        |printed| {
+            printed.contains(" reconfigured the program\n")
+                && printed.contains("Edited from demo-0")
+        },
     );
     assert_eq!(kubesup.main_pid(), pid);
 

@@ -24,8 +24,7 @@ struct IgnoredFlag {
     replacement: &'static str,
 }
 
-const RING: &str =
-    "kubesup discovers members through the EndpointSlices of the Pod's Service (kubesup.dev/service)";
+const RING: &str = "kubesup discovers members through the EndpointSlices of the Pod's Service (kubesup.dev/service)";
 const UPDATES: &str = "kubesup does not update packages in place, so roll out a new image";
 const CONTROL: &str =
     "kubesup has no control gateway, so edit the Pod's ConfigMaps and use the HTTP API";

@@ -40,10 +40,10 @@ pub(super) struct RunFlags {
     kubeconfig: Option<PathBuf>,
     #[command(flatten)]
     shared: SharedFlags,
-    /// Shorthand for --listen-http none
+    /// Disable the HTTP API (same as --listen-http none)
     #[arg(short = 'D', long, help_heading = settings::heading(Key::ListenHttp))]
     http_disable: bool,
-    /// Shorthand for --log-format json
+    /// Write logs as JSON (same as --log-format json)
     #[arg(long, conflicts_with = Key::LogFormat.name())]
     #[arg(help_heading = settings::heading(Key::LogFormat))]
     json_logging: bool,
@@ -78,7 +78,7 @@ pub(super) struct SharedFlags {
     /// Kustomization directory to use instead of a cluster. Built once, with kubectl kustomize
     #[arg(short, long, value_name = "DIR", help_heading = SOURCE)]
     kustomize: Vec<PathBuf>,
-    /// Recursive search for manifests in each -f directory
+    /// Search each -f directory recursively for manifests
     #[arg(short = 'R', long, requires = "filename", help_heading = SOURCE)]
     recursive: bool,
     #[arg(long, value_name = "[NAMESPACE/]NAME", help_heading = SOURCE)]

@@ -65,7 +65,7 @@ pub(in crate::commands) struct CheckFlags {
     // Other commands call this flag `--output`, which is a setting here.
     #[arg(short = 'o', long, value_parser = ["text", "json", "sarif"], default_value = "text")]
     format: String,
-    /// Errors and warnings only, without the settings and the passed checks
+    /// Print only errors and warnings, without the settings and the passed checks
     #[arg(short, long)]
     quiet: bool,
     #[command(flatten)]

@@ -46,10 +46,10 @@ Examples:
 #[derive(Args)]
 #[command(override_usage = USAGE, after_help = HELP)]
 pub(in crate::commands) struct ConfigFlags {
-    /// Current configuration of the running supervisor. Use --root to select the supervisor
+    /// Show the current configuration of the running supervisor. Use --root to select the supervisor
     #[arg(long)]
     live: bool,
-    /// Source of each value, with one value on each line
+    /// Show the source of each value, with one value on each line
     #[arg(long)]
     explain: bool,
     /// Output format. TOML cannot represent null values

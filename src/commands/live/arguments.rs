@@ -150,7 +150,7 @@ pub(in crate::commands) enum LiveCommand {
         ("Compare several Pods from outside the cluster", "kubesup status -n shop -l app=web"),
     ]))]
     Status {
-        /// Continuous output of the status after each change
+        /// Print the status again after each change
         #[arg(short, long)]
         watch: bool,
         #[command(flatten)]
@@ -162,7 +162,7 @@ pub(in crate::commands) enum LiveCommand {
         ("Merge the histories of all Pods of a Service", "kubesup history --service web"),
     ]))]
     History {
-        /// Continuous output of new entries, for the local supervisor only
+        /// Stream new entries, for the local supervisor only
         #[arg(short, long)]
         follow: bool,
         #[command(flatten)]
@@ -176,7 +176,7 @@ pub(in crate::commands) enum LiveCommand {
         &[("Run the health check now", "kubesup health --run")],
     ))]
     Health {
-        /// Immediate health check, which does not count toward the failure threshold
+        /// Run a health check now. The result does not count toward the failure threshold
         #[arg(long)]
         run: bool,
         #[command(flatten)]
@@ -188,7 +188,7 @@ pub(in crate::commands) enum LiveCommand {
         ("Print the output of the reconfigure hook", "kubesup logs --hook reconfigure"),
     ]))]
     Logs {
-        /// Continuous output of new lines
+        /// Stream new lines
         #[arg(short, long)]
         follow: bool,
         /// Hook whose output to print instead of the program's output
@@ -202,7 +202,7 @@ pub(in crate::commands) enum LiveCommand {
         ("Restart the program and wait up to two minutes", "kubesup restart --timeout 2m"),
     ]))]
     Restart {
-        /// Preview of the restart, with no effect on the program
+        /// Show the effect of a restart without restarting the program
         #[arg(long)]
         dry_run: bool,
         #[command(flatten)]

@@ -25,7 +25,7 @@ Examples:
 #[derive(Args)]
 #[command(after_help = HELP)]
 pub(in crate::commands) struct RbacFlags {
-    /// RBAC manifests even for Pods that use the shared "default" service account. Without this flag, kubesup
+    /// Print RBAC manifests even for Pods that use the shared "default" service account. Without this flag, kubesup
     /// rejects those Pods
     #[arg(long)]
     force: bool,

@@ -90,16 +90,16 @@ pub(in crate::commands) struct RenderFlags {
     /// JSON file whose top-level objects override the values that TEMPLATE reads
     #[arg(short, long, value_name = "FILE")]
     mock_data: Option<PathBuf>,
-    /// Copy of the rendered TEMPLATE on stdout
+    /// Also print the rendered TEMPLATE to stdout
     #[arg(short, long)]
     print: bool,
     /// Output directory
     #[arg(short, long, value_name = "DIR", default_value = "./results")]
     render_dir: PathBuf,
-    /// Dry run that reports errors but writes no files
+    /// Report errors without writing files
     #[arg(short, long)]
     no_render: bool,
-    /// No messages except errors
+    /// Suppress all messages except errors
     #[arg(short, long)]
     quiet: bool,
     #[command(flatten)]

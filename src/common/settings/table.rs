@@ -67,8 +67,8 @@ macro_rules! table {
                 "PEM file with CA certificates. If set, clients must present a certificate signed by one of \
                  these CAs. Requires --key and --certs";
             Name ["name" "NAME" Pod Unset("web")]
-                "Name of the supervised service. Defaults to the Pod's app.kubernetes.io/name label, then to the \
-                 name of the package, the Pod's owner or the Pod"
+                "Name of the supervised service [default: the Pod's app.kubernetes.io/name label, then the \
+                 name of the package, the Pod's owner or the Pod]"
                 { name: String = name_segment().unwrap_or_default() };
             Group ["group" "GROUP" Pod Is("default")]
                 "Group name. The service group is NAME.GROUP"
@@ -182,8 +182,8 @@ macro_rules! table {
                 + "With \"exit\", kubesup exits with the status of the main process, as a Job requires."
                 { on_exit: OnExit = one_of(&[("restart", OnExit::Restart), ("exit", OnExit::Exit)]).unwrap_or(OnExit::Restart) };
             ShutdownTimeout ["shutdown-timeout" "DURATION" Pod Unset("8s")]
-                "Time to wait for the main process to stop before sending SIGKILL. Defaults to the package's \
-                 shutdown timeout, or to the rest of the Pod's grace period"
+                "Time to wait for the main process to stop before sending SIGKILL [default: the package's \
+                 shutdown timeout, or the rest of the Pod's grace period]"
                 { shutdown_timeout: Option<Duration> = duration() };
             StopSignal ["stop-signal" "SIGNAL" Pod Unset("USR1")]
                 "Signal that stops the service, in addition to SIGTERM, SIGINT, SIGQUIT and the container's \
@@ -221,9 +221,9 @@ macro_rules! table {
                 + "With \"pipe\", kubesup retains the last lines of output."
                 { output: Output = one_of(&[("pipe", Output::Pipe), ("inherit", Output::Inherit)]).unwrap_or_default() };
             Stdin ["stdin" "MODE" Pod Unset("inherit")]
-                "Standard input of the program: \"inherit\" (kubesup's stdin) or \"null\" (no input)"
-                + "The default is \"inherit\" if output is \"inherit\", or if you use once with a command after \
-                 --. Otherwise, the default is \"null\". To attach a terminal, use tty. Hooks receive no input."
+                "Standard input of the program: \"inherit\" (kubesup's stdin) or \"null\" (no input) \
+                 [default: inherit with --output inherit or with --once and a command, otherwise null]"
+                + "To attach a terminal, use tty. Hooks receive no input."
                 { stdin: Option<Stdin> = one_of(&[("inherit", Stdin::Inherit), ("null", Stdin::Null)]) };
             LogFormat ["log-format" "FORMAT" Pod Is("plain")]
                 "Output format: \"plain\" (program output unmodified), \"habitat\" (prefixed lines) or \"json\""
@@ -232,8 +232,8 @@ macro_rules! table {
                 { log_format: LogFormat =
                     one_of(&[("plain", LogFormat::Plain), ("habitat", LogFormat::Habitat), ("json", LogFormat::Json)]).unwrap_or_default() };
             User ["user" "USER[:GROUP]" Pod Unset("nobody")]
-                "User and optional group that run the program and its hooks, as names or numeric IDs"
-                + "Defaults to the user that the package specifies, or to the user that runs kubesup."
+                "User and optional group that run the program and its hooks, as names or numeric IDs \
+                 [default: the user that the package specifies, or the user that runs kubesup]"
                 { user: Option<RunAs> = parsed(RunAs::parse) };
             HealthCheck ["health-check" "CHECK" Pod Unset("tcp://:5432")]
                 "Health check to use instead of the health-check hook: http://:PORT/PATH, tcp://:PORT or exec:COMMAND"

@@ -144,9 +144,7 @@ fn errors_from_all_layers_are_reported_together() {
     .unwrap_err();
     let all: Vec<_> = errors.iter().map(ToString::to_string).collect();
     assert_eq!(all.len(), 4, "{all:#?}");
-    assert!(
-        all[0].starts_with("cannot load /package/default.toml, line 1, column 1: ")
-    );
+    assert!(all[0].starts_with("cannot load /package/default.toml, line 1, column 1: "));
     assert!(all[2].starts_with("cannot load ConfigMap shop/one, key port: "));
     assert!(all[3].starts_with("cannot load ConfigMap shop/two, key a.b: "));
 }

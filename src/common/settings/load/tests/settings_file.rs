@@ -27,6 +27,8 @@ Each entry lists the ways in which you can set the setting. In order of increasi
 defaults, the `--config` file, the Pod's annotations, environment variables and flags.
 [config/kubesup.yaml](../../config/kubesup.yaml) is a complete settings file.
 
+In each entry, \"the annotation\" is the Pod annotation `kubesup.dev/NAME`, where `NAME` is the name of the setting.
+
 A duration requires a unit: `500ms`, `30s`, `5m` or `1h`. A size is a number of bytes with an optional `Ki`, `Mi` or
 `Gi` suffix. Annotation values are strings, so quote numbers and booleans in a manifest.
 
@@ -62,10 +64,16 @@ fn assert_generated(path: &str, generated: &str) {
 
 fn page_entry(key: Key) -> String {
     let (name, variable) = (key.name(), key.environment_name());
-    let description = wrap("", &format!("{}. {}", key.help(), key.more_help()));
+    // The help text ends with the default if kubesup computes it.
+    let (summary, computed) = key
+        .help()
+        .strip_suffix(']')
+        .and_then(|help| help.rsplit_once(" [default: "))
+        .unwrap_or((key.help(), "not set"));
+    let description = wrap("", &format!("{summary}. {}", key.more_help()));
     let (default, example) = match key.default_or_example() {
         KeyDefault::Is(text) => (format!("`{text}`"), text),
-        KeyDefault::Unset(example) => ("not set".to_owned(), example),
+        KeyDefault::Unset(example) => (computed.to_owned(), example),
     };
     let (sources, example) = match key.scope() {
         KeyScope::Local => (
