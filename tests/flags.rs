@@ -77,7 +77,7 @@ fn each_ignored_habitat_flag_warns_once() {
         assert_eq!(log.matches(&warning).count(), 1, "{flag}:\n{log}");
     }
     assert!(
-        log.contains("discovers peers through the EndpointSlices of the Pod's Service"),
+        log.contains("discovers members through the EndpointSlices of the Pod's Service"),
         "{log}"
     );
     let item: serde_json::Value =

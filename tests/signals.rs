@@ -337,7 +337,7 @@ fn signals_are_rewritten_swapped_and_dropped() {
     wait_until(
         "SIGINT is dropped",
         || kubesup.log(),
-        |log| log.contains("ignoring SIGTERM because of rewrite-signal"),
+        |log| log.contains("ignoring SIGINT because of rewrite-signal"),
     );
     kubesup.signal(15);
     assert_eq!(kubesup.wait_exit(), 0);

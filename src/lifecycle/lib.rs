@@ -356,7 +356,7 @@ impl fmt::Display for Notice {
             Notice::Drained(Drained::Gone) => write!(f, "this Pod's endpoints were removed"),
             Notice::Remaining { remaining, grace } => write!(
                 f,
-                "waiting up to {grace:.1?} for remaining processes to exit: {remaining}"
+                "waiting for remaining processes to exit, for up to {grace:.1?}: {remaining}"
             ),
             Notice::Daemonized(remaining) => write!(f, "run hook {}", daemonized(remaining)),
             Notice::ExitedCleanly => write!(f, "run hook {EXITED_CLEANLY}"),

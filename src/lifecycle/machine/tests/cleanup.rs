@@ -92,7 +92,7 @@ fn restart_waits_for_all_descendants() {
     assert_eq!(report_remaining(&mut life), [""; 0]);
     assert_eq!(
         logged(&life),
-        "waiting up to 29.5s for remaining processes to exit: 2 processes: 7 (worker) and others"
+        "waiting for remaining processes to exit, for up to 29.5s: 2 processes: 7 (worker) and others"
     );
     assert_eq!(life.feed(Event::CleanedUp), ["start run"]);
 }
