@@ -121,7 +121,7 @@ fn peer_service_must_select_pod() {
         ),
         (
             json!({"clusterIP": "None", "selector": {name: "demos", "tier": "db"}}),
-            "Error Service shop/demo: the selector does not match this Pod, so peers cannot discover the Pod; \
+            "Error Service shop/demo: the selector does not match this Pod, so other members cannot discover the Pod; \
              missing labels: app.kubernetes.io/name: demos, tier: db",
         ),
         (
