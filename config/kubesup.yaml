@@ -18,8 +18,9 @@
 # $XDG_RUNTIME_DIR/kubesup, or ./.kubesup if that variable is not set. Not available as an annotation.
 root: /kubesup
 
-# TOML file that overrides configuration values from the environment [default: ROOT/user/NAME/config/user.toml]. kubesup
-# watches the file, so you can create, edit or delete it at any time. Not available as an annotation.
+# TOML file with configuration values that override default.toml and environment variables [default:
+# ROOT/user/NAME/config/user.toml]. kubesup watches the file, so you can create, edit or delete it at any time. Not
+# available as an annotation.
 # user-toml: /config/user.toml
 
 # Cache directory for starting without the API server, or "none" to disable [default: ROOT/cache]. The cache contains
@@ -58,8 +59,8 @@ listen-http: "[::]:9631"
 # and --certs. Not available as an annotation.
 # ca-certs: /tls/ca.crt
 
-# Service name. Defaults to the Pod's app.kubernetes.io/name label, then to the name of the package, the Pod's owner or
-# the Pod.
+# Name of the supervised service [default: the Pod's app.kubernetes.io/name label, then the name of the package, the
+# Pod's owner or the Pod].
 # name: web
 
 # Group name. The service group is NAME.GROUP.
@@ -71,23 +72,26 @@ group: default
 # Group topology: "standalone" or "leader". With "leader", the members of the group use a Lease to elect a leader.
 topology: standalone
 
-# Whether the first start waits for binds: "strict" (wait) or "relaxed" (do not wait). With "strict", kubesup starts the
-# program only after all binds are satisfied.
+# Whether the first start waits for the Services in the bind setting: "strict" (wait) or "relaxed" (do not wait). With
+# "strict", kubesup starts the program only after all binds are satisfied.
 binding-mode: strict
 
-# Services that the program depends on, as a comma-separated list of NAME:[NAMESPACE/]SERVICE[.GROUP].
+# Services that the program depends on, as a comma-separated list of NAME:[NAMESPACE/]SERVICE[.GROUP]. Templates read
+# the endpoints of each Service from bind.NAME.
 # bind: db:postgres
 
 # Kubernetes Service whose endpoints are the members of the group [default: the Pod's spec.subdomain]. Without a
 # Service, this Pod is the only member.
 # service: web
 
-# ConfigMaps with configuration values, in order of increasing precedence. NAME? is optional, and label:KEY=VALUE
-# selects by label. Not available as a flag or environment variable. Changes to the annotation apply while kubesup runs.
+# ConfigMaps with configuration values, in order of increasing precedence. A trailing ? marks a ConfigMap as optional,
+# and label:KEY=VALUE selects ConfigMaps by label. Not available as a flag or environment variable. Changes to the
+# annotation apply while kubesup runs.
 # config: web-config,web-local?
 
-# Secrets with configuration values, in order of increasing precedence. Secrets override ConfigMaps. NAME? is optional.
-# Not available as a flag or environment variable. Changes to the annotation apply while kubesup runs.
+# Secrets with configuration values, in order of increasing precedence. Secrets override ConfigMaps. A trailing ? marks
+# a Secret as optional. Not available as a flag or environment variable. Changes to the annotation apply while kubesup
+# runs.
 # secrets: web-passwords
 
 # ConfigMaps whose keys add or replace hooks. Not available as a flag or environment variable. Changes to the annotation
@@ -98,8 +102,8 @@ binding-mode: strict
 # available as a flag or environment variable. Changes to the annotation apply while kubesup runs.
 # templates: web-templates
 
-# ConfigMaps (NAME) or Secrets (secret/NAME) whose keys are written unchanged to files/. NAME? is optional. Not
-# available as a flag or environment variable. Changes to the annotation apply while kubesup runs.
+# ConfigMaps (NAME) or Secrets (secret/NAME) whose keys are written unchanged to files/. A trailing ? marks an object as
+# optional. Not available as a flag or environment variable. Changes to the annotation apply while kubesup runs.
 # files: secret/web-tls
 
 # ConfigMaps (NAME) or Secrets (secret/NAME) whose keys become environment variables. PREFIX_=NAME adds a prefix, and
@@ -165,11 +169,11 @@ restart-budget: 5/5m
 # process, as a Job requires.
 on-exit: restart
 
-# Time to wait for the main process to stop before sending SIGKILL. Defaults to the package's shutdown timeout, or to
-# the rest of the Pod's grace period.
+# Time to wait for the main process to stop before sending SIGKILL [default: the package's shutdown timeout, or the rest
+# of the Pod's grace period].
 # shutdown-timeout: 8s
 
-# Additional signal that stops the service. SIGTERM, SIGINT, SIGQUIT and the container's stop signal always do.
+# Signal that stops the service, in addition to SIGTERM, SIGINT, SIGQUIT and the container's stop signal.
 # stop-signal: USR1
 
 # Map the program's exit codes to other exit codes, such as 143=0. A code without =CODE maps to 0.
@@ -199,25 +203,25 @@ tty: false
 # and stderr). With "pipe", kubesup retains the last lines of output.
 output: pipe
 
-# Standard input of the program: "inherit" (kubesup's stdin) or "null" (no input). The default is "inherit" if output is
-# "inherit", or if you use once with a command after --. Otherwise, the default is "null". To attach a terminal, use
-# tty. Hooks receive no input.
+# Standard input of the program: "inherit" (kubesup's stdin) or "null" (no input) [default: inherit with --output
+# inherit or with --once and a command, otherwise null]. To attach a terminal, use tty. Hooks receive no input.
 # stdin: inherit
 
 # Output format: "plain" (program output unmodified), "habitat" (prefixed lines) or "json". With "plain", hook output is
 # prefixed with the hook's name. With "json", every line is a JSON object, including kubesup's own logs.
 log-format: plain
 
-# User and optional group that run the program and its hooks, as names or numeric IDs. Defaults to the user that the
-# package specifies, or to the user that runs kubesup.
+# User and optional group that run the program and its hooks, as names or numeric IDs [default: the user that the
+# package specifies, or the user that runs kubesup].
 # user: nobody
 
 # Health check to use instead of the health-check hook: http://:PORT/PATH, tcp://:PORT or exec:COMMAND. An HTTP status
 # from 200 to 399 indicates success. For exec:, the exit status has the same meaning as for the hook.
 # health-check: tcp://:5432
 
-# Number of consecutive failed health checks that triggers the on-health-failure action. A check in the health-check
-# setting reports WARNING until this threshold, and then CRITICAL. Results of the hook are reported immediately.
+# Number of consecutive failed health checks that triggers the on-health-failure action. With the health-check setting,
+# failures report WARNING until they reach the threshold, and then CRITICAL. With the health-check hook, kubesup reports
+# each result immediately.
 health-check-threshold: 3
 
 # Delay between the start of the program and the first health check.
@@ -252,7 +256,7 @@ renew-period: 5s
 # Interval between retries of a failed Lease renewal, and the timeout for each attempt.
 retry-period: 2s
 
-# Time allowed for demoting the program before kubesup kills it.
+# Time allowed for reconfiguring the leader as a follower before kubesup kills the program.
 demotion-timeout: 3s
 
 # Allowance for process pauses, kill latency and clock drift within one lease duration.
@@ -267,7 +271,7 @@ on-lost-lease: demote
 role-label: false
 
 # Record Kubernetes Events on this Pod. Set to false if the Pod has no permission to create Events, to avoid a rejected
-# request at each startup. An annotation cannot disable Events while kubesup cannot read the Pod's annotations.
+# request at each startup. The annotation takes effect only after kubesup has read the Pod.
 events: true
 
 # Time to wait for further changes before applying a change.
@@ -276,7 +280,8 @@ debounce: 50ms
 # Maximum time that debouncing can delay a change.
 debounce-max: 500ms
 
-# Maximum time to wait for all ConfigMaps and Secrets with a kubesup.dev/change-set annotation to have the same value.
+# Maximum time to wait until the kubesup.dev/change-set annotations of the Pod's ConfigMaps and Secrets have the same
+# value.
 change-set-timeout: 60s
 
 # Treat undefined values in templates as errors. By default, an undefined value renders as an empty string, as in
