@@ -196,7 +196,7 @@ fn immediate_exit_is_startup_failure_with_output() {
         .start();
     assert_eq!(kubesup.wait_exit(), 3);
     let log = kubesup.log();
-    assert!(log.contains(": failed to start"), "{log}");
+    assert!(log.contains(" (failed to start) last_line="), "{log}");
     assert!(log.contains("cannot open the data"), "{log}");
 }
 

@@ -91,7 +91,11 @@ fn control_requests_run_and_record_their_cause() {
     kubesup.wait_printed("begun\n");
     let pid = kubesup.main_pid();
 
-    assert_outcome(&kubesup.run_subcommand(&["signal", "USR1"]), 0, "done");
+    assert_outcome(
+        &kubesup.run_subcommand(&["signal", "USR1"]),
+        0,
+        "signaled the program",
+    );
     wait_until(
         "the program receives the signal",
         || kubesup.output(),
@@ -99,7 +103,11 @@ fn control_requests_run_and_record_their_cause() {
     );
     assert_outcome(&kubesup.run_subcommand(&["logs"]), 0, "begun\ndumped\n");
 
-    assert_outcome(&kubesup.run_subcommand(&["reconfigure"]), 0, "done");
+    assert_outcome(
+        &kubesup.run_subcommand(&["reconfigure"]),
+        0,
+        "reloaded the program",
+    );
     assert!(kubesup.read("var/reconfigured").contains("greeting"));
     assert_eq!(kubesup.main_pid(), pid);
 
@@ -112,7 +120,7 @@ fn control_requests_run_and_record_their_cause() {
     assert_outcome(
         &kubesup.run_subcommand(&["restart"]),
         0,
-        "done, main process PID is ",
+        "restarted the program (pid ",
     );
     assert_ne!(kubesup.main_pid(), pid);
 
@@ -220,7 +228,11 @@ fn history_follow_streams_until_supervisor_exits() {
                 Err(text)
             }
         });
-        assert_outcome(&kubesup.run_subcommand(&["signal", "CONT"]), 0, "done");
+        assert_outcome(
+            &kubesup.run_subcommand(&["signal", "CONT"]),
+            0,
+            "signaled the program",
+        );
         kubesup.signal(15);
         following.join().expect("the command exits")
     });

@@ -50,7 +50,7 @@ const CLUSTER: &[Mistake] = &[
             ..Setup::GOOD
         }),
         cause: "/dmeo does not exist",
-        suggestion: "create it, or write dmeo? in the annotation kubesup.dev/config to make it optional",
+        suggestion: "create it, or write \"dmeo?\" in the annotation kubesup.dev/config to make it optional",
         channels: WAITING,
         code: None,
     },
@@ -105,7 +105,7 @@ const CLUSTER: &[Mistake] = &[
             ..Setup::GOOD
         }),
         cause: "unknown annotation kubesup.dev/confg",
-        suggestion: "did you mean config?",
+        suggestion: "did you mean kubesup.dev/config?",
         channels: &[Log, Event("InputIgnored")],
         code: None,
     },

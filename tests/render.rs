@@ -461,7 +461,7 @@ fn missing_objects_and_unknown_annotations_are_reported() {
     assert_eq!(outcome.code, Some(0), "{}", outcome.log);
     assert!(
         outcome.log.contains(
-            "warning: Pod default/demo-0: unknown annotation kubesup.dev/gruop; did you mean group?"
+            "warning: Pod default/demo-0: unknown annotation kubesup.dev/gruop; did you mean kubesup.dev/group?"
         ),
         "{}",
         outcome.log

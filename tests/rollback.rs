@@ -82,7 +82,7 @@ fn crash_after_failed_reload_restarts_with_applied_revision() {
     signal_process(i32::try_from(pid).expect("a pid"), KILL);
     kubesup.wait_printed("greeting=old\ngreeting=old\n");
     kubesup.wait_ready();
-    wait_for_warning(&namespace, "was not applied when the program exited");
+    wait_for_warning(&namespace, "the program exited before applying revision");
     let pid = kubesup.main_pid();
     // kubesup retries the latest revision, and the reload fails again.
     wait_until(

@@ -111,7 +111,7 @@ fn unknown_settings_only_cause_warnings() {
     kubesup.wait_ready();
     let log = kubesup.log();
     for warning in [
-        "unknown annotation kubesup.dev/gruop; did you mean group?",
+        "unknown annotation kubesup.dev/gruop; did you mean kubesup.dev/group?",
         "unknown environment variable KUBESUP_TOPOLGY; did you mean KUBESUP_TOPOLOGY?",
     ] {
         let line = log.lines().find(|line| line.contains(warning));

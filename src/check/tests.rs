@@ -214,7 +214,7 @@ fn jobs_skip_service_and_probe_warnings() {
 #[test]
 fn misspelled_annotations_variables_and_gates_are_errors() {
     for (annotation, text) in [
-        ("kubesup.dev/confg", "did you mean config?"),
+        ("kubesup.dev/confg", "did you mean kubesup.dev/config?"),
         ("dmo.kubesup.dev/config", "did you mean demo?"),
     ] {
         let pod = with("/metadata/annotations", json!({annotation: "x"}));

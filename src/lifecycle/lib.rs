@@ -337,7 +337,7 @@ impl fmt::Display for Notice {
                 ..
             } => write!(
                 f,
-                "run hook {} after {duration:.1?}: failed to start",
+                "run hook {} after {duration:.1?} (failed to start)",
                 cause.with_code(*code)
             ),
             Notice::Unhealthy { failures } => {

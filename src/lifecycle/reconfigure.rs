@@ -72,6 +72,11 @@ impl Reconfigure {
         self.attempts = 0;
     }
 
+    /// Returns the error of the last attempt while the hook is failing.
+    pub(super) fn error(&self) -> Option<&str> {
+        self.last.as_deref()
+    }
+
     /// Returns the message for `/readyz?verbose` while the hook is failing.
     pub(super) fn failure(&self) -> Option<String> {
         let message = self.last.as_ref()?;

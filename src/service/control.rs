@@ -19,10 +19,13 @@ const SUPERSEDED: &str = "superseded by a newer change; see kubesup history";
 /// The pending control requests.
 #[derive(Debug, Default)]
 pub(super) struct PendingRequests {
-    /// The ID of the request that the lifecycle is handling.
-    in_flight: Option<u64>,
-    waiting: Vec<(u64, WaitTarget)>,
+    /// The request that the lifecycle is handling.
+    in_flight: Option<Pending>,
+    waiting: Vec<(Pending, WaitTarget)>,
 }
+
+/// A request and its ID.
+type Pending = (u64, ControlRequest);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum WaitTarget {
@@ -31,14 +34,14 @@ enum WaitTarget {
 }
 
 impl PendingRequests {
-    /// Removes the requests that wait for `target` and returns their IDs.
-    fn take(&mut self, target: WaitTarget) -> Vec<u64> {
+    /// Removes the requests that wait for `target` and returns them.
+    fn take(&mut self, target: WaitTarget) -> Vec<Pending> {
         let (done, waiting) = std::mem::take(&mut self.waiting)
             .into_iter()
             .partition(|(_, other)| *other == target);
         self.waiting = waiting;
-        let done: Vec<(u64, WaitTarget)> = done;
-        done.into_iter().map(|(number, _)| number).collect()
+        let done: Vec<(Pending, WaitTarget)> = done;
+        done.into_iter().map(|(pending, _)| pending).collect()
     }
 }
 
@@ -49,7 +52,14 @@ impl Service {
         request: ControlRequest,
         clocks: Clocks,
     ) {
-        self.log(LogRecord::info(format!("requested by {request}")));
+        let action = match request {
+            ControlRequest::Restart => "restart the program",
+            ControlRequest::Reconfigure => "reload the program",
+            ControlRequest::Signal(_) => "signal the program",
+            ControlRequest::HealthCheck => "run the health check",
+        };
+        let line = LogRecord::info(format!("received a request to {action}"));
+        self.log(line.with("command", request.to_string()));
         let begins = matches!(
             request,
             ControlRequest::Restart | ControlRequest::Reconfigure
@@ -69,10 +79,10 @@ impl Service {
                 ControlResponse::new(ControlOutcome::Refused, reason),
             );
         }
-        self.control.in_flight = Some(number);
+        self.control.in_flight = Some((number, request));
         self.feed(Event::Control(request), clocks);
         // A finished lifecycle ignores events.
-        if let Some(number) = self.control.in_flight.take() {
+        if let Some((number, _)) = self.control.in_flight.take() {
             self.answer(
                 number,
                 ControlResponse::new(ControlOutcome::Refused, SHUTTING_DOWN),
@@ -119,14 +129,14 @@ impl Service {
     }
 
     fn taken(&mut self, taken: ControlAck) {
-        let Some(number) = self.control.in_flight.take() else {
+        let Some((number, request)) = self.control.in_flight.take() else {
             return;
         };
         let target = match taken {
             ControlAck::Decision(id) => WaitTarget::Decision(id),
             ControlAck::Check => WaitTarget::Check,
             ControlAck::Done => {
-                return self.answer(number, ControlResponse::new(ControlOutcome::Done, "done"));
+                return self.answer(number, self.done(request));
             }
             ControlAck::Rejected(reason) => {
                 return self.answer(
@@ -135,14 +145,19 @@ impl Service {
                 );
             }
         };
-        self.control.waiting.push((number, target));
+        self.control.waiting.push(((number, request), target));
     }
 
     fn concluded(&mut self, concluded: &DecisionUpdate) {
         let message = || concluded.message.clone().unwrap_or_default();
         let answer = match concluded.state {
             DecisionState::Degraded => return,
-            DecisionState::Done => ControlResponse::new(ControlOutcome::Done, self.done()),
+            DecisionState::Done => {
+                for (number, request) in self.control.take(WaitTarget::Decision(concluded.id)) {
+                    self.answer(number, self.done(request));
+                }
+                return;
+            }
             DecisionState::Failed => ControlResponse::new(ControlOutcome::Failed, message()),
             DecisionState::Superseded => {
                 ControlResponse::new(ControlOutcome::Superseded, SUPERSEDED)
@@ -151,15 +166,23 @@ impl Service {
         self.respond_all(WaitTarget::Decision(concluded.id), &answer);
     }
 
-    fn done(&self) -> String {
-        match self.lifecycle.status().pid {
-            Some(pid) => format!("done, main process PID is {pid}"),
-            None => "done".to_owned(),
-        }
+    /// Returns the response to a request that succeeded.
+    fn done(&self, request: ControlRequest) -> ControlResponse {
+        let action = match request {
+            ControlRequest::Restart => "restarted the program",
+            ControlRequest::Reconfigure => "reloaded the program",
+            ControlRequest::Signal(_) => "signaled the program",
+            ControlRequest::HealthCheck => "ran the health check",
+        };
+        let message = match self.lifecycle.status().pid {
+            Some(pid) => format!("{action} (pid {pid})"),
+            None => action.to_owned(),
+        };
+        ControlResponse::new(ControlOutcome::Done, message)
     }
 
     fn respond_all(&mut self, target: WaitTarget, answer: &ControlResponse) {
-        for number in self.control.take(target) {
+        for (number, _) in self.control.take(target) {
             self.answer(number, answer.clone());
         }
     }
@@ -210,7 +233,12 @@ mod tests {
         assert_eq!(change.cause, "requested by kubesup restart");
         assert_eq!(change.action, Decision::Restart);
         assert_eq!(change.result.state, State::Applied);
-        assert_eq!(shell.logged("requested by kubesup restart").len(), 2);
+        assert_eq!(
+            shell
+                .logged("received a request to restart the program")
+                .len(),
+            2
+        );
     }
 
     #[test]

@@ -224,7 +224,11 @@ fn line(notice: &Notice, ended: Option<&Ended>) -> LogRecord {
                 _ => line,
             };
             let advice = advice(&last_line);
-            let line = line.with("last_line", last_line);
+            let line = if last_line.is_empty() {
+                line
+            } else {
+                line.with("last_line", last_line)
+            };
             match advice {
                 Some(advice) => line.with("hint", advice),
                 None => line,

@@ -303,7 +303,7 @@ impl Service {
             self.current.service(),
             &self.rollback.applied,
             &self.revisions.latest,
-            self.lifecycle.status().reconfigure_failure,
+            self.lifecycle.reconfigure_error(),
         ) else {
             return;
         };
@@ -321,7 +321,8 @@ impl Service {
             return;
         };
         let line = format!(
-            "cannot reload revision {failed}, using revision {target} to apply the cluster state: {error}"
+            "rolling back to revision {target} to apply the cluster state, because revision {failed} failed to \
+             reload: {error}"
         );
         let line = truncate::line(&printable::line(&line));
         self.log(LogRecord::warn(line.clone()));
@@ -359,8 +360,8 @@ impl Service {
         let (failed, before) = (&given.id, back.to.id());
         let line = match back.retry {
             RetryPolicy::WhenUp => format!(
-                "revision {failed} was not applied when the program exited ({notice}): restarting with revision \
-                 {before}, and applying the latest revision once the program is up"
+                "the program exited before applying revision {failed}: {notice}; restarting with revision {before}, \
+                 then applying the latest revision"
             ),
             RetryPolicy::Never => format!(
                 "revision {failed} failed: {notice}; rolling back to revision {before} until a newer revision arrives"

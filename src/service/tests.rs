@@ -392,7 +392,7 @@ fn missing_object_is_reported_until_created() {
     shell.see_pod(json!({}));
     shell.delete_config();
     shell.advance(3 * S);
-    let missing = "ConfigMap shop/c does not exist; create it, or write c? in the annotation kubesup.dev/config to make it optional";
+    let missing = "ConfigMap shop/c does not exist; create it, or write \"c?\" in the annotation kubesup.dev/config to make it optional";
     assert_eq!(
         shell.logged("cannot start yet"),
         [format!("cannot start yet: {missing}")]

@@ -297,7 +297,9 @@ pub fn layer(pod: &Pod, own: &LocalPod, lower: &[Layer]) -> (Layer, Vec<String>)
                 )),
                 None => {
                     let known = Key::ALL.iter().filter(|key| key.scope() != KeyScope::Local).map(|key| key.name());
-                    let hint = keys::hint(name, known);
+                    let hint = keys::did_you_mean(name, known)
+                        .map(|name| format!("; did you mean {prefix}{name}?"))
+                        .unwrap_or_default();
                     warnings.push(format!("Pod {pod_name}: unknown annotation {annotation}{hint}"));
                 }
             }
@@ -490,7 +492,9 @@ mod tests {
         );
         assert_eq!(warnings.len(), 2, "{warnings:#?}");
         assert!(
-            warnings[0].ends_with("unknown annotation kubesup.dev/confg; did you mean config?"),
+            warnings[0].ends_with(
+                "unknown annotation kubesup.dev/confg; did you mean kubesup.dev/config?"
+            ),
             "{warnings:#?}"
         );
     }

@@ -60,6 +60,11 @@ impl Lifecycle {
         rendered.is_some_and(|rendered| self.action_for(rendered) == Action::Reconfigure)
     }
 
+    /// Returns the error of the last reload attempt while the reload is failing.
+    pub fn reconfigure_error(&self) -> Option<&str> {
+        self.reconfigure.error()
+    }
+
     /// Returns whether the next failure exhausts the restart budget.
     pub fn is_last_chance(&self, now: Now) -> bool {
         self.restarts

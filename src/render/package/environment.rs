@@ -164,8 +164,8 @@ fn validate<'a>(name: &str, value: Option<&'a Blob>) -> Result<&'a Blob, String>
     let alternative = "select only other keys with kubesup.dev/env: NAME=OBJECT/KEY";
     let Some(value) = value else {
         return Err(format!(
-            "the key does not exist, but {name} requires it; add the key, or append ? in kubesup.dev/env to make \
-             it optional"
+            "the key does not exist, but variable {name} requires it; add the key, or append \"?\" to the entry in \
+             kubesup.dev/env to make it optional"
         ));
     };
     if value.contains(&0) {
@@ -244,7 +244,7 @@ mod tests {
             .map(ToString::to_string)
             .collect();
         let parts = [
-            "Secret shop/env, key GONE: the key does not exist, but GONE requires it",
+            "Secret shop/env, key GONE: the key does not exist, but variable GONE requires it",
             "Secret shop/env, key MORE: the variable has 131073 bytes",
             "Secret shop/env, key NUL: the value contains a NUL byte",
         ];

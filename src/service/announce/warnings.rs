@@ -100,7 +100,7 @@ mod tests {
 
     #[test]
     fn ignored_annotation_is_reported_once() {
-        let typo = "unknown annotation kubesup.dev/confg; did you mean config?";
+        let typo = "unknown annotation kubesup.dev/confg; did you mean kubesup.dev/config?";
         let view = kubesup_state::ObservedState {
             warnings: vec![typo.to_owned()],
             ..Default::default()

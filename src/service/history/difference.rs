@@ -184,18 +184,21 @@ impl Collector {
         if std::ptr::eq(old, new) {
             return;
         }
+        let mut add = |hostname: &str, change| {
+            self.add(object, Some(&format!("endpoint {hostname}")), change);
+        };
         for (id, member) in new {
             match old.get(id) {
-                None => self.add(object, Some(member.names.unpack().hostname), Kind::Added),
+                None => add(member.names.unpack().hostname, Kind::Added),
                 Some(known) if known != member => {
-                    self.add(object, Some(member.names.unpack().hostname), Kind::Changed);
+                    add(member.names.unpack().hostname, Kind::Changed);
                 }
                 Some(_) => {}
             }
         }
         for (id, member) in old {
             if !new.contains_key(id) {
-                self.add(object, Some(member.names.unpack().hostname), Kind::Removed);
+                add(member.names.unpack().hostname, Kind::Removed);
             }
         }
     }

@@ -38,7 +38,10 @@ fn exit_after_failed_reload_rolls_back_then_retries() {
     shell.end(Hook::Run, 137);
     assert_eq!(shell.disk[APP], "a leads=false");
     let rejections = shell.service.snapshot().rejections.concat();
-    assert!(rejections.contains("was not applied"), "{rejections}");
+    assert!(
+        rejections.contains("the program exited before applying revision"),
+        "{rejections}"
+    );
     assert_eq!(starts(&shell), 1, "waits for the backoff");
     shell.advance(S);
     assert_eq!(starts(&shell), 2);

@@ -76,10 +76,13 @@ impl Store {
         let display_name = self.object_display_name(kind, name);
         let watched = self.watched(kind, name);
         match watched.and_then(|watched| watched.present) {
-            None => problems.push(self.with_watch_error(&watch_of(kind, name), format!("{display_name} has not been read yet"))),
+            None => problems.push(self.with_watch_error(
+                &watch_of(kind, name),
+                format!("{display_name} has not been read yet"),
+            )),
             Some(false) if !object.optional => problems.push(format!(
-                "{display_name} does not exist; create it, or write {name}? in the annotation kubesup.dev/{annotation} \
-                 to make it optional"
+                "{display_name} does not exist; create it, or write \"{name}?\" in the annotation \
+                 kubesup.dev/{annotation} to make it optional"
             )),
             Some(false) => return None,
             Some(true) => {}

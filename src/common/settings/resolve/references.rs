@@ -48,7 +48,7 @@ impl Reader<'_> {
         let mut files: Vec<FilesRef> = Vec::new();
         for item in items(&text) {
             match service_files(item) {
-                Err(reason) => self.problem(key, format!("{item:?}: {reason}")),
+                Err(reason) => self.problem(key, with_item(item, reason)),
                 Ok(new) if files.iter().any(|other| is_same(other, &new)) => {
                     self.problem(key, format!("duplicate reference {item:?}"));
                 }
@@ -63,7 +63,7 @@ impl Reader<'_> {
         let mut env: Vec<EnvRef> = Vec::new();
         for item in items(&text) {
             match EnvRef::parse(item) {
-                Err(reason) => self.problem(key, format!("{item:?}: {reason}")),
+                Err(reason) => self.problem(key, with_item(item, reason)),
                 Ok(new) if env.contains(&new) => {
                     self.problem(key, format!("duplicate reference {item:?}"));
                 }
@@ -101,7 +101,7 @@ impl Reader<'_> {
                     .any(|other| other.selector == new.selector && other.directory == new.directory)
             };
             match object(item, takes) {
-                Err(reason) => self.problem(key, format!("{item:?}: {reason}")),
+                Err(reason) => self.problem(key, with_item(item, reason)),
                 Ok(new) if is_duplicate(&new) => {
                     self.problem(key, format!("duplicate reference {item:?}"));
                 }
@@ -115,6 +115,16 @@ impl Reader<'_> {
 fn items(text: &str) -> impl Iterator<Item = &str> {
     let items = text.split(',').map(str::trim);
     items.filter(|item| !item.is_empty())
+}
+
+/// Prefixes `reason` with the invalid item, unless `reason` already quotes it.
+fn with_item(item: &str, reason: String) -> String {
+    let quoted = format!("{item:?}");
+    if reason.contains(&quoted) {
+        reason
+    } else {
+        format!("{quoted}: {reason}")
+    }
 }
 
 fn is_same(one: &FilesRef, other: &FilesRef) -> bool {
