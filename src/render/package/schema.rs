@@ -498,6 +498,49 @@ mod tests {
         );
     }
 
+    /// The test only estimates the cost, because validation would not finish.
+    #[test]
+    fn work_limit_applies_to_every_reference_syntax() {
+        let doubling = |reference: &str| {
+            let twice = json!({"allOf": [{"$ref": reference}, {"$ref": reference}]});
+            json!({"$id": "https://example.com/s", "$ref": reference,
+                "$defs": {"n": {"$anchor": "n", "properties": {"a": twice}}}})
+        };
+        let deep = (0..40).fold(json!(1), |inner, _| json!({"a": inner}));
+        let embedded = json!({"$defs": {"n": {}, "s": doubling("#/$defs/n")}, "$ref": "https://example.com/s"});
+        let references = [
+            "#/%24defs/n",
+            "#/$defs/%6E",
+            "#n",
+            "https://example.com/s#/$defs/n",
+            "https://example.com/s#n",
+        ];
+        for value in references.map(doubling).into_iter().chain([embedded]) {
+            assert!(schema(&value).is_ok(), "{value}");
+            assert!(cost::estimate(&value, &deep) > cost::MAX_STEPS, "{value}");
+        }
+    }
+
+    #[test]
+    fn reference_with_unknown_cost_is_rejected() {
+        let value =
+            json!({"$id": "https://example.com/s", "$defs": {"n": {}}, "$ref": "x/../s#/$defs/n"});
+        let error = schema(&value).expect_err("unresolved").to_string();
+        assert!(error.contains("cannot resolve the reference"), "{error}");
+    }
+
+    #[test]
+    fn anchors_of_older_drafts_resolve() {
+        for (draft, id) in [("04", "id"), ("07", "$id")] {
+            let value = json!({
+                "$schema": format!("http://json-schema.org/draft-{draft}/schema#"),
+                "definitions": {"n": {id: "#n", "type": "string"}},
+                "properties": {"a": {"$ref": "#n"}},
+            });
+            assert_eq!(checked(&value, "a = 1").len(), 1, "{value}");
+        }
+    }
+
     #[test]
     fn large_configuration_reports_only_first_violation() {
         let schema = json!({"properties": {"l": {"items": {"anyOf": [{"type": "string"}, {"type": "boolean"}]}}}});

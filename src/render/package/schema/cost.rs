@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 
+use percent_encoding::percent_decode_str;
 use serde_json::{Map, Value};
 
 /// The maximum size of `config.schema.json` in bytes.
@@ -42,7 +43,7 @@ const PATTERN_COST: u64 = 100;
 /// Not a limit: this is a cost factor.
 const PATTERN_BYTES_PER_STEP: usize = 64;
 
-/// Returns an error message if the schema exceeds a limit.
+/// Returns an error message if the schema exceeds a limit, or has a reference whose cost is unknown.
 pub(super) fn check_limits(text: &str, schema: &Value) -> Option<String> {
     if text.len() > MAX_SCHEMA_BYTES {
         return Some(format!(
@@ -55,6 +56,15 @@ pub(super) fn check_limits(text: &str, schema: &Value) -> Option<String> {
         return Some(format!(
             "the schema has more than {MAX_REFERENCES} references"
         ));
+    }
+    let tables = schemas.all.iter().filter_map(|schema| schema.as_object());
+    for table in tables {
+        let mut references = references(table);
+        if let Some(reference) = references.find(|text| schemas.resolve(table, text).is_none()) {
+            return Some(format!(
+                "cannot resolve the reference {reference:?}: expected a JSON Pointer, anchor or $id in this file"
+            ));
+        }
     }
     let mut heights = HashMap::new();
     let all = schemas.all.iter();
@@ -73,9 +83,12 @@ pub(super) fn estimate(schema: &Value, value: &Value) -> u64 {
 
 /// An index of the subschemas in a file, including those with an ID or anchor.
 struct SchemaIndex<'a> {
-    root: &'a Value,
     all: Vec<&'a Value>,
-    named: HashMap<&'a str, &'a Value>,
+    /// The nearest enclosing schema with an ID, or the root, by the address of a subschema's keywords.
+    resources: HashMap<usize, &'a Value>,
+    ids: HashMap<&'a str, &'a Value>,
+    /// Subschemas by the address of their resource and their anchor.
+    anchors: HashMap<(usize, &'a str), &'a Value>,
     references: usize,
 }
 
@@ -87,50 +100,82 @@ const IN_PLACE_BY_NAME: [&str; 2] = ["dependentSchemas", "dependencies"];
 
 const REFERENCE: [&str; 3] = ["$ref", "$dynamicRef", "$recursiveRef"];
 
+fn references(schema: &Map<String, Value>) -> impl Iterator<Item = &str> {
+    REFERENCE
+        .iter()
+        .filter_map(|name| schema.get(*name)?.as_str())
+}
+
+/// Splits a URI into its base and its fragment. Either can be empty.
+fn split_fragment(uri: &str) -> (&str, &str) {
+    uri.split_once('#').unwrap_or((uri, ""))
+}
+
 impl<'a> SchemaIndex<'a> {
     fn of(root: &'a Value) -> Self {
         let mut schemas = SchemaIndex {
-            root,
             all: Vec::new(),
-            named: HashMap::new(),
+            resources: HashMap::new(),
+            ids: HashMap::new(),
+            anchors: HashMap::new(),
             references: 0,
         };
-        let mut pending = vec![root];
-        while let Some(subschema) = pending.pop() {
+        let draft = root.get("$schema").and_then(Value::as_str);
+        let is_draft_4 = draft.is_some_and(|draft| draft.contains("/draft-04/"));
+        let id_keyword = if is_draft_4 { "id" } else { "$id" };
+        let mut pending = vec![(root, root)];
+        while let Some((subschema, mut resource)) = pending.pop() {
             match subschema {
                 Value::Object(table) => {
-                    let own = ["$id", "$anchor", "$dynamicAnchor"];
-                    let given = own.iter().filter_map(|key| table.get(*key)?.as_str());
-                    schemas.named.extend(given.map(|name| (name, subschema)));
+                    let text = |key: &str| table.get(key).and_then(Value::as_str);
+                    // Up to draft 7, the fragment of the ID is an anchor.
+                    let (id, fragment) = split_fragment(text(id_keyword).unwrap_or_default());
+                    if !id.is_empty() {
+                        resource = subschema;
+                        schemas.ids.insert(id, subschema);
+                    }
+                    let anchors = [Some(fragment), text("$anchor"), text("$dynamicAnchor")];
+                    for anchor in anchors
+                        .into_iter()
+                        .flatten()
+                        .filter(|name| !name.is_empty())
+                    {
+                        schemas
+                            .anchors
+                            .insert((address(resource), anchor), subschema);
+                    }
+                    schemas.resources.insert(address(table), resource);
                     let references = REFERENCE.iter();
                     schemas.references +=
                         references.filter(|name| table.contains_key(**name)).count();
                     schemas.all.push(subschema);
-                    pending.extend(table.values());
+                    pending.extend(table.values().map(|inner| (inner, resource)));
                 }
-                Value::Array(list) => pending.extend(list),
+                Value::Array(list) => pending.extend(list.iter().map(|inner| (inner, resource))),
                 _ => {}
             }
         }
         schemas
     }
 
+    /// Returns the target of a reference in this schema.
+    fn resolve(&self, schema: &Map<String, Value>, reference: &str) -> Option<&'a Value> {
+        let (id, fragment) = split_fragment(reference);
+        let resource = match id {
+            "" => *self.resources.get(&address(schema))?,
+            id => *self.ids.get(id)?,
+        };
+        if fragment.is_empty() || fragment.starts_with('/') {
+            resource.pointer(&percent_decode_str(fragment).decode_utf8().ok()?)
+        } else {
+            self.anchors.get(&(address(resource), fragment)).copied()
+        }
+    }
+
     /// Returns each reference in this schema with its target.
     fn targets(&self, schema: &'a Map<String, Value>) -> Vec<(&'a str, &'a Value)> {
-        let references = REFERENCE
-            .iter()
-            .filter_map(|name| schema.get(*name)?.as_str());
-        let target = |reference: &'a str| {
-            let target = match reference.strip_prefix('#') {
-                Some(pointer) if pointer.is_empty() || pointer.starts_with('/') => {
-                    self.root.pointer(pointer)
-                }
-                Some(name) => self.named.get(name).copied(),
-                None => self.named.get(reference).copied(),
-            };
-            Some((reference, target?))
-        };
-        references.filter_map(target).collect()
+        let target = |reference: &'a str| Some((reference, self.resolve(schema, reference)?));
+        references(schema).filter_map(target).collect()
     }
 
     /// Returns the subschemas that apply to the same value.
@@ -185,7 +230,7 @@ impl<'a> SchemaIndex<'a> {
 }
 
 /// Identifies a value within a tree by its address.
-fn address(value: &Value) -> usize {
+fn address<T>(value: &T) -> usize {
     std::ptr::from_ref(value).addr()
 }
 
