@@ -156,10 +156,12 @@ pub async fn run(
     let base = base_rx.borrow_and_update().clone();
 
     let cache = Cache::of(&settings.cache).filter(|_| is_cluster);
+    let pod_ip = variables.get("POD_IP").and_then(|ip| ip.parse().ok());
     let service = kubesup_supervisor::run(
         channels,
         Dependencies {
             cache,
+            pod_ip,
             params: ServiceParams {
                 store,
                 settings,

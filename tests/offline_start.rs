@@ -64,7 +64,7 @@ impl Container {
     fn kubesup(&self, root: TempDir) -> Builder {
         let builder = self.namespace.kubesup_via(&self.proxy);
         let builder = builder.package(self.package.path()).root(root);
-        builder.env("POD_UID", &self.uid)
+        builder.env("POD_UID", &self.uid).env("POD_IP", "10.1.0.1")
     }
 
     /// Runs a container until it has written the cache, and returns its root directory.
@@ -128,6 +128,21 @@ fn starts_from_cache_then_applies_changes_together() {
     );
     assert_eq!(peers(&kubesup), ["10.1.0.1"]);
     assert_eq!(kubesup.main_pid(), pid);
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn offline_start_uses_new_pod_ip() {
+    let container = Container::with_config();
+    let template = "{{sys.ip}} {{svc.me.sys.ip}}";
+    container.package.write("config/address", template);
+    let root = container.ran();
+    container.proxy.close();
+
+    let kubesup = container.kubesup(root).env("POD_IP", "10.1.0.7").start();
+    kubesup.wait_ready();
+    assert_eq!(kubesup.read("config/address"), "10.1.0.7 10.1.0.7");
+    assert_eq!(peers(&kubesup), ["10.1.0.7", "10.1.0.9"]);
 }
 
 /// Returns the timestamp of the first log line that contains `text`.
@@ -369,6 +384,7 @@ fn follower_remains_follower_after_offline_restart() {
     let proxy = TcpProxy::to(group.namespace.server());
     proxy.close();
     let kubesup = group.namespace.kubesup_via(&proxy).root(root);
+    let kubesup = kubesup.env("POD_IP", "10.1.0.2");
     let follower = group.start_with(1, kubesup.env("POD_UID", &group.uid(1)));
     follower.kubesup.wait_ready();
     follower.kubesup.wait_readyz("using the cached state from");

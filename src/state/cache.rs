@@ -5,9 +5,10 @@
 
 use std::fmt::Write as _;
 use std::io::{self, BufWriter, Write};
+use std::net::IpAddr;
 use std::sync::Arc;
 
-use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::api::core::v1::{Pod, PodIP};
 use ring::digest::{Context, Digest, SHA256, digest};
 use serde::{Deserialize, Serialize};
 
@@ -33,6 +34,24 @@ impl CachedState {
         let last_known_good = self.last_known_good.as_ref();
         let last_known_good = last_known_good.and_then(|last_known_good| last_known_good.secret());
         self.cluster_state.inputs.secret().or(last_known_good)
+    }
+
+    /// Replaces this Pod's addresses, which change if the Pod gets a new sandbox. The primary address is first.
+    pub fn set_addresses(&mut self, addresses: &[IpAddr]) {
+        let ips: Vec<String> = addresses.iter().map(ToString::to_string).collect();
+        if ips == self.cluster_state.pod.ips {
+            return;
+        }
+        let status = Arc::make_mut(&mut self.pod).status.get_or_insert_default();
+        status.pod_ip = ips.first().cloned();
+        status.pod_ips = Some(ips.iter().map(|ip| PodIP { ip: ip.clone() }).collect());
+        let state = Arc::make_mut(&mut self.cluster_state);
+        state.pod.ip = ips.first().cloned().unwrap_or_default();
+        state.pod.ips = ips;
+        let members = Arc::make_mut(&mut state.members);
+        if let Some(me) = members.get_mut(state.pod.member_id().as_str()) {
+            Arc::make_mut(me).set_addresses(&state.pod.ips);
+        }
     }
 }
 

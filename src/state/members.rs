@@ -221,6 +221,14 @@ impl Member {
         }
     }
 
+    /// Replaces the addresses, and keeps the preferred family.
+    pub(super) fn set_addresses(&mut self, addresses: &[String]) {
+        let ipv6 = is_ipv6(self.names.unpack().ip);
+        self.names = self.names.unpack().pack(&[]);
+        let addresses: Vec<_> = addresses.iter().map(String::as_str).collect();
+        self.add_addresses(&addresses, ipv6);
+    }
+
     /// Adds addresses, and sorts the preferred family first.
     fn add_addresses(&mut self, more: &[&str], ipv6: bool) {
         let mut addresses: Vec<_> = self.names.addresses().collect();

@@ -2,6 +2,7 @@
 //! separate threads.
 
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::time::Duration;
 
 use kubesup_os::clock;
@@ -13,6 +14,7 @@ use tracing::{info, warn};
 
 use super::blocking::Blocking;
 use crate::cache_dir::{Cache, CacheWriteError};
+use crate::pod_ip;
 
 /// How long startup waits for the cache to load.
 ///
@@ -69,15 +71,27 @@ pub(super) struct CacheWriter {
 }
 
 impl CacheWriter {
-    /// Starts loading the state that a previous container of this Pod cached.
+    /// Starts loading the state that a previous container of this Pod cached, with the Pod's current addresses.
     pub(super) fn start(
         cache: Option<Cache>,
         pod_uid: Option<String>,
+        pod_ip: Option<IpAddr>,
         metrics: Metrics,
     ) -> CacheWriter {
         let reading = cache.clone().zip(pod_uid);
-        let reading =
-            reading.map(|(cache, uid)| Blocking::spawn("cache", move || cache.read(&uid)));
+        let reading = reading.map(|(cache, uid)| {
+            Blocking::spawn("cache", move || {
+                let mut loaded = cache.read(&uid);
+                if let Some(cached) = &mut loaded.cached {
+                    let addresses = pod_ip::current(&cached.cluster_state.pod.ips, pod_ip);
+                    if addresses.is_empty() {
+                        info!("cannot determine the Pod's IP address for an offline start; set POD_IP to status.podIP");
+                    }
+                    cached.set_addresses(&addresses);
+                }
+                loaded
+            })
+        });
         CacheWriter {
             cache,
             reading: reading.unwrap_or_default().with_timeout(LOAD_TIMEOUT),
@@ -283,7 +297,7 @@ mod tests {
             secrets: Secrets::InMemory,
             max_bytes: 1 << 20,
         });
-        (CacheWriter::start(cache, None, Metrics::new()), dir)
+        (CacheWriter::start(cache, None, None, Metrics::new()), dir)
     }
 
     fn unverified_revision(revision: &str) -> Option<UnverifiedRevision> {

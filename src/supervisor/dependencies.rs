@@ -1,5 +1,6 @@
 //! The dependencies of the supervisor.
 
+use std::net::IpAddr;
 use std::path::PathBuf;
 
 use kubesup_os::process::{Processes, Signals};
@@ -17,6 +18,8 @@ pub struct Dependencies {
     pub params: ServiceParams,
     /// The cache for starting without the API server, or `None` if caching is disabled.
     pub cache: Option<Cache>,
+    /// The value of `POD_IP`, which replaces the cached address of this Pod.
+    pub pod_ip: Option<IpAddr>,
     /// The package directory.
     pub base_rx: watch::Receiver<BasePackage>,
     /// The table of child processes.

@@ -14,6 +14,7 @@ mod jobs;
 mod outputs;
 pub mod package;
 mod pending_starts;
+mod pod_ip;
 mod probe;
 mod publish;
 pub mod termination;
@@ -127,6 +128,7 @@ impl Supervisor {
         let cache = CacheWriter::start(
             dependencies.cache,
             pod_uid,
+            dependencies.pod_ip,
             channels.publisher.metrics.clone(),
         );
         if cache.is_loading() {

@@ -173,6 +173,7 @@ impl Builder {
             "POD_NAME",
             "POD_NAMESPACE",
             "POD_UID",
+            "POD_IP",
             "KUBERNETES_SERVICE_HOST",
         ] {
             command.env_remove(name);

@@ -300,3 +300,15 @@ fn restored_member_is_not_candidate_until_synced() {
     shell.advance(3 * S);
     assert_eq!(shell.disk[APP], "a leads=true");
 }
+
+#[test]
+fn offline_start_waits_without_pod_ip() {
+    let mut cached = cached(&up(&[]));
+    std::sync::Arc::make_mut(&mut cached.pod).status = None;
+    let mut shell = next(cached, None, &[]);
+    shell.advance(60 * S);
+    assert_eq!(shell.started, []);
+    shell.see_pod(json!({}));
+    shell.see_config("a");
+    assert_eq!(shell.started, [Hook::Run]);
+}

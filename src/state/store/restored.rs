@@ -67,8 +67,8 @@ impl Store {
         }
     }
 
-    /// Restores the cached state, unless this Pod is known to be deleted or invalid. Live data replaces the cached
-    /// state when all watches have synced.
+    /// Restores the cached state, unless this Pod is deleted, is invalid or has no IP address. Live data replaces the
+    /// cached state when all watches have synced.
     pub fn restore(&mut self, cached: &CachedState) {
         match self.pod {
             PodState::Unknown => {
@@ -81,6 +81,9 @@ impl Store {
         let PodState::Present(present) = &self.pod else {
             return;
         };
+        if present.own.ip.is_empty() {
+            return;
+        }
         self.state = Some(Arc::new(ClusterState {
             pod: LocalPod::clone(&present.own),
             // The current leader is unknown.

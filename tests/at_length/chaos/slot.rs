@@ -83,6 +83,7 @@ impl Slot {
         let kubesup = group.namespace.kubesup_with(&self.kubeconfig);
         let mut kubesup = kubesup
             .env("POD_UID", &self.uid)
+            .env("POD_IP", &format!("10.1.0.{}", self.number + 1))
             .env("NOTES", &self.state_dir.path().display().to_string())
             .flag("--service-max-backoff-period", "1s");
         if let Some(root) = root {
