@@ -143,6 +143,8 @@ pub struct ServiceFiles {
     ledger: Ledger,
     uploaded: Ledger,
     modes: Modes,
+    /// Directories that exist even if they contain no rendered file.
+    permanent: Vec<String>,
     replacements: u64,
 }
 
@@ -199,6 +201,7 @@ impl ServiceFiles {
             ledger,
             uploaded,
             modes: Modes::default(),
+            permanent: Vec::new(),
             replacements: 0,
         })
     }
@@ -207,6 +210,13 @@ impl ServiceFiles {
     #[must_use]
     pub fn with_modes(mut self, configured: FileModes) -> Self {
         self.modes.configured = configured;
+        self
+    }
+
+    /// Sets directories, such as `config/conf.d`, that later writes create and keep even if they are empty.
+    #[must_use]
+    pub fn with_directories(mut self, directories: Vec<String>) -> Self {
+        self.permanent = directories;
         self
     }
 
@@ -244,6 +254,14 @@ impl ServiceFiles {
         staged.commit(&self.tree, &mut ledger)?;
         for path in &writes.remove {
             self.tree.remove(path)?;
+        }
+        for directory in self
+            .permanent
+            .iter()
+            .filter(|path| !rendered.contains_key(*path))
+        {
+            self.tree
+                .create_directories(directory, SERVICE_DIRECTORY, self.tree.owner())?;
         }
         let wanted = rendered.keys().map(String::as_str).collect();
         self.replace_ledger(self.pruned(&self.ledger, &ledger, &wanted)?)?;
@@ -416,7 +434,8 @@ impl ServiceFiles {
         wanted: &BTreeSet<&str>,
     ) -> Result<Ledger, FilesError> {
         let mut ledger = known.filtered(|path| wanted.contains(path));
-        let needed = parents(wanted.iter().copied());
+        let mut needed = parents(wanted.iter().copied());
+        needed.extend(self.permanent.iter().map(String::as_str));
         for directory in made.directories().rev() {
             if needed.contains(directory) || !self.tree.remove_empty_directory(directory)? {
                 ledger.add_directory(directory);

@@ -136,7 +136,9 @@ impl Renderer {
         };
         let secret_paths = layers.secret_paths();
         let (files, undefined) = parsed.render(Target::Service, &input, &secret_paths, cancel)?;
-        let dangling_links = links::check(&settings.links, &files, &state.inputs.files);
+        let directories = settings.linked_directories();
+        let dangling_links =
+            links::check(&settings.links, &directories, &files, &state.inputs.files);
         if !dangling_links.is_empty() {
             return Err(Problems::of(dangling_links).into_lines());
         }

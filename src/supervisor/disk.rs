@@ -183,6 +183,7 @@ impl Disk {
             });
             let files = ServiceFiles::open_exclusive(paths.svc.clone(), owner);
             let files = files.map_err(|error| vec![error.to_string()])?;
+            let files = files.with_directories(settings.linked_directories());
             self.files = Some(files.with_modes(settings.file_modes.clone()));
             let links = settings.links.clone();
             self.links = Some(Links::new(links, settings.on_link_conflict, &paths.svc));

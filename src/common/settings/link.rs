@@ -2,6 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
+use super::{ObjectRef, Settings};
+
 /// A symbolic link to a file or directory of the service.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Link {
@@ -45,6 +47,22 @@ impl Link {
     /// Returns whether the link's path is under `directory`, without resolving symbolic links.
     pub fn is_in(&self, directory: &Path) -> bool {
         self.path.starts_with(directory)
+    }
+}
+
+impl Settings {
+    /// Returns the link targets that a label selector in `templates` fills. These directories exist even if the
+    /// selection is empty.
+    pub fn linked_directories(&self) -> Vec<String> {
+        let fills = |object: &ObjectRef, target: &str| {
+            let directory = Path::new("config").join(&object.directory);
+            object.label().is_some() && directory.starts_with(target)
+        };
+        let targets = self.links.iter().map(|link| &link.target);
+        targets
+            .filter(|target| self.templates.iter().any(|object| fills(object, target)))
+            .cloned()
+            .collect()
     }
 }
 
