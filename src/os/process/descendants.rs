@@ -27,6 +27,19 @@ use super::kill::signal_from_number;
 /// Rationale: a slice takes about 2 ms, and probes are served between slices.
 const SLICE_SIZE: usize = 128;
 
+/// Returns the PIDs in a process group. Yields between the slices of the scan.
+pub(super) async fn group_members(group: i32) -> Vec<i32> {
+    let mut scan = Scan::begin();
+    loop {
+        let mut units = SLICE_SIZE;
+        if let Some(all) = scan.read(&mut units) {
+            let members = all.iter().filter(|process| process.group == group);
+            return members.map(|process| process.pid).collect();
+        }
+        tokio::task::yield_now().await;
+    }
+}
+
 /// Maximum number of back-to-back scans while each scan finds new processes to kill. Later scans use the normal
 /// interval.
 ///

@@ -1,6 +1,6 @@
 //! Checks in `/proc` whether a process handles a signal.
 
-use super::descendants::stat;
+use super::descendants::{group_members, stat};
 
 /// Returns whether the process catches or blocks the signal. Otherwise, the signal would terminate the process or have
 /// no effect.
@@ -11,20 +11,43 @@ pub(super) fn handles_signal(pid: i32, signal: i32) -> bool {
     is_handled(&String::from_utf8_lossy(&stat), signal).unwrap_or(true)
 }
 
-/// Index of the blocked-signal mask in `/proc/<pid>/stat`, counted from the state field. The caught-signal mask is two
-/// fields later.
+/// Returns whether the leader of the process group ignores the signal, and another member handles it.
+pub(super) async fn member_handles_signal(leader: i32, signal: i32) -> bool {
+    let has = |pid, test: fn(&str, i32) -> Option<bool>| {
+        stat(pid).is_ok_and(|stat| test(&String::from_utf8_lossy(&stat), signal) == Some(true))
+    };
+    if !has(leader, is_ignored) {
+        return false;
+    }
+    for member in group_members(leader).await {
+        if has(member, is_handled) {
+            return true;
+        }
+        tokio::task::yield_now().await;
+    }
+    false
+}
+
+/// Index of the blocked-signal mask in `/proc/<pid>/stat`, counted from the state field. The masks of ignored and
+/// caught signals follow.
 ///
 /// Not a limit: a field index.
 const BLOCKED: usize = 29;
 
 fn is_handled(stat: &str, signal: i32) -> Option<bool> {
+    Some(is_in_mask(stat, BLOCKED, signal)? || is_in_mask(stat, BLOCKED + 2, signal)?)
+}
+
+fn is_ignored(stat: &str, signal: i32) -> Option<bool> {
+    is_in_mask(stat, BLOCKED + 1, signal)
+}
+
+fn is_in_mask(stat: &str, field: usize, signal: i32) -> Option<bool> {
     let bit = u32::try_from(signal).ok()?.checked_sub(1);
     let bit = bit.filter(|bit| *bit < 31)?;
     let (_, fields) = stat.rsplit_once(')')?;
-    let mut fields = fields.split_whitespace().skip(BLOCKED);
-    let blocked: u64 = fields.next()?.parse().ok()?;
-    let caught: u64 = fields.nth(1)?.parse().ok()?;
-    Some((blocked | caught) >> bit & 1 == 1)
+    let mask: u64 = fields.split_whitespace().nth(field)?.parse().ok()?;
+    Some(mask >> bit & 1 == 1)
 }
 
 #[cfg(test)]

@@ -1,6 +1,5 @@
 //! Built-in jobs that need no process: health probes, and reconfiguration by signal or HTTP request.
 
-use std::future::ready;
 use std::pin::Pin;
 use std::time::Duration;
 
@@ -11,6 +10,7 @@ use kubesup_common::settings::supervision::Host;
 use kubesup_common::settings::{Reconfigure, Settings, SignalTarget};
 use kubesup_common::signal;
 use kubesup_os::http_client::Response;
+use kubesup_os::process::Processes;
 use tokio::time::timeout;
 
 use super::Jobs;
@@ -38,9 +38,12 @@ impl Jobs {
                 // Unlike a stop signal, the default target is the main process, as in systemd. The signal could
                 // terminate worker processes.
                 let to = settings.signal_target.unwrap_or(SignalTarget::Process);
-                Some(Box::pin(ready(to_probe_result(
-                    self.send_reload_signal(*signal, to),
-                ))))
+                let main = self.children.iter().find(|child| child.job == Hook::Run);
+                let main = main.map(|main| main.pid);
+                let (processes, signal) = (self.processes.clone(), *signal);
+                Some(Box::pin(async move {
+                    to_probe_result(send_reload_signal(&processes, main, signal, to).await)
+                }))
             }
             (Hook::Reconfigure, _, Some(Reconfigure::Http { host, port, path })) => {
                 let (host, port, path) = (*host, *port, path.clone());
@@ -51,27 +54,31 @@ impl Jobs {
             _ => None,
         }
     }
+}
 
-    /// Sends the reload signal to the main process. Fails without sending if the process has no handler yet, because
-    /// the signal would terminate it.
-    fn send_reload_signal(&self, signal: i32, to: SignalTarget) -> Result<(), String> {
-        let main = self.children.iter().find(|child| child.job == Hook::Run);
-        let Some(main) = main else {
-            return Err(NOT_RUNNING.to_owned());
-        };
-        if !self.processes.has_handler(main.pid, signal) {
-            let name = signal::name(signal).unwrap_or("real-time");
-            return Err(format!(
-                "cannot send signal {signal} ({name}): the main process has not installed a handler, so the \
-                 signal would terminate it"
-            ));
-        }
-        let is_sent = match to {
-            SignalTarget::Process => self.processes.signal(main.pid, signal),
-            SignalTarget::Group => self.processes.signal_group(main.pid, signal),
-        };
-        is_sent.then_some(()).ok_or_else(|| NOT_RUNNING.to_owned())
+/// Sends the reload signal to the main process or its group. Fails without sending if there is no handler yet, because
+/// the signal would terminate the main process or be lost.
+async fn send_reload_signal(
+    processes: &Processes,
+    main: Option<i32>,
+    signal: i32,
+    to: SignalTarget,
+) -> Result<(), String> {
+    let main = main.ok_or(NOT_RUNNING)?;
+    let is_handled = processes.has_handler(main, signal)
+        || to == SignalTarget::Group && processes.has_handler_in_group(main, signal).await;
+    if !is_handled {
+        let name = signal::name(signal).unwrap_or("real-time");
+        return Err(format!(
+            "cannot send signal {signal} ({name}): the main process has not installed a handler, so the \
+             signal would terminate it or be ignored"
+        ));
     }
+    let is_sent = match to {
+        SignalTarget::Process => processes.signal(main, signal),
+        SignalTarget::Group => processes.signal_group(main, signal),
+    };
+    is_sent.then_some(()).ok_or_else(|| NOT_RUNNING.to_owned())
 }
 
 const NOT_RUNNING: &str = "the main process is not running";

@@ -1,7 +1,7 @@
 //! Tests for built-in reconfiguration with real signals and connections.
 
 use kubesup_common::settings::Key;
-use kubesup_os::process::test_support::{sh, with_processes};
+use kubesup_os::process::test_support::{sh, until, with_processes};
 use kubesup_service::test_support::settings;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpListener;
@@ -120,5 +120,46 @@ fn reload_signal_is_not_sent_without_handler() {
             Some(NOT_RUNNING),
             "the main process has exited"
         );
+    });
+}
+
+#[test]
+fn group_signal_requires_handler_and_surviving_main_process() {
+    const HANDLER: &str = "trap 'touch signaled' HUP; touch ready; while :; do sleep 0.05; done";
+    const IGNORER: &str = "trap '' HUP; touch ready; exec sleep 600";
+    with_processes(async |processes| {
+        for (child, trap, target, is_sent) in [
+            (HANDLER, "trap '' HUP", "group", true),
+            (HANDLER, "trap '' HUP", "process", false),
+            (HANDLER, ":", "group", false),
+            (IGNORER, "trap '' HUP", "group", false),
+        ] {
+            let dir = tempfile::tempdir().expect("a directory");
+            let path = dir.path().display();
+            let script = format!("cd {path}; ({child}) & {trap}; exec sleep 600");
+            let main = processes.spawn(&sh(&script)).expect("a child");
+            let name = || std::fs::read_to_string(format!("/proc/{}/comm", main.pid));
+            until(|| dir.path().join("ready").exists()).await;
+            until(|| name().is_ok_and(|name| name == "sleep\n")).await;
+            let mut jobs = Jobs::new(processes.clone(), Vec::new(), None);
+            jobs.children = vec![Running {
+                job: Hook::Run,
+                pid: main.pid,
+                killed: false,
+                kill_token: CancellationToken::new(),
+            }];
+            let given = [
+                (Key::Reconfigure, "signal:HUP"),
+                (Key::SignalTarget, target),
+            ];
+            let builtin = jobs.builtin(Hook::Reconfigure, &settings(&given));
+            let reason = builtin.expect("a built-in job").await.reason;
+            if reason.is_none() && is_sent {
+                until(|| dir.path().join("signaled").exists()).await;
+            }
+            processes.signal_group(main.pid, signal::KILL);
+            main.finished().await;
+            assert_eq!(reason.is_none(), is_sent, "{script}, {target}: {reason:?}");
+        }
     });
 }
