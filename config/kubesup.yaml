@@ -166,7 +166,7 @@ service-restart-cooldown-period: 300s
 restart-budget: 5/5m
 
 # Action when the main process exits: "restart" or "exit". With "exit", kubesup exits with the status of the main
-# process, as a Job requires.
+# process. The default is "exit" if the container's restart policy is not Always, as in a Job or an init container.
 on-exit: restart
 
 # Time to wait for the main process to stop before sending SIGKILL [default: the package's shutdown timeout, or the rest

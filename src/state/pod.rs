@@ -260,10 +260,11 @@ fn resources(container: &ApiContainer, status: Option<&ContainerStatus>) -> Reso
     }
 }
 
-/// Returns the settings layer from the Pod's annotations, labels, owner and subdomain, and a warning for each ignored
-/// kubesup annotation.
+/// Returns the settings layer from the Pod's annotations, labels, owner, subdomain and restart policy, and a warning
+/// for each ignored kubesup annotation.
 ///
-/// A service name in the `lower` layers takes precedence over the owner's name.
+/// A service name in the `lower` layers takes precedence over the owner's name, and an explicit `on-exit` takes
+/// precedence over the restart policy.
 pub fn layer(pod: &Pod, own: &LocalPod, lower: &[Layer]) -> (Layer, Vec<String>) {
     let pod_name = format!("{}/{}", own.namespace, own.name);
     let mut layer = Layer::new(Origin::Pod(pod_name.clone()));
@@ -278,6 +279,11 @@ pub fn layer(pod: &Pod, own: &LocalPod, lower: &[Layer]) -> (Layer, Vec<String>)
     {
         let (name, field) = owner_name(pod, own);
         layer = layer.with_field(Key::Name, name, field.to_owned());
+    }
+    let sets_on_exit =
+        |layer: &Layer| layer.origin != Origin::Defaults && layer.values.contains_key(&Key::OnExit);
+    if is_task(pod, &own.container.name) && !lower.iter().any(sets_on_exit) {
+        layer = layer.with_field(Key::OnExit, "exit", "restartPolicy".to_owned());
     }
     let mut warnings = Vec::new();
     let own_prefix = format!("{}.{ANNOTATION_PREFIX}", own.container.name);
@@ -306,6 +312,25 @@ pub fn layer(pod: &Pod, own: &LocalPod, lower: &[Layer]) -> (Layer, Vec<String>)
         }
     }
     (layer, warnings)
+}
+
+/// Returns whether the kubelet needs the container's exit status to decide what happens next.
+fn is_task(pod: &Pod, name: &str) -> bool {
+    let Some(spec) = &pod.spec else { return false };
+    let is_named = |container: &&ApiContainer| container.name == name;
+    let init = spec.init_containers.iter().flatten().find(is_named);
+    let Some(container) = init.or_else(|| spec.containers.iter().find(is_named)) else {
+        return false;
+    };
+    match (&container.restart_policy, init) {
+        // A container with `restartPolicyRules` must also have its own restart policy.
+        (Some(policy), _) => policy != "Always",
+        (None, Some(_)) => true,
+        (None, None) => spec
+            .restart_policy
+            .as_ref()
+            .is_some_and(|policy| policy != "Always"),
+    }
 }
 
 /// Returns the owner's name without the Pod template hash, or the Pod's name if it has no owner. Also returns the
@@ -369,6 +394,53 @@ mod tests {
         assert_eq!(name(json!({}), &[]).as_deref(), Some("owner"));
         assert_eq!(name(json!({}), &package), None);
         assert_eq!(name(label, &package).as_deref(), Some("label"));
+    }
+
+    #[test]
+    fn on_exit_defaults_to_exit_for_tasks() {
+        use kubesup_common::settings::OnExit::{Exit, Restart};
+        use kubesup_common::settings::{Layers, load, resolve};
+
+        let on_exit = |spec: &serde_json::Value, annotations, file: Option<Layer>| {
+            let metadata = json!({"name": "demo-0", "annotations": annotations});
+            let pod = pod(json!({"metadata": metadata, "spec": spec}));
+            let identity = PodIdentity {
+                container: Some("c".into()),
+                ..identity()
+            };
+            let own = LocalPod::from_api(&pod, &identity).expect("a valid Pod");
+            let layers = Layers {
+                below_pod: [load::defaults()].into_iter().chain(file).collect(),
+                above_pod: Vec::new(),
+            };
+            let (layer, _) = layer(&pod, &own, &layers.below_pod);
+            resolve(&layers, Some(&layer)).expect("settings").on_exit
+        };
+        let plain = json!([{"name": "c"}]);
+        let with = |policy: &str| json!([{"name": "c", "restartPolicy": policy}]);
+        let rules = json!([{"name": "c", "restartPolicy": "Never", "restartPolicyRules":
+            [{"action": "Restart", "exitCodes": {"operator": "In", "values": [42]}}]}]);
+        for (policy, list, containers, expected) in [
+            (None, "containers", plain.clone(), Restart),
+            (Some("Always"), "containers", plain.clone(), Restart),
+            (Some("Never"), "containers", plain.clone(), Exit),
+            (Some("OnFailure"), "containers", plain.clone(), Exit),
+            (Some("Always"), "containers", with("Never"), Exit),
+            (Some("Never"), "containers", with("Always"), Restart),
+            (Some("Always"), "initContainers", plain.clone(), Exit),
+            (Some("Never"), "initContainers", with("Always"), Restart),
+            (Some("Always"), "containers", rules, Exit),
+        ] {
+            let spec = json!({"restartPolicy": policy, list: containers});
+            assert_eq!(on_exit(&spec, json!({}), None), expected, "{spec}");
+        }
+
+        // An explicit setting takes precedence, even in a lower layer.
+        let job = json!({"restartPolicy": "Never", "containers": plain});
+        let annotations = json!({"kubesup.dev/on-exit": "restart"});
+        assert_eq!(on_exit(&job, annotations, None), Restart);
+        let file = Layer::new(Origin::File("/kubesup.yaml".into())).with(Key::OnExit, "restart");
+        assert_eq!(on_exit(&job, json!({}), Some(file)), Restart);
     }
 
     #[test]

@@ -179,7 +179,8 @@ macro_rules! table {
                 { restart_budget: Option<RestartBudget> = budget() };
             OnExit ["on-exit" "ACTION" Pod Is("restart")]
                 "Action when the main process exits: \"restart\" or \"exit\""
-                + "With \"exit\", kubesup exits with the status of the main process, as a Job requires."
+                + "With \"exit\", kubesup exits with the status of the main process. The default is \"exit\" \
+                 if the container's restart policy is not Always, as in a Job or an init container."
                 { on_exit: OnExit = one_of(&[("restart", OnExit::Restart), ("exit", OnExit::Exit)]).unwrap_or(OnExit::Restart) };
             ShutdownTimeout ["shutdown-timeout" "DURATION" Pod Unset("8s")]
                 "Time to wait for the main process to stop before sending SIGKILL [default: the package's \
