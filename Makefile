@@ -84,7 +84,7 @@ fuzz: ## Fuzz the properties in tests/fuzz with cargo-fuzz: [TARGET=templates] [
 
 lint: ## Check formatting and lints, treating warnings as errors
 	cargo fmt --all --check
-	cargo clippy --locked --workspace --all-targets -- -D warnings
+	cargo clippy --locked --workspace --all-targets --features kubesup/guard -- -D warnings
 
 format: ## Format the code
 	cargo fmt --all

@@ -22,7 +22,7 @@ use kubesup::bench_harness::{BenchHarness, ObjectUpdate};
 const TOLERANCE: f64 = 3.0;
 
 /// A running service and the operations to measure on it.
-struct Workload {
+struct Scenario {
     bench: BenchHarness,
     operations: Vec<Operation>,
 }
@@ -40,14 +40,14 @@ enum Operation {
     Services,
 }
 
-impl Workload {
+impl Scenario {
     /// Prepares `count` operations. The first fifth runs unmeasured, to fill the caches and the history.
-    fn new(subject: Workload, count: usize, operation: fn(ObjectUpdate) -> Operation) -> Workload {
-        let Workload { bench, change } = subject;
+    fn new(workload: Workload, count: usize, operation: fn(ObjectUpdate) -> Operation) -> Scenario {
+        let Workload { bench, change } = workload;
         let mut operations: Vec<_> = (0..count).map(change).map(operation).collect();
         let measured = operations.split_off(count / 5);
-        Workload {
-            bench: Workload { bench, operations }.run(),
+        Scenario {
+            bench: Scenario { bench, operations }.run(),
             operations: measured,
         }
     }
@@ -85,24 +85,24 @@ fn large_group_with_edits() -> Workload {
 
 /// Returns a package with 50 files, after an edit that changed one of them.
 fn one_changed_file() -> Workload {
-    let mut subject = inputs::templates(50, 1);
-    subject.bench.apply((subject.change)(0));
-    subject.bench.advance(SECOND);
-    assert_eq!(subject.bench.plan().0, 1);
-    subject
+    let mut workload = inputs::templates(50, 1);
+    workload.bench.apply((workload.change)(0));
+    workload.bench.advance(SECOND);
+    assert_eq!(workload.bench.plan().0, 1);
+    workload
 }
 
 // gungraun counts neither the arguments nor dropping the result.
 #[library_benchmark]
-#[bench::observe_endpoint(Workload::new(large_group(), 30, Operation::Observe))]
-#[bench::observe_edit(Workload::new(inputs::typical(), 100, Operation::Observe))]
-#[bench::apply_edit(Workload::new(inputs::typical(), 100, Operation::Apply))]
-#[bench::apply_edit_in_large_group(Workload::new(large_group_with_edits(), 100, Operation::Apply))]
-#[bench::plan(Workload::new(one_changed_file(), 1000, |_| Operation::Plan))]
-#[bench::render(Workload::new(inputs::typical(), 100, |_| Operation::Render))]
-#[bench::services(Workload::new(inputs::typical(), 1000, |_| Operation::Services))]
-fn instructions(workload: Workload) -> BenchHarness {
-    black_box(workload.run())
+#[bench::observe_endpoint(Scenario::new(large_group(), 30, Operation::Observe))]
+#[bench::observe_edit(Scenario::new(inputs::typical(), 100, Operation::Observe))]
+#[bench::apply_edit(Scenario::new(inputs::typical(), 100, Operation::Apply))]
+#[bench::apply_edit_in_large_group(Scenario::new(large_group_with_edits(), 100, Operation::Apply))]
+#[bench::plan(Scenario::new(one_changed_file(), 1000, |_| Operation::Plan))]
+#[bench::render(Scenario::new(inputs::typical(), 100, |_| Operation::Render))]
+#[bench::services(Scenario::new(inputs::typical(), 1000, |_| Operation::Services))]
+fn instructions(scenario: Scenario) -> BenchHarness {
+    black_box(scenario.run())
 }
 
 library_benchmark_group!(name = operations, benchmarks = [instructions]);

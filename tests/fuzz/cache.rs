@@ -10,7 +10,7 @@ use kubesup_state::test_support::{UID, sealed};
 use serde_json::json;
 
 /// Checks that a damaged cache is rejected, and that kubesup can start with an intact one.
-pub fn hold(input: &[u8]) {
+pub fn check_invariants(input: &[u8]) {
     assert!(
         CachedState::read(input, UID).is_err(),
         "input without a checksum must be rejected"

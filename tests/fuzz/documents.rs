@@ -20,7 +20,7 @@ fn lower_layer() -> Map<String, Value> {
 }
 
 /// Checks that a document parses within its size limit, and that errors do not reveal a Secret.
-pub fn hold(input: &[u8]) {
+pub fn check_invariants(input: &[u8]) {
     let Some((selector, text)) = input.split_first() else {
         return;
     };

@@ -12,7 +12,7 @@ use super::assert_single_line;
 const MAX_SIZE: usize = 1024 * 1024;
 
 /// Checks that the history stays bounded and usable after it loads the input.
-pub fn hold(input: &[u8]) {
+pub fn check_invariants(input: &[u8]) {
     let mut history = History::default();
     history.restore(input);
     let record = history.record();

@@ -10,7 +10,7 @@ use serde_json::{Map, Value, json};
 use super::assert_single_line;
 
 /// Checks that a Lease yields only valid names and printable messages.
-pub fn hold(input: &[u8]) {
+pub fn check_invariants(input: &[u8]) {
     let mut lines = input.split(|byte| *byte == b'\n');
     let mut line = || String::from_utf8_lossy(lines.next().unwrap_or_default()).into_owned();
     let holder = line();

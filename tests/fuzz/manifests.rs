@@ -13,7 +13,7 @@ use super::assert_single_line;
 const FILE: &str = "-";
 
 /// Checks that manifests either load or produce well-formed errors.
-pub fn hold(input: &[u8]) {
+pub fn check_invariants(input: &[u8]) {
     let lines = 2 + input
         .iter()
         .filter(|byte| matches!(byte, b'\n' | b'\r'))

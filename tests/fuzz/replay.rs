@@ -34,27 +34,27 @@ fn replay(target: &str, property: fn(&[u8])) {
 
 #[test]
 fn cache_is_intact_or_rejected() {
-    replay("cache", kubesup_fuzz::cache::hold);
+    replay("cache", kubesup_fuzz::cache::check_invariants);
 }
 
 #[test]
 fn documents_parse_within_limits_or_fail() {
-    replay("documents", kubesup_fuzz::documents::hold);
+    replay("documents", kubesup_fuzz::documents::check_invariants);
 }
 
 #[test]
 fn history_continues_after_any_record() {
-    replay("history", kubesup_fuzz::history::hold);
+    replay("history", kubesup_fuzz::history::check_invariants);
 }
 
 #[test]
 fn forged_lease_yields_only_valid_names() {
-    replay("lease", kubesup_fuzz::lease::hold);
+    replay("lease", kubesup_fuzz::lease::check_invariants);
 }
 
 #[test]
 fn manifests_load_or_report_errors() {
-    replay("manifests", kubesup_fuzz::manifests::hold);
+    replay("manifests", kubesup_fuzz::manifests::check_invariants);
 }
 
 #[test]
@@ -64,12 +64,12 @@ fn requests_reveal_nothing_without_token() {
 
 #[test]
 fn settings_resolve_or_report_errors() {
-    replay("settings", kubesup_fuzz::settings::hold);
+    replay("settings", kubesup_fuzz::settings::check_invariants);
 }
 
 #[test]
 fn templates_stay_within_work_limits() {
-    replay("templates", kubesup_fuzz::templates::hold);
+    replay("templates", kubesup_fuzz::templates::check_invariants);
 }
 
 /// Without a valid input, a change of the cache format would leave the fuzzer testing only the JSON parser.

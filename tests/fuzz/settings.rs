@@ -6,7 +6,7 @@ use kubesup_common::settings::resolve::effective;
 use kubesup_common::settings::{Key, Layer, Layers, Origin, load, resolve};
 
 /// Checks that a settings file either resolves or produces errors.
-pub fn hold(input: &[u8]) {
+pub fn check_invariants(input: &[u8]) {
     let Ok(text) = str::from_utf8(input) else {
         return;
     };

@@ -33,7 +33,7 @@ fn context() -> Value {
 }
 
 /// Checks that templates render within their work limits or produce errors.
-pub fn hold(input: &[u8]) {
+pub fn check_invariants(input: &[u8]) {
     let Ok(text) = str::from_utf8(input) else {
         return;
     };

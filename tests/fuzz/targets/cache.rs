@@ -2,4 +2,4 @@
 
 use kubesup_fuzz::{cache, check};
 
-libfuzzer_sys::fuzz_target!(|input: &[u8]| check(cache::hold, input));
+libfuzzer_sys::fuzz_target!(|input: &[u8]| check(cache::check_invariants, input));

@@ -2,4 +2,4 @@
 
 use kubesup_fuzz::{check, history};
 
-libfuzzer_sys::fuzz_target!(|input: &[u8]| check(history::hold, input));
+libfuzzer_sys::fuzz_target!(|input: &[u8]| check(history::check_invariants, input));

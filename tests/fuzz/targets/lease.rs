@@ -2,4 +2,4 @@
 
 use kubesup_fuzz::{check, lease};
 
-libfuzzer_sys::fuzz_target!(|input: &[u8]| check(lease::hold, input));
+libfuzzer_sys::fuzz_target!(|input: &[u8]| check(lease::check_invariants, input));

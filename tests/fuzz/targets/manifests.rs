@@ -2,4 +2,4 @@
 
 use kubesup_fuzz::{check, manifests};
 
-libfuzzer_sys::fuzz_target!(|input: &[u8]| check(manifests::hold, input));
+libfuzzer_sys::fuzz_target!(|input: &[u8]| check(manifests::check_invariants, input));

@@ -2,4 +2,4 @@
 
 use kubesup_fuzz::{check, settings};
 
-libfuzzer_sys::fuzz_target!(|input: &[u8]| check(settings::hold, input));
+libfuzzer_sys::fuzz_target!(|input: &[u8]| check(settings::check_invariants, input));

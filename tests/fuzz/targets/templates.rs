@@ -2,4 +2,4 @@
 
 use kubesup_fuzz::{check, templates};
 
-libfuzzer_sys::fuzz_target!(|input: &[u8]| check(templates::hold, input));
+libfuzzer_sys::fuzz_target!(|input: &[u8]| check(templates::check_invariants, input));
