@@ -173,7 +173,8 @@ on-exit: restart
 # of the Pod's grace period].
 # shutdown-timeout: 8s
 
-# Signal that stops the service, in addition to SIGTERM, SIGINT, SIGQUIT and the container's stop signal.
+# Additional signal that makes kubesup shut down. SIGTERM, SIGINT, SIGQUIT and the container's stop signal also start a
+# shutdown.
 # stop-signal: USR1
 
 # Map the program's exit codes to other exit codes, such as 143=0. A code without =CODE maps to 0.
@@ -203,8 +204,8 @@ tty: false
 # and stderr). With "pipe", kubesup retains the last lines of output.
 output: pipe
 
-# Standard input of the program: "inherit" (kubesup's stdin) or "null" (no input) [default: inherit with --output
-# inherit or with --once and a command, otherwise null]. To attach a terminal, use tty. Hooks receive no input.
+# Standard input of the program: "inherit" (kubesup's stdin) or "null" (no input) [default: inherit if --output is
+# inherit or if --once runs a command, otherwise null]. To attach a terminal, use tty. Hooks receive no input.
 # stdin: inherit
 
 # Output format: "plain" (program output unmodified), "habitat" (prefixed lines) or "json". With "plain", hook output is

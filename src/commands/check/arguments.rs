@@ -58,7 +58,7 @@ Examples:
 // Here, `--strict` applies to the check. The Pod or `KUBESUP_STRICT` enables strict templates.
 #[command(mut_arg(Key::Strict.name(), |arg| {
     let arg = settings::optional_value(arg).value_parser(["true", "false"]);
-    arg.help("Exit status 1 for warnings as well as errors [default: false]").help_heading(None)
+    arg.help("Exit with status 1 if the check finds warnings or errors [default: false]").help_heading(None)
 }))]
 pub(in crate::commands) struct CheckFlags {
     /// Output format. Use sarif for code scanning tools

@@ -187,8 +187,7 @@ macro_rules! table {
                  shutdown timeout, or the rest of the Pod's grace period]"
                 { shutdown_timeout: Option<Duration> = duration() };
             StopSignal ["stop-signal" "SIGNAL" Pod Unset("USR1")]
-                "Signal that stops the service, in addition to SIGTERM, SIGINT, SIGQUIT and the container's \
-                 stop signal"
+                "Additional signal that makes kubesup shut down. SIGTERM, SIGINT, SIGQUIT and the container's stop signal also start a shutdown"
                 { stop_signal: Option<i32> = signal() };
             RemapExit ["remap-exit" "CODE=CODE,…" Pod Unset("143")]
                 "Map the program's exit codes to other exit codes, such as 143=0"
@@ -223,7 +222,7 @@ macro_rules! table {
                 { output: Output = one_of(&[("pipe", Output::Pipe), ("inherit", Output::Inherit)]).unwrap_or_default() };
             Stdin ["stdin" "MODE" Pod Unset("inherit")]
                 "Standard input of the program: \"inherit\" (kubesup's stdin) or \"null\" (no input) \
-                 [default: inherit with --output inherit or with --once and a command, otherwise null]"
+                 [default: inherit if --output is inherit or if --once runs a command, otherwise null]"
                 + "To attach a terminal, use tty. Hooks receive no input."
                 { stdin: Option<Stdin> = one_of(&[("inherit", Stdin::Inherit), ("null", Stdin::Null)]) };
             LogFormat ["log-format" "FORMAT" Pod Is("plain")]
