@@ -2,13 +2,13 @@
 # Caches the third-party programs that the tests run, and prints their directory. Uses installed programs if available, and
 # unpacks the others from Debian packages without installing the packages or starting services.
 #
-#   tests/programs.sh [PROGRAM...]     default: redis-server redis-cli redis-check-rdb nginx ip tini
+#   tests/programs.sh [PROGRAM...]     default: redis-server redis-cli redis-check-rdb nginx haproxy prometheus ip tini
 #
 # KUBESUP_CACHE overrides the cache directory (default: $XDG_CACHE_HOME/kubesup or ~/.cache/kubesup).
 set -euo pipefail
 
 programs=("$@")
-[ ${#programs[@]} -gt 0 ] || programs=(redis-server redis-cli redis-check-rdb nginx ip tini)
+[ ${#programs[@]} -gt 0 ] || programs=(redis-server redis-cli redis-check-rdb nginx haproxy prometheus ip tini)
 # The PATH of a regular user may lack the sbin directories.
 PATH=$PATH:/usr/sbin:/sbin
 
@@ -16,7 +16,7 @@ packages_of() { # PROGRAM
   case $1 in
     redis-server) echo redis-server ;;
     redis-cli | redis-check-rdb) echo redis-tools ;;
-    nginx | tini | dumb-init) echo "$1" ;;
+    nginx | haproxy | prometheus | tini | dumb-init) echo "$1" ;;
     ip) echo iproute2 ;;
     chromedriver) echo chromium-driver ;;
     chromium-headless-shell) echo chromium-headless-shell chromium-common ;;
@@ -28,7 +28,7 @@ release=$(. /etc/os-release 2>/dev/null && echo "${ID:-unknown}-${VERSION_ID:-un
 key=$release-$(uname -m)-$(sha256sum "${BASH_SOURCE[0]}" | cut -c1-12)
 cache=${KUBESUP_CACHE:-${XDG_CACHE_HOME:-${HOME:?HOME is not set; set KUBESUP_CACHE}/.cache}/kubesup}/programs/$key
 bin=$cache/bin
-mkdir -p "$bin" "$cache/packages"
+mkdir -p "$bin"
 # Serialize concurrent test runs.
 exec 9>"$cache/.lock"
 flock 9
@@ -65,6 +65,7 @@ if [ ${#missing[@]} -gt 0 ]; then
       done
   )
   echo "unpacking ${missing[*]} from Debian packages (first run only)" >&2
+  mkdir -p "$cache/packages"
   download() { (cd "$cache/packages" && apt-get download -q "$@" >&2); }
   # Stale package lists can name removed versions, because Chromium is updated weekly.
   download "${packages[@]}" || { apt-get update >&2 && download "${packages[@]}"; }
