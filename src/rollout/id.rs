@@ -1,0 +1,114 @@
+//! Defines the identifiers of revisions, variants and Pods.
+
+use std::fmt;
+
+use ring::digest::{Context, SHA256};
+use serde::{Deserialize, Serialize};
+
+/// The first 48 bits of a SHA-256 hash, written as 12 hexadecimal digits.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(try_from = "String", into = "String")]
+pub(crate) struct Digest(u64);
+
+impl Digest {
+    /// Hashes a sequence of byte strings. Each is preceded by its length, so different sequences never coincide.
+    pub(crate) fn of(parts: impl IntoIterator<Item = impl AsRef<[u8]>>) -> Digest {
+        let mut context = Context::new(&SHA256);
+        for part in parts {
+            context.update(&(part.as_ref().len() as u64).to_be_bytes());
+            context.update(part.as_ref());
+        }
+        let hash = context.finish();
+        let bytes = hash.as_ref().iter().take(6);
+        Digest(bytes.fold(0, |sum, byte| sum << 8 | u64::from(*byte)))
+    }
+}
+
+impl fmt::Debug for Digest {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:012x}", self.0)
+    }
+}
+
+impl From<Digest> for String {
+    fn from(digest: Digest) -> String {
+        format!("{digest:?}")
+    }
+}
+
+impl TryFrom<String> for Digest {
+    type Error = &'static str;
+
+    fn try_from(text: String) -> Result<Digest, Self::Error> {
+        let value = u64::from_str_radix(&text, 16).ok();
+        let value = value.filter(|_| text.len() == 12);
+        value.map(Digest).ok_or("expected 12 hexadecimal digits")
+    }
+}
+
+/// The hash of the ConfigMaps that a Pod's annotations name. See [`Snapshot::revision`](crate::Snapshot::revision).
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct Revision(pub(crate) Digest);
+
+impl fmt::Display for Revision {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:?}", self.0)
+    }
+}
+
+/// The hash of a container's image, command, arguments, `env`, mounts and source annotations.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct Variant(Digest);
+
+impl Variant {
+    /// Hashes the parts that define a variant. They must be equal, and in the same order, in all Pods of a template.
+    pub fn of(parts: impl IntoIterator<Item = impl AsRef<[u8]>>) -> Variant {
+        Variant(Digest::of(parts))
+    }
+}
+
+impl fmt::Display for Variant {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:?}", self.0)
+    }
+}
+
+/// The first eight characters of a Pod's UID.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(from = "String", into = "String")]
+pub struct PodId([u8; 8]);
+
+impl PodId {
+    /// Returns the ID of the Pod with this UID.
+    pub fn of(uid: &str) -> PodId {
+        let mut id = [0; 8];
+        for (to, from) in id.iter_mut().zip(uid.bytes().filter(u8::is_ascii_graphic)) {
+            *to = from;
+        }
+        PodId(id)
+    }
+}
+
+impl fmt::Display for PodId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(String::from_utf8_lossy(&self.0).trim_end_matches('\0'))
+    }
+}
+
+impl fmt::Debug for PodId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
+    }
+}
+
+impl From<String> for PodId {
+    fn from(uid: String) -> PodId {
+        PodId::of(&uid)
+    }
+}
+
+impl From<PodId> for String {
+    fn from(id: PodId) -> String {
+        id.to_string()
+    }
+}

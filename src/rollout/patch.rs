@@ -1,0 +1,53 @@
+//! Builds the merge patches that change the state object.
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use serde_json::{Map, Value, json};
+
+use crate::{PHASE_ANNOTATION, Revision, STATE_ANNOTATION, Snapshot, State, snapshot_key};
+
+/// A compare-and-swap of the state object, which changes the state and the snapshots together.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub struct Patch {
+    pub(crate) version: String,
+    pub(crate) state: State,
+    pub(crate) store: Option<Snapshot>,
+    pub(crate) remove: Vec<Revision>,
+}
+
+impl Patch {
+    /// Returns the patch that replaces `previous`, which was read at the `resourceVersion` `version`, with `next`.
+    pub fn new(version: &str, previous: &State, next: State) -> Patch {
+        let (before, after) = (previous.snapshots(), next.snapshots());
+        let unused = before.into_keys().filter(|old| !after.contains_key(old));
+        Patch {
+            version: version.to_owned(),
+            state: next,
+            store: None,
+            remove: unused.collect(),
+        }
+    }
+
+    /// Returns the body of an `application/merge-patch+json` request. The duration depends on the snapshot's size.
+    pub fn to_json(&self) -> Value {
+        let phase = self.state.newest().map(|entry| entry.phase().to_string());
+        let annotations = json!({STATE_ANNOTATION: self.state.to_json(), PHASE_ANNOTATION: phase});
+        let metadata = json!({"resourceVersion": self.version, "annotations": annotations});
+        let removed = self.remove.iter();
+        let mut data: Map<_, _> = removed
+            .map(|old| (snapshot_key(*old), Value::Null))
+            .collect();
+        if let Some(snapshot) = &self.store {
+            let encoded = STANDARD.encode(snapshot.encode());
+            data.insert(snapshot_key(snapshot.revision()), encoded.into());
+        }
+        if self.state.entries.is_empty() {
+            // After a reset, the keys of the old snapshots are unknown.
+            json!({"metadata": metadata, "binaryData": null})
+        } else if data.is_empty() {
+            json!({"metadata": metadata})
+        } else {
+            json!({"metadata": metadata, "binaryData": data})
+        }
+    }
+}

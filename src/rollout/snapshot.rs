@@ -1,0 +1,145 @@
+//! Hashes, encodes and decodes the ConfigMaps of a revision.
+//!
+//! An encoded snapshot is the line `kubesup-snapshot 1`, followed by fields. A field is a big-endian 64-bit length and
+//! that many bytes. Each ConfigMap has a field with its name, two fields for each key and its value, and an empty field.
+//! ConfigMaps and keys are sorted by name. The revision is the start of the SHA-256 hash of the fields.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::hash::{Hash, Hasher};
+use std::sync::Arc;
+
+use crate::id::{Digest, Revision};
+
+/// The total size of the snapshots in a group's rollout state.
+/// Rationale: Kubernetes limits the data of a ConfigMap to this size.
+pub const MAX_SNAPSHOT_BYTES: usize = 1024 * 1024;
+
+const HEADER: &[u8] = b"kubesup-snapshot 1\n";
+
+/// The `data` and `binaryData` of ConfigMaps, by name and key. A ConfigMap that does not exist is omitted.
+pub type Contents = BTreeMap<String, BTreeMap<String, Arc<[u8]>>>;
+
+/// Returns the key of a revision's snapshot in the `binaryData` of the state object.
+pub fn snapshot_key(revision: Revision) -> String {
+    format!("snapshot-{revision}")
+}
+
+/// The ConfigMaps of one revision. Cloning and comparing take constant time.
+#[derive(Clone)]
+pub struct Snapshot {
+    revision: Revision,
+    size: usize,
+    contents: Arc<Contents>,
+}
+
+/// The reason why a snapshot cannot be used.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, thiserror::Error)]
+pub enum SnapshotError {
+    /// The key does not exist.
+    #[error("it is missing")]
+    Missing,
+    /// The snapshot was never stored.
+    #[error("the ConfigMaps do not fit in 1 MiB")]
+    TooLarge,
+    /// The header is unknown.
+    #[error("its format is unknown to this version of kubesup")]
+    UnknownFormat,
+    /// The bytes are malformed, or belong to another revision.
+    #[error("it is damaged or was edited")]
+    Damaged,
+}
+
+impl Snapshot {
+    /// Hashes the contents. The duration depends on their size.
+    pub fn new(contents: Contents) -> Snapshot {
+        Snapshot {
+            revision: Revision(Digest::of(fields(&contents))),
+            size: fields(&contents).fold(HEADER.len(), |size, field| size + 8 + field.len()),
+            contents: Arc::new(contents),
+        }
+    }
+
+    /// Decodes the snapshot of `revision`, and verifies its hash.
+    pub fn decode(bytes: &[u8], revision: Revision) -> Result<Snapshot, SnapshotError> {
+        let fields = bytes.strip_prefix(HEADER);
+        let contents = parse(fields.ok_or(SnapshotError::UnknownFormat)?);
+        let snapshot = contents.map(Snapshot::new);
+        snapshot
+            .filter(|snapshot| snapshot.revision == revision)
+            .ok_or(SnapshotError::Damaged)
+    }
+
+    /// Returns the bytes to store in `binaryData`.
+    pub fn encode(&self) -> Vec<u8> {
+        let mut bytes = HEADER.to_vec();
+        for field in fields(&self.contents) {
+            bytes.extend((field.len() as u64).to_be_bytes());
+            bytes.extend(field);
+        }
+        bytes
+    }
+
+    /// Returns the hash of the names, keys and values. It does not depend on the kubesup release.
+    pub fn revision(&self) -> Revision {
+        self.revision
+    }
+
+    /// Returns the length of the encoded snapshot in bytes.
+    pub fn size(&self) -> usize {
+        self.size
+    }
+
+    /// Returns the ConfigMaps.
+    pub fn contents(&self) -> &Contents {
+        &self.contents
+    }
+}
+
+fn fields(contents: &Contents) -> impl Iterator<Item = &[u8]> {
+    contents.iter().flat_map(|(name, data)| {
+        let pairs = data.iter();
+        let pairs = pairs.flat_map(|(key, value)| [key.as_bytes(), &**value]);
+        std::iter::once(name.as_bytes())
+            .chain(pairs)
+            .chain([b"".as_slice()])
+    })
+}
+
+fn parse(mut bytes: &[u8]) -> Option<Contents> {
+    fn field<'a>(bytes: &mut &'a [u8]) -> Option<&'a [u8]> {
+        let (length, rest) = bytes.split_first_chunk()?;
+        let (field, rest) = rest.split_at_checked(u64::from_be_bytes(*length).try_into().ok()?)?;
+        *bytes = rest;
+        Some(field)
+    }
+    let text = |bytes: &mut &[u8]| String::from_utf8(field(bytes)?.to_vec()).ok();
+    let mut contents = Contents::new();
+    while !bytes.is_empty() {
+        let data = contents.entry(text(&mut bytes)?).or_default();
+        while let Some(key) = Some(text(&mut bytes)?).filter(|key| !key.is_empty()) {
+            data.insert(key, field(&mut bytes)?.into());
+        }
+    }
+    Some(contents)
+}
+
+impl PartialEq for Snapshot {
+    fn eq(&self, other: &Snapshot) -> bool {
+        self.revision == other.revision
+    }
+}
+
+impl Eq for Snapshot {}
+
+impl Hash for Snapshot {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.revision.hash(state);
+    }
+}
+
+impl fmt::Debug for Snapshot {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Snapshot({})", self.revision)
+    }
+}

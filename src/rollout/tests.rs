@@ -1,0 +1,19 @@
+//! Provides the values that the tests share.
+
+mod formats;
+
+use std::time::Duration;
+
+use crate::{MaxUnavailable, Settings, Snapshot};
+
+const SETTINGS: Settings = Settings {
+    max_unavailable: MaxUnavailable::Percent(25),
+    stability_window: Duration::from_secs(30),
+    timeout: Duration::from_secs(300),
+};
+
+/// Returns a revision with one ConfigMap and one key.
+fn snapshot(value: &str) -> Snapshot {
+    let data = [("a.toml".to_owned(), value.as_bytes().into())];
+    Snapshot::new([("web".to_owned(), data.into())].into())
+}
