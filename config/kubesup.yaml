@@ -133,8 +133,9 @@ health-check-interval: 30s
 # Timeout for each health check.
 health-check-timeout: 60s
 
-# Method for reloading the program, instead of the reconfigure hook: signal:HUP, http://:PORT/PATH (POST) or
-# exec:COMMAND. A 2xx response indicates success. For exec:, exit status 0 is success and 3 requests a restart.
+# Method for reloading the program, instead of the reconfigure hook: signal:HUP, http://:PORT/PATH (POST), exec:COMMAND,
+# restart or none. A 2xx response indicates success. For exec:, exit status 0 is success and 3 requests a restart.
+# restart restarts the program for any change in config/ or files/. none is for a program that watches its own files.
 # reconfigure: signal:HUP
 
 # Timeout for the reconfigure hook, or for the method in the reconfigure setting.

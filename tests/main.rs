@@ -19,6 +19,7 @@ mod check;
 mod check_hook;
 mod configuration;
 mod credentials;
+mod delivery;
 mod demo;
 mod diagnostics;
 mod documentation;

@@ -65,8 +65,8 @@ fn each_edit_signals_only_main_process_once() {
     configure(&dir, "three");
     kubesup.wait_printed("began greeting=one\ntold greeting=two\ntold greeting=three\n");
 
-    let history = changes(&kubesup, "the second edit is applied", |changes| {
-        changes[0]["result"]["state"] == "applied" && changes[1]["result"]["state"] == "applied"
+    let history = changes(&kubesup, "the second edit is signaled", |changes| {
+        changes[0]["result"]["state"] == "signaled" && changes[1]["result"]["state"] == "signaled"
     });
     for change in [&history[0], &history[1]] {
         assert_eq!(change["action"], "reconfigure", "{history}");

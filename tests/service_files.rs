@@ -210,7 +210,14 @@ fn hanging_hook_is_killed_and_reruns_on_change() {
         |log| log.contains("file-updated hook timed out"),
     );
     manifests(&dir, "demo-files", &[&map("{ca.pem: three}")]);
-    updated(&kubesup, "twothree");
+    // The hook is retried with the second version until the third arrives.
+    wait_until(
+        "file-updated has run",
+        || kubesup.read("var/updated"),
+        |recorded| {
+            recorded.starts_with("two") && recorded.trim_start_matches("two").starts_with("three")
+        },
+    );
     assert_eq!(kubesup.main_pid(), pid);
 }
 

@@ -28,6 +28,8 @@ spec:
       labels: {app.kubernetes.io/name: grafana}
       annotations:
         kubesup.dev/files: label:grafana_dashboard=1
+        # Grafana polls the directory for changed dashboards. After you edit the provider, run `kubesup restart`.
+        kubesup.dev/reconfigure: none
         kubesup.dev/templates: grafana-provisioning=provisioning/dashboards
     spec:
       serviceAccountName: grafana

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kubesup_common::Hook;
 use kubesup_common::paths::Paths;
 use kubesup_common::settings::{Settings, keys};
 use kubesup_render::package::environment::EnvironmentError;
@@ -87,6 +88,9 @@ fn check_contents(subject: &Subject, package: &Package, input: &PackageInput<'_>
     if package.run().is_none() && input.completeness == Completeness::Complete && has_all_hooks {
         findings.push(no_program(package, subject));
     }
+    if input.completeness == Completeness::Complete && has_all_hooks {
+        findings.extend(files_not_reloaded(package, input.settings));
+    }
     let sources = package.hooks.values().chain(&package.install);
     let sources = sources.chain(package.config.values());
     for source in sources.chain(package.config_install.values()) {
@@ -150,6 +154,27 @@ fn no_program(package: &Package, subject: &Subject) -> Finding {
     } else {
         finding.in_file(path.clone(), None)
     }
+}
+
+/// Reports service files whose changes the program is never notified of. A task does not outlive its files.
+fn files_not_reloaded(package: &Package, settings: &Settings) -> Option<Finding> {
+    let hooks = [Hook::FileUpdated, Hook::Reconfigure];
+    let is_notified =
+        settings.reconfigure.is_some() || hooks.iter().any(|hook| package.hooks.contains_key(hook));
+    if settings.files.is_empty() || is_notified || settings.once {
+        return None;
+    }
+    let text = "the program is not notified when a file from kubesup.dev/files changes, so it can keep using an expired certificate";
+    let finding = Finding::violation(Rule::FilesNotReloaded, text);
+    Some(
+        finding
+            .with_field("/metadata/annotations/kubesup.dev~1files")
+            .with_suggestion(&[
+                "set kubesup.dev/reconfigure to a reload method such as signal:HUP, or to restart",
+                "or add a file-updated or reconfigure hook",
+                "or, if the program watches its own files, set kubesup.dev/reconfigure: none",
+            ]),
+    )
 }
 
 /// Reports merge errors and schema violations in the program's configuration.

@@ -65,6 +65,7 @@ rules! {
     Configuration "configuration" Error "The configuration cannot be merged or violates the package's schema, or an environment variable is invalid";
     Rendering "rendering" Error "A template parses but fails to render";
     FileModes "file-modes" Warning "A file-modes path matches no file, so the mode is not applied";
+    FilesNotReloaded "files-not-reloaded" Warning "No hook or setting notifies the program when a service file, such as a certificate, changes";
     ObjectMissing "object-missing" Error "A required ConfigMap or Secret does not exist";
     LabelUnmatched "label-unmatched" Warning "A label selects no ConfigMap";
     FileConflict "file-conflict" Warning "A label-selected ConfigMap specifies an invalid directory, or its files conflict with other files";

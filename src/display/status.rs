@@ -111,7 +111,9 @@ fn row(status: &Status, most_common: &str, now: u64, width: Width) -> Vec<Cell> 
         } else {
             cell(&format!("{current} !"), Tone::Warning)
         },
-        if applied == current {
+        if applied == current && status.configuration.signaled {
+            plain("signaled")
+        } else if applied == current {
             plain(if current.is_empty() { "" } else { "yes" })
         } else if applied.is_empty() {
             cell("no", Tone::Warning)

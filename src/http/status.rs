@@ -139,6 +139,7 @@ pub(super) fn body(
             pending_settings: truncate::lines(&snapshot.pending),
             drifted: truncate::lines(&snapshot.drifted),
             reconfigure_failure: status.reconfigure_failure.as_deref().map(truncate::line),
+            signaled: status.signaled,
         },
         revisions: RevisionsBody {
             latest: snapshot.revisions.latest.as_ref().map(revision),

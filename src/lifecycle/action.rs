@@ -1,13 +1,22 @@
 //! Compares renders to determine which files to write or remove, and which action the program needs.
 //!
-//! The action depends on the files that the program has *applied*, not the files on disk. A failed `reconfigure` leaves
-//! the program in an unknown state, so the hook runs until it succeeds, even if the change is reverted.
+//! The action depends on the files that the program has *applied*, not the files on disk. A failed reload leaves the
+//! program in an unknown state, so the hook runs until it succeeds, even if the change is reverted.
+//!
+//! Contents are only compared, so a digest can represent a file. A path outside `hooks/`, `files/` and
+//! `config_install/` counts as configuration.
+
+use std::collections::BTreeSet;
 
 use kubesup_common::EnvironmentDigest;
 use kubesup_common::{Files, Hook};
 
 use crate::ReconfigureKind;
+use crate::reconfigure::RELOAD_HOOKS;
 use crate::status::TerminationReason;
+
+/// A set of keys of [`Files`].
+pub(crate) type Paths = BTreeSet<String>;
 
 /// The last applied version of each file.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -16,11 +25,12 @@ pub struct Applied {
     files: Option<Files>,
     /// The environment that the program started with.
     environment: EnvironmentDigest,
-    /// Whether the program's version of `config/` is unknown, because a `reconfigure` failed or a write overlapped with
-    /// a read.
-    is_unknown: bool,
-    /// Whether a `reconfigure` requested a restart. The flag persists, because a later run of the hook may see only a
-    /// later change.
+    /// The files of which the program may have any version, because a reload failed or a write overlapped with a read.
+    unknown: Paths,
+    /// Whether `reconfigure` must run even if no file changed.
+    reconfigures: bool,
+    /// Whether only a restart can apply the change. The flag persists, because a later run of the hook that requested
+    /// the restart may see only a later change.
     restarts: bool,
 }
 
@@ -30,49 +40,70 @@ impl Applied {
         *self = Self {
             files: Some(rendered.clone()),
             environment,
-            is_unknown: false,
-            restarts: false,
+            ..Self::default()
         };
     }
 
     /// Records the `run` hook that the main process started from, which may be newer than the other files.
-    pub fn main_started(&mut self, rendered: &Files) {
+    pub(crate) fn main_started(&mut self, rendered: &Files) {
         self.take(rendered, |part| part == Part::Run);
     }
 
-    /// Records that `reconfigure` succeeded with these files.
-    pub fn reconfigured(&mut self, rendered: &Files) {
-        self.take(rendered, |part| {
-            matches!(part, Part::Config | Part::Reconfigure)
-        });
-        self.is_unknown = false;
+    /// Records that a reload hook succeeded with these files.
+    pub(crate) fn reloaded(&mut self, hook: Hook, rendered: &Files) {
+        self.take(rendered, |part| part.hook(rendered) == Some(hook));
+        self.reconfigures &= hook != Hook::Reconfigure;
     }
 
-    /// Records that `reconfigure` failed. The next render must be applied even if it is unchanged.
-    pub fn reconfigure_failed(&mut self) {
-        self.is_unknown = true;
+    /// Records that `reconfigure` must run, even if no file changed.
+    pub(crate) fn require_reconfigure(&mut self) {
+        self.reconfigures = true;
     }
 
     /// Records that only a restart can apply the next render.
-    pub fn restart_requested(&mut self) {
-        self.is_unknown = true;
+    pub(crate) fn restart_requested(&mut self) {
         self.restarts = true;
     }
 
-    /// Records that a write may have overlapped with a read. The next render must be applied even if it is unchanged.
-    pub fn overwritten(&mut self) {
-        if self.files.is_some() {
-            self.is_unknown = true;
+    /// Records that these files count as changed until they are applied, whatever their content.
+    pub(crate) fn mark_unknown(&mut self, paths: Paths) {
+        self.unknown.extend(paths);
+    }
+
+    /// Records a write, which applies the hooks that are read again for each run. A program that watches its own files
+    /// also applies the files that `reconfigure` would deliver.
+    pub(crate) fn written(&mut self, rendered: &Files, by: ReconfigureKind) {
+        self.take(rendered, |part| part == Part::Other);
+        if by == ReconfigureKind::None {
+            self.reloaded(Hook::Reconfigure, rendered);
         }
     }
 
-    /// Records a write, which applies the hooks that are read again for each run.
-    pub fn written(&mut self, rendered: &Files) {
-        self.take(rendered, |part| part == Part::Other);
+    /// Returns the changed configuration and service files that this hook delivers.
+    pub(crate) fn changed_for(&self, hook: Hook, rendered: &Files) -> Paths {
+        let paths = self.changed(rendered);
+        let paths = paths.filter(|path| is_data(path) && part(path).hook(rendered) == Some(hook));
+        paths.cloned().collect()
+    }
+
+    /// Returns the files that the program may not have applied. A path can occur twice.
+    fn changed<'a>(&'a self, rendered: &'a Files) -> impl Iterator<Item = &'a String> {
+        let known = self.files.iter();
+        known
+            .flat_map(|files| differing(files, rendered))
+            .chain(&self.unknown)
+    }
+
+    fn changed_parts(&self, rendered: &Files) -> BTreeSet<Part> {
+        let parts = self.changed(rendered).map(|path| part(path));
+        parts
+            .chain(self.reconfigures.then_some(Part::Config))
+            .collect()
     }
 
     /// Updates the selected kinds of files, including removals. Has no effect before the program first starts.
     fn take(&mut self, rendered: &Files, wanted: impl Fn(Part) -> bool) {
+        self.unknown.retain(|path| !wanted(part(path)));
         if let Some(files) = &mut self.files {
             files.retain(|path, _| !wanted(part(path)) || rendered.contains_key(path));
             for (path, text) in rendered.iter().filter(|(path, _)| wanted(part(path))) {
@@ -91,7 +122,7 @@ pub enum Action {
     None,
     /// Only write the files. Each hook uses its new version on its next run.
     RenderOnly,
-    /// Run the `reconfigure` hook or setting.
+    /// Reload the program through the `file-updated` hook, or the `reconfigure` hook or setting.
     Reconfigure,
     /// Restart without backoff.
     Restart(TerminationReason),
@@ -107,30 +138,24 @@ pub fn required_action(
     environment: EnvironmentDigest,
     by: ReconfigureKind,
 ) -> Action {
-    let Some(files) = &applied.files else {
+    if applied.files.is_none() {
         return Action::RenderOnly;
+    }
+    let changed = applied.changed_parts(rendered);
+    let needs_restart = match by {
+        ReconfigureKind::Restart => changed.iter().any(|part| part.is_data()),
+        ReconfigureKind::None => false,
+        _ => changed.contains(&Part::Config) && !can_reconfigure(rendered, by),
     };
-    let changed = changed_parts(files, rendered);
-    let config_changed = changed.contains(&Part::Config) || applied.is_unknown;
-    let (can_reconfigure, hook_changed) = match by {
-        ReconfigureKind::Hook => (
-            rendered.contains_key(Hook::Reconfigure.path()),
-            changed.contains(&Part::Reconfigure),
-        ),
-        // The setting overrides the hook.
-        ReconfigureKind::Setting | ReconfigureKind::Signal => (true, false),
-        ReconfigureKind::Restart => (false, false),
-    };
-    let can_reconfigure = can_reconfigure && !applied.restarts;
     if changed.contains(&Part::Init) {
         Action::Restart(TerminationReason::InitHookUpdated)
     } else if changed.contains(&Part::Run) {
         Action::Restart(TerminationReason::RunHookUpdated)
     } else if changed.contains(&Part::PostRun) {
         Action::Restart(TerminationReason::PostRunHookUpdated)
-    } else if applied.environment != environment || config_changed && !can_reconfigure {
+    } else if applied.environment != environment || applied.restarts || needs_restart {
         Action::Restart(TerminationReason::AppConfigUpdated)
-    } else if can_reconfigure && (config_changed || hook_changed) {
+    } else if !hooks_for(&changed, rendered, by).is_empty() {
         Action::Reconfigure
     } else if changed.is_empty() {
         Action::None
@@ -139,40 +164,77 @@ pub fn required_action(
     }
 }
 
-/// Returns whether the configuration files differ. Hooks are excluded, because a hook is read only when it starts.
-pub fn config_differs(before: &Files, rendered: &Files) -> bool {
-    changed_parts(before, rendered).contains(&Part::Config)
+/// Returns whether a `reconfigure` hook or setting can reload the program.
+pub(crate) fn can_reconfigure(rendered: &Files, by: ReconfigureKind) -> bool {
+    match by {
+        ReconfigureKind::Hook => rendered.contains_key(Hook::Reconfigure.path()),
+        ReconfigureKind::Setting | ReconfigureKind::Signal => true,
+        ReconfigureKind::Restart | ReconfigureKind::None => false,
+    }
 }
 
-/// The possible effect of stray files on the program, in order of increasing severity.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum PossiblyLoaded {
-    /// The program may have read the configuration and must reload.
-    Read,
-    /// The program may have started from a stray hook and must restart.
-    Started,
+/// Returns the reload hooks that must run to apply these files.
+pub(crate) fn due_hooks(applied: &Applied, rendered: &Files, by: ReconfigureKind) -> Vec<Hook> {
+    hooks_for(&applied.changed_parts(rendered), rendered, by)
 }
 
-/// Returns the possible effect of `stray` files on a program that has the `known` files.
-pub fn possibly_loaded(known: &Files, stray: &Files) -> Option<PossiblyLoaded> {
-    let of = |part| match part {
-        Part::Init | Part::Run | Part::PostRun => Some(PossiblyLoaded::Started),
-        Part::Config | Part::Reconfigure => Some(PossiblyLoaded::Read),
-        Part::Other => None,
+fn hooks_for(changed: &BTreeSet<Part>, rendered: &Files, by: ReconfigureKind) -> Vec<Hook> {
+    let is_due = |hook: &Hook| {
+        // The setting overrides the `reconfigure` hook, so an edit to that hook has no effect.
+        let counts = |part: &Part| part.is_data() || by == ReconfigureKind::Hook;
+        let mut parts = changed.iter().copied().filter(counts);
+        parts.any(|part| part.hook(rendered) == Some(*hook))
+            && (*hook == Hook::FileUpdated || can_reconfigure(rendered, by))
     };
-    changed_parts(known, stray).into_iter().filter_map(of).max()
+    RELOAD_HOOKS.into_iter().filter(is_due).collect()
+}
+
+/// Returns the configuration and service files that differ. Hooks are excluded, because a hook is read only when it
+/// starts.
+pub(crate) fn differing_data(before: &Files, after: &Files) -> Paths {
+    let paths = differing(before, after);
+    paths.filter(|path| is_data(path)).cloned().collect()
+}
+
+/// Returns the differing files that can have a lasting effect on a running program.
+pub(crate) fn possibly_loaded(known: &Files, stray: &Files) -> Paths {
+    let paths = differing(known, stray).filter(|path| part(path) != Part::Other);
+    paths.cloned().collect()
 }
 
 /// The role of a file.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Part {
     Init,
     Run,
     PostRun,
     Reconfigure,
     Config,
+    ServiceFile,
     /// Hooks whose changes affect only their own next run.
     Other,
+}
+
+impl Part {
+    /// Returns whether the program itself reads this kind of file.
+    fn is_data(self) -> bool {
+        matches!(self, Part::Config | Part::ServiceFile)
+    }
+
+    /// Returns the reload hook that delivers this kind of file.
+    fn hook(self, rendered: &Files) -> Option<Hook> {
+        match self {
+            Part::ServiceFile if rendered.contains_key(Hook::FileUpdated.path()) => {
+                Some(Hook::FileUpdated)
+            }
+            Part::ServiceFile | Part::Config | Part::Reconfigure => Some(Hook::Reconfigure),
+            Part::Init | Part::Run | Part::PostRun | Part::Other => None,
+        }
+    }
+}
+
+fn is_data(path: &str) -> bool {
+    part(path).is_data()
 }
 
 fn part(path: &str) -> Part {
@@ -181,6 +243,7 @@ fn part(path: &str) -> Part {
         return Part::Other;
     }
     match path.strip_prefix("hooks/").map(Hook::named) {
+        None if path.starts_with("files/") => Part::ServiceFile,
         None => Part::Config,
         Some(Some(Hook::Init)) => Part::Init,
         Some(Some(Hook::Run)) => Part::Run,
@@ -190,16 +253,13 @@ fn part(path: &str) -> Part {
     }
 }
 
-fn changed_parts(applied: &Files, rendered: &Files) -> Vec<Part> {
-    let new_or_changed = rendered
+/// Returns the files that were added, changed or removed.
+fn differing<'a>(before: &'a Files, after: &'a Files) -> impl Iterator<Item = &'a String> {
+    let new_or_changed = after
         .iter()
-        .filter(|(path, text)| applied.get(*path) != Some(text));
-    let gone = applied.keys().filter(|path| !rendered.contains_key(*path));
-    new_or_changed
-        .map(|(path, _)| path)
-        .chain(gone)
-        .map(|path| part(path))
-        .collect()
+        .filter(|(path, text)| before.get(*path) != Some(text));
+    let gone = before.keys().filter(|path| !after.contains_key(*path));
+    new_or_changed.map(|(path, _)| path).chain(gone)
 }
 
 #[cfg(test)]
@@ -379,7 +439,7 @@ mod tests {
     fn changes_before_startup_are_render_only() {
         let mut applied = Applied::default();
         assert_eq!(required_action(&applied, &with(&[])), Action::RenderOnly);
-        applied.written(&with(&[]));
+        applied.written(&with(&[]), ReconfigureKind::Hook);
         assert_eq!(
             required_action(&applied, &with(&[("config/app.conf", "new")])),
             Action::RenderOnly
@@ -394,14 +454,14 @@ mod tests {
             with(&[hook, ("config/app.conf", "new"), ("hooks/post-stop", "new")]),
         );
         let mut applied = started(&old);
-        applied.written(&new);
+        applied.written(&new, ReconfigureKind::Hook);
         assert_eq!(required_action(&applied, &new), Action::Reconfigure);
         assert_eq!(
             required_action(&applied, &with(&[hook, ("hooks/post-stop", "new")])),
             Action::None,
             "reverted in time"
         );
-        applied.reconfigured(&new);
+        applied.reloaded(Hook::Reconfigure, &new);
         assert_eq!(required_action(&applied, &new), Action::None);
     }
 
@@ -410,15 +470,15 @@ mod tests {
         let hook = ("hooks/reconfigure", "x");
         let old = with(&[hook]);
         let mut applied = started(&old);
-        applied.reconfigure_failed();
+        applied.require_reconfigure();
         assert_eq!(required_action(&applied, &old), Action::Reconfigure);
         assert_eq!(
             required_action(&applied, &with(&[])),
             restart(TerminationReason::AppConfigUpdated)
         );
-        applied.reconfigured(&old);
+        applied.reloaded(Hook::Reconfigure, &old);
         assert_eq!(required_action(&applied, &old), Action::None);
-        applied.reconfigure_failed();
+        applied.require_reconfigure();
         applied.started(&old, EnvironmentDigest::default());
         assert_eq!(required_action(&applied, &old), Action::None);
     }
@@ -428,7 +488,7 @@ mod tests {
         let hook = ("hooks/reconfigure", "x");
         let new = with(&[hook, ("config/app.conf", "new"), ("hooks/run", "new")]);
         let mut applied = started(&with(&[hook]));
-        applied.reconfigured(&new);
+        applied.reloaded(Hook::Reconfigure, &new);
         assert_eq!(
             required_action(&applied, &new),
             restart(TerminationReason::RunHookUpdated)
@@ -442,7 +502,7 @@ mod tests {
         new.remove("config/sub/b.conf");
         let mut applied = started(&with(&[hook]));
         assert_eq!(required_action(&applied, &new), Action::Reconfigure);
-        applied.reconfigured(&new);
+        applied.reloaded(Hook::Reconfigure, &new);
         assert_eq!(required_action(&applied, &new), Action::None);
     }
 }

@@ -10,7 +10,7 @@ use super::control::ControlRequest;
 use super::status::TerminationReason;
 use super::{Hook, Notice};
 
-/// The exit status with which a `reconfigure` hook requests a restart.
+/// The exit status with which a reload hook requests a restart.
 pub const RESTART_EXIT_CODE: i32 = 3;
 
 /// A decision's sequence number, starting at 1.
@@ -52,8 +52,8 @@ pub enum Cause {
         /// The number of failures.
         failures: u32,
     },
-    /// The `reconfigure` hook requested a restart.
-    HookRequest,
+    /// A reload hook requested a restart.
+    HookRequest(Hook),
     /// A control request.
     Control(ControlRequest),
     /// The demotion timed out.
@@ -80,9 +80,10 @@ impl fmt::Display for Cause {
                 let failures = *failures;
                 write!(f, "{}", Notice::Unhealthy { failures })
             }
-            Cause::HookRequest => write!(
+            Cause::HookRequest(hook) => write!(
                 f,
-                "the reconfigure hook requested a restart (status {RESTART_EXIT_CODE})"
+                "the {} hook requested a restart (status {RESTART_EXIT_CODE})",
+                hook.name()
             ),
             Cause::Control(request) => write!(f, "requested by {request}"),
             Cause::DemotionTimeout => write!(f, "demotion timed out"),
@@ -101,7 +102,7 @@ pub enum LifecycleAction {
     RenderOnly,
     /// Start the program for the first time.
     Start,
-    /// Run the `reconfigure` hook.
+    /// Reload the program.
     Reconfigure,
     /// Restart the main process.
     Restart,
@@ -134,6 +135,8 @@ pub enum DecisionState {
     Degraded,
     /// Completed.
     Done,
+    /// Completed by a reload signal, which the program does not confirm.
+    Signaled,
     /// The last attempt failed.
     Failed,
     /// Replaced by a newer decision before completion.

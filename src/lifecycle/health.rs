@@ -170,7 +170,7 @@ impl HealthChecks {
 }
 
 /// Returns whether this health makes a member ready.
-fn is_healthy(health: Health) -> bool {
+pub(super) fn is_healthy(health: Health) -> bool {
     matches!(health, Health::Ok | Health::Warning)
 }
 

@@ -5,7 +5,7 @@
 //! # Theory of operation
 //!
 //! The first render starts the service: `init`, then the main process, then health checks. Each later render is
-//! compared with the last *applied* render. The result is a `reconfigure`, a restart or no action. Every exit, expected
+//! compared with the last *applied* render. The result is a reload, a restart or no action. Every exit, expected
 //! or not, runs `post-stop` and then leads to a restart, a backoff or the exit of kubesup.
 //!
 //! ```text
@@ -61,7 +61,7 @@ pub struct Now {
 pub enum Event {
     /// Rendered files were written to disk.
     Rendered {
-        /// The files on disk.
+        /// The files on disk. Service files are represented by digests. See [`action`].
         files: Arc<Files>,
         /// The size of the group, including this member. Larger groups stagger restarts over a longer time.
         members: usize,
@@ -79,8 +79,6 @@ pub enum Event {
     },
     /// The demotion timed out, and the program must be killed.
     KillProgram,
-    /// The service files on disk changed.
-    FilesUpdated,
     /// A job started.
     Started {
         /// The job.
@@ -282,10 +280,15 @@ pub enum Notice {
     Killed(Hook),
     /// A hook timed out.
     TimedOut(Hook),
-    /// The `reconfigure` hook succeeded.
-    Reconfigured,
-    /// The `reconfigure` hook or setting failed and will be retried.
+    /// A reload succeeded.
+    Reconfigured {
+        /// Whether kubesup only sent a signal.
+        signaled: bool,
+    },
+    /// A reload failed and will be retried.
     ReconfigureFailed {
+        /// The `reconfigure` or `file-updated` hook.
+        hook: Hook,
         /// The exit status.
         code: i32,
         /// The error message, if no process ran that could log it.
@@ -293,8 +296,8 @@ pub enum Notice {
         /// The time until the retry.
         retry: Duration,
     },
-    /// The `reconfigure` hook requested a restart.
-    RestartRequested,
+    /// A reload hook requested a restart.
+    RestartRequested(Hook),
     /// Another hook failed.
     HookFailed {
         /// The job.
@@ -382,12 +385,18 @@ impl fmt::Display for Notice {
                 write!(f, "{} hook did not stop in time and was killed", job.name())
             }
             Notice::TimedOut(job) => write!(f, "{} hook timed out and was killed", job.name()),
-            Notice::Reconfigured => write!(f, "reconfigured the program"),
-            Notice::ReconfigureFailed { code, error, retry } => {
-                let failure = reconfigure::failure(*code, error.as_deref());
+            Notice::Reconfigured { signaled: false } => write!(f, "reconfigured the program"),
+            Notice::Reconfigured { signaled: true } => write!(f, "signaled the program to reload"),
+            Notice::ReconfigureFailed {
+                hook,
+                code,
+                error,
+                retry,
+            } => {
+                let failure = reconfigure::failure(*hook, *code, error.as_deref());
                 write!(f, "{failure}, retrying in {retry:.1?}")
             }
-            Notice::RestartRequested => write!(f, "{}", decision::Cause::HookRequest),
+            Notice::RestartRequested(hook) => decision::Cause::HookRequest(*hook).fmt(f),
             Notice::HookFailed { job, code } => {
                 write!(f, "{} hook failed with status {code}", job.name())
             }
@@ -423,7 +432,7 @@ pub enum CheckKind {
     Setting,
 }
 
-/// How the program is notified of changes to `config/`.
+/// How the program is notified of changes to `config/`, and to `files/` if no `file-updated` hook exists.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ReconfigureKind {
     /// The `reconfigure` hook, or a restart if the hook does not exist.
@@ -432,8 +441,10 @@ pub enum ReconfigureKind {
     Setting,
     /// A signal, which gives no confirmation that the program applied the change.
     Signal,
-    /// A restart.
+    /// A restart for any change, even if a reload hook exists.
     Restart,
+    /// No notification, because the program watches its own files.
+    None,
 }
 
 /// The timing of a drain.

@@ -17,7 +17,7 @@ use super::restart::{Jitter, Restarts};
 use super::status::{Ended, Health, LastProcess, Phase, Status, TerminationReason};
 use super::stop::{Signals, Stop};
 use super::{Command, Event, Files, Hook, Notice, Now, Policy};
-use crate::action::{self, Applied};
+use crate::action::{Applied, Paths};
 
 /// The lifecycle state machine.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -45,8 +45,6 @@ pub struct Lifecycle {
     restarts: Restarts,
     restart_due: Option<(Duration, TerminationReason)>,
     reconfigure: Reconfigure,
-    /// Whether the service files changed and the `file-updated` hook has not started yet.
-    files_changed: bool,
     decisions: Decisions,
     install: Install,
     checks: HealthChecks,
@@ -68,14 +66,20 @@ pub struct Lifecycle {
 }
 
 /// Tracks files that reached the disk without a render event.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
 struct Stray {
-    /// Whether a write of a different configuration failed partway, with no successful write since.
-    torn: bool,
+    /// The files that a partly failed write may have changed, with no successful write since.
+    torn: Paths,
     /// Whether a process may have read the files during or after that write.
     read: bool,
     /// See [`Lifecycle::record_stray_promotion`].
-    leadership: Option<action::PossiblyLoaded>,
+    leadership: Paths,
+}
+
+impl Stray {
+    fn is_torn(&self) -> bool {
+        !self.torn.is_empty()
+    }
 }
 
 /// The pending files that delay starting the program.
@@ -177,7 +181,6 @@ impl Lifecycle {
             restarts: Restarts::default(),
             restart_due: None,
             reconfigure: Reconfigure::default(),
-            files_changed: false,
             decisions: Decisions::default(),
             install: Install::default(),
             checks: HealthChecks::default(),
@@ -237,6 +240,7 @@ impl Lifecycle {
             last_process: self.last_process,
             last_end: self.last_end.clone(),
             reconfigure_failure: self.reconfigure.failure(),
+            signaled: self.reconfigure.signaled_at.is_some(),
         }
     }
 
@@ -258,7 +262,6 @@ impl Lifecycle {
             Event::DemotionBegun => self.awaits.demotion = true,
             Event::Demote { files, change } => self.on_demote(files, change, now, &mut commands),
             Event::KillProgram => self.on_kill(now, &mut commands),
-            Event::FilesUpdated => self.on_files_updated(now, &mut commands),
             Event::Started { job, pid } => self.on_started(job, pid, now, &mut commands),
             Event::Ended {
                 job,
@@ -299,9 +302,7 @@ impl Lifecycle {
         self.restart_due = None;
         self.cleanup_mode = CleanupMode::Graceful;
         // After a failed write, restoring the files may fail too.
-        self.stray.read |= self.stray.torn;
-        // A new process reads the latest service files.
-        self.files_changed = false;
+        self.stray.read |= self.stray.is_torn();
         commands.push(Command::Restore);
         if self.has_hook(Hook::Init) {
             self.stage = Stage::Initializing;
@@ -367,7 +368,6 @@ impl Lifecycle {
         self.post_run_at = self.has_hook(Hook::PostRun).then_some(now.mono);
         // Handle the changes that arrived while `init` was running.
         self.reconcile(now, commands);
-        self.run_file_updated(now, commands);
     }
 
     fn on_ended(&mut self, job: Hook, end: JobExit, now: Now, commands: &mut Vec<Command>) {
@@ -378,10 +378,7 @@ impl Lifecycle {
         if ended.abandoned {
             // A change or the cleanup may have been waiting for this exit.
             match self.stage {
-                Stage::Running => {
-                    self.reconcile(now, commands);
-                    self.run_file_updated(now, commands);
-                }
+                Stage::Running => self.reconcile(now, commands),
                 Stage::CleaningUp(then, sweep) => self.request_cleanup(sweep, then, commands),
                 _ => {}
             }
@@ -395,11 +392,10 @@ impl Lifecycle {
             Hook::HealthCheck if matches!(self.stage, Stage::Running | Stage::Draining { .. }) => {
                 self.health_check_exited(&ended, &end, now, commands);
             }
-            Hook::Reconfigure if matches!(self.stage, Stage::Running | Stage::Draining { .. }) => {
-                self.reconfigure_ended(&ended, &end, now, commands);
-            }
-            Hook::FileUpdated if self.stage == Stage::Running => {
-                self.file_updated_ended(code, now, commands);
+            Hook::Reconfigure | Hook::FileUpdated
+                if matches!(self.stage, Stage::Running | Stage::Draining { .. }) =>
+            {
+                self.reload_ended(&ended, &end, now, commands);
             }
             Hook::PostRun if self.stage == Stage::Running => {
                 self.post_run_ended(code, now, commands);
@@ -451,8 +447,8 @@ mod decisions;
 mod demotion;
 mod drain;
 mod exit;
-mod file_updated;
 mod install;
+mod reload;
 mod rendered;
 mod rollback;
 mod running;

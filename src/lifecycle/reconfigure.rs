@@ -1,70 +1,82 @@
-//! Tracks the running attempt and the retries of the `reconfigure` hook.
+//! Tracks the running reload, its retries and the reload signals of one main process.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::Files;
+use super::action::Paths;
 use super::restart::{Jitter, hook_backoff};
+use super::{Files, Hook};
 
-/// The files that a successful `reconfigure` hook applied.
+/// The hooks that deliver changed files, in the order in which they run.
+pub(super) const RELOAD_HOOKS: [Hook; 2] = [Hook::FileUpdated, Hook::Reconfigure];
+
+/// A running reload.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum AppliedFiles {
-    /// Exactly these files, because no write occurred while the hook ran.
-    All(Arc<Files>),
-    /// These files, or files that were written while the hook ran.
-    Unknown(Arc<Files>),
+pub(super) struct Attempt {
+    pub(super) hook: Hook,
+    /// The files on disk when the hook started.
+    pub(super) files: Arc<Files>,
+    /// The files that the hook delivers.
+    pub(super) changed: Paths,
+    /// The files that were written after the hook started.
+    pub(super) overwritten: Paths,
 }
 
-/// The state of the `reconfigure` hook.
+/// The reload state of one main process.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(super) struct Reconfigure {
-    /// The files that the running hook is applying.
-    pub(super) in_progress: Option<Arc<Files>>,
-    /// Whether a write occurred after the hook started.
-    overwritten: bool,
-    /// When to retry after a failure.
+    pub(super) attempt: Option<Attempt>,
+    /// When to retry after a failure, or to send a held signal.
     pub(super) retry_at: Option<Duration>,
+    /// Whether a health check has succeeded.
+    pub(super) was_healthy: bool,
+    /// When the last reload signal was sent.
+    pub(super) signaled_at: Option<Duration>,
+    /// When to repeat the last signal of a burst.
+    pub(super) repeat_at: Option<Duration>,
     attempts: u32,
-    /// The message of the last failure.
-    last: Option<String>,
+    /// The hook that failed last, and its message.
+    last: Option<(Hook, String)>,
 }
 
 impl Reconfigure {
-    pub(super) fn begin(&mut self, files: Arc<Files>) {
-        self.in_progress = Some(files);
-        self.overwritten = false;
-        self.retry_at = None;
-    }
-
     /// Records a write. A running hook may read either version.
-    pub(super) fn overwritten(&mut self) {
-        self.overwritten = true;
+    pub(super) fn overwritten(&mut self, paths: &Paths) {
+        if let Some(attempt) = &mut self.attempt {
+            attempt.overwritten.extend(paths.iter().cloned());
+        }
     }
 
-    /// Records a success and returns the applied files.
-    pub(super) fn succeeded(&mut self) -> Option<AppliedFiles> {
-        let this = std::mem::take(self);
-        let files = this.in_progress?;
-        Some(if this.overwritten {
-            AppliedFiles::Unknown(files)
-        } else {
-            AppliedFiles::All(files)
-        })
+    /// Records a success. A failure of the other hook remains.
+    pub(super) fn succeeded(&mut self, hook: Hook) {
+        if self.has_failed(hook) {
+            self.clear_failure();
+        }
+    }
+
+    /// Clears the failure and cancels the retry.
+    pub(super) fn clear_failure(&mut self) {
+        (self.last, self.retry_at, self.attempts) = (None, None, 0);
     }
 
     /// Records a failure and returns the backoff.
     pub(super) fn failed(
         &mut self,
+        hook: Hook,
         now: Duration,
         message: String,
         jitter: &mut Jitter,
     ) -> Duration {
-        self.in_progress = None;
         let backoff = hook_backoff(self.attempts, jitter);
         self.attempts += 1;
-        self.last = Some(message);
+        self.last = Some((hook, message));
         self.retry_at = Some(now + backoff);
         backoff
+    }
+
+    /// Returns whether the last failure belongs to this hook.
+    pub(super) fn has_failed(&self, hook: Hook) -> bool {
+        matches!(self.last, Some((failed, _)) if failed == hook)
     }
 
     /// Resets the backoff after a new render.
@@ -72,24 +84,23 @@ impl Reconfigure {
         self.attempts = 0;
     }
 
-    /// Returns the error of the last attempt while the hook is failing.
+    /// Returns the error of the last attempt while a hook is failing.
     pub(super) fn error(&self) -> Option<&str> {
-        self.last.as_deref()
+        self.last.as_ref().map(|(_, message)| message.as_str())
     }
 
-    /// Returns the message for `/readyz?verbose` while the hook is failing.
+    /// Returns the message for `/readyz?verbose` while a hook is failing.
     pub(super) fn failure(&self) -> Option<String> {
-        let message = self.last.as_ref()?;
-        let attempts = self.attempts;
+        let (message, attempts) = (self.error()?, self.attempts);
         Some(format!("{message}; retrying (failed attempts: {attempts})"))
     }
 }
 
 /// Describes a failed attempt. `error` is set if no process ran that could log it.
-pub(super) fn failure(code: i32, error: Option<&str>) -> String {
+pub(super) fn failure(hook: Hook, code: i32, error: Option<&str>) -> String {
     match error {
-        Some(error) => format!("reconfigure failed: {error}"),
-        None => format!("reconfigure hook failed with status {code}"),
+        Some(error) => format!("{} failed: {error}", hook.name()),
+        None => format!("{} hook failed with status {code}", hook.name()),
     }
 }
 
@@ -98,30 +109,34 @@ mod tests {
     use super::super::restart::{INITIAL_BACKOFF, MAX_BACKOFF};
     use super::*;
 
+    fn fail(reconfigure: &mut Reconfigure, jitter: &mut Jitter) -> Duration {
+        let message = failure(Hook::Reconfigure, 4, None);
+        reconfigure.failed(Hook::Reconfigure, Duration::ZERO, message, jitter)
+    }
+
     #[test]
     fn backoff_caps_at_60s_and_resets_on_new_render() {
         let mut reconfigure = Reconfigure::default();
         let mut jitter = Jitter::new(1);
-        let mut backoff = || reconfigure.failed(Duration::ZERO, String::new(), &mut jitter);
+        let mut backoff = || fail(&mut reconfigure, &mut jitter);
         assert!(backoff() <= INITIAL_BACKOFF);
         let last = (0..20).map(|_| backoff()).last().expect("a backoff");
         assert!((MAX_BACKOFF / 2..=MAX_BACKOFF).contains(&last));
         reconfigure.reset_backoff();
-        assert!(reconfigure.failed(Duration::ZERO, String::new(), &mut jitter) <= INITIAL_BACKOFF);
+        assert!(fail(&mut reconfigure, &mut jitter) <= INITIAL_BACKOFF);
     }
 
     #[test]
-    fn success_clears_failure() {
+    fn success_clears_failure_of_same_hook() {
         let mut reconfigure = Reconfigure::default();
-        reconfigure.begin(Arc::default());
-        reconfigure.failed(Duration::ZERO, failure(4, None), &mut Jitter::new(1));
+        fail(&mut reconfigure, &mut Jitter::new(1));
+        reconfigure.succeeded(Hook::FileUpdated);
         assert!(
             reconfigure
                 .failure()
                 .is_some_and(|text| text.contains("status 4"))
         );
-        reconfigure.begin(Arc::default());
-        assert!(reconfigure.succeeded().is_some());
+        reconfigure.succeeded(Hook::Reconfigure);
         assert_eq!(reconfigure, Reconfigure::default());
     }
 }

@@ -34,8 +34,10 @@ pub struct Status {
     pub last_process: Option<LastProcess>,
     /// Details of the last exit, including the status and output.
     pub last_end: Option<Arc<Ended>>,
-    /// The message of a failed `reconfigure` that keeps the program from applying the current files.
+    /// The message of a failed reload that keeps the program from applying the current files.
     pub reconfigure_failure: Option<String>,
+    /// Whether the program was sent a reload signal since it started, so that its configuration is unconfirmed.
+    pub signaled: bool,
 }
 
 impl Status {

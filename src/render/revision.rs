@@ -36,6 +36,8 @@ pub struct RenderedConfig {
     pub values: Arc<Values>,
     /// The rendered files, by path relative to the service directory.
     pub files: Arc<Files>,
+    /// The files whose changes must reach the program: the rendered files, and the digests of the service files.
+    pub tracked: Arc<Files>,
     /// The files rendered for the `check` hook. `None` if the package has no such hook or staging was skipped.
     pub staged: Option<Arc<Files>>,
     /// The environment variables from ConfigMaps and Secrets for the program and its hooks.
@@ -156,6 +158,7 @@ impl Renderer {
             values: Arc::new(Values::of(&layers)),
             secret_paths,
             cfg: layers.cfg,
+            tracked: service_files::with_digests(&files, &state.inputs.files),
             files,
             environment: Arc::new(environment),
             staged: None,

@@ -190,6 +190,9 @@ fn change_event(change: &Change) -> Option<PodEvent> {
         (Decision::Reconfigure, State::Applied) => {
             reported(false, "Reconfigured", applied(description))
         }
+        (Decision::Reconfigure, State::Signaled) => {
+            reported(false, "Reconfigured", revision("signaled", description))
+        }
         (Decision::Reconfigure, State::Failed) => {
             let errors = revision("not applied", errors);
             reported(true, "ReconfigureFailed", errors)

@@ -158,6 +158,9 @@ impl Service {
                 }
                 return;
             }
+            DecisionState::Signaled => {
+                ControlResponse::new(ControlOutcome::Done, "signaled the program to reload")
+            }
             DecisionState::Failed => ControlResponse::new(ControlOutcome::Failed, message()),
             DecisionState::Superseded => {
                 ControlResponse::new(ControlOutcome::Superseded, SUPERSEDED)

@@ -159,8 +159,6 @@ pub enum Signal {
 /// The result of a successful write.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct WriteReport {
-    /// Whether the service files changed.
-    pub service_files: bool,
     /// Whether the `install` hook has already succeeded for this package.
     pub installed: bool,
     /// Files that another process changed or removed. The next start restores them.
@@ -522,6 +520,11 @@ impl Service {
     /// Returns the current configuration, which new processes start with.
     pub fn current(&self) -> Option<&Arc<snapshot::CurrentConfig>> {
         self.current.service()
+    }
+
+    /// Returns the files that the running reload hook delivers, by path relative to the service directory.
+    pub fn changed_files(&self) -> impl Iterator<Item = &str> {
+        self.lifecycle.changed_files()
     }
 
     /// Returns whether shutdown has begun or is waiting for this member to step down.

@@ -22,7 +22,9 @@ pub(super) fn policy(
         reconfigure: match settings.reconfigure {
             None => ReconfigureKind::Hook,
             Some(Reconfigure::Signal(_)) => ReconfigureKind::Signal,
-            Some(_) => ReconfigureKind::Setting,
+            Some(Reconfigure::Http { .. } | Reconfigure::Exec(_)) => ReconfigureKind::Setting,
+            Some(Reconfigure::Restart) => ReconfigureKind::Restart,
+            Some(Reconfigure::None) => ReconfigureKind::None,
         },
         shutdown_timeout: settings.shutdown_timeout.or_else(|| {
             metadata

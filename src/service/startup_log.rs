@@ -1,7 +1,7 @@
 //! Builds the log messages that describe the service at startup.
 
 use kubesup_common::Hook;
-use kubesup_common::settings::Settings;
+use kubesup_common::settings::{Key, Reconfigure, Settings};
 use kubesup_render::package::{BasePackage, Package, Run};
 use kubesup_state::LocalPod;
 
@@ -35,17 +35,27 @@ pub(super) fn line(settings: &Settings, base: &BasePackage, pod: &LocalPod) -> S
 
 /// Returns a message for each hook that a setting overrides.
 pub(super) fn overridden_hooks(settings: &Settings, package: &Package) -> Vec<String> {
+    let restarts = settings.reconfigure == Some(Reconfigure::Restart);
     let settings = [
-        (Hook::HealthCheck, settings.health_check.is_some()),
-        (Hook::Reconfigure, settings.reconfigure.is_some()),
+        (
+            Hook::HealthCheck,
+            Key::HealthCheck,
+            settings.health_check.is_some(),
+        ),
+        (
+            Hook::Reconfigure,
+            Key::Reconfigure,
+            settings.reconfigure.is_some(),
+        ),
+        (Hook::FileUpdated, Key::Reconfigure, restarts),
     ];
     let overridden = settings
         .into_iter()
-        .filter(|(hook, is_set)| *is_set && package.hooks.contains_key(hook));
+        .filter(|(hook, _, is_set)| *is_set && package.hooks.contains_key(hook));
     overridden
-        .map(|(hook, _)| {
-            let name = hook.name();
-            format!("ignoring the {name} hook: the {name} setting overrides it")
+        .map(|(hook, key, _)| {
+            let (hook, key) = (hook.name(), key.name());
+            format!("ignoring the {hook} hook: the {key} setting overrides it")
         })
         .collect()
 }

@@ -124,6 +124,8 @@ pub struct Configuration {
     pub drifted: Vec<String>,
     /// The reason why the program has not applied the configuration.
     pub reconfigure_failure: Option<String>,
+    /// Whether the applied revision is unconfirmed, because kubesup reloaded the program with a signal.
+    pub signaled: bool,
 }
 
 /// One watch on the API server.

@@ -205,6 +205,7 @@ fn group_with(reload_method: ReloadMethod) -> Simulator {
     match reload_method {
         ReloadMethod::Hook => {}
         ReloadMethod::Signal => given.push((Key::Reconfigure, "signal:HUP")),
+        ReloadMethod::Watch => given.push((Key::Reconfigure, "none")),
         ReloadMethod::Restart => drop(package.hooks.remove(&Hook::Reconfigure)),
         ReloadMethod::RunHook => {
             let (greeting, lead) = CONFIG.split_once(' ').expect("two parts");

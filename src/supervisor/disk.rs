@@ -39,8 +39,6 @@ pub(super) struct Disk {
     secrecy: Secrecy,
     /// The files that are known to have been written. Any difference on disk is drift.
     confirmed: (Arc<Files>, Arc<Uploaded>),
-    /// Whether service files changed since the last write report.
-    service_files: bool,
     /// Whether the next write must compare with the disk, for example after a partial write.
     stale: bool,
     /// The files that are known to have drifted.
@@ -77,7 +75,6 @@ impl Disk {
             uploaded: Arc::default(),
             secrecy: Secrecy::Open,
             confirmed: (Arc::default(), Arc::default()),
-            service_files: false,
             stale: true,
             drifted: Vec::new(),
             links: None,
@@ -160,7 +157,6 @@ impl Disk {
             self.copy_run();
         }
         Ok(WriteReport {
-            service_files: std::mem::take(&mut self.service_files),
             installed: self.is_installed(&revision.package.metadata),
             drifted: self.drifted.clone(),
         })
@@ -211,7 +207,6 @@ impl Disk {
         let written = files.write_uploaded(&contents(uploaded), &contents(confirmed_uploaded))?;
         for path in written.written.iter().chain(&written.removed) {
             info!(%path, "service file changed");
-            self.service_files = true;
         }
         let mut drifted = written.drifted;
         let written = files.write(rendered, confirmed, secrecy)?;

@@ -74,20 +74,20 @@ fn hooks_run_in_lifecycle_order() {
     assert_eq!(order(&kubesup, 7)[5..], ["reconfigure", "health-check"]);
 
     manifests(&dir, "two");
-    assert_eq!(order(&kubesup, 8)[7..], ["file-updated"]);
+    assert_eq!(order(&kubesup, 9)[7..], ["file-updated", "health-check"]);
 
     package.write(
         "hooks/post-run",
         &recording_hook("post-run", "exit 0 # edited"),
     );
-    let mut again = order(&kubesup, 13).split_off(8);
+    let mut again = order(&kubesup, 14).split_off(9);
     assert_eq!(again.drain(..2).collect::<Vec<_>>(), ["post-stop", "init"]);
     again.sort();
     assert_eq!(again, ["health-check", "post-run", "run"]);
 
     kubesup.signal(15);
     assert_eq!(kubesup.wait_exit(), 0);
-    assert_eq!(order(&kubesup, 14)[13..], ["post-stop"]);
+    assert_eq!(order(&kubesup, 15)[14..], ["post-stop"]);
 }
 
 #[test]

@@ -20,6 +20,14 @@ fn check_files(
     files: &[(&str, &str)],
     completeness: Completeness,
 ) -> Vec<(&'static str, Option<usize>, String)> {
+    check_with_flags(files, completeness, &[])
+}
+
+fn check_with_flags(
+    files: &[(&str, &str)],
+    completeness: Completeness,
+    flags: &[(Key, &str)],
+) -> Vec<(&'static str, Option<usize>, String)> {
     let mut package = Package::default();
     for (path, text) in files {
         let (tree, name) = path.split_once('/').expect("a path");
@@ -28,7 +36,7 @@ fn check_files(
             _ => drop(package.config.insert(name.to_owned(), source(path, text))),
         }
     }
-    let settings = resolved(valid_pod(), &[]).settings.expect("settings");
+    let settings = resolved(valid_pod(), flags).settings.expect("settings");
     let paths = Paths {
         root: PathBuf::from("/kubesup"),
         svc: PathBuf::from("/kubesup/svc/demo"),
@@ -53,6 +61,23 @@ fn missing_program_requires_complete_package() {
     let whole = check_files(&config, Completeness::Complete);
     assert_eq!((whole.len(), whole[0].0), (1, "no-program"));
     assert_eq!(check_files(&config, Completeness::Partial), []);
+}
+
+#[test]
+fn service_files_without_reload_are_reported() {
+    let rules = |hook, more: &[(Key, &str)]| {
+        let hooks = [("hooks/run", "#!/bin/sh\n"), (hook, "#!/bin/sh\n")];
+        let flags = [&[(Key::Files, "secret/tls")], more].concat();
+        let findings = check_with_flags(&hooks, Completeness::Complete, &flags);
+        findings
+            .into_iter()
+            .map(|found| found.0)
+            .collect::<Vec<_>>()
+    };
+    assert_eq!(rules("hooks/init", &[]), ["files-not-reloaded"]);
+    assert_eq!(rules("hooks/init", &[(Key::Reconfigure, "none")]), [""; 0]);
+    assert_eq!(rules("hooks/reconfigure", &[]), [""; 0]);
+    assert_eq!(rules("hooks/file-updated", &[]), [""; 0]);
 }
 
 #[test]

@@ -19,22 +19,31 @@ pub enum Reconfigure {
     },
     /// Run a command without a shell. The exit status has the same meaning as for the hook.
     Exec(Vec<String>),
+    /// Restart the program for any change.
+    Restart,
+    /// Only write the files, because the program watches them.
+    None,
 }
 
 /// `SIGKILL` and `SIGSTOP`, which a program cannot handle.
 const UNCATCHABLE: [i32; 2] = [9, 19];
 
 impl Reconfigure {
-    /// Parses `signal:NAME`, `http://HOST:PORT/PATH` or `exec:COMMAND`. The last two use the health check syntax.
+    /// Parses `restart`, `none`, `signal:NAME`, `http://HOST:PORT/PATH` or `exec:COMMAND`. The last two use the health
+    /// check syntax.
     pub fn parse(text: &str) -> Result<Reconfigure, String> {
+        match text {
+            "restart" => return Ok(Reconfigure::Restart),
+            "none" => return Ok(Reconfigure::None),
+            _ => {}
+        }
         if let Some(name) = text.strip_prefix("signal:") {
             return match signal::number(name.trim()) {
                 None => Err(format!(
                     "{text:?}: invalid signal {name:?}: expected a name such as HUP, or a number from 1 to 64"
                 )),
                 Some(signal) if UNCATCHABLE.contains(&signal) => Err(format!(
-                    "{text:?}: signal {name} cannot be caught; to restart the program on changes, remove this \
-                     setting and any reconfigure hook"
+                    "{text:?}: signal {name} cannot be caught; to restart the program on changes, use restart"
                 )),
                 Some(signal) => Ok(Reconfigure::Signal(signal)),
             };
@@ -51,7 +60,7 @@ impl Reconfigure {
             }
             Some(HealthCheck::Exec(words)) => Ok(Reconfigure::Exec(words)),
             Some(HealthCheck::Tcp { .. }) | None => Err(format!(
-                "invalid reconfigure method {text:?}: expected signal:HUP, http://:9090/-/reload or exec:COMMAND"
+                "invalid reconfigure method {text:?}: expected signal:HUP, http://:9090/-/reload, exec:COMMAND, restart or none"
             )),
         }
     }
@@ -62,7 +71,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn parses_signal_http_and_exec_methods() {
+    fn parses_every_method() {
         let http = |host, port, path: &str| Reconfigure::Http {
             host,
             port,
@@ -73,6 +82,8 @@ mod tests {
         };
         let address = Host::Address([10, 0, 0, 1].into());
         for (text, expected) in [
+            ("restart", Reconfigure::Restart),
+            ("none", Reconfigure::None),
             ("signal:HUP", Reconfigure::Signal(1)),
             ("signal: sigusr2", Reconfigure::Signal(12)),
             ("signal:10", Reconfigure::Signal(10)),
@@ -97,7 +108,7 @@ mod tests {
         for (text, message) in [
             (
                 "",
-                "expected signal:HUP, http://:9090/-/reload or exec:COMMAND",
+                "expected signal:HUP, http://:9090/-/reload, exec:COMMAND, restart or none",
             ),
             ("HUP", "expected signal:HUP"),
             ("tcp://:80", "expected signal:HUP"),

@@ -144,8 +144,10 @@ macro_rules! table {
                 { health_check_timeout: Duration = positive() };
             Reconfigure ["reconfigure" "METHOD" Pod Unset("signal:HUP")]
                 "Method for reloading the program, instead of the reconfigure hook: signal:HUP, \
-                 http://:PORT/PATH (POST) or exec:COMMAND"
-                + "A 2xx response indicates success. For exec:, exit status 0 is success and 3 requests a restart."
+                 http://:PORT/PATH (POST), exec:COMMAND, restart or none"
+                + "A 2xx response indicates success. For exec:, exit status 0 is success and 3 requests a restart. \
+                   restart restarts the program for any change in config/ or files/. none is for a program that \
+                   watches its own files."
                 { reconfigure: Option<Reconfigure> = parsed(Reconfigure::parse) };
             ReconfigureTimeout ["reconfigure-timeout" "DURATION" Pod Is("60s")]
                 "Timeout for the reconfigure hook, or for the method in the reconfigure setting"

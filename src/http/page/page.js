@@ -138,7 +138,7 @@ const ACTIONS = {
   reject: 'reject', stop: 'stop',
 };
 const LEADERSHIP_EVENTS = {acquired: 'Acquired leadership', stepped_down: 'Stepped down', lost: 'Lost leadership', new_leader: 'New leader'};
-const RESULT_STYLES = {applied: 'good', failed: 'bad', rejected: 'bad', pending: 'warn', superseded: 'muted'};
+const RESULT_STYLES = {applied: 'good', signaled: 'good', failed: 'bad', rejected: 'bad', pending: 'warn', superseded: 'muted'};
 const HEALTH_STYLES = {OK: 'good', WARNING: 'warn', CRITICAL: 'bad', UNKNOWN: 'warn'};
 
 function render() {

@@ -81,7 +81,7 @@ async fn status_shows_watches_configuration_and_recent_changes() {
     assert_eq!(status["phase"], "running");
     assert_eq!(
         status["configuration"],
-        json!({"generation": 1, "rejections": ["port is no integer"], "pending_settings": [], "drifted": [], "reconfigure_failure": null})
+        json!({"generation": 1, "rejections": ["port is no integer"], "pending_settings": [], "drifted": [], "reconfigure_failure": null, "signaled": false})
     );
     assert_eq!(
         status["watches"],

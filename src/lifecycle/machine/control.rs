@@ -6,8 +6,9 @@ use kubesup_common::signal::{KILL, TERM};
 use super::super::control::{ControlRequest, SHUTTING_DOWN};
 use super::super::decision::{ControlAck, LifecycleAction};
 use super::super::status::TerminationReason;
-use super::super::{Command, Hook, Now, ReconfigureKind};
+use super::super::{Command, Hook, Now};
 use super::{Lifecycle, NextStep, Stage};
+use crate::action;
 
 const NOT_STARTED: &str = "the program has not started yet; see kubesup status for the reason";
 const NOT_UP: &str = "the program is not running; see kubesup status for the reason";
@@ -114,22 +115,22 @@ impl Lifecycle {
         let Some(rendered) = self.rendered.clone().filter(|_| self.is_up()) else {
             return ControlAck::Rejected(NOT_UP);
         };
-        let can_reconfigure = match self.reconfigures_by() {
-            ReconfigureKind::Hook => self.has_hook(Hook::Reconfigure),
-            ReconfigureKind::Setting | ReconfigureKind::Signal => true,
-            ReconfigureKind::Restart => false,
-        };
+        let is_delayed = self.is_reloading() || self.held_until(Hook::Reconfigure, now).is_some();
         if self.stage != Stage::Running {
             ControlAck::Rejected(NOT_UP)
         } else if self.restart_due.is_some() {
             ControlAck::Rejected(RESTART_DUE)
-        } else if !can_reconfigure {
+        } else if !action::can_reconfigure(&rendered, self.reconfigures_by()) {
             ControlAck::Rejected(NO_RECONFIGURE)
         } else if self.jobs.contains_key(&Hook::Reconfigure) {
             self.hook_decision().map_or(
                 ControlAck::Rejected(HOOK_STILL_RUNNING),
                 ControlAck::Decision,
             )
+        } else if let Some(id) = self.pending_decision().filter(|_| is_delayed) {
+            // Join the reload that is already waiting.
+            self.applied.require_reconfigure();
+            ControlAck::Decision(id)
         } else {
             let id = self.decide_for_request(
                 ControlRequest::Reconfigure,
@@ -137,7 +138,8 @@ impl Lifecycle {
                 commands,
             );
             self.set_pending(id, commands);
-            self.begin_reconfigure(rendered, now, commands);
+            self.applied.require_reconfigure();
+            self.begin_reload(rendered, now, commands);
             ControlAck::Decision(id)
         }
     }

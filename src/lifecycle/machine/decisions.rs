@@ -19,7 +19,7 @@ pub(super) struct Decisions {
     undecided: Option<Undecided>,
     /// The latest decision that the running program has not applied.
     pending: Option<DecisionId>,
-    /// The decision whose `reconfigure` hook is running.
+    /// The decision whose reload hook is running.
     hook: Option<DecisionId>,
     /// The last decision that failed.
     failed: Option<DecisionId>,
@@ -27,8 +27,6 @@ pub(super) struct Decisions {
     starting: Option<DecisionId>,
     /// The decision that started the running program.
     run: Option<DecisionId>,
-    /// The latest decision that a render caused.
-    rendering: Option<DecisionId>,
     /// The decisions that make kubesup exit: stop signals, and an exit without a restart.
     ends: Vec<DecisionId>,
 }
@@ -111,8 +109,7 @@ impl Lifecycle {
     pub(super) fn decide_render_only(&mut self, commands: &mut Vec<Command>) {
         if let Some(Undecided { change }) = self.decisions.undecided.take() {
             let cause = Cause::Rendered { change };
-            let id = self.decide(cause, LifecycleAction::RenderOnly, None, commands);
-            self.decisions.rendering = Some(id);
+            self.decide(cause, LifecycleAction::RenderOnly, None, commands);
         }
     }
 
@@ -128,7 +125,6 @@ impl Lifecycle {
                 commands,
             );
             self.decisions.starting = Some(id);
-            self.decisions.rendering = Some(id);
         }
     }
 
@@ -145,11 +141,7 @@ impl Lifecycle {
             None if action.is_done() || self.decisions.pending.is_some() => return,
             None => Cause::UnknownConfig,
         };
-        let is_rendering = cause != Cause::UnknownConfig;
         let id = self.decide(cause, action, reason, commands);
-        if is_rendering {
-            self.decisions.rendering = Some(id);
-        }
         if !action.is_done() {
             self.supersede_pending(commands);
             self.decisions.pending = Some(id);
@@ -164,28 +156,38 @@ impl Lifecycle {
         self.supersede(pending, commands);
     }
 
-    /// Assigns the pending decision to the `reconfigure` hook.
+    /// Assigns the pending decision to the reload hook.
     pub(super) fn hook_begins(&mut self) {
         self.decisions.hook = self.decisions.pending;
     }
 
-    /// Records the result of the `reconfigure` hook.
-    pub(super) fn hook_exited(&mut self, failure: Option<&Notice>, commands: &mut Vec<Command>) {
+    /// Records that one reload hook succeeded, and that the change also needs the other hook.
+    pub(super) fn hook_continues(&mut self, commands: &mut Vec<Command>) {
+        let id = self.decisions.hook.take();
+        self.supersede(
+            id.filter(|id| self.decisions.pending != Some(*id)),
+            commands,
+        );
+    }
+
+    /// Records the result of a reload.
+    pub(super) fn hook_exited(
+        &mut self,
+        state: DecisionState,
+        message: Option<String>,
+        commands: &mut Vec<Command>,
+    ) {
         let Some(id) = self.decisions.hook.take() else {
             return;
         };
-        let state = match failure {
-            Some(_) => DecisionState::Failed,
-            None => DecisionState::Done,
-        };
-        self.conclude(id, state, failure.map(ToString::to_string), commands);
-        if failure.is_none() && self.decisions.pending == Some(id) {
+        self.conclude(id, state, message, commands);
+        if state != DecisionState::Failed && self.decisions.pending == Some(id) {
             self.decisions.pending = None;
         }
     }
 
     /// Replaces the hook's decision with a restart, as the hook requested.
-    pub(super) fn hook_requested_restart(&mut self, commands: &mut Vec<Command>) {
+    pub(super) fn hook_requested_restart(&mut self, hook: Hook, commands: &mut Vec<Command>) {
         if let Some(id) = self.decisions.hook.take() {
             // Supersede the decision even if it failed earlier, because the restart applies the change.
             self.conclude(id, DecisionState::Superseded, None, commands);
@@ -194,7 +196,7 @@ impl Lifecycle {
         self.supersede_pending(commands);
         let reason = Some(TerminationReason::AppConfigUpdated);
         let id = self.decide(
-            Cause::HookRequest,
+            Cause::HookRequest(hook),
             LifecycleAction::Restart,
             reason,
             commands,
@@ -240,7 +242,12 @@ impl Lifecycle {
         self.decisions.starting
     }
 
-    /// Returns the decision for the running `reconfigure` hook.
+    /// Returns the latest decision that the running program has not applied.
+    pub(super) fn pending_decision(&self) -> Option<DecisionId> {
+        self.decisions.pending
+    }
+
+    /// Returns the decision for the running reload hook.
     pub(super) fn hook_decision(&self) -> Option<DecisionId> {
         self.decisions.hook
     }
@@ -331,8 +338,7 @@ impl Lifecycle {
         match job {
             Hook::Install | Hook::Init | Hook::Run => decisions.starting.or(end).or(decisions.run),
             Hook::PostRun => decisions.run,
-            Hook::Reconfigure => decisions.hook,
-            Hook::FileUpdated => decisions.rendering.or(decisions.run),
+            Hook::Reconfigure | Hook::FileUpdated => decisions.hook,
             Hook::PostStop => end.or(decisions.starting).or(decisions.run),
             Hook::HealthCheck | Hook::Suitability | Hook::Check => None,
         }

@@ -8,7 +8,7 @@ use super::super::decision::Cause;
 use super::super::status::TerminationReason;
 use super::super::{Command, Files, Hook, Now, Scope};
 use super::{Awaits, CleanupMode, Lifecycle, NextStep, Stage};
-use crate::action::{self, Action, PossiblyLoaded};
+use crate::action::{self, Action};
 
 impl Lifecycle {
     /// Applies the demoted files without a staggered restart, even during shutdown.
@@ -22,13 +22,9 @@ impl Lifecycle {
         self.members = 1;
         self.awaits.demotion = false;
         self.is_urgent = true;
-        if let Some(possibly_loaded) = self.stray.leadership.take() {
-            self.reconfigure.overwritten();
-            match possibly_loaded {
-                PossiblyLoaded::Read => self.applied.overwritten(),
-                PossiblyLoaded::Started => self.applied.restart_requested(),
-            }
-        }
+        let possibly_loaded = std::mem::take(&mut self.stray.leadership);
+        self.reconfigure.overwritten(&possibly_loaded);
+        self.applied.mark_unknown(possibly_loaded);
         if self.is_on_disk(&files) {
             self.record_unchanged_render(change, commands);
         } else {
@@ -53,14 +49,15 @@ impl Lifecycle {
     ///
     /// The next demotion reverts their possible effects, even if its files equal the previous render.
     pub fn record_stray_promotion(&mut self, files: &Files) {
-        let known = self.rendered.as_ref();
-        let possibly_loaded = known.and_then(|known| action::possibly_loaded(known, files));
-        self.stray.leadership = self.stray.leadership.max(possibly_loaded);
+        if let Some(known) = &self.rendered {
+            let possibly_loaded = action::possibly_loaded(known, files);
+            self.stray.leadership.extend(possibly_loaded);
+        }
     }
 
     /// Returns whether stray leader files must be reverted.
     pub fn has_stray_promotion(&self) -> bool {
-        self.stray.leadership.is_some()
+        !self.stray.leadership.is_empty()
     }
 
     /// Kills the program and its descendants. This exit does not count as a failure.
@@ -148,7 +145,7 @@ impl Lifecycle {
             Stage::CleaningUp(..) => false,
             Stage::Initializing | Stage::Running | Stage::Draining { .. } | Stage::Stopping(_) => {
                 self.restart_due.is_none()
-                    && !self.jobs.contains_key(&Hook::Reconfigure)
+                    && !self.is_reloading()
                     && matches!(self.action_for(rendered), Action::None | Action::RenderOnly)
             }
         }

@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::{Command, Files, Hook, Lifecycle, Now, Running, Stage};
-use crate::action;
+use crate::ReconfigureKind;
+use crate::action::{self, Paths};
 
 /// How long kubesup assumes that a newly started program is still reading its files.
 ///
@@ -35,7 +36,7 @@ impl Lifecycle {
     /// Returns whether both the files and the environment are unchanged.
     pub(super) fn is_on_disk(&mut self, files: &Arc<Files>) -> bool {
         let before = std::mem::replace(&mut self.rendered_in, self.environment);
-        before == self.environment && self.rendered.as_ref() == Some(files) && !self.stray.torn
+        before == self.environment && self.rendered.as_ref() == Some(files) && !self.stray.is_torn()
     }
 
     /// Records new files on disk. A process that is reading the files may have seen either version.
@@ -47,19 +48,30 @@ impl Lifecycle {
         commands: &mut Vec<Command>,
     ) {
         self.record_render(change, commands);
-        if std::mem::take(&mut self.stray.torn) || self.config_differs(&files) {
-            if self.stray.read || self.may_be_reading(now) {
-                self.applied.overwritten();
-            }
-            self.reconfigure.overwritten();
+        let mut written = std::mem::take(&mut self.stray.torn);
+        written.extend(self.differing_data(&files));
+        self.reconfigure.overwritten(&written);
+        if self.stray.read || self.may_be_reading(now) {
+            self.applied.mark_unknown(written);
         }
         self.rendered = Some(files);
         self.reconfigure.reset_backoff();
     }
 
-    pub(super) fn config_differs(&self, files: &Files) -> bool {
+    /// Returns the configuration and service files that differ from the last render.
+    pub(super) fn differing_data(&self, files: &Files) -> Paths {
         let known = self.rendered.as_ref();
-        known.is_some_and(|known| action::config_differs(known, files))
+        known.map_or_else(Paths::new, |known| action::differing_data(known, files))
+    }
+
+    /// Records that the next render event, which has these files, promotes the program. A program that watches its own
+    /// files cannot confirm the promotion, so it restarts.
+    pub fn record_promotion(&mut self, files: &Files) {
+        if self.policy.reconfigure == ReconfigureKind::None
+            && !self.differing_data(files).is_empty()
+        {
+            self.applied.restart_requested();
+        }
     }
 
     /// Marks the render as render-only if the program is stopped or stopping. The next process reads the files.

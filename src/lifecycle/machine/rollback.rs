@@ -20,7 +20,7 @@ impl Lifecycle {
     /// Records that a write has begun, so that the program does not start with partial files.
     pub fn await_write(&mut self) {
         self.awaits.write = true;
-        self.stray.read &= self.stray.torn;
+        self.stray.read &= self.stray.is_torn();
     }
 
     /// Records that the write finished or failed. A delayed startup resumes at the next event.
@@ -33,8 +33,9 @@ impl Lifecycle {
     /// A program that may have read those files must apply the next render, even if that render equals the previous
     /// render.
     pub fn record_torn_write(&mut self, files: &Files, now: Now) {
-        self.stray.torn |= self.config_differs(files);
-        self.stray.read |= self.stray.torn && self.may_be_reading(now);
+        let written = self.differing_data(files);
+        self.stray.torn.extend(written);
+        self.stray.read |= self.stray.is_torn() && self.may_be_reading(now);
     }
 
     /// Returns whether the program is neither running nor starting.

@@ -6,9 +6,8 @@ use std::time::Duration;
 use kubesup_common::settings::OnHealthFailure;
 use kubesup_common::signal::TERM;
 
-use super::super::decision::{Cause, RESTART_EXIT_CODE};
+use super::super::decision::Cause;
 use super::super::health::{self, Checked, HealthChecks};
-use super::super::reconfigure::{self, AppliedFiles, Reconfigure};
 use super::super::restart::{SPAWN_RETRY_DELAY, hook_backoff};
 use super::super::status::{Health, TerminationReason};
 use super::super::{CheckKind, Command, Files, Hook, Notice, Now, ReconfigureKind};
@@ -38,34 +37,19 @@ impl Lifecycle {
             return;
         }
         let reaction = self.action_for(&rendered);
-        self.applied.written(&rendered);
+        self.applied.written(&rendered, self.reconfigures_by());
         self.decide_action(reaction, commands);
         if !matches!(reaction, Action::Restart(_)) {
             self.restart_due = None;
         }
         match reaction {
             Action::None | Action::RenderOnly => {
-                self.reconfigure.retry_at = None;
+                self.reconfigure.clear_failure();
                 self.supersede_pending(commands);
             }
-            // Run one hook at a time. The comparison is repeated when the hook exits.
-            Action::Reconfigure if self.jobs.contains_key(&Hook::Reconfigure) => {}
-            Action::Reconfigure => self.begin_reconfigure(rendered, now, commands),
+            Action::Reconfigure => self.begin_reload(rendered, now, commands),
             Action::Restart(reason) => self.schedule_restart(reason, now, commands),
         }
-    }
-
-    /// Starts the `reconfigure` hook or setting for the pending decision.
-    pub(super) fn begin_reconfigure(
-        &mut self,
-        rendered: Arc<Files>,
-        now: Now,
-        commands: &mut Vec<Command>,
-    ) {
-        self.reconfigure.begin(rendered);
-        self.hook_begins();
-        let kill_at = Some(now.mono + self.policy.settings.reconfigure_timeout);
-        self.begin(Hook::Reconfigure, kill_at, now, commands);
     }
 
     /// Returns the action that these files and the latest environment require.
@@ -74,16 +58,18 @@ impl Lifecycle {
         action::required_action(&self.applied, rendered, self.environment, by)
     }
 
-    /// Returns how to notify the program of changes to `config/`. A demotion restarts instead of sending a signal,
-    /// because a signal gives no confirmation.
+    /// Returns how to notify the program of changed files. A demotion requires confirmation, so it restarts a program
+    /// that is only signaled or that watches its own files.
     pub(super) fn reconfigures_by(&self) -> ReconfigureKind {
         match self.policy.reconfigure {
-            ReconfigureKind::Signal if self.is_urgent => ReconfigureKind::Restart,
+            ReconfigureKind::Signal | ReconfigureKind::None if self.is_urgent => {
+                ReconfigureKind::Restart
+            }
             kind => kind,
         }
     }
 
-    fn schedule_restart(
+    pub(super) fn schedule_restart(
         &mut self,
         reason: TerminationReason,
         now: Now,
@@ -106,95 +92,11 @@ impl Lifecycle {
         self.restart_due = Some((now.mono + after, reason));
     }
 
-    pub(super) fn reconfigure_ended(
-        &mut self,
-        ended: &Running,
-        end: &JobExit,
-        now: Now,
-        commands: &mut Vec<Command>,
-    ) {
-        self.stray.read |= self.awaits.write || self.stray.torn;
-        match end.code {
-            0 => self.reconfigured(now, commands),
-            RESTART_EXIT_CODE => self.restart_for_hook(now, commands),
-            _ => self.reconfigure_failed(ended, end, now, commands),
-        }
-    }
-
-    fn reconfigured(&mut self, now: Now, commands: &mut Vec<Command>) {
-        commands.push(Command::Notify(Notice::Reconfigured));
-        self.hook_exited(None, commands);
-        match self.reconfigure.succeeded() {
-            Some(AppliedFiles::All(files)) => self.applied.reconfigured(&files),
-            // The hook may have read files that were written while it ran, so run the hook again.
-            Some(AppliedFiles::Unknown(files)) => {
-                self.applied.reconfigured(&files);
-                self.applied.overwritten();
-            }
-            None => {}
-        }
-        // As in Habitat, check the health immediately after a change.
-        if self.has_check() {
-            let under_way = self.jobs.contains_key(&Hook::HealthCheck);
-            self.checks.changed(now.mono, under_way);
-        }
-        self.reconcile(now, commands);
-    }
-
-    /// Restarts at the request of the `reconfigure` hook. The restart is staggered unless it is for a demotion.
-    fn restart_for_hook(&mut self, now: Now, commands: &mut Vec<Command>) {
-        self.applied.restart_requested();
-        self.reconfigure = Reconfigure::default();
-        if self.is_terminating() && !self.is_urgent {
-            // Restarts are disabled.
-            self.supersede_hooks(commands);
-        } else if self.stage == Stage::Running {
-            commands.push(Command::Notify(Notice::RestartRequested));
-            self.hook_requested_restart(commands);
-            // A restart that is due now begins in this step.
-            let reason = TerminationReason::AppConfigUpdated;
-            if self.is_urgent {
-                self.restart_due = Some((now.mono, reason));
-            } else {
-                self.schedule_restart(reason, now, commands);
-            }
-        } else {
-            // The program is draining and must be demoted, so stop it.
-            self.supersede_hooks(commands);
-            self.stop_main(now, commands);
-        }
-    }
-
-    fn reconfigure_failed(
-        &mut self,
-        ended: &Running,
-        end: &JobExit,
-        now: Now,
-        commands: &mut Vec<Command>,
-    ) {
-        let (code, error) = (end.code, end.error_without_process(ended, now));
-        let newer = self.reconfigure.in_progress != self.rendered;
-        self.applied.reconfigure_failed();
-        let message = reconfigure::failure(code, error.as_deref());
-        let retry = self.reconfigure.failed(now.mono, message, &mut self.jitter);
-        let failure = Notice::ReconfigureFailed { code, error, retry };
-        self.hook_exited(Some(&failure), commands);
-        commands.push(Command::Notify(failure));
-        if newer {
-            self.reconcile(now, commands);
-        }
-    }
-
     /// Begins a restart after its staggering delay.
     pub(super) fn begin_restart(&mut self, now: Now, commands: &mut Vec<Command>) {
         let signal = self.stop_signal(TERM);
         self.pending_restart_begins(commands);
         self.stop_job(Hook::Run, signal, NextStep::Restart, now, commands);
-    }
-
-    pub(super) fn retry_reconfigure(&mut self, now: Now, commands: &mut Vec<Command>) {
-        self.reconfigure.retry_at = None;
-        self.reconcile(now, commands);
     }
 
     pub(super) fn begin_post_run(&mut self, now: Now, commands: &mut Vec<Command>) {
@@ -244,6 +146,9 @@ impl Lifecycle {
         );
         let reason = (result != Health::Ok).then(|| end.describe_check(ended, now).into());
         self.set_health(shown, reason, commands);
+        if health::is_healthy(result) {
+            self.release_signal(now);
+        }
         if self.checks.take_request() {
             commands.push(Command::Checked);
         }

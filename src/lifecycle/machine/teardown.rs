@@ -321,9 +321,9 @@ impl Lifecycle {
     /// Kills the hooks that belong to this run of the main process.
     pub(super) fn abandon_hooks(&mut self, commands: &mut Vec<Command>) {
         self.supersede_hooks(commands);
-        if self.jobs.contains_key(&Hook::Reconfigure) {
+        if let Some(attempt) = self.reconfigure.attempt.take() {
             // The hook's progress is unknown, so the program may be the leader until it exits.
-            self.applied.reconfigure_failed();
+            self.record_incomplete(attempt);
         }
         for job in [
             Hook::HealthCheck,

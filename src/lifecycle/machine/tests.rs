@@ -5,11 +5,11 @@ mod cleanup;
 mod control;
 mod demotion;
 mod drain;
-mod file_updated;
 mod health;
 mod install;
 mod properties;
 mod reading;
+mod reload;
 mod shutdown;
 mod starting;
 
@@ -145,6 +145,20 @@ impl Harness {
             members,
             change: None,
         })
+    }
+
+    /// Renders the previous files with a new version of one service file.
+    fn change_service_file(&mut self) -> Vec<String> {
+        let Some(mut files) = self.machine.rendered.clone() else {
+            return Vec::new();
+        };
+        let digest = Arc::make_mut(&mut files).entry("files/a".to_owned());
+        digest.or_default().push('x');
+        let pairs: Vec<_> = files
+            .iter()
+            .map(|(path, text)| (&**path, &**text))
+            .collect();
+        self.rendered(&pairs)
     }
 
     /// Renders the files in a group of this size, with this value of `LEVEL` in the environment.

@@ -14,10 +14,11 @@ type Act = fn(&mut Lifecycle, Now, &mut Vec<Command>);
 
 /// The timers in execution order. Each timer sees the effects of the earlier timers.
 #[rustfmt::skip]
-const TIMERS: [(Due, Act); 10] = [
+const TIMERS: [(Due, Act); 11] = [
     (|it| it.kills().map(|(_, at)| at).min(), Lifecycle::kill_overdue),
     (Lifecycle::restart_at,                   Lifecycle::begin_restart),
     (Lifecycle::retry_at,                     Lifecycle::retry_reconfigure),
+    (Lifecycle::repeat_at,                    Lifecycle::repeat_signal),
     (Lifecycle::drained_at,                   Lifecycle::stop_main),
     (Lifecycle::check_changed_at,               Lifecycle::sync_health_check),
     (Lifecycle::health_check_at,              Lifecycle::begin_health_check),
@@ -56,6 +57,11 @@ impl Lifecycle {
     fn retry_at(&self) -> Option<Duration> {
         let at = self.reconfigure.retry_at?;
         (self.stage == Stage::Running).then_some(at)
+    }
+
+    fn repeat_at(&self) -> Option<Duration> {
+        let at = self.reconfigure.repeat_at?;
+        (self.stage == Stage::Running && !self.is_terminating() && !self.is_urgent).then_some(at)
     }
 
     fn drained_at(&self) -> Option<Duration> {

@@ -1,7 +1,10 @@
-//! Validates the names of service files and tracks their incarnation numbers.
+//! Validates the names of service files and tracks their versions.
 
 use std::collections::BTreeMap;
+use std::fmt::Write as _;
+use std::sync::Arc;
 
+use kubesup_common::Files;
 use kubesup_common::path::{self, PathProblem};
 use kubesup_state::ServiceFile;
 
@@ -40,6 +43,20 @@ pub fn check(files: &BTreeMap<String, ServiceFile>) -> Vec<ServiceFileError> {
         }
     };
     files.iter().filter_map(problem).collect()
+}
+
+/// Returns the rendered files together with the digest of each service file, as `files/NAME`.
+pub fn with_digests(rendered: &Arc<Files>, files: &BTreeMap<String, ServiceFile>) -> Arc<Files> {
+    let mut all = Arc::clone(rendered);
+    for (name, file) in files {
+        let mut digest = String::new();
+        for byte in file.content.digest() {
+            // Writing to a `String` cannot fail.
+            let _ = write!(digest, "{byte:02x}");
+        }
+        Arc::make_mut(&mut all).insert(format!("files/{name}"), digest);
+    }
+    all
 }
 
 /// Returns the incarnation of each file. A new file starts at 1. The previous value in `numbers` is incremented if the

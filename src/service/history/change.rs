@@ -35,7 +35,7 @@ pub struct Change {
     pub revision: Option<String>,
     /// The last write to each changed ConfigMap or Secret, if the API server reports it.
     pub edits: Vec<Edited>,
-    /// The rendered files that were added, changed or removed.
+    /// The rendered files and service files that were added, changed or removed.
     pub files: Vec<String>,
     /// The leadership change, if any.
     pub leadership: Option<LeadershipChange>,
@@ -73,7 +73,7 @@ pub enum Decision {
     None,
     /// Files were written without notifying the program.
     RenderOnly,
-    /// Run the `reconfigure` hook.
+    /// Reload the program.
     Reconfigure,
     /// Restart the program.
     Restart,
@@ -129,6 +129,8 @@ pub enum State {
     Pending,
     /// The action is complete.
     Applied,
+    /// kubesup sent the reload signal. The program does not confirm that it loaded the change.
+    Signaled,
     /// The action failed. A retry may still succeed.
     Failed,
     /// The change was rejected.

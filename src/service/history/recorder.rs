@@ -192,6 +192,7 @@ impl History {
                 match concluded.state {
                     DecisionState::Degraded => {}
                     DecisionState::Done => result.state = State::Applied,
+                    DecisionState::Signaled => result.state = State::Signaled,
                     DecisionState::Superseded => result.state = State::Superseded,
                     DecisionState::Failed => {
                         result.state = State::Failed;

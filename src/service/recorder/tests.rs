@@ -259,7 +259,7 @@ enum Move {
     End(Hook, i32),
     Next,
     Wait(u64),
-    ChangeFiles,
+    ChangeFiles(u8),
     Delete,
     Stop(i32),
 }
@@ -283,7 +283,7 @@ fn a_move() -> impl Strategy<Value = Move> {
         6 => (job, 0..3).prop_map(|(job, code)| Move::End(job, code)),
         4 => Just(Move::Next),
         2 => (0..40_000_u64).prop_map(Move::Wait),
-        1 => Just(Move::ChangeFiles),
+        1 => any::<u8>().prop_map(Move::ChangeFiles),
         1 => Just(Move::Delete),
         1 => prop_oneof![Just(15), Just(2)].prop_map(Move::Stop),
     ]
@@ -339,7 +339,12 @@ proptest! {
                     life.now += Duration::from_millis(millis);
                     life.feed(Event::Tick);
                 }
-                Move::ChangeFiles => life.feed(Event::FilesUpdated),
+                Move::ChangeFiles(which) => {
+                    let digest = if which & 64 == 0 { "1" } else { "2" };
+                    let hook = (which & 128 == 0).then_some(("hooks/file-updated", "x"));
+                    let more = [("files/a", digest)].into_iter().chain(hook);
+                    life.rendered(&some_files(which).into_iter().chain(more).collect::<Vec<_>>());
+                }
                 Move::Delete => life.feed(Event::Deleted { grace: 30 * S }),
                 Move::Stop(signal) => life.feed(Event::Stop { signal }),
             }

@@ -252,7 +252,7 @@ impl Service {
     /// Returns whether a render needs a check. Demotions, rollbacks and unchanged files skip the check.
     pub(super) fn needs_check(&self, pending: &PendingRender, write: &Write) -> bool {
         let service = self.current.service();
-        let is_unchanged = *self.current.on_disk() == write.revision.files
+        let is_unchanged = *self.current.on_disk() == write.revision.tracked
             && service.is_some_and(|known| {
                 known.cluster_state.inputs.files == write.cluster_state.inputs.files
                     && known.environment == write.revision.environment

@@ -56,7 +56,7 @@ impl Service {
             Err(write_error) => write_error.partial,
         };
         if is_stray && pending.cluster_state.election.is_self_leader() {
-            self.lifecycle.record_stray_promotion(&revision.files);
+            self.lifecycle.record_stray_promotion(&revision.tracked);
         }
         match written {
             Ok(written) => self.accept(&pending, revision, written, clocks),
@@ -66,7 +66,7 @@ impl Service {
             }) => {
                 if in_part {
                     self.lifecycle
-                        .record_torn_write(&revision.files, clocks.lifecycle);
+                        .record_torn_write(&revision.tracked, clocks.lifecycle);
                 }
                 self.rendering.retry_at = Some(clocks.lifecycle.mono + RETRY_WRITE);
                 self.reject(&pending, errors, clocks);
@@ -83,7 +83,7 @@ impl Service {
         clocks: Clocks,
     ) {
         let before = Arc::clone(self.current.on_disk());
-        let files = Arc::clone(&revision.files);
+        let files = Arc::clone(&revision.tracked);
         self.current.written(&files, written.drifted);
         self.current.set_base(&pending.base);
         if let Some(known) = &pending.revision {
@@ -115,17 +115,16 @@ impl Service {
         if self.gate != StartGate::Open && written.installed {
             self.lifecycle.set_installed();
         }
-        // Before the first start, no program needs to be notified.
-        let is_new = written.service_files && !self.gate.is_first();
+        if is_promotion {
+            self.lifecycle.record_promotion(&files);
+        }
         let rendered = Event::Rendered {
             files,
             // A promotion affects only this member, so do not stagger the restart.
             members: if is_promotion { 1 } else { members },
             change: None,
         };
-        let updated = is_new.then_some(Event::FilesUpdated);
-        let events = [rendered].into_iter().chain(updated).collect();
-        self.conclude(pending, events, clocks);
+        self.conclude(pending, vec![rendered], clocks);
     }
 
     pub(super) fn reject(&mut self, pending: &PendingRender, errors: Vec<String>, clocks: Clocks) {

@@ -22,6 +22,8 @@ pub enum ReloadMethod {
     Hook,
     /// A signal reloads the configuration, possibly late or never.
     Signal,
+    /// The program watches its own files.
+    Watch,
     /// The program reads its configuration at startup.
     Restart,
     /// The command line contains the role.

@@ -5,6 +5,7 @@
 
 use kubesup_election::{Transfer, WriteOutcome};
 use kubesup_lifecycle::control::{ControlOutcome, ControlRequest};
+use kubesup_lifecycle::status::Phase;
 use proptest::prelude::*;
 use proptest::sample::select;
 
@@ -121,6 +122,7 @@ fn follower(told_by: ReloadMethod) -> Simulator {
 const RELOAD_METHODS: &[ReloadMethod] = &[
     ReloadMethod::Hook,
     ReloadMethod::Signal,
+    ReloadMethod::Watch,
     ReloadMethod::Restart,
     ReloadMethod::RunHook,
 ];
@@ -193,6 +195,16 @@ fn interrupted_promotion_delays_release_until_exit() {
 }
 
 #[test]
+fn self_watching_program_restarts_for_promotion() {
+    let mut shell = follower(ReloadMethod::Watch);
+    shell.see_lease(released(9));
+    shell.advance(S);
+    assert_eq!(shell.service.snapshot().status.phase, Phase::Stopping);
+    shell.end(Hook::Run, 143);
+    assert_eq!(shell.led_at_start, [false, true]);
+}
+
+#[test]
 fn demoted_member_accepts_control_requests() {
     let cases = [
         (ReloadMethod::Signal, Hook::Run),
@@ -210,6 +222,8 @@ fn demoted_member_accepts_control_requests() {
                 request: ControlRequest::Reconfigure,
             });
         }
+        // A signal is held after the restart.
+        shell.advance(5 * S);
         apply_step(&mut shell, Step::Ends(Hook::Reconfigure, 0));
         let responses = shell.responses.iter();
         let outcomes: Vec<_> = responses.map(|(_, response)| response.outcome).collect();

@@ -20,6 +20,15 @@ use crate::disk::SpawnContext;
 /// Variables that contain the supervisor's secrets. Hooks and the program do not inherit them.
 const SECRETS: [&str; 1] = ["HAB_SUP_GATEWAY_AUTH_TOKEN"];
 
+/// The environment variable that lists the changed files for a reload hook, one path on each line.
+const CHANGED_FILES: &str = "KUBESUP_CHANGED_FILES";
+
+/// The maximum size of the list of changed files for a reload hook, in bytes.
+///
+/// Rationale: Linux cannot start a process with an environment variable of more than 128 KiB.
+/// At the limit: `KUBESUP_CHANGED_FILES` contains only `*`.
+const MAX_CHANGED_FILES_BYTES: usize = 32 * 1024;
+
 impl Jobs {
     /// Returns the process specification of a job. The main process is the copy of the `run` hook, as in Habitat, or
     /// the command after `--`.
@@ -30,6 +39,12 @@ impl Jobs {
         context: Option<&SpawnContext>,
     ) -> Option<ProcessSpec> {
         let settings = service.settings();
+        let changed = matches!(job, Hook::Reconfigure | Hook::FileUpdated).then(|| {
+            (
+                CHANGED_FILES.into(),
+                file_list(service.changed_files()).into(),
+            )
+        });
         let service = service.current()?;
         let SpawnContext {
             svc,
@@ -57,10 +72,12 @@ impl Jobs {
             .run_environment
             .as_ref()
             .unwrap_or(&service.environment);
+        let mut env = self.environment_of(&service.package.metadata, from_objects);
+        env.extend(changed);
         Some(ProcessSpec {
             program,
             args,
-            env: self.environment_of(&service.package.metadata, from_objects),
+            env,
             env_remove: secrets(),
             current_dir: self.directory(),
             stdin: stdin(job, run, settings),
@@ -104,6 +121,19 @@ impl Jobs {
             from_objects.map(|(name, value)| (name.into(), OsString::from_vec(value.to_vec())));
         base.chain(from_objects).collect()
     }
+}
+
+/// Returns the value of [`CHANGED_FILES`].
+fn file_list<'a>(paths: impl Iterator<Item = &'a str>) -> String {
+    let mut list = String::new();
+    for path in paths {
+        list.extend([path, "\n"]);
+        if list.len() > MAX_CHANGED_FILES_BYTES {
+            return "*".to_owned();
+        }
+    }
+    list.pop();
+    list
 }
 
 /// Returns the variables to remove from every child's environment.
@@ -168,5 +198,18 @@ pub(super) fn format(job: Hook, settings: &Settings) -> Format {
         LogFormat::Plain => Format::Named(labels),
         LogFormat::Habitat => Format::Habitat(labels),
         LogFormat::Json => Format::Json(labels),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn oversized_file_list_becomes_wildcard() {
+        let list = |count| file_list(std::iter::repeat_n("files/a", count));
+        assert_eq!(list(0), "");
+        assert_eq!(list(2), "files/a\nfiles/a");
+        assert_eq!(list(MAX_CHANGED_FILES_BYTES), "*");
     }
 }

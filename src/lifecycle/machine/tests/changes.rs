@@ -227,7 +227,10 @@ fn reconfigure_status_3_causes_staggered_restart() {
         );
         assert!(life.machine.has_applied());
         assert_eq!(life.machine.next_deadline(), None, "once");
-        assert!(life.notified.contains(&Notice::RestartRequested));
+        assert!(
+            life.notified
+                .contains(&Notice::RestartRequested(Hook::Reconfigure))
+        );
     }
 }
 

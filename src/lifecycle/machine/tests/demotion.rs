@@ -150,6 +150,7 @@ fn signal_reload_uses_restart_for_demotion() {
         ..policy()
     });
     life.rendered(&[RUN, FOLLOWS]);
+    life.after(5 * S);
     assert_eq!(life.rendered(&[RUN, LEADS]), ["start reconfigure"]);
     life.ended(Hook::Reconfigure, 0);
     assert!(life.machine.has_applied());

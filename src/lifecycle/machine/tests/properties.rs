@@ -66,8 +66,15 @@ fn some_files(which: u8) -> Vec<(&'static str, &'static str)> {
 /// Generates policies that differ in the options that affect shutdown.
 fn a_policy() -> impl Strategy<Value = Policy> {
     let either = any::<bool>;
-    (either(), either(), either(), either(), either()).prop_map(
-        |(drains, exits, checks, backs_off, uses_setting)| {
+    let reconfigure = prop_oneof![
+    3 => Just(ReconfigureKind::Hook),
+    1 => Just(ReconfigureKind::Setting),
+    1 => Just(ReconfigureKind::Signal),
+    1 => Just(ReconfigureKind::Restart),
+    1 => Just(ReconfigureKind::None),
+    ];
+    (either(), either(), either(), either(), reconfigure).prop_map(
+        |(drains, exits, checks, backs_off, reconfigure)| {
             Policy {
                 drain: drains.then_some(Drain {
                     linger: 3 * S,
@@ -78,11 +85,7 @@ fn a_policy() -> impl Strategy<Value = Policy> {
                 } else {
                     CheckKind::Hook
                 },
-                reconfigure: if uses_setting {
-                    ReconfigureKind::Setting
-                } else {
-                    ReconfigureKind::Hook
-                },
+                reconfigure,
                 ..policy()
             }
             .with(|settings| {
@@ -215,7 +218,10 @@ impl Harness {
                 self.rendered(&some_files(which));
                 return Ok(());
             }
-            Step::Any(Move::ChangeFiles) => Event::FilesUpdated,
+            Step::Any(Move::ChangeFiles) => {
+                self.change_service_file();
+                return Ok(());
+            }
             Step::Any(Move::Delete(grace)) => Event::Deleted { grace: grace * S },
             Step::Any(Move::Drained(true)) => Event::Drained(Drained::Gone),
             Step::Any(Move::Drained(false)) => Event::Drained(Drained::InNoService),
@@ -292,7 +298,7 @@ proptest! {
                     life.now = until;
                     life.feed(Event::Tick)
                 }
-                Move::ChangeFiles => life.feed(Event::FilesUpdated),
+                Move::ChangeFiles => life.change_service_file(),
                 Move::Delete(grace) => {
                     witness.hurry += 2;
                     life.feed(Event::Deleted { grace: grace * S })

@@ -307,7 +307,6 @@ fn shutdown_kills_running_hooks() {
             RUN,
             config,
             RECONFIGURE,
-            FILE_UPDATED,
             ("hooks/health-check", ""),
             ("hooks/post-run", ""),
         ]
@@ -315,13 +314,11 @@ fn shutdown_kills_running_hooks() {
     let mut life = Harness::new(policy());
     life.rendered(&all(CONFIG_1));
     life.rendered(&all(CONFIG_2));
-    life.feed(Event::FilesUpdated);
     let mut commands = life.stop();
     commands.sort();
     assert_eq!(
         commands,
         [
-            "kill file-updated",
             "kill health-check",
             "kill post-run",
             "kill reconfigure",

@@ -1,0 +1,229 @@
+//! Delivers changed files to the running program through the `file-updated` hook, or the `reconfigure` hook or setting.
+//!
+//! One reload runs at a time. Both hooks share the retries, the status and the decisions.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::exit::JobExit;
+use super::{Lifecycle, Running, Stage};
+use crate::action;
+use crate::decision::{DecisionState, RESTART_EXIT_CODE};
+use crate::reconfigure::{self, Attempt, RELOAD_HOOKS, Reconfigure};
+use crate::status::TerminationReason;
+use crate::{Command, Files, Hook, Notice, Now, ReconfigureKind};
+
+/// The maximum time after startup for which a reload signal waits for the first successful health check.
+///
+/// Rationale: a signal can terminate a program that is still starting, but the change may be what the program needs to
+/// become healthy.
+/// At the limit: kubesup sends the signal.
+const MAX_SIGNAL_HOLD: Duration = Duration::from_secs(60);
+
+/// The time after startup for which a reload signal is held if the program has no health check.
+///
+/// Rationale: most programs install their signal handlers within this time.
+/// At the limit: kubesup sends the signal.
+const SIGNAL_HOLD_WITHOUT_CHECK: Duration = Duration::from_secs(5);
+
+/// The time after a reload signal during which the program may discard another signal.
+///
+/// Rationale: some programs, such as `HAProxy`, ignore signals while they reload, which rarely takes longer.
+/// At the limit: kubesup does not repeat a signal that follows the previous signal by this time or more.
+const SIGNAL_BURST: Duration = Duration::from_secs(5);
+
+impl Lifecycle {
+    /// Starts the next reload for the pending decision, unless a reload is running or the signal is held.
+    pub(super) fn begin_reload(
+        &mut self,
+        files: Arc<Files>,
+        now: Now,
+        commands: &mut Vec<Command>,
+    ) {
+        // The comparison is repeated when the running hook exits.
+        if self.is_reloading() {
+            return;
+        }
+        let mut due = self.due_hooks(&files);
+        // `reconfigure` also delivers the cluster state, so a failing `file-updated` hook must not block it.
+        if self.is_urgent || self.reconfigure.has_failed(Hook::FileUpdated) {
+            due.reverse();
+        }
+        let Some(&hook) = due.first() else { return };
+        self.reconfigure.retry_at = self.held_until(hook, now);
+        if self.reconfigure.retry_at.is_some() {
+            return;
+        }
+        self.reconfigure.attempt = Some(Attempt {
+            changed: self.applied.changed_for(hook, &files),
+            overwritten: action::Paths::new(),
+            hook,
+            files,
+        });
+        self.hook_begins();
+        let timeout = match hook {
+            Hook::FileUpdated => self.policy.settings.file_updated_timeout,
+            _ => self.policy.settings.reconfigure_timeout,
+        };
+        self.begin(hook, Some(now.mono + timeout), now, commands);
+    }
+
+    /// Returns the files that the running reload delivers, by path relative to the service directory.
+    pub fn changed_files(&self) -> impl Iterator<Item = &str> {
+        let attempt = self.reconfigure.attempt.iter();
+        attempt.flat_map(|attempt| attempt.changed.iter().map(String::as_str))
+    }
+
+    /// Returns whether a reload is running, possibly for a previous main process.
+    pub(super) fn is_reloading(&self) -> bool {
+        RELOAD_HOOKS.iter().any(|hook| self.jobs.contains_key(hook))
+    }
+
+    fn due_hooks(&self, files: &Files) -> Vec<Hook> {
+        action::due_hooks(&self.applied, files, self.reconfigures_by())
+    }
+
+    fn is_signal(&self, hook: Hook) -> bool {
+        hook == Hook::Reconfigure && self.policy.reconfigure == ReconfigureKind::Signal
+    }
+
+    /// Returns the end of the hold, if this hook is a signal that a starting program may not handle yet.
+    pub(super) fn held_until(&self, hook: Hook, now: Now) -> Option<Duration> {
+        let main = self.jobs.get(&Hook::Run)?;
+        let hold = if self.has_check() {
+            MAX_SIGNAL_HOLD
+        } else {
+            SIGNAL_HOLD_WITHOUT_CHECK
+        };
+        let until = main.since + hold;
+        (self.is_signal(hook) && !self.reconfigure.was_healthy && now.mono < until).then_some(until)
+    }
+
+    /// Records a successful health check. The first one releases a held signal.
+    pub(super) fn release_signal(&mut self, now: Now) {
+        let was_healthy = std::mem::replace(&mut self.reconfigure.was_healthy, true);
+        if !was_healthy && self.is_signal(Hook::Reconfigure) {
+            self.reconfigure.retry_at = self.reconfigure.retry_at.map(|_| now.mono);
+        }
+    }
+
+    /// Sends one more signal after a burst, because the program may have discarded the last one.
+    pub(super) fn repeat_signal(&mut self, now: Now, commands: &mut Vec<Command>) {
+        self.reconfigure.repeat_at = None;
+        self.applied.require_reconfigure();
+        self.reconcile(now, commands);
+    }
+
+    pub(super) fn retry_reconfigure(&mut self, now: Now, commands: &mut Vec<Command>) {
+        self.reconfigure.retry_at = None;
+        self.reconcile(now, commands);
+    }
+
+    pub(super) fn reload_ended(
+        &mut self,
+        ended: &Running,
+        end: &JobExit,
+        now: Now,
+        commands: &mut Vec<Command>,
+    ) {
+        self.stray.read |= self.awaits.write || self.stray.is_torn();
+        let Some(attempt) = self.reconfigure.attempt.take() else {
+            return;
+        };
+        match end.code {
+            0 => self.reloaded(attempt, now, commands),
+            RESTART_EXIT_CODE => self.restart_for_hook(attempt.hook, now, commands),
+            code => {
+                let error = end.error_without_process(ended, now);
+                self.reload_failed(attempt, code, error, now, commands);
+            }
+        }
+    }
+
+    fn reloaded(&mut self, attempt: Attempt, now: Now, commands: &mut Vec<Command>) {
+        let signaled = self.is_signal(attempt.hook);
+        commands.push(Command::Notify(Notice::Reconfigured { signaled }));
+        self.reconfigure.succeeded(attempt.hook);
+        if signaled {
+            let previous = self.reconfigure.signaled_at.replace(now.mono);
+            let is_burst = previous.is_some_and(|at| now.mono < at + SIGNAL_BURST);
+            self.reconfigure.repeat_at = is_burst.then_some(now.mono + SIGNAL_BURST);
+        }
+        self.applied.reloaded(attempt.hook, &attempt.files);
+        if !self.due_hooks(&attempt.files).is_empty() {
+            self.hook_continues(commands);
+        } else if signaled {
+            self.hook_exited(DecisionState::Signaled, None, commands);
+        } else {
+            self.hook_exited(DecisionState::Done, None, commands);
+        }
+        // The hook may have read either version of the files that were written while it ran.
+        self.applied.mark_unknown(attempt.overwritten);
+        // As in Habitat, check the health immediately after a change.
+        if self.has_check() {
+            let under_way = self.jobs.contains_key(&Hook::HealthCheck);
+            self.checks.changed(now.mono, under_way);
+        }
+        self.reconcile(now, commands);
+    }
+
+    /// Restarts at the request of a reload hook. The restart is staggered unless it is for a demotion.
+    fn restart_for_hook(&mut self, hook: Hook, now: Now, commands: &mut Vec<Command>) {
+        self.applied.restart_requested();
+        self.reconfigure = Reconfigure::default();
+        if self.is_terminating() && !self.is_urgent {
+            // Restarts are disabled.
+            self.supersede_hooks(commands);
+        } else if self.stage == Stage::Running {
+            commands.push(Command::Notify(Notice::RestartRequested(hook)));
+            self.hook_requested_restart(hook, commands);
+            // A restart that is due now begins in this step.
+            let reason = TerminationReason::AppConfigUpdated;
+            if self.is_urgent {
+                self.restart_due = Some((now.mono, reason));
+            } else {
+                self.schedule_restart(reason, now, commands);
+            }
+        } else {
+            // The program is draining and must be demoted, so stop it.
+            self.supersede_hooks(commands);
+            self.stop_main(now, commands);
+        }
+    }
+
+    fn reload_failed(
+        &mut self,
+        attempt: Attempt,
+        code: i32,
+        error: Option<String>,
+        now: Now,
+        commands: &mut Vec<Command>,
+    ) {
+        let hook = attempt.hook;
+        let has_newer_files = self.rendered.as_ref() != Some(&attempt.files);
+        self.record_incomplete(attempt);
+        let message = reconfigure::failure(hook, code, error.as_deref());
+        let jitter = &mut self.jitter;
+        let retry = self.reconfigure.failed(hook, now.mono, message, jitter);
+        let failure = Notice::ReconfigureFailed {
+            hook,
+            code,
+            error,
+            retry,
+        };
+        self.hook_exited(DecisionState::Failed, Some(failure.to_string()), commands);
+        commands.push(Command::Notify(failure));
+        if has_newer_files {
+            self.reconcile(now, commands);
+        }
+    }
+
+    /// Records a reload that failed or was killed. The program may have loaded any part of the change.
+    pub(super) fn record_incomplete(&mut self, attempt: Attempt) {
+        self.applied.mark_unknown(attempt.changed);
+        self.applied.mark_unknown(attempt.overwritten);
+        if attempt.hook == Hook::Reconfigure {
+            self.applied.require_reconfigure();
+        }
+    }
+}
