@@ -94,7 +94,7 @@ fn consul_template_guide_updates_nginx_upstreams() {
         fs::write(workdir.path("app.yaml"), format!("{WEB}{manifest}")).expect("a file");
         wait_until("the backend responds", get_status, |status| *status == 200);
         let log = kubesup.log();
-        assert!(log.contains("reconfigured the program"), "{log}");
+        assert!(log.contains("signaled the program to reload"), "{log}");
         assert_eq!(kubesup.interrupt(), Some(0), "{}", kubesup.log());
     });
 }
