@@ -144,6 +144,10 @@ reconfigure-timeout: 60s
 # Timeout for the file-updated hook.
 file-updated-timeout: 60s
 
+# Minimum time between the waves in which members restart to apply a change. Each wave contains 25% of the members, and
+# at least one. With 0s, all members restart together.
+restart-interval: 15s
+
 # Interval between runs of the suitability hook.
 suitability-interval: 10s
 
@@ -238,11 +242,11 @@ on-health-failure: ignore
 # Timeout for the init and install hooks [default: no timeout].
 # init-timeout: 5m
 
-# Time to keep the program running during shutdown after the Pod is removed from the Service's endpoints. The delay
-# gives kube-proxy and load balancers time to stop sending traffic.
+# Time to keep the program running after the Pod is removed from the Service's endpoints, before a shutdown or a planned
+# restart. The delay gives kube-proxy and load balancers time to stop sending traffic.
 drain-delay: 3s
 
-# Maximum time that shutdown waits for endpoint removal, including the drain delay. 0s disables draining.
+# Maximum time that a drain waits for endpoint removal, including the drain delay. 0s disables draining.
 drain-timeout: 10s
 
 # Time without an observed renewal after which the Lease expires. Must be greater than renew-deadline + demotion-timeout

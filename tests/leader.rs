@@ -7,6 +7,7 @@ mod handover;
 mod journal;
 mod lease;
 mod permissions;
+mod planned_restart;
 mod promotion;
 mod rejected_edit;
 mod rendering;

@@ -84,7 +84,7 @@ pub(super) fn heading(key: Key) -> &'static str {
         | Key::RenewPeriod | Key::RetryPeriod | Key::DemotionTimeout | Key::LeaseSafetyMargin | Key::OnLostLease | Key::RoleLabel
             => "Leader election",
         Key::CheckTimeout | Key::Reconfigure | Key::ReconfigureTimeout | Key::FileUpdatedTimeout | Key::Debounce
-        | Key::DebounceMax | Key::ChangeSetTimeout
+        | Key::DebounceMax | Key::ChangeSetTimeout | Key::RestartInterval
             => "Configuration changes",
         Key::HealthCheck | Key::HealthCheckInterval | Key::HealthCheckTimeout | Key::HealthCheckThreshold
         | Key::HealthCheckStartDelay | Key::OnHealthFailure

@@ -17,6 +17,8 @@ pub enum Hook {
     Reconfigure,
     /// Runs after a service file changes.
     FileUpdated,
+    /// Runs after the drain and before the main process receives the stop signal.
+    PreStop,
     /// Runs after the main process exits.
     PostStop,
     /// Runs before an election, independently of the program's lifecycle.
@@ -27,7 +29,7 @@ pub enum Hook {
 
 impl Hook {
     /// All hooks.
-    pub const ALL: [Hook; 10] = [
+    pub const ALL: [Hook; 11] = [
         Hook::Install,
         Hook::Init,
         Hook::Run,
@@ -35,6 +37,7 @@ impl Hook {
         Hook::HealthCheck,
         Hook::Reconfigure,
         Hook::FileUpdated,
+        Hook::PreStop,
         Hook::PostStop,
         Hook::Suitability,
         Hook::Check,
@@ -55,6 +58,7 @@ impl Hook {
             Hook::HealthCheck => "hooks/health-check",
             Hook::Reconfigure => "hooks/reconfigure",
             Hook::FileUpdated => "hooks/file-updated",
+            Hook::PreStop => "hooks/pre-stop",
             Hook::PostStop => "hooks/post-stop",
             Hook::Suitability => "hooks/suitability",
             Hook::Check => "hooks/check",

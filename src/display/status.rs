@@ -122,8 +122,7 @@ fn row(status: &Status, most_common: &str, now: u64, width: Width) -> Vec<Cell> 
         },
         match status.restart_count {
             0 if status.phase == UNKNOWN_PHASE => plain(""),
-            0 => plain("0"),
-            count => cell(&count.to_string(), Tone::Warning),
+            count => plain(&count.to_string()),
         },
         plain(&since(Some(status.started_at).filter(|time| *time > 0))),
         plain(&since(status.last_transition_at)),

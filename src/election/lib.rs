@@ -25,7 +25,7 @@
 //! Campaigning -> Leading      the acquiring write succeeded
 //! Leading     -> (demotion)   leadership is lost: renew deadline, or another holder
 //!                             the leader steps down: shutdown, failure, critical
-//!                             health, stuck promotion or transfer
+//!                             health, stuck promotion, transfer or restart
 //! (demotion)  -> Releasing    the program is demoted and the Lease is still held
 //! (demotion)  -> Following    the program is demoted and the Lease has another holder
 //! Releasing   -> Following    the release was written
@@ -139,6 +139,8 @@ pub struct Candidate {
     pub failures: u64,
     /// The term in which promotion is stuck, because the leader configuration cannot be rendered or applied.
     pub stuck: Option<u64>,
+    /// The term in which the leader must step down for a planned restart.
+    pub restarting: Option<u64>,
     /// Set if the member is leaving the group.
     pub leaving: Option<Leaving>,
     /// The result of the `suitability` hook.
@@ -331,6 +333,8 @@ pub enum LeadershipEndReason {
     Stuck,
     /// An operator requested a transfer.
     Transfer,
+    /// The program must restart to apply a change.
+    Restart,
 }
 
 /// An election event that is reported once.
@@ -387,6 +391,7 @@ impl fmt::Display for LeadershipEndReason {
             LeadershipEndReason::Critical => "health has been CRITICAL for too long",
             LeadershipEndReason::Stuck => "the program could not be promoted; see /readyz?verbose",
             LeadershipEndReason::Transfer => "a transfer was requested",
+            LeadershipEndReason::Restart => "the program must restart to apply a change",
         })
     }
 }

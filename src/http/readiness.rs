@@ -184,6 +184,9 @@ fn running(snapshot: &Snapshot) -> Vec<String> {
         // this check removes traffic.
         return vec!["stopping".to_owned()];
     }
+    if status.is_restarting() {
+        return vec!["restarting".to_owned()];
+    }
     if status.pid.is_some() {
         return Vec::new();
     }

@@ -132,7 +132,7 @@ pub(super) fn body(
         leader: state.and_then(|state| state.election.leader.as_ref().map(leader)),
         pid: status.pid,
         stopping: status.stopping,
-        restart_count: status.restart_count,
+        restart_count: status.total_restarts,
         configuration: Configuration {
             generation: service.map_or(0, |service| service.generation),
             rejections: truncate::lines(&snapshot.rejections),

@@ -44,6 +44,11 @@ impl Applied {
         };
     }
 
+    /// Returns the environment that the program started with.
+    pub fn environment(&self) -> EnvironmentDigest {
+        self.environment
+    }
+
     /// Records the `run` hook that the main process started from, which may be newer than the other files.
     pub(crate) fn main_started(&mut self, rendered: &Files) {
         self.take(rendered, |part| part == Part::Run);

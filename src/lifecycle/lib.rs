@@ -16,8 +16,11 @@
 //!                         unexpected exit             └── (no backoff) ────────┘
 //! ```
 //!
-//! When kubesup shuts down, the program drains between `Running` and `Stopping`. Before `PostStop`, kubesup signals the
-//! remaining processes, waits for them, and kills them if necessary. Both steps are skipped if they are not needed.
+//! A restart that applies a change waits in `Running` until the caller permits it. See [`Lifecycle::wants_restart`].
+//!
+//! Before such a restart or a shutdown, the program drains and `pre-stop` runs between `Running` and `Stopping`. Before
+//! `PostStop`, kubesup signals the remaining processes, waits for them, and kills them if necessary. These steps are
+//! skipped if they are not needed.
 
 pub mod action;
 pub mod control;
@@ -63,11 +66,11 @@ pub enum Event {
     Rendered {
         /// The files on disk. Service files are represented by digests. See [`action`].
         files: Arc<Files>,
-        /// The size of the group, including this member. Larger groups stagger restarts over a longer time.
-        members: usize,
         /// The ID of the history entry for this render, if any.
         change: Option<u64>,
     },
+    /// The planned restart may begin. See [`Lifecycle::wants_restart`].
+    RestartPermitted(RestartPermit),
     /// A demotion has begun. The program does not start until the demoted files are on disk.
     DemotionBegun,
     /// The demoted files are on disk, and the program must apply them immediately. Follows `DemotionBegun`.
@@ -120,6 +123,15 @@ pub enum Event {
     Control(ControlRequest),
     /// A timer may be due. See [`Lifecycle::next_deadline`].
     Tick,
+}
+
+/// How a permitted restart begins.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RestartPermit {
+    /// Stop the program without a drain.
+    Immediate,
+    /// Drain this Pod's endpoints first.
+    AfterDrain,
 }
 
 /// An action for the supervisor.
@@ -240,7 +252,7 @@ pub enum Notice {
         /// The number of failures.
         failures: u32,
     },
-    /// Shutdown is waiting for the endpoints to be removed.
+    /// A shutdown or a restart is waiting for the endpoints to be removed.
     Draining {
         /// The drain timeout.
         timeout: Duration,
@@ -266,8 +278,6 @@ pub enum Notice {
     RestartDue {
         /// The reason for the restart.
         reason: TerminationReason,
-        /// The delay that staggers restarts across the group.
-        after: Duration,
     },
     /// kubesup is stopping the main process.
     Stopping {
@@ -370,11 +380,8 @@ impl fmt::Display for Notice {
                 f,
                 "some processes are still running after SIGKILL, continuing without waiting"
             ),
-            Notice::RestartDue { reason, after } if after.is_zero() => {
-                write!(f, "restarting now: {}", reason.description())
-            }
-            Notice::RestartDue { reason, after } => {
-                write!(f, "restarting in {after:.1?}: {}", reason.description())
+            Notice::RestartDue { reason } => {
+                write!(f, "restart required: {}", reason.description())
             }
             Notice::Stopping { signal, grace } => write!(
                 f,

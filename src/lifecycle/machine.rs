@@ -16,7 +16,7 @@ use super::reconfigure::Reconfigure;
 use super::restart::{Jitter, Restarts};
 use super::status::{Ended, Health, LastProcess, Phase, Status, TerminationReason};
 use super::stop::{Signals, Stop};
-use super::{Command, Event, Files, Hook, Notice, Now, Policy};
+use super::{Command, Event, Files, Hook, Notice, Now, Policy, RestartPermit};
 use crate::action::{Applied, Paths};
 
 /// The lifecycle state machine.
@@ -33,7 +33,6 @@ pub struct Lifecycle {
     rendered_in: EnvironmentDigest,
     /// The files that the program is known to run with.
     applied: Applied,
-    members: usize,
     /// Whether actions run immediately, even during shutdown. Set from [`Event::Demote`] until
     /// [`Lifecycle::end_urgency`].
     is_urgent: bool,
@@ -43,7 +42,10 @@ pub struct Lifecycle {
     /// The running jobs and their deadlines.
     jobs: BTreeMap<Hook, Running>,
     restarts: Restarts,
-    restart_due: Option<(Duration, TerminationReason)>,
+    /// The number of times that the main process started.
+    starts: u64,
+    /// The planned restart, with its permit once it may begin.
+    restart_due: Option<(Option<RestartPermit>, TerminationReason)>,
     reconfigure: Reconfigure,
     decisions: Decisions,
     install: Install,
@@ -124,7 +126,8 @@ enum Stage {
     Initializing,
     /// The main process is starting or running.
     Running,
-    /// Shutdown has begun. The program keeps serving until the deadline at the latest.
+    /// A shutdown or a planned restart has begun. The program keeps serving during the drain and then during
+    /// `pre-stop`, until the deadline of that step at the latest.
     Draining {
         until: Duration,
         /// Whether the drain result has arrived.
@@ -172,13 +175,13 @@ impl Lifecycle {
             environment: EnvironmentDigest::default(),
             rendered_in: EnvironmentDigest::default(),
             applied: Applied::default(),
-            members: 1,
             is_urgent: false,
             stray: Stray::default(),
             awaits: Awaits::default(),
             cleanup_mode: CleanupMode::Graceful,
             jobs: BTreeMap::new(),
             restarts: Restarts::default(),
+            starts: 0,
             restart_due: None,
             reconfigure: Reconfigure::default(),
             decisions: Decisions::default(),
@@ -232,6 +235,7 @@ impl Lifecycle {
             health: self.health,
             health_reason: self.health_reason.clone(),
             restart_count: self.restarts.count,
+            total_restarts: self.starts.saturating_sub(1),
             next_restart_at: match self.stage {
                 Stage::BackingOff { wall, .. } => Some(wall),
                 _ => None,
@@ -251,14 +255,10 @@ impl Lifecycle {
             return commands;
         }
         match event {
-            Event::Rendered {
-                files,
-                members,
-                change,
-            } => {
-                self.members = members.max(1);
+            Event::Rendered { files, change } => {
                 self.on_rendered(files, change, now, &mut commands);
             }
+            Event::RestartPermitted(permit) => self.permit_restart(permit),
             Event::DemotionBegun => self.awaits.demotion = true,
             Event::Demote { files, change } => self.on_demote(files, change, now, &mut commands),
             Event::KillProgram => self.on_kill(now, &mut commands),
@@ -350,6 +350,7 @@ impl Lifecycle {
             return;
         }
         self.pid_since = now.wall;
+        self.starts += 1;
         commands.push(Command::Notify(Notice::Started { pid }));
         self.started(commands);
         if self.stage != Stage::Running {
@@ -388,6 +389,7 @@ impl Lifecycle {
             Hook::Install => self.install_ended(&ended, end, now, commands),
             Hook::Init => self.init_ended(&ended, end, now, commands),
             Hook::Run => self.main_ended(&ended, end, now, commands),
+            Hook::PreStop => self.pre_stop_ended(code, now, commands),
             Hook::PostStop => self.post_stop_ended(code, now, commands),
             Hook::HealthCheck if matches!(self.stage, Stage::Running | Stage::Draining { .. }) => {
                 self.health_check_exited(&ended, &end, now, commands);
@@ -448,6 +450,7 @@ mod demotion;
 mod drain;
 mod exit;
 mod install;
+mod planned_restart;
 mod reload;
 mod rendered;
 mod rollback;

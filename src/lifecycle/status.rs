@@ -26,6 +26,8 @@ pub struct Status {
     pub health_reason: Option<Arc<str>>,
     /// The number of restarts after failures since the last intentional restart.
     pub restart_count: u64,
+    /// The number of restarts of the main process for any reason.
+    pub total_restarts: u64,
     /// When the backoff ends, if a backoff is in progress.
     pub next_restart_at: Option<u64>,
     /// Whether kubesup received a stop signal.
@@ -41,6 +43,13 @@ pub struct Status {
 }
 
 impl Status {
+    /// Returns whether the main process is still running, but kubesup has begun to restart it.
+    pub fn is_restarting(&self) -> bool {
+        matches!(self.phase, Phase::Draining | Phase::Stopping)
+            && self.pid.is_some()
+            && !self.stopping
+    }
+
     /// Returns a message that describes the health.
     pub fn health_line(&self) -> String {
         health_line(self.health, self.health_reason.as_deref())
@@ -65,7 +74,8 @@ pub enum Phase {
     Initializing,
     /// The main process is running.
     Running,
-    /// Shutdown has begun. The main process keeps serving until its endpoints are removed.
+    /// A shutdown or a planned restart has begun. The main process keeps serving until its endpoints are removed and
+    /// `pre-stop` has exited.
     Draining,
     /// The main process is stopping.
     Stopping,

@@ -42,6 +42,9 @@ pub fn condition(snapshot: &Snapshot) -> Condition {
         // The Pod is not being deleted, so its endpoints do not show the shutdown.
         return unhealthy("Stopping");
     }
+    if status.is_restarting() {
+        return unhealthy("Restarting");
+    }
     if status.pid.is_none() {
         let started = status.last_process.is_some();
         return unhealthy(if started { "NotRunning" } else { "Starting" });

@@ -190,6 +190,8 @@ impl Service {
             .election
             .leader
             .as_ref();
-        leader.filter(|_| runs && !self.lifecycle.is_spawning() && self.lifecycle.has_applied())
+        // A restart for a leadership change never waits, so a waiting restart has another cause.
+        let has_applied = || self.lifecycle.wants_restart() || self.lifecycle.has_applied();
+        leader.filter(|_| runs && !self.lifecycle.is_spawning() && has_applied())
     }
 }

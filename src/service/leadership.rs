@@ -75,6 +75,8 @@ pub struct Leadership {
     promoted: Option<u64>,
     /// The term in which the promotion is not making progress.
     stuck: Option<u64>,
+    /// The term in which this member steps down for a planned restart.
+    restarting: Option<u64>,
     /// The number of unexpected exits of the main process or `init`.
     failures: u64,
     rendered: bool,
@@ -116,6 +118,7 @@ impl Leadership {
             era: 0,
             promoted: None,
             stuck: None,
+            restarting: None,
             failures: 0,
             rendered: false,
             inputs: InputSource::Live,
@@ -208,7 +211,7 @@ impl Leadership {
         let era = self.elector().map_or(0, |elector| elector.election.era());
         if self.era != era {
             (self.era, self.killed, self.demoted) = (era, 0, 0);
-            self.promoted = None;
+            (self.promoted, self.restarting) = (None, None);
         }
     }
 
@@ -229,10 +232,11 @@ impl Leadership {
             critical: status.health == Health::Critical,
             down: matches!(
                 status.phase,
-                Phase::BackingOff | Phase::PostStop | Phase::Finished
+                Phase::Draining | Phase::BackingOff | Phase::PostStop | Phase::Finished
             ),
             failures: self.failures,
             stuck: self.stuck,
+            restarting: self.restarting,
             leaving: self.leaving,
             suitability: self.suitability.unwrap_or_default(),
             demoted: self.demoted,
@@ -302,6 +306,12 @@ impl Leadership {
         } else {
             self.leaving.get_or_insert(leaving);
         }
+    }
+
+    /// Steps down for a planned restart. Returns whether this member is the leader.
+    pub fn step_down_for_restart(&mut self) -> bool {
+        self.restarting = self.leader_term().map(|(term, _)| term);
+        self.restarting.is_some()
     }
 
     /// Records that all processes have exited for good.

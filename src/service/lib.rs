@@ -27,6 +27,7 @@ mod inputs;
 mod leadership;
 mod offline;
 mod paths;
+mod planned_restart;
 mod policy;
 mod recorder;
 mod rendering;
@@ -75,6 +76,7 @@ pub use leadership::{ElectionMode, LeaseEvent, LeaseSnapshot};
 use offline::Offline;
 pub use offline::{CacheUpdate, LoadedCache, UnverifiedRevision};
 pub use paths::{paths, user_toml};
+use planned_restart::RestartGate;
 use policy::policy;
 pub use recorder::MetricUpdate;
 use recorder::Recorder;
@@ -306,6 +308,7 @@ pub struct Service {
     rollback: RollbackState,
     offline: Offline,
     lifecycle: Lifecycle,
+    restart_gate: RestartGate,
     leadership: Leadership,
     election_mode: ElectionMode,
     suitability: SuitabilityHook,
@@ -358,6 +361,7 @@ impl Service {
             recent_secrets: RecentSecrets::default(),
             rollback: RollbackState::default(),
             offline: Offline::default(),
+            restart_gate: RestartGate::default(),
             leadership: Leadership::new(),
             election_mode,
             suitability: SuitabilityHook::default(),

@@ -151,6 +151,14 @@ impl Service {
         }
     }
 
+    /// Returns why the program is being stopped, for the `pre-stop` hook.
+    pub fn stop_reason(&self) -> &'static str {
+        match self.pod_termination {
+            Some(_) => "deletion",
+            None => "restart",
+        }
+    }
+
     /// Writes the termination message after all processes have exited.
     pub(super) fn finish(&mut self, own_code: i32, clocks: Clocks) {
         let settings = self.current.settings();

@@ -38,7 +38,7 @@ pub struct StatusBody<C> {
     pub pid: Option<i32>,
     /// Whether kubesup is shutting down.
     pub stopping: bool,
-    /// The number of restarts after failures.
+    /// The number of restarts of the main process, including planned restarts.
     pub restart_count: u64,
     /// The state of the configuration.
     pub configuration: Configuration,

@@ -4,6 +4,7 @@ mod check_hook;
 mod jitter;
 mod leadership;
 mod offline;
+mod planned_restart;
 mod rejected_edit;
 mod rollback;
 mod slow_disk;

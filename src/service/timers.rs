@@ -29,7 +29,7 @@ type Act = fn(&mut Service, Clocks);
 
 /// The timers in execution order. Each timer sees the effects of the earlier timers.
 #[rustfmt::skip]
-const TIMERS: [(Due, When, Act); 11] = [
+const TIMERS: [(Due, When, Act); 12] = [
     (|it, _| it.change_set.until(),               When::Due,      Service::refresh_state),
     (|it, _| it.offline_deadline(),          When::Due,      Service::continue_offline),
     (|it, _| it.render_deadline(),           When::Due,      Service::render),
@@ -38,6 +38,7 @@ const TIMERS: [(Due, When, Act); 11] = [
     (|it, _| it.lifecycle.next_deadline(),        When::Due,      |it, clocks| it.feed(Event::Tick, clocks)),
     (|it, _| it.shutdown_state.until(),                 When::EachStep, Service::advance_shutdown),
     (|it, _| it.suitability.next_deadline(), When::EachStep, Service::run_suitability_hook),
+    (|it, _| it.restart_gate.next_deadline(),      When::EachStep, Service::gate_restart),
     (Service::leadership_deadline,                 When::EachStep, Service::apply_election),
     (|it, _| it.rollback.next_deadline(),    When::EachStep, Service::update_applied),
     (|it, _| it.blocker_log.next_deadline(),     When::EachStep, Service::log_blockers),

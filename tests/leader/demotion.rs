@@ -127,19 +127,13 @@ fn program_without_reconfigure_exits_before_next_leader() {
     std::fs::remove_file(hook).expect("a hook");
     group.hook("run", PROGRAM_RECORDING_EXIT);
     let members = group.members(2);
-    // In a group of ten members, restarts are staggered over 10 s.
-    let addresses: Vec<String> = (1..=10).map(|number| format!("10.1.0.{number}")).collect();
-    let endpoint = |address: &String| (address.clone(), json!({"ready": true}));
-    let endpoints: Vec<_> = addresses.iter().map(endpoint).collect();
-    let endpoints = endpoints
-        .iter()
-        .map(|(address, conditions)| (&**address, conditions.clone()));
-    group.namespace.endpoints(&endpoints.collect::<Vec<_>>());
+    // Any other restart of the leader would wait for the second wave.
+    group.endpoints(2);
     for member in &members {
         wait_until(
-            "the census lists ten members",
-            || member.kubesup.get("/census").1,
-            |census| census.contains("10.1.0.10"),
+            "both members are ready",
+            || member.kubesup.get("/v1/members").1,
+            |body| body.matches(r#""ready":true"#).count() == 2,
         );
     }
     let (first, second) = two(&members);
@@ -156,7 +150,7 @@ fn program_without_reconfigure_exits_before_next_leader() {
     let took = promotion.at.saturating_sub(at);
     assert!(
         took < Duration::from_secs(1),
-        "a restart for a promotion is not staggered: {took:?} {}",
+        "a restart for a promotion does not wait: {took:?} {}",
         second.kubesup.log()
     );
     group.assert_terms();

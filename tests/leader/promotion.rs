@@ -52,18 +52,15 @@ fn failed_promotion_passes_leadership_to_other_member() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn retried_promotion_restart_is_not_staggered() {
+fn retried_promotion_restart_does_not_wait() {
     let group = Group::new(Timing::Short);
     group.package.write("config/role", ROLE);
     let hook = group.package.path().join("hooks/reconfigure");
     std::fs::remove_file(hook).expect("a hook");
     let first = group.members(1);
-    // In a group of ten members, restarts are staggered over 10 s.
-    let addresses: Vec<String> = (1..=10).map(|number| format!("10.1.0.{number}")).collect();
-    let endpoint = |address| (address, json!({"ready": true}));
-    let endpoints = addresses.iter().map(String::as_str).map(endpoint);
-    group.namespace.endpoints(&endpoints.collect::<Vec<_>>());
     group.pod(1);
+    // Any other restart of the leader would wait for the second wave.
+    group.endpoints(2);
     let own = TestDir::new();
     let second = barred(&group, 1, &own);
     group.wait(&second, "starts follows");

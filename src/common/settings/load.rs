@@ -124,13 +124,14 @@ pub fn environment(variables: &BTreeMap<String, String>) -> (Layer, Vec<String>)
 }
 
 /// `KUBESUP_` variables that are not settings: the settings file, a layer of the program's configuration, the container
-/// name, the log filter, a variable of reload hooks and test options.
-const NOT_SETTINGS: [&str; 8] = [
+/// name, the log filter, variables of hooks and test options.
+const NOT_SETTINGS: [&str; 9] = [
     "CONFIG",
     "CFG",
     "CONTAINER",
     "LOG",
     "CHANGED_FILES",
+    "STOP_REASON",
     "CACHE",
     "TEST_ASSETS",
     "BINARY",

@@ -155,6 +155,10 @@ macro_rules! table {
             FileUpdatedTimeout ["file-updated-timeout" "DURATION" Pod Is("60s")]
                 "Timeout for the file-updated hook"
                 { file_updated_timeout: Duration = positive() };
+            RestartInterval ["restart-interval" "DURATION" Pod Is("15s")]
+                "Minimum time between the waves in which members restart to apply a change"
+                + "Each wave contains 25% of the members, and at least one. With 0s, all members restart together."
+                { restart_interval: Duration = duration_or_zero() };
             SuitabilityInterval ["suitability-interval" "DURATION" Pod Is("10s")]
                 "Interval between runs of the suitability hook"
                 { suitability_interval: Duration = positive() };
@@ -261,12 +265,12 @@ macro_rules! table {
                 "Timeout for the init and install hooks [default: no timeout]"
                 { init_timeout: Option<Duration> = duration() };
             DrainDelay ["drain-delay" "DURATION" Pod Is("3s")]
-                "Time to keep the program running during shutdown after the Pod is removed from the Service's \
-                 endpoints"
+                "Time to keep the program running after the Pod is removed from the Service's endpoints, before a \
+                 shutdown or a planned restart"
                 + "The delay gives kube-proxy and load balancers time to stop sending traffic."
                 { drain_delay: Duration = duration_or_zero() };
             DrainTimeout ["drain-timeout" "DURATION" Pod Is("10s")]
-                "Maximum time that shutdown waits for endpoint removal, including the drain delay. 0s disables \
+                "Maximum time that a drain waits for endpoint removal, including the drain delay. 0s disables \
                  draining"
                 { drain_timeout: Duration = duration_or_zero() };
             LeaseDuration ["lease-duration" "DURATION" Pod Is("15s")]

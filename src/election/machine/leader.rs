@@ -122,6 +122,8 @@ impl LeaderElector {
             Some(LeadershipEndReason::Stuck)
         } else if self.next_transfer(held).is_some_and(|at| at <= now.boot) {
             Some(LeadershipEndReason::Transfer)
+        } else if candidate.restarting == Some(held.term) {
+            Some(LeadershipEndReason::Restart)
         } else {
             None
         }
@@ -165,7 +167,9 @@ impl LeaderElector {
         if is_same_era && self.candidate.demoted >= demotion.term {
             if matches!(
                 demotion.reason,
-                LeadershipEndReason::Transfer | LeadershipEndReason::Stuck
+                LeadershipEndReason::Transfer
+                    | LeadershipEndReason::Stuck
+                    | LeadershipEndReason::Restart
             ) {
                 // Let other candidates acquire the Lease first.
                 self.eligible_after = now.boot + self.times.lease_duration;

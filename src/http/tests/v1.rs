@@ -45,7 +45,6 @@ fn change(history: &mut History, key: &str) {
     );
     let rendered = Event::Rendered {
         files: Arc::default(),
-        members: 1,
         change: history.pending_change(),
     };
     history.record_step(&rendered, &[], Now::default());

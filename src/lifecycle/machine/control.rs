@@ -6,7 +6,7 @@ use kubesup_common::signal::{KILL, TERM};
 use super::super::control::{ControlRequest, SHUTTING_DOWN};
 use super::super::decision::{ControlAck, LifecycleAction};
 use super::super::status::TerminationReason;
-use super::super::{Command, Hook, Now};
+use super::super::{Command, Hook, Now, RestartPermit};
 use super::{Lifecycle, NextStep, Stage};
 use crate::action;
 
@@ -63,15 +63,18 @@ impl Lifecycle {
         main.is_some_and(|main| main.pid.is_some())
     }
 
-    /// Restarts immediately, without staggering or backoff. A request during a restart waits for that restart.
+    /// Restarts immediately, without a permit, drain or backoff. A request during a restart waits for that restart.
     fn handle_restart_request(&mut self, now: Now, commands: &mut Vec<Command>) -> ControlAck {
         let request = ControlRequest::Restart;
         match self.stage {
             Stage::Waiting => return ControlAck::Rejected(NOT_STARTED),
-            Stage::Running if self.is_up() => {
+            Stage::Running | Stage::Draining { .. } if self.is_up() => {
                 let id = self.decide_for_request(request, LifecycleAction::Restart, commands);
                 self.set_pending(id, commands);
-                self.restart_due = Some((now.mono, TerminationReason::AppConfigUpdated));
+                self.restart_due = Some((
+                    Some(RestartPermit::Immediate),
+                    TerminationReason::AppConfigUpdated,
+                ));
                 return ControlAck::Decision(id);
             }
             Stage::Initializing => {
@@ -116,7 +119,7 @@ impl Lifecycle {
             return ControlAck::Rejected(NOT_UP);
         };
         let is_delayed = self.is_reloading() || self.held_until(Hook::Reconfigure, now).is_some();
-        if self.stage != Stage::Running {
+        if self.stage != Stage::Running && !self.drains_for_restart() {
             ControlAck::Rejected(NOT_UP)
         } else if self.restart_due.is_some() {
             ControlAck::Rejected(RESTART_DUE)

@@ -89,6 +89,13 @@ impl Lifecycle {
         self.decisions.undecided = Some(Undecided { change });
     }
 
+    /// Requests another decision for the latest render.
+    pub(super) fn reopen_render(&mut self) {
+        self.decisions
+            .undecided
+            .get_or_insert(Undecided { change: None });
+    }
+
     /// Records a render that changed no files.
     pub(super) fn record_unchanged_render(
         &mut self,
@@ -339,6 +346,7 @@ impl Lifecycle {
             Hook::Install | Hook::Init | Hook::Run => decisions.starting.or(end).or(decisions.run),
             Hook::PostRun => decisions.run,
             Hook::Reconfigure | Hook::FileUpdated => decisions.hook,
+            Hook::PreStop => end.or(decisions.pending).or(decisions.run),
             Hook::PostStop => end.or(decisions.starting).or(decisions.run),
             Hook::HealthCheck | Hook::Suitability | Hook::Check => None,
         }

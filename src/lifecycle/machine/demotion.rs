@@ -1,17 +1,18 @@
 //! Demotes the program. The program must apply the demoted files immediately, or it is killed.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use kubesup_common::signal::KILL;
 
 use super::super::decision::Cause;
 use super::super::status::TerminationReason;
-use super::super::{Command, Files, Hook, Now, Scope};
+use super::super::{Command, Files, Hook, Now, RestartPermit, Scope};
 use super::{Awaits, CleanupMode, Lifecycle, NextStep, Stage};
 use crate::action::{self, Action};
 
 impl Lifecycle {
-    /// Applies the demoted files without a staggered restart, even during shutdown.
+    /// Applies the demoted files without waiting for a restart permit, even during shutdown.
     pub(super) fn on_demote(
         &mut self,
         files: Arc<Files>,
@@ -19,7 +20,6 @@ impl Lifecycle {
         now: Now,
         commands: &mut Vec<Command>,
     ) {
-        self.members = 1;
         self.awaits.demotion = false;
         self.is_urgent = true;
         let possibly_loaded = std::mem::take(&mut self.stray.leadership);
@@ -30,9 +30,7 @@ impl Lifecycle {
         } else {
             self.set_rendered(files, change, now, commands);
         }
-        if let Some((at, _)) = &mut self.restart_due {
-            *at = (*at).min(now.mono);
-        }
+        self.permit_restart(RestartPermit::Immediate);
         if matches!(self.stage, Stage::Running | Stage::Draining { .. }) {
             self.reconcile(now, commands);
         }
@@ -41,7 +39,14 @@ impl Lifecycle {
 
     /// Records that no demotion is in progress. Only the caller can determine this.
     pub fn end_urgency(&mut self) {
-        self.is_urgent = false;
+        if std::mem::take(&mut self.is_urgent)
+            && self.stage == Stage::Running
+            && self.applied.environment() != self.environment
+        {
+            // The demotion postponed the restart for the new environment, so compare again.
+            self.reopen_render();
+            self.reconfigure.retry_at = Some(Duration::ZERO);
+        }
     }
 
     /// Records leader files that reached the disk without a render event, because the write failed partway or
@@ -90,6 +95,7 @@ impl Lifecycle {
         self.kill(Hook::Run, commands);
         match self.stage {
             Stage::Initializing | Stage::Running | Stage::Draining { .. } => {
+                self.end_drain(commands);
                 self.stage = Stage::Stopping(then);
                 self.abandon_hooks(commands);
             }

@@ -1,33 +1,24 @@
-//! Drains the Pod during shutdown.
+//! Drains the Pod before a shutdown or a planned restart.
 //!
-//! The program keeps serving until its endpoints are removed and the drain delay has passed. kubesup then sends the
-//! stop signal.
+//! The program keeps serving until its endpoints are removed, the drain delay has passed and `pre-stop` has exited.
+//! kubesup then sends the stop signal.
+
+use std::time::Duration;
 
 use super::super::stop;
 use super::super::{Command, Drained, Hook, Notice, Now};
 use super::{Lifecycle, Stage};
 
 impl Lifecycle {
-    /// Starts draining, or sends the stop signal immediately if a drain is unnecessary or no time remains.
+    /// Starts draining, unless a drain is unnecessary or no time remains.
     pub(super) fn drain(&mut self, now: Now, commands: &mut Vec<Command>) {
-        let is_up = self
-            .jobs
-            .get(&Hook::Run)
-            .is_some_and(|main| main.pid.is_some());
-        let timeout = match (self.policy.drain, self.stop) {
-            (Some(drain), Some(stop)) if is_up => stop::drain_time(
-                now.mono,
-                stop.deadline,
-                drain.max,
-                self.policy.shutdown_timeout,
-                self.post_stop(),
-            ),
-            _ => return self.stop_main(now, commands),
-        };
+        let drain = self.policy.drain.filter(|_| self.is_up());
+        let timeout = drain.map_or(Duration::ZERO, |drain| {
+            drain.max.min(self.time_before_signal(now))
+        });
         if timeout.is_zero() {
-            return self.stop_main(now, commands);
+            return self.finish_drain(now, commands);
         }
-        self.restart_due = None;
         self.stage = Stage::Draining {
             until: now.mono + timeout,
             seen: false,
@@ -36,9 +27,57 @@ impl Lifecycle {
         commands.push(Command::Drain);
     }
 
+    /// Returns how long the drain or `pre-stop` may delay the stop signal.
+    pub(super) fn time_before_signal(&self, now: Now) -> Duration {
+        let deadline = self
+            .final_deadline()
+            .unwrap_or(now.mono + self.policy.grace);
+        let own_timeout = self.policy.shutdown_timeout;
+        stop::drain_time(
+            now.mono,
+            deadline,
+            Duration::MAX,
+            own_timeout,
+            self.post_stop(),
+        )
+    }
+
+    /// Runs `pre-stop`. Sends the stop signal instead if the hook does not exist, has timed out or would delay a
+    /// demotion.
+    pub(super) fn finish_drain(&mut self, now: Now, commands: &mut Vec<Command>) {
+        let job = Hook::PreStop;
+        let timeout = self.time_before_signal(now);
+        match self.jobs.get(&job) {
+            _ if self.is_urgent => {}
+            Some(hook) if !hook.abandoned => {
+                let notice = Notice::TimedOut(job);
+                self.record_error(job, &notice, commands);
+                commands.push(Command::Notify(notice));
+            }
+            None if self.has_hook(job) && self.is_up() && !timeout.is_zero() => {
+                self.end_drain(commands);
+                self.stage = Stage::Draining {
+                    until: now.mono + timeout,
+                    seen: true,
+                };
+                return self.begin(job, None, now, commands);
+            }
+            _ => {}
+        }
+        self.stop_main(now, commands);
+    }
+
+    pub(super) fn pre_stop_ended(&mut self, code: i32, now: Now, commands: &mut Vec<Command>) {
+        if code != 0 {
+            let job = Hook::PreStop;
+            commands.push(Command::Notify(Notice::HookFailed { job, code }));
+        }
+        self.stop_main(now, commands);
+    }
+
     /// Handles the drain result.
     pub(super) fn on_drained(&mut self, drained: Drained, now: Now, commands: &mut Vec<Command>) {
-        let Stage::Draining { until, .. } = self.stage else {
+        let Stage::Draining { until, seen: false } = self.stage else {
             return;
         };
         let linger = self
@@ -49,7 +88,7 @@ impl Lifecycle {
         commands.push(Command::Notify(Notice::Drained(drained)));
         if drained == Drained::InNoService || linger.is_zero() {
             self.stage = Stage::Draining { until, seen: true };
-            self.stop_main(now, commands);
+            self.finish_drain(now, commands);
             return;
         }
         self.stage = Stage::Draining {

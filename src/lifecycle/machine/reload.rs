@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::exit::JobExit;
-use super::{Lifecycle, Running, Stage};
+use super::{Lifecycle, Running};
 use crate::action;
 use crate::decision::{DecisionState, RESTART_EXIT_CODE};
 use crate::reconfigure::{self, Attempt, RELOAD_HOOKS, Reconfigure};
@@ -132,7 +132,7 @@ impl Lifecycle {
         };
         match end.code {
             0 => self.reloaded(attempt, now, commands),
-            RESTART_EXIT_CODE => self.restart_for_hook(attempt.hook, now, commands),
+            RESTART_EXIT_CODE => self.restart_for_hook(attempt.hook, commands),
             code => {
                 let error = end.error_without_process(ended, now);
                 self.reload_failed(attempt, code, error, now, commands);
@@ -167,27 +167,17 @@ impl Lifecycle {
         self.reconcile(now, commands);
     }
 
-    /// Restarts at the request of a reload hook. The restart is staggered unless it is for a demotion.
-    fn restart_for_hook(&mut self, hook: Hook, now: Now, commands: &mut Vec<Command>) {
+    /// Restarts at the request of a reload hook.
+    fn restart_for_hook(&mut self, hook: Hook, commands: &mut Vec<Command>) {
         self.applied.restart_requested();
         self.reconfigure = Reconfigure::default();
         if self.is_terminating() && !self.is_urgent {
             // Restarts are disabled.
             self.supersede_hooks(commands);
-        } else if self.stage == Stage::Running {
+        } else {
             commands.push(Command::Notify(Notice::RestartRequested(hook)));
             self.hook_requested_restart(hook, commands);
-            // A restart that is due now begins in this step.
-            let reason = TerminationReason::AppConfigUpdated;
-            if self.is_urgent {
-                self.restart_due = Some((now.mono, reason));
-            } else {
-                self.schedule_restart(reason, now, commands);
-            }
-        } else {
-            // The program is draining and must be demoted, so stop it.
-            self.supersede_hooks(commands);
-            self.stop_main(now, commands);
+            self.schedule_restart(TerminationReason::AppConfigUpdated, commands);
         }
     }
 

@@ -1,7 +1,6 @@
 //! Handles new renders, health checks and `post-run` while the main process is running.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use kubesup_common::settings::OnHealthFailure;
 use kubesup_common::signal::TERM;
@@ -15,13 +14,6 @@ use super::exit::JobExit;
 use super::{Lifecycle, NextStep, Running, Stage};
 use crate::action::{self, Action};
 
-/// The maximum random delay before a restart that a configuration change causes. The range grows by 2 seconds for each
-/// other member, up to this value.
-///
-/// Rationale: staggering keeps the group available, but a change should still take effect promptly.
-/// At the limit: the members of larger groups restart closer together.
-const MAX_STAGGER: Duration = Duration::from_secs(10);
-
 impl Lifecycle {
     /// Compares the applied files with the files on disk and starts the required action.
     pub(super) fn reconcile(&mut self, now: Now, commands: &mut Vec<Command>) {
@@ -29,6 +21,7 @@ impl Lifecycle {
             return;
         };
         if (self.is_terminating() && !self.is_urgent)
+            || self.drains_for_restart()
             || self
                 .jobs
                 .get(&Hook::Run)
@@ -48,14 +41,20 @@ impl Lifecycle {
                 self.supersede_pending(commands);
             }
             Action::Reconfigure => self.begin_reload(rendered, now, commands),
-            Action::Restart(reason) => self.schedule_restart(reason, now, commands),
+            Action::Restart(reason) => self.schedule_restart(reason, commands),
         }
     }
 
     /// Returns the action that these files and the latest environment require.
     pub(super) fn action_for(&self, rendered: &Files) -> Action {
         let by = self.reconfigures_by();
-        action::required_action(&self.applied, rendered, self.environment, by)
+        // The environment does not depend on leadership, so a demotion leaves it to a planned restart.
+        let environment = if self.is_urgent {
+            self.applied.environment()
+        } else {
+            self.environment
+        };
+        action::required_action(&self.applied, rendered, environment, by)
     }
 
     /// Returns how to notify the program of changed files. A demotion requires confirmation, so it restarts a program
@@ -67,36 +66,6 @@ impl Lifecycle {
             }
             kind => kind,
         }
-    }
-
-    pub(super) fn schedule_restart(
-        &mut self,
-        reason: TerminationReason,
-        now: Now,
-        commands: &mut Vec<Command>,
-    ) {
-        if let Some((at, known)) = &mut self.restart_due {
-            *known = reason;
-            if self.members == 1 {
-                // The restart affects only this member, so it needs no staggering.
-                *at = (*at).min(now.mono);
-            }
-            return;
-        }
-        let others = u32::try_from(self.members.saturating_sub(1)).unwrap_or(u32::MAX);
-        let max_delay = Duration::from_secs(2)
-            .saturating_mul(others)
-            .min(MAX_STAGGER);
-        let after = self.jitter.between(Duration::ZERO, max_delay);
-        commands.push(Command::Notify(Notice::RestartDue { reason, after }));
-        self.restart_due = Some((now.mono + after, reason));
-    }
-
-    /// Begins a restart after its staggering delay.
-    pub(super) fn begin_restart(&mut self, now: Now, commands: &mut Vec<Command>) {
-        let signal = self.stop_signal(TERM);
-        self.pending_restart_begins(commands);
-        self.stop_job(Hook::Run, signal, NextStep::Restart, now, commands);
     }
 
     pub(super) fn begin_post_run(&mut self, now: Now, commands: &mut Vec<Command>) {

@@ -45,7 +45,15 @@ impl Lifecycle {
                 let signal = self.policy.settings.rewrite_signal.for_program(stop.signal);
                 self.stop_job(Hook::Init, signal, NextStep::Finish(0), now, commands);
             }
-            Stage::Running => self.drain(now, commands),
+            Stage::Running => {
+                self.restart_due = None;
+                self.drain(now, commands);
+            }
+            // The drain of a restart becomes the drain of the shutdown.
+            Stage::Draining { .. } if !is_repeat => {
+                self.restart_due = None;
+                self.tighten_deadlines(now);
+            }
             // A second signal skips the rest of the drain.
             Stage::Draining { .. } => {
                 self.stop_main(now, commands);
@@ -99,6 +107,7 @@ impl Lifecycle {
     /// the grace period but never extend it.
     pub(super) fn on_deleted(&mut self, grace: Duration, now: Now, commands: &mut Vec<Command>) {
         self.record_deletion(commands);
+        self.cancel_restart(commands);
         let is_first = self.deleted.is_none();
         let seen = *self.deleted_since.get_or_insert(now.mono);
         let stop = self.stop.map(|stop| stop.since);
@@ -150,19 +159,9 @@ impl Lifecycle {
     fn tighten_deadlines(&mut self, now: Now) {
         self.shorten(false, now);
         let Some(stop) = self.stop else { return };
-        let post_stop = self.post_stop();
+        let latest = now.mono + self.time_before_signal(now);
         match &mut self.stage {
-            Stage::Draining { until, .. } => {
-                let max = self.policy.drain.map(|drain| drain.max);
-                let timeout = stop::drain_time(
-                    now.mono,
-                    stop.deadline,
-                    max.unwrap_or_default(),
-                    self.policy.shutdown_timeout,
-                    post_stop,
-                );
-                *until = (*until).min(now.mono + timeout);
-            }
+            Stage::Draining { until, .. } => *until = (*until).min(latest),
             Stage::CleaningUp(..) => self.tighten_cleanup(now),
             Stage::PostStop(_) => self.tighten_post_stop(stop.deadline, now),
             _ => {}
@@ -180,12 +179,18 @@ impl Lifecycle {
         }
     }
 
-    /// Sends the stop signal to the main process after any drain.
+    /// Sends the stop signal to the main process after any drain, for a shutdown or a planned restart.
     pub(super) fn stop_main(&mut self, now: Now, commands: &mut Vec<Command>) {
         self.end_drain(commands);
         let received = self.stop.map_or(TERM, |stop| stop.signal);
         let signal = self.stop_signal(received);
-        self.stop_job(Hook::Run, signal, NextStep::Finish(0), now, commands);
+        let then = if self.stop.is_some() {
+            NextStep::Finish(0)
+        } else {
+            self.pending_restart_begins(commands);
+            NextStep::Restart
+        };
+        self.stop_job(Hook::Run, signal, then, now, commands);
     }
 
     /// Applies the shutdown deadline to the stopping jobs. A second signal shortens the deadline further.

@@ -330,11 +330,17 @@ impl Lifecycle {
             Hook::Reconfigure,
             Hook::FileUpdated,
             Hook::PostRun,
+            Hook::PreStop,
         ] {
-            self.kill(job, commands);
-            if let Some(running) = self.jobs.get_mut(&job) {
-                running.abandoned = true;
-            }
+            self.abandon(job, commands);
+        }
+    }
+
+    /// Kills a hook and ignores its result.
+    pub(super) fn abandon(&mut self, job: Hook, commands: &mut Vec<Command>) {
+        self.kill(job, commands);
+        if let Some(running) = self.jobs.get_mut(&job) {
+            running.abandoned = true;
         }
     }
 

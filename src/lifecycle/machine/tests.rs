@@ -7,6 +7,7 @@ mod demotion;
 mod drain;
 mod health;
 mod install;
+mod planned_restart;
 mod properties;
 mod reading;
 mod reload;
@@ -40,6 +41,8 @@ struct Harness {
     machine: Lifecycle,
     now: Duration,
     pid: i32,
+    /// The size of the group. Planned restarts of a single member are permitted immediately.
+    members: usize,
     /// Whether a cleanup finds remaining processes.
     has_remaining: bool,
     /// The logged notices.
@@ -63,6 +66,7 @@ impl Harness {
             machine: Lifecycle::new(policy),
             now: Duration::ZERO,
             pid: 100,
+            members: 1,
             has_remaining: false,
             notified: Vec::new(),
             cannot_start: None,
@@ -132,7 +136,14 @@ impl Harness {
                 Command::Checked => commands.push("checked".to_owned()),
             }
         }
+        if self.members == 1 && self.machine.wants_restart() {
+            commands.extend(self.permit());
+        }
         commands
+    }
+
+    fn permit(&mut self) -> Vec<String> {
+        self.feed(Event::RestartPermitted(RestartPermit::Immediate))
     }
 
     fn rendered(&mut self, pairs: &[(&str, &str)]) -> Vec<String> {
@@ -140,9 +151,9 @@ impl Harness {
     }
 
     fn group(&mut self, pairs: &[(&str, &str)], members: usize) -> Vec<String> {
+        self.members = members;
         self.feed(Event::Rendered {
             files: files(pairs),
-            members,
             change: None,
         })
     }

@@ -19,7 +19,7 @@ const TIMERS: [(Due, Act); 11] = [
     (Lifecycle::restart_at,                   Lifecycle::begin_restart),
     (Lifecycle::retry_at,                     Lifecycle::retry_reconfigure),
     (Lifecycle::repeat_at,                    Lifecycle::repeat_signal),
-    (Lifecycle::drained_at,                   Lifecycle::stop_main),
+    (Lifecycle::drained_at,                   Lifecycle::finish_drain),
     (Lifecycle::check_changed_at,               Lifecycle::sync_health_check),
     (Lifecycle::health_check_at,              Lifecycle::begin_health_check),
     (Lifecycle::post_run_at,                  Lifecycle::begin_post_run),
@@ -47,11 +47,6 @@ impl Lifecycle {
     fn kills(&self) -> impl Iterator<Item = (Hook, Duration)> {
         let alive = self.jobs.iter().filter(|(_, job)| !job.killed);
         alive.filter_map(|(hook, job)| Some((*hook, job.kill_at?)))
-    }
-
-    fn restart_at(&self) -> Option<Duration> {
-        let (at, _) = self.restart_due?;
-        (self.stage == Stage::Running && self.may_restart()).then_some(at)
     }
 
     fn retry_at(&self) -> Option<Duration> {
@@ -113,7 +108,7 @@ impl Lifecycle {
         matches!(self.stage, Stage::Running | Stage::Draining { .. })
     }
 
-    fn runs(&self, job: Hook) -> bool {
+    pub(super) fn runs(&self, job: Hook) -> bool {
         self.jobs.contains_key(&job)
     }
 

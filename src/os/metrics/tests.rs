@@ -126,6 +126,7 @@ fn labeled_counters_start_at_zero() {
         Hook::HealthCheck,
         Hook::Reconfigure,
         Hook::FileUpdated,
+        Hook::PreStop,
         Hook::PostStop,
         Hook::Suitability,
         Hook::Check,

@@ -73,6 +73,7 @@ pub fn between(
                 | LeadershipEndReason::Failed
                 | LeadershipEndReason::Critical
                 | LeadershipEndReason::Stuck
+                | LeadershipEndReason::Restart
                 | LeadershipEndReason::Transfer => LeadershipEvent::SteppedDown,
             };
             Some(LeadershipChange {

@@ -47,7 +47,6 @@ fn rejected(error: &str) -> Attempt {
 fn rendered() -> Event {
     Event::Rendered {
         files: Arc::default(),
-        members: 1,
         change: None,
     }
 }

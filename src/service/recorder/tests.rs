@@ -71,6 +71,11 @@ impl Harness {
                     _ => {}
                 }
             }
+            if events.is_empty() && self.machine.wants_restart() {
+                events.push(Event::RestartPermitted(
+                    kubesup_lifecycle::RestartPermit::Immediate,
+                ));
+            }
         }
     }
 
@@ -97,11 +102,7 @@ impl Harness {
 
     fn rendered(&mut self, files: &[(&str, &str)]) {
         let (files, change) = self.edit(files);
-        self.feed(Event::Rendered {
-            files,
-            members: 1,
-            change,
-        });
+        self.feed(Event::Rendered { files, change });
     }
 
     fn ended(&mut self, job: Hook, code: i32) {

@@ -110,8 +110,6 @@ impl Service {
                 .accept(&pending.cluster_state, revision, outputs);
         }
         self.record(pending, &before, &[], clocks);
-        let members = pending.cluster_state.members.values();
-        let members = members.filter(|member| !member.terminating).count();
         if self.gate != StartGate::Open && written.installed {
             self.lifecycle.set_installed();
         }
@@ -120,8 +118,6 @@ impl Service {
         }
         let rendered = Event::Rendered {
             files,
-            // A promotion affects only this member, so do not stagger the restart.
-            members: if is_promotion { 1 } else { members },
             change: None,
         };
         self.conclude(pending, vec![rendered], clocks);
@@ -212,9 +208,8 @@ impl Service {
         self.last_sent.clone_from(&self.revisions.current);
         for event in events {
             let event = match event {
-                Event::Rendered { files, members, .. } => Event::Rendered {
+                Event::Rendered { files, .. } => Event::Rendered {
                     files,
-                    members,
                     change: self.recorder.pending_change(),
                 },
                 other => other,

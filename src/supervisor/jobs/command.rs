@@ -29,6 +29,9 @@ const CHANGED_FILES: &str = "KUBESUP_CHANGED_FILES";
 /// At the limit: `KUBESUP_CHANGED_FILES` contains only `*`.
 const MAX_CHANGED_FILES_BYTES: usize = 32 * 1024;
 
+/// The variable that tells the `pre-stop` hook why the program is being stopped.
+const STOP_REASON: &str = "KUBESUP_STOP_REASON";
+
 impl Jobs {
     /// Returns the process specification of a job. The main process is the copy of the `run` hook, as in Habitat, or
     /// the command after `--`.
@@ -45,6 +48,8 @@ impl Jobs {
                 file_list(service.changed_files()).into(),
             )
         });
+        let stop_reason =
+            (job == Hook::PreStop).then(|| (STOP_REASON.into(), service.stop_reason().into()));
         let service = service.current()?;
         let SpawnContext {
             svc,
@@ -74,6 +79,7 @@ impl Jobs {
             .unwrap_or(&service.environment);
         let mut env = self.environment_of(&service.package.metadata, from_objects);
         env.extend(changed);
+        env.extend(stop_reason);
         Some(ProcessSpec {
             program,
             args,

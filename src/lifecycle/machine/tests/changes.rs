@@ -93,31 +93,23 @@ fn config_change_without_hook_restarts_without_failure() {
 }
 
 #[test]
-fn group_restart_is_staggered_and_canceled_by_revert() {
+fn restart_waits_for_permit_and_is_canceled_by_revert() {
     let mut life = Harness::new(policy());
     life.group(&[RUN, CONFIG_1], 3);
     // The program has finished reading its files.
     life.after(60 * S);
     assert_eq!(life.group(&[RUN, CONFIG_2], 3), [""; 0]);
-    let due = life.machine.next_deadline().expect("a restart is due");
-    assert!(due <= 64 * S, "{due:?}");
+    assert_eq!(life.after(600 * S), [""; 0]);
+    assert!(life.machine.wants_restart());
     assert_eq!(life.group(&[RUN, CONFIG_1], 3), [""; 0]);
-    assert_eq!(life.machine.next_deadline(), None);
-    life.group(&[RUN, CONFIG_2], 3);
-    assert_eq!(life.next(), ["signal run 15"]);
+    assert!(!life.machine.wants_restart());
+    assert_eq!(life.permit(), [""; 0]);
+    assert_eq!(life.group(&[RUN, CONFIG_2], 3), [""; 0]);
+    assert_eq!(life.permit(), ["signal run 15"]);
 }
 
 #[test]
-fn staggered_restart_becomes_immediate_for_single_member() {
-    let mut life = Harness::new(policy());
-    life.group(&[RUN, CONFIG_1], 10);
-    assert_eq!(life.group(&[RUN, CONFIG_2], 10), [""; 0]);
-    let (file, _) = CONFIG_2;
-    assert_eq!(life.rendered(&[RUN, (file, "leads")]), ["signal run 15"]);
-}
-
-#[test]
-fn environment_change_causes_staggered_cancelable_restart() {
+fn environment_change_causes_planned_cancelable_restart() {
     let same = [RUN, CONFIG_1, RECONFIGURE];
     let mut life = Harness::new(policy());
     assert_eq!(life.with_level("info", &same, 3), ["start run"]);
@@ -125,13 +117,12 @@ fn environment_change_causes_staggered_cancelable_restart() {
     assert!(life.machine.has_applied());
 
     assert_eq!(life.with_level("debug", &same, 3), [""; 0]);
-    let due = life.machine.next_deadline().expect("a restart is due");
-    assert!(due <= 4 * S && !life.machine.has_applied(), "{due:?}");
+    assert!(life.machine.wants_restart() && !life.machine.has_applied());
     assert_eq!(life.with_level("info", &same, 3), [""; 0]);
-    assert_eq!(life.machine.next_deadline(), None);
+    assert!(!life.machine.wants_restart());
 
     life.with_level("debug", &same, 3);
-    assert_eq!(life.next(), ["signal run 15"]);
+    assert_eq!(life.permit(), ["signal run 15"]);
     assert_eq!(life.ended(Hook::Run, 143), ["start run"]);
     let status = life.machine.status();
     let last = status.last_process.map(|last| last.reason);
@@ -213,10 +204,14 @@ fn reconfigured_with(code: i32, members: usize) -> (Harness, Vec<String>) {
 }
 
 #[test]
-fn reconfigure_status_3_causes_staggered_restart() {
+fn reconfigure_status_3_causes_planned_restart() {
     for members in [1, 5] {
         let (mut life, commands) = reconfigured_with(3, members);
-        let commands = if members == 1 { commands } else { life.next() };
+        let commands = if members == 1 {
+            commands
+        } else {
+            life.permit()
+        };
         assert_eq!(commands, ["signal run 15"], "{members}");
         assert_eq!(life.ended(Hook::Run, 143), ["start run"]);
         let status = life.machine.status();
@@ -240,7 +235,7 @@ fn requested_restart_survives_later_change() {
     assert_eq!(commands, [""; 0]);
     let later = [RUN, ("config/app.conf", "3"), RECONFIGURE];
     assert_eq!(life.group(&later, 5), [""; 0]);
-    assert_eq!(life.next(), ["signal run 15"]);
+    assert_eq!(life.permit(), ["signal run 15"]);
     assert_eq!(life.ended(Hook::Run, 143), ["start run"]);
     assert!(life.machine.has_applied());
 }

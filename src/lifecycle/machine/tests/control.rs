@@ -88,7 +88,7 @@ fn restart_request_replaces_pending_restart() {
     assert_eq!(
         life.group(&[RUN, CONFIG_2], 50),
         [""; 0],
-        "the restart is staggered"
+        "the restart waits for a permit"
     );
     life.request(ControlRequest::Reconfigure);
     assert!(life.rejection().starts_with("a restart is pending"));

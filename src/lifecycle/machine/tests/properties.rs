@@ -11,6 +11,9 @@ enum Move {
     CleanedUp,
     Stop(i32),
     Render(u8),
+    /// A render in a group, where a restart waits for a permit.
+    GroupRender(u8),
+    Permit(RestartPermit),
     End(Hook, i32),
     Wait(u64),
     ChangeFiles,
@@ -27,10 +30,13 @@ fn a_move() -> impl Strategy<Value = Move> {
         Just(Hook::HealthCheck),
         Just(Hook::Reconfigure),
         Just(Hook::FileUpdated),
+        Just(Hook::PreStop),
         Just(Hook::PostStop)
     ];
     prop_oneof![
         4 => any::<u8>().prop_map(Move::Render),
+        3 => any::<u8>().prop_map(Move::GroupRender),
+        3 => prop_oneof![Just(RestartPermit::Immediate), Just(RestartPermit::AfterDrain)].prop_map(Move::Permit),
         6 => (job, 0..4i32).prop_map(|(job, code)| Move::End(job, code)),
         4 => (0..40_000u64).prop_map(Move::Wait),
         2 => Just(Move::ChangeFiles),
@@ -53,6 +59,7 @@ fn some_files(which: u8) -> Vec<(&'static str, &'static str)> {
         (4, "hooks/init"),
         (8, "hooks/reconfigure"),
         (16, "hooks/post-stop"),
+        (64, "hooks/pre-stop"),
         (32, "hooks/health-check"),
         (64, "hooks/file-updated"),
     ] {
@@ -109,10 +116,11 @@ struct Witness {
     signals: Vec<String>,
     /// Counts the deletions and stop signals that shorten the grace period.
     hurry: u32,
+    ran_pre_stop: bool,
     over: bool,
 }
 
-const JOBS: [Hook; 8] = [
+const JOBS: [Hook; 9] = [
     Hook::Install,
     Hook::Init,
     Hook::Run,
@@ -120,6 +128,7 @@ const JOBS: [Hook; 8] = [
     Hook::HealthCheck,
     Hook::Reconfigure,
     Hook::FileUpdated,
+    Hook::PreStop,
     Hook::PostStop,
 ];
 
@@ -139,6 +148,7 @@ impl Witness {
                         "init runs concurrently with the main process"
                     );
                     self.up.push(job);
+                    self.ran_pre_stop |= job == Hook::PreStop;
                     if matches!(job, Hook::Run | Hook::Init) {
                         self.signaled_at = None;
                         self.signals.clear();
@@ -159,6 +169,9 @@ impl Witness {
                     // 30 s minus the margin, the share for `post-stop` and the drain timeout.
                     let least = if self.hurry > 1 {
                         Duration::ZERO
+                    } else if self.ran_pre_stop {
+                        // The hook can take half of that time.
+                        7 * S
                     } else {
                         14 * S
                     };
@@ -222,6 +235,11 @@ impl Harness {
                 self.change_service_file();
                 return Ok(());
             }
+            Step::Any(Move::GroupRender(which)) => {
+                self.group(&some_files(which), 3);
+                return Ok(());
+            }
+            Step::Any(Move::Permit(permit)) => Event::RestartPermitted(permit),
             Step::Any(Move::Delete(grace)) => Event::Deleted { grace: grace * S },
             Step::Any(Move::Drained(true)) => Event::Drained(Drained::Gone),
             Step::Any(Move::Drained(false)) => Event::Drained(Drained::InNoService),
@@ -281,6 +299,8 @@ proptest! {
         for a_move in moves {
             let commands = match a_move {
                 Move::Render(which) => life.rendered(&some_files(which)),
+                Move::GroupRender(which) => life.group(&some_files(which), 3),
+                Move::Permit(permit) => life.feed(Event::RestartPermitted(permit)),
                 Move::End(job, code) => {
                     if !witness.up.contains(&job) { continue; }
                     witness.up.retain(|other| *other != job);

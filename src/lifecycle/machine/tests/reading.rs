@@ -53,7 +53,7 @@ fn revert_soon_after_startup_still_restarts() {
     life.after(S);
     assert_eq!(life.group(&[RUN, CONFIG_2], 3), [""; 0]);
     assert_eq!(life.group(&[RUN, CONFIG_1], 3), [""; 0]);
-    assert_eq!(life.next(), ["signal run 15"]);
+    assert_eq!(life.permit(), ["signal run 15"]);
 }
 
 #[test]
@@ -63,7 +63,8 @@ fn post_run_is_skipped_while_restart_is_pending() {
     life.group(&post_run("1"), 9);
     life.ended(Hook::PostRun, 1);
     life.group(&post_run("2"), 9);
-    assert_eq!(life.next(), ["signal run 15"]);
+    assert_eq!(life.after(60 * S), [""; 0]);
+    assert_eq!(life.permit(), ["signal run 15"]);
 }
 
 #[derive(Debug, Clone)]
@@ -209,7 +210,8 @@ proptest! {
                 }
             }
         }
-        // Running hooks succeed, and a signaled process exits.
+        // Restarts are permitted, running hooks succeed, and a signaled process exits.
+        life.members = 1;
         for _ in 0..60 {
             let until = life.now + 20 * S;
             wait(&mut life, &mut reading, until);

@@ -258,7 +258,7 @@ fn shutdown_completes_in_every_stage() {
     reconfiguring.rendered(&[RUN, CONFIG_2, RECONFIGURE]);
     assert_eq!(reconfiguring.stop(), ["signal run 15", "kill reconfigure"]);
 
-    // Shutdown does not wait for a staggered restart.
+    // Shutdown does not wait for a restart permit.
     let mut spread = Harness::new(policy());
     spread.group(&[RUN, CONFIG_1], 3);
     assert_eq!(spread.group(&[RUN, CONFIG_2], 3), [""; 0]);

@@ -1,0 +1,73 @@
+//! Holds a restart that applies a change until the caller permits it.
+//!
+//! A revert cancels a restart that is waiting. After the drain has begun, only the deletion of this Pod cancels it.
+
+use std::time::Duration;
+
+use super::super::status::TerminationReason;
+use super::super::{Command, Hook, Notice, Now, RestartPermit};
+use super::{Lifecycle, Stage};
+
+impl Lifecycle {
+    /// Returns whether a planned restart is waiting for [`Event::RestartPermitted`](crate::Event::RestartPermitted).
+    /// A restart for a demotion or a control request needs no permit.
+    pub fn wants_restart(&self) -> bool {
+        matches!(self.restart_due, Some((None, _)))
+            && self.stage == Stage::Running
+            && !self.is_terminating()
+    }
+
+    pub(super) fn schedule_restart(
+        &mut self,
+        reason: TerminationReason,
+        commands: &mut Vec<Command>,
+    ) {
+        if self.restart_due.is_none() {
+            commands.push(Command::Notify(Notice::RestartDue { reason }));
+        }
+        let permit = self.restart_due.and_then(|(permit, _)| permit);
+        let urgent = self.is_urgent.then_some(RestartPermit::Immediate);
+        self.restart_due = Some((urgent.or(permit), reason));
+    }
+
+    pub(super) fn permit_restart(&mut self, permit: RestartPermit) {
+        if let Some((known, _)) = &mut self.restart_due {
+            *known = Some(permit);
+        }
+    }
+
+    /// Due immediately if a permitted restart can begin or must skip the rest of its drain. Only a demotion interrupts
+    /// `pre-stop`.
+    pub(super) fn restart_at(&self) -> Option<Duration> {
+        let permit = self.restart_due?.0?;
+        let proceeds = match self.stage {
+            Stage::Running => true,
+            Stage::Draining { .. } => {
+                permit == RestartPermit::Immediate && (self.is_urgent || !self.runs(Hook::PreStop))
+            }
+            _ => false,
+        };
+        (proceeds && self.may_restart()).then_some(Duration::ZERO)
+    }
+
+    pub(super) fn begin_restart(&mut self, now: Now, commands: &mut Vec<Command>) {
+        match self.restart_due {
+            Some((Some(RestartPermit::AfterDrain), _)) => self.drain(now, commands),
+            _ => self.finish_drain(now, commands),
+        }
+    }
+
+    /// Returns whether the drain or `pre-stop` of a restart is in progress.
+    pub(super) fn drains_for_restart(&self) -> bool {
+        matches!(self.stage, Stage::Draining { .. }) && self.stop.is_none()
+    }
+
+    /// Keeps the program running if it is draining for a restart. The shutdown has its own drain and `pre-stop`.
+    pub(super) fn cancel_restart(&mut self, commands: &mut Vec<Command>) {
+        if self.drains_for_restart() {
+            self.end_drain(commands);
+            self.abandon(Hook::PreStop, commands);
+            self.stage = Stage::Running;
+        }
+    }
+}
