@@ -76,7 +76,7 @@ impl fmt::Display for Variant {
 /// The first eight characters of a Pod's UID.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(from = "String", into = "String")]
-pub struct PodId([u8; 8]);
+pub struct PodId(u64);
 
 impl PodId {
     /// Returns the ID of the Pod with this UID.
@@ -85,13 +85,13 @@ impl PodId {
         for (to, from) in id.iter_mut().zip(uid.bytes().filter(u8::is_ascii_graphic)) {
             *to = from;
         }
-        PodId(id)
+        PodId(u64::from_be_bytes(id))
     }
 }
 
 impl fmt::Display for PodId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(String::from_utf8_lossy(&self.0).trim_end_matches('\0'))
+        f.write_str(String::from_utf8_lossy(&self.0.to_be_bytes()).trim_end_matches('\0'))
     }
 }
 

@@ -1,8 +1,8 @@
 //! Hashes, encodes and decodes the ConfigMaps of a revision.
 //!
 //! An encoded snapshot is the line `kubesup-snapshot 1`, followed by fields. A field is a big-endian 64-bit length and
-//! that many bytes. Each ConfigMap has a field with its name, two fields for each key and its value, and an empty field.
-//! ConfigMaps and keys are sorted by name. The revision is the start of the SHA-256 hash of the fields.
+//! that many bytes. Each ConfigMap has a field with its name, two fields for each key and its value, and an empty
+//! field. ConfigMaps and keys are sorted by name. The revision is the start of the SHA-256 hash of the fields.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -40,7 +40,7 @@ pub enum SnapshotError {
     #[error("it is missing")]
     Missing,
     /// The snapshot was never stored.
-    #[error("the ConfigMaps do not fit in 1 MiB")]
+    #[error("the ConfigMaps exceed the limit of 1 MiB")]
     TooLarge,
     /// The header is unknown.
     #[error("its format is unknown to this version of kubesup")]

@@ -32,7 +32,7 @@ pub struct Entry {
     pub config_maps: Vec<String>,
     /// The last revision that the group verified.
     pub stable: Revision,
-    /// The size of the stable revision's snapshot in bytes, or `None` if it did not fit.
+    /// The size of the stable revision's snapshot in bytes, or `None` if it exceeded the size limit.
     pub snapshot_size: Option<usize>,
     /// The latest revision, as recorded for the group.
     pub target: Revision,
@@ -245,12 +245,21 @@ impl Entry {
             Phase::Progressing
         }
     }
+
+    /// Returns whether a member has verified the target.
+    pub(crate) fn is_target_verified(&self) -> bool {
+        self.rows.values().any(|row| row.has_verified(self.target))
+    }
 }
 
 impl Row {
     /// Returns whether the member holds a slot.
     pub fn holds_slot(&self) -> bool {
         self.state != RowState::Verified
+    }
+
+    pub(crate) fn is_updating_to(&self, revision: Revision) -> bool {
+        self.revision == revision && self.state == RowState::Updating
     }
 
     pub(crate) fn has_verified(&self, revision: Revision) -> bool {

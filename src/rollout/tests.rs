@@ -1,6 +1,9 @@
 //! Provides the values that the tests share.
 
 mod formats;
+mod group;
+mod model;
+mod scenarios;
 
 use std::time::Duration;
 

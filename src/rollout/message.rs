@@ -1,0 +1,184 @@
+//! Defines the inputs and outputs of a [`Member`](crate::Member).
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use crate::{
+    Failure, Patch, Peer, PodId, Revision, Settings, Snapshot, SnapshotError, State, StateError,
+    Variant,
+};
+
+/// The fixed properties of a member. If one changes, create a new member.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub struct MemberConfig {
+    /// This Pod's ID.
+    pub id: PodId,
+    /// This Pod's name.
+    pub name: String,
+    /// This Pod's variant.
+    pub variant: Variant,
+    /// The names of the ConfigMaps that the Pod's annotations name, including optional ones.
+    pub config_maps: Vec<String>,
+    /// This member's settings.
+    pub settings: Settings,
+}
+
+/// An input to the state machine.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub enum Input {
+    /// The status of the local service changed.
+    Local(Local),
+    /// The EndpointSlices changed. The list includes this Pod and unready Pods, and has each Pod once.
+    Peers(Vec<Peer>),
+    /// The watch of the state object reported a change.
+    Observed(Observation),
+    /// The request completed. An error, including a timeout, is a message that names the operation, the object, the
+    /// cause and the fix. A write that reported an error may still take effect.
+    Response(Result<Response, String>),
+    /// Time has passed. See [`Member::next_deadline`](crate::Member::next_deadline).
+    Tick,
+}
+
+/// The status of the local service. Each report replaces the previous report.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "the flags are independent")]
+pub struct Local {
+    /// The latest revision, after the debounce period and whether or not it is valid. `None` until the watches have
+    /// synced, and while a required ConfigMap does not exist or a change set is incomplete.
+    pub latest: Option<Snapshot>,
+    /// The revision that the service is applying or running, and its progress. The progress counts only if this is the
+    /// selected revision. While nothing is selected, the member adopts a revision that has not failed.
+    pub attempt: Option<(Snapshot, Progress)>,
+    /// The program's health.
+    pub health: Health,
+    /// Whether a planned restart is waiting or draining. Clear this when `health` changes to `Starting`.
+    pub wants_restart: bool,
+    /// Whether this member is the leader.
+    pub leader: bool,
+    /// Whether this Pod is being deleted. A stop of only the container must not set this.
+    pub terminating: bool,
+    /// Whether the attempt cannot be rolled back, because its change set also changed a Secret.
+    pub irreversible: bool,
+}
+
+/// The progress of the selected revision on this member.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub enum Progress {
+    /// The service is validating or applying the revision, or the stability window has not ended.
+    Verifying,
+    /// The program stayed healthy for the stability window. A later planned restart does not reset this.
+    Verified,
+    /// The revision was rejected, a reload failed twice, the program exited or became unhealthy, or `rollout-timeout`
+    /// expired. The reason is stored in a ConfigMap, so it must not contain a Secret.
+    Failed(String),
+}
+
+/// The health of the program.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
+pub enum Health {
+    /// The program has not become healthy since kubesup started or since a planned restart, and has not failed.
+    #[default]
+    Starting,
+    /// The program is healthy.
+    Healthy,
+    /// The program is unhealthy, crashing or unable to start. This lasts, even across restarts, until it is healthy.
+    Failing,
+}
+
+/// The status of the state object. Observations must be in order, so the watch must list with a consistent read.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub enum Observation {
+    /// The object exists. Send this again after the watch has recovered, even if the object is unchanged.
+    Present {
+        /// The `resourceVersion`, which is compared only for equality.
+        version: String,
+        /// The result of [`State::parse`].
+        state: Result<State, StateError>,
+    },
+    /// The object does not exist, or the watch is forbidden. The message names the object, the cause and the fix.
+    Unusable(String),
+    /// The watch failed for another reason.
+    Disconnected,
+}
+
+/// An action for the caller to perform.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub enum Output {
+    /// Send the request once, and pass exactly one [`Input::Response`]. At most one request is in flight.
+    Request(Request),
+    /// Log the event, and record it as a Kubernetes Event.
+    Event(Event),
+}
+
+/// A request to the API server. Every read must be a new, consistent read, which bypasses all caches.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub enum Request {
+    /// Patch the state object. Respond with [`Response::Written`] or [`Response::Conflict`].
+    Write(Patch),
+    /// Read the ConfigMaps in [`MemberConfig::config_maps`]. Respond with [`Response::ConfigMaps`].
+    ConfigMaps,
+    /// List the EndpointSlices of the peer Service. Respond with [`Response::Pods`].
+    Pods,
+    /// Read this revision's snapshot from the state object. Respond with [`Response::Snapshot`].
+    Snapshot(Revision),
+}
+
+/// The result of a [`Request`].
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub enum Response {
+    /// The patch was applied.
+    Written,
+    /// The state object has another `resourceVersion`.
+    Conflict,
+    /// The revision of the ConfigMaps, computed in the same way as [`Local::latest`].
+    ConfigMaps(Option<Revision>),
+    /// The Pods in the EndpointSlices, whatever their conditions are.
+    Pods(BTreeSet<PodId>),
+    /// The `resourceVersion` of the state object, and the result of [`Snapshot::decode`] or `Missing`.
+    Snapshot(String, Result<Snapshot, SnapshotError>),
+}
+
+/// An event. Only the member whose write caused a change of the phase reports that change.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub enum Event {
+    /// This revision became the target.
+    Started(Revision),
+    /// This target failed.
+    Failed(Revision, Failure),
+    /// This revision became the stable revision.
+    Complete(Revision),
+    /// A planned restart proceeds, because it has waited too long for a slot.
+    SlotTimeout,
+}
+
+impl Event {
+    /// Returns the reason of the Kubernetes Event.
+    pub fn reason(&self) -> &'static str {
+        match self {
+            Event::Started(_) => "RolloutStarted",
+            Event::Failed(..) => "RolloutFailed",
+            Event::Complete(_) => "RolloutComplete",
+            Event::SlotTimeout => "RolloutSlotTimeout",
+        }
+    }
+
+    /// Returns whether the event is a warning.
+    pub fn is_warning(&self) -> bool {
+        matches!(self, Event::Failed(..) | Event::SlotTimeout)
+    }
+}
+
+impl fmt::Display for Event {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Event::Started(revision) => write!(f, "started the rollout of revision {revision}"),
+            Event::Failed(revision, Failure { pod, reason }) => {
+                write!(f, "revision {revision} failed on Pod {pod}: {reason}")
+            }
+            Event::Complete(revision) => write!(f, "revision {revision} is stable"),
+            Event::SlotTimeout => {
+                f.write_str("restarting without a slot, because rollout-timeout has expired")
+            }
+        }
+    }
+}
