@@ -84,14 +84,14 @@ pub(super) fn heading(key: Key) -> &'static str {
         | Key::RenewPeriod | Key::RetryPeriod | Key::DemotionTimeout | Key::LeaseSafetyMargin | Key::OnLostLease | Key::RoleLabel
             => "Leader election",
         Key::CheckTimeout | Key::Reconfigure | Key::ReconfigureTimeout | Key::FileUpdatedTimeout | Key::Debounce
-        | Key::DebounceMax | Key::ChangeSetTimeout | Key::RestartInterval
+        | Key::DebounceMax | Key::ChangeSetTimeout | Key::RestartInterval | Key::StabilityWindow | Key::Rollback
             => "Configuration changes",
         Key::HealthCheck | Key::HealthCheckInterval | Key::HealthCheckTimeout | Key::HealthCheckThreshold
         | Key::HealthCheckStartDelay | Key::OnHealthFailure
             => "Health checks",
         Key::Once | Key::Tty | Key::Stdin | Key::User | Key::InitTimeout | Key::PostRunTimeout | Key::OnExit
         | Key::ServiceMinBackoffPeriod | Key::ServiceMaxBackoffPeriod | Key::ServiceRestartCooldownPeriod
-        | Key::RestartBudget
+        | Key::RestartBudget | Key::StartTimeout
             => "Startup and restarts",
         Key::ShutdownTimeout | Key::PostStopTimeout | Key::StopSignal | Key::SignalTarget | Key::RewriteSignal
         | Key::RemapExit | Key::DrainDelay | Key::DrainTimeout

@@ -138,7 +138,7 @@ pub const LABEL: &str = "label:";
 
 /// A reference to objects in an annotation: `name`, `name?` (optional) or `label:key=value`. Template references can
 /// append `=sub/dir`.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct ObjectRef {
     /// The name or label that selects the objects.
     pub selector: ObjectSelector,
@@ -149,7 +149,7 @@ pub struct ObjectRef {
 }
 
 /// Selects objects by name or by label.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum ObjectSelector {
     /// The object with this name.
     Name(String),
@@ -176,7 +176,7 @@ impl ObjectRef {
 }
 
 /// A reference to a source of service files: `name` or `secret/name`, with a trailing `?` if optional.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct FilesRef {
     /// The object kind.
     pub kind: ObjectKind,
@@ -194,7 +194,7 @@ impl fmt::Display for FilesRef {
 }
 
 /// The kind of a referenced object.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum ObjectKind {
     /// A ConfigMap.
     ConfigMap,

@@ -145,6 +145,7 @@ pub(super) fn body(
             latest: snapshot.revisions.latest.as_ref().map(revision),
             current: snapshot.revisions.current.as_ref().map(revision),
             applied: snapshot.revisions.applied.as_ref().map(revision),
+            last_known_good: snapshot.revisions.last_known_good.as_ref().map(revision),
         },
         warnings: truncate::lines(&snapshot.observed.warnings),
         watches: watches

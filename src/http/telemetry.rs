@@ -196,9 +196,9 @@ fn revision_states(revisions: &Revisions) -> [(&'static str, Option<(String, u64
     };
     [
         ("latest", of(&revisions.latest)),
-        ("accepted", of(&revisions.accepted)),
         ("current", of(&revisions.current)),
         ("applied", of(&revisions.applied)),
+        ("last_known_good", of(&revisions.last_known_good)),
     ]
 }
 

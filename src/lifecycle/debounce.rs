@@ -27,6 +27,11 @@ impl Debouncer {
             .map(|pending| (pending.last + period).min(pending.first + max_delay))
     }
 
+    /// Returns whether a change is pending.
+    pub fn is_pending(&self) -> bool {
+        self.pending.is_some()
+    }
+
     /// Clears the pending changes.
     pub fn done(&mut self) {
         self.pending = None;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::CheckKind;
 use super::restart::Jitter;
-use super::status::Health;
+use super::status::{Condition, Health};
 
 /// The maximum interval between health checks while the result is not OK.
 ///
@@ -16,6 +16,16 @@ const UNHEALTHY_INTERVAL: Duration = Duration::from_secs(30);
 ///
 /// Rationale: a program that starts listening just after its first check would otherwise become ready 30 s later.
 const FIRST_EXTRA_CHECK: Duration = Duration::from_secs(1);
+/// The maximum interval after a failed health check, until the failures reach the threshold.
+///
+/// Rationale: a broken program must leave the Service within seconds.
+/// At the limit: kubesup runs the check again, even if `health-check-interval` is longer.
+const RETRY_INTERVAL: Duration = Duration::from_secs(5);
+/// The maximum interval between health checks during the stability window.
+///
+/// Rationale: with the default threshold, kubesup detects a bad change within 6 seconds.
+/// At the limit: kubesup runs the check again, even if `health-check-interval` is longer.
+const VERIFICATION_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The health check state for one run of the main process.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -27,6 +37,8 @@ pub(super) struct HealthChecks {
     due: Duration,
     /// Whether the program has been healthy since it started or last changed, which ends the extra checks.
     was_healthy: bool,
+    /// Whether the last check passed. `None` until a check has passed once.
+    is_passing: Option<bool>,
     extra_checks: u32,
     splayed: bool,
     /// Whether the running check may have started before a change.
@@ -50,6 +62,10 @@ pub(super) struct Checked {
     pub(super) result: Health,
     /// Whether the check timed out and was killed.
     pub(super) hung: bool,
+    /// The number of consecutive failures that makes the program unhealthy.
+    pub(super) threshold: u32,
+    /// Whether a change is being verified.
+    pub(super) is_verifying: bool,
 }
 
 impl HealthChecks {
@@ -72,9 +88,10 @@ impl HealthChecks {
         threshold: u32,
     ) -> Health {
         if is_healthy(result) {
-            self.failures = 0;
+            (self.failures, self.is_passing) = (0, Some(true));
             return result;
         }
+        self.is_passing = self.is_passing.map(|_| false);
         if now >= self.due {
             self.failures = self.failures.saturating_add(1);
         }
@@ -114,6 +131,22 @@ impl HealthChecks {
         std::mem::take(&mut self.requester) == Requester::Operator
     }
 
+    pub(super) fn condition(&self) -> Condition {
+        match self.is_passing {
+            None => Condition::Starting,
+            Some(true) => Condition::Healthy,
+            Some(false) => Condition::Failing(self.failures),
+        }
+    }
+
+    /// Brings the next check forward for the stability window, unless the program is still starting.
+    pub(super) fn hasten(&mut self, now: Duration) {
+        if self.is_passing.is_some() {
+            self.due = self.due.min(now + VERIFICATION_INTERVAL);
+            self.next = self.next.map(|next| next.min(self.due));
+        }
+    }
+
     /// Returns the number of consecutive failures.
     pub(super) fn failures(&self) -> u32 {
         self.failures
@@ -135,15 +168,27 @@ impl HealthChecks {
             return;
         }
         self.was_healthy |= is_healthy(checked.result);
+        let limit = if checked.is_verifying {
+            VERIFICATION_INTERVAL
+        } else if !is_healthy(checked.result) && self.failures < checked.threshold {
+            RETRY_INTERVAL
+        } else {
+            Duration::MAX
+        };
         if now >= self.due || is_healthy(checked.result) {
-            self.due = now + self.next_interval(checked.result, interval, jitter);
+            self.due = now
+                + match self.is_passing {
+                    Some(_) if limit < Duration::MAX => interval.min(limit),
+                    // A starting program gets only extra checks, so that it does not reach the threshold sooner.
+                    _ => self.next_interval(checked.result, interval, jitter),
+                };
         }
         self.next = if self.was_healthy || checked.hung {
             Some(self.due)
         } else {
             let extra_delay = FIRST_EXTRA_CHECK.saturating_mul(1 << self.extra_checks.min(16));
             self.extra_checks += 1;
-            Some(self.due.min(now + extra_delay))
+            Some(self.due.min(now + extra_delay.min(limit)))
         };
     }
 
@@ -242,10 +287,13 @@ mod tests {
         assert_eq!(shown(CheckKind::Hook, 3, &results), results);
     }
 
+    /// Returns the outcome of a check that has already reached the threshold.
     fn quick(result: Health) -> Checked {
         Checked {
             result,
             hung: false,
+            threshold: 0,
+            is_verifying: false,
         }
     }
 
@@ -291,6 +339,11 @@ mod tests {
         let critical = quick(Health::Critical);
         let of = |checked, interval, many| times(&mut begin(), checked, interval, many);
         assert_eq!(of(critical, 30, 7), [2, 3, 5, 9, 17, 32, 62]);
+        let below_threshold = Checked {
+            threshold: 3,
+            ..critical
+        };
+        assert_eq!(of(below_threshold, 30, 7), [2, 3, 5, 9, 14, 19, 24]);
         assert_eq!(of(critical, 2, 5), [2, 3, 4, 6, 8]);
         assert_eq!(of(quick(Health::Warning), 30, 3), [2, 32, 62]);
         let hung = Checked {

@@ -454,6 +454,17 @@ pub enum ReconfigureKind {
     None,
 }
 
+/// How the verification of a change affects the lifecycle.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct Verification {
+    /// Whether health checks run at the short interval of the stability window.
+    pub checks_often: bool,
+    /// Whether a rollback can follow a failure. Such a failure does not use the restart budget.
+    pub can_roll_back: bool,
+    /// Whether a start must wait for the files of a rollback.
+    pub is_rolling_back: bool,
+}
+
 /// The timing of a drain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Drain {

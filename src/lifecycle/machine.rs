@@ -16,7 +16,7 @@ use super::reconfigure::Reconfigure;
 use super::restart::{Jitter, Restarts};
 use super::status::{Ended, Health, LastProcess, Phase, Status, TerminationReason};
 use super::stop::{Signals, Stop};
-use super::{Command, Event, Files, Hook, Notice, Now, Policy, RestartPermit};
+use super::{Command, Event, Files, Hook, Notice, Now, Policy, RestartPermit, Verification};
 use crate::action::{Applied, Paths};
 
 /// The lifecycle state machine.
@@ -38,6 +38,8 @@ pub struct Lifecycle {
     is_urgent: bool,
     stray: Stray,
     awaits: Awaits,
+    verification: Verification,
+    first_check: FirstCheck,
     cleanup_mode: CleanupMode,
     /// The running jobs and their deadlines.
     jobs: BTreeMap<Hook, Running>,
@@ -93,6 +95,14 @@ struct Awaits {
     rollback: bool,
     /// The files of a write in progress.
     write: bool,
+}
+
+/// Delays the first main process until the `check` hook has passed.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+struct FirstCheck {
+    is_awaited: bool,
+    /// The files with which `init` has already run for this start.
+    initialized: Option<Arc<Files>>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -178,6 +188,8 @@ impl Lifecycle {
             is_urgent: false,
             stray: Stray::default(),
             awaits: Awaits::default(),
+            verification: Verification::default(),
+            first_check: FirstCheck::default(),
             cleanup_mode: CleanupMode::Graceful,
             jobs: BTreeMap::new(),
             restarts: Restarts::default(),
@@ -304,7 +316,7 @@ impl Lifecycle {
         // After a failed write, restoring the files may fail too.
         self.stray.read |= self.stray.is_torn();
         commands.push(Command::Restore);
-        if self.has_hook(Hook::Init) {
+        if self.has_hook(Hook::Init) && !self.is_initialized() {
             self.stage = Stage::Initializing;
             let kill_at = self
                 .policy
@@ -313,8 +325,7 @@ impl Lifecycle {
                 .map(|time| now.mono + time);
             self.begin(Hook::Init, kill_at, now, commands);
         } else {
-            self.stage = Stage::Running;
-            self.begin(Hook::Run, None, now, commands);
+            self.begin_main(now, commands);
         }
     }
 

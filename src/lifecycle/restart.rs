@@ -65,12 +65,16 @@ impl Restarts {
         now: Duration,
         uptime: Duration,
         settings: &Settings,
+        verification: crate::Verification,
         jitter: &mut Jitter,
     ) -> Option<Duration> {
         let cooldown = settings.service_restart_cooldown_period;
         let min = settings.service_min_backoff_period;
         let max = settings.service_max_backoff_period;
-        self.failed(now, uptime, cooldown, settings.restart_budget)
+        let budget = settings
+            .restart_budget
+            .filter(|_| !verification.can_roll_back);
+        self.failed(now, uptime, cooldown, budget)
             .then(|| self.backoff(min, max, jitter))
     }
 
@@ -90,14 +94,6 @@ impl Restarts {
         self.failures
             .retain(|at| now.saturating_sub(*at) < budget.within);
         self.failures.len() < budget.failures as usize
-    }
-
-    /// Returns whether the next failure exhausts the restart budget.
-    pub(super) fn is_last_chance(&self, now: Duration, budget: Option<RestartBudget>) -> bool {
-        budget.is_some_and(|budget| {
-            let recent = |at: &&Duration| now.saturating_sub(**at) < budget.within;
-            self.failures.iter().filter(recent).count() + 1 >= budget.failures as usize
-        })
     }
 
     /// Returns the next backoff: first `min`, then `min(max, random[min, 3 × previous])`.
@@ -215,22 +211,6 @@ mod tests {
         };
         assert_eq!(failed(&[0, 1, 2, 3, 4]), [true, true, true, true, false]);
         assert_eq!(failed(&[0, 100, 200, 300, 400]), [true; 5]);
-    }
-
-    #[test]
-    fn last_chance_precedes_budget_exhaustion() {
-        let budget = Some(RestartBudget {
-            failures: 3,
-            within: 60 * SECOND,
-        });
-        let mut restarts = Restarts::default();
-        let mut last = |at: u32| {
-            restarts.failed(at * SECOND, SECOND, SECOND, budget);
-            restarts.is_last_chance(at * SECOND, budget)
-        };
-        assert_eq!([last(0), last(10), last(65)], [false, true, true]);
-        assert!(!restarts.is_last_chance(200 * SECOND, budget), "long ago");
-        assert!(!restarts.is_last_chance(65 * SECOND, None));
     }
 
     #[test]

@@ -113,6 +113,17 @@ impl fmt::Display for Health {
     }
 }
 
+/// The health of the program, as the verification of a change needs it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Condition {
+    /// The main process is not running, or has not passed a health check yet.
+    Starting,
+    /// The last health check passed, or the main process is running without a health check.
+    Healthy,
+    /// The program was healthy, but the last check failed. This many consecutive failures count toward the threshold.
+    Failing(u32),
+}
+
 /// The exit of the previous main process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LastProcess {

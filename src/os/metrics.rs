@@ -207,7 +207,7 @@ impl Metrics {
             leader_changes: new.add("kubesup_leader_changes_total", "Number of leadership changes observed by this member: acquired, stepped_down, lost (not renewed in \
              time, or acquired by another member) or new_leader (another member became the leader)", &["change"], Family::default()),
             generation: new.add("kubesup_configuration_generation", "Number of configurations accepted since kubesup started", &[], Gauge::default()),
-            revisions: new.add("kubesup_revision_info", "Always 1, with the revision in each state (latest, accepted, current or applied) as labels", &["state", "revision"], Family::default()),
+            revisions: new.add("kubesup_revision_info", "Always 1, with the revision in each state (latest, current, applied or last_known_good) as labels", &["state", "revision"], Family::default()),
             revision_since: new.add("kubesup_revision_timestamp_seconds", "Time when the revision reached this state, in Unix seconds", &["state"], Family::default()),
             rejected: new.add("kubesup_configuration_rejected", "1 if the latest revision was rejected, otherwise 0", &[], Gauge::default()),
             unapplied: new.add("kubesup_configuration_unapplied", "1 if the program has not applied the current revision, for example after a failed reconfigure hook, \

@@ -20,12 +20,13 @@ impl Service {
             self.blocker_log = BlockerLog::default();
             return;
         }
+        self.log_rejections();
         let reasons = self.reasons();
         let lines = self.blocker_log.update(reasons, clocks.lifecycle.mono);
         self.outputs.extend(lines.into_iter().map(Output::Log));
     }
 
-    fn reasons(&self) -> Vec<Blocker> {
+    pub(super) fn reasons(&self) -> Vec<Blocker> {
         let mut reasons = self.missing_inputs();
         let logged_elsewhere = |impact, text: String| Blocker {
             name: text.clone(),
@@ -114,7 +115,7 @@ impl Service {
 
     /// Returns a blocker if a write to disk is in progress.
     fn pending_write(&self) -> Option<Blocker> {
-        let writes = self.rendering.being_written().is_some();
+        let writes = self.applier.writing().is_some();
         let is_up = self.current.service().is_some() && !self.lifecycle.is_down();
         let impact = match (writes, self.lifecycle.is_spawning()) {
             (false, false) => return None,

@@ -22,6 +22,8 @@ pub(super) struct PendingRequests {
     /// The request that the lifecycle is handling.
     in_flight: Option<Pending>,
     waiting: Vec<(Pending, WaitTarget)>,
+    /// The requests that wait until a failed revision is on disk again.
+    deferred: Vec<Pending>,
 }
 
 /// A request and its ID.
@@ -67,7 +69,7 @@ impl Service {
         let rejection = if begins && self.is_stopping() {
             Some(SHUTTING_DOWN)
         } else if !matches!(request, ControlRequest::Signal(_))
-            && self.control.waiting.len() >= MAX_PENDING
+            && self.control.waiting.len() + self.control.deferred.len() >= MAX_PENDING
         {
             Some("too many pending control requests; retry later")
         } else {
@@ -79,6 +81,25 @@ impl Service {
                 ControlResponse::new(ControlOutcome::Refused, reason),
             );
         }
+        if begins && (self.revisions.has_failures() || !self.control.deferred.is_empty()) {
+            // Write the files first, so that the program restarts or reloads only once.
+            self.revisions.retry_all();
+            self.applier.wake();
+            return self.control.deferred.push((number, request));
+        }
+        self.send_request(number, request, clocks);
+    }
+
+    /// Sends the requests that waited for a retry.
+    pub(super) fn resume_control_requests(&mut self, clocks: Clocks) {
+        if self.applier.is_settled(clocks.lifecycle.mono) || self.is_frozen() {
+            for (number, request) in std::mem::take(&mut self.control.deferred) {
+                self.send_request(number, request, clocks);
+            }
+        }
+    }
+
+    fn send_request(&mut self, number: u64, request: ControlRequest, clocks: Clocks) {
         self.control.in_flight = Some((number, request));
         self.feed(Event::Control(request), clocks);
         // A finished lifecycle ignores events.

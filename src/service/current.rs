@@ -1,4 +1,4 @@
-//! Holds the settings in effect, the current configuration, and the reasons why a newer configuration was rejected.
+//! Holds the settings in effect and the current configuration.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -6,9 +6,8 @@ use std::sync::Arc;
 
 use kubesup_common::paths::Paths;
 use kubesup_common::settings::Settings;
-use kubesup_common::truncate;
 use kubesup_lifecycle::Files;
-use kubesup_render::package::{BasePackage, binds, service_files};
+use kubesup_render::package::{binds, service_files};
 use kubesup_render::revision::RenderedConfig;
 use kubesup_state::{ClusterState, ObservedState};
 
@@ -25,11 +24,8 @@ pub(super) struct CurrentState {
     service: Option<Arc<CurrentConfig>>,
     /// The most recently written files.
     on_disk: Arc<Files>,
-    /// The package that the files were rendered from.
-    base: Option<BasePackage>,
     /// The files that another process changed or removed.
     drifted: Vec<String>,
-    rejections: Vec<String>,
     /// The warnings from the last accepted render.
     warned: Vec<String>,
     binds: Vec<binds::Status>,
@@ -43,9 +39,7 @@ impl CurrentState {
             http,
             service: None,
             on_disk: Arc::default(),
-            base: None,
             drifted: Vec::new(),
-            rejections: Vec::new(),
             warned: Vec::new(),
             binds: Vec::new(),
         }
@@ -69,10 +63,6 @@ impl CurrentState {
 
     pub(super) fn drifted(&self) -> &[String] {
         &self.drifted
-    }
-
-    pub(super) fn rejections(&self) -> &[String] {
-        &self.rejections
     }
 
     pub(super) fn binds(&self) -> &[binds::Status] {
@@ -115,32 +105,9 @@ impl CurrentState {
         self.drifted = drifted;
     }
 
-    /// Records the package that the files were rendered from.
-    pub(super) fn set_base(&mut self, base: &BasePackage) {
-        self.base = Some(base.clone());
-    }
-
-    /// Returns the package that the files on disk were rendered from.
-    pub(super) fn base(&self) -> Option<&BasePackage> {
-        self.base.as_ref()
-    }
-
     /// Records that all drifted files were restored.
     pub(super) fn restored(&mut self) {
         self.drifted.clear();
-    }
-
-    /// Clears the rejections and publishes the render.
-    pub(super) fn accept(
-        &mut self,
-        cluster_state: &Arc<ClusterState>,
-        revision: RenderedConfig,
-        outputs: &mut Vec<Output>,
-    ) {
-        if !std::mem::take(&mut self.rejections).is_empty() {
-            outputs.push(Output::Log(LogRecord::info("configuration is valid again")));
-        }
-        self.publish(cluster_state, revision, outputs);
     }
 
     /// Makes the rendered configuration current.
@@ -191,18 +158,5 @@ impl CurrentState {
             generation,
             paths: self.paths(),
         }));
-    }
-
-    pub(super) fn reject(&mut self, errors: &[String], outputs: &mut Vec<Output>) {
-        // Truncate once for the log, the API and the history.
-        let errors = truncate::lines(errors);
-        if self.rejections != errors {
-            for error in &errors {
-                outputs.push(Output::Log(LogRecord::warn(format!(
-                    "configuration rejected: {error}"
-                ))));
-            }
-            self.rejections = errors;
-        }
     }
 }

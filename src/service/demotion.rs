@@ -3,17 +3,28 @@
 //! The service renders its files with or without leadership, and kills a program that is not demoted in time.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use kubesup_common::signal::TERM;
-use kubesup_lifecycle::Event;
 use kubesup_lifecycle::status::{Phase, Status};
+use kubesup_lifecycle::{Event, Files};
 use kubesup_state::Leader;
 
+use super::applier::Job;
 use super::leadership::{DemotionAction, PromotionProgress};
-use super::rendering::{Demotion, RenderState};
 use super::request::Purpose;
 use super::{Clocks, LogRecord, Service, StartGate};
+
+/// The progress of the render for a demotion.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(super) enum Demotion {
+    /// No demotion is in progress, or the demoted files are on disk.
+    #[default]
+    Settled,
+    /// The render for this term starts as soon as the applier is free.
+    Due(u64),
+    /// The render or the write is in progress.
+    Rendering,
+}
 
 impl Service {
     /// Performs the actions that the election requires, and resumes work that waited for a demotion.
@@ -53,18 +64,19 @@ impl Service {
         }
         // A stopped program is not the leader, and does not restart until the demoted files are on disk.
         let is_demoted = self.lifecycle.is_down()
-            || (self.rendering.demotion() == Demotion::Settled
+            || (self.demotion == Demotion::Settled
                 && (self.gate != StartGate::Open || self.lifecycle.has_applied()));
         let ends = self.leadership.is_demoting() && is_demoted;
         if ends {
             self.leadership.end_demotion();
+            self.debouncer.changed(clocks.lifecycle.mono);
         }
         ends || action != DemotionAction::Nothing
     }
 
     /// Renders or schedules a render if the election state changed since the last render.
     fn render_election_change(&mut self, clocks: Clocks) {
-        if !self.leadership.participates() || self.leadership.is_demoting() {
+        if !self.leadership.participates() || self.leadership.is_demoting() || self.is_frozen() {
             return;
         }
         let election = self.leadership.election(clocks);
@@ -73,11 +85,10 @@ impl Service {
         }
         let immediately = self.gate != StartGate::Open || election.is_self_leader();
         if immediately && !self.gate.is_first() {
-            // If a render is running, its result triggers this function again.
-            if !self.rendering.is_busy() {
-                self.render(clocks);
-            }
-        } else if self.debouncer.due(Duration::ZERO, Duration::ZERO).is_none() {
+            self.debounced.clone_from(&self.observed.state);
+            self.revisions.revalidate();
+            self.applier.wake();
+        } else if !self.debouncer.is_pending() {
             self.debouncer.changed(clocks.lifecycle.mono);
         }
     }
@@ -86,57 +97,58 @@ impl Service {
     fn demote(&mut self, term: u64, clocks: Clocks) {
         let reason = self.leadership.begin_demotion(term);
         self.recorder.leadership_end_reason(reason);
-        self.cancel_check(clocks);
+        if self.demotion == Demotion::Settled {
+            self.interrupt(clocks);
+        }
         if !self.has_leader_files() {
             // The program was never promoted in this term. Skip the render, which could fail for the same reason as the
             // promotion.
-            self.cancel_render(RenderState::Preempted);
             self.leadership.end_demotion();
+            self.applier.wake();
             return;
         }
         if self.gate == StartGate::Open {
             self.feed(Event::DemotionBegun, clocks);
         }
-        self.rendering.demotion_due(term);
-        self.cancel_render(RenderState::Preempted);
-        self.demote_when_free(clocks);
+        self.demotion = Demotion::Due(term);
+        self.applier.wake();
     }
 
-    /// Starts a pending demotion render once no other render is running.
-    pub(super) fn demote_when_free(&mut self, clocks: Clocks) {
-        let (Demotion::Due(term), false) = (self.rendering.demotion(), self.rendering.is_busy())
-        else {
+    /// Renders the files on disk again, with the current election state.
+    pub(super) fn render_demotion(&mut self, term: u64, clocks: Clocks) {
+        let Some(written) = self.applier.written().cloned() else {
+            // No write has succeeded, so the program has never started.
+            self.demotion = Demotion::Settled;
             return;
         };
-        let Some(service) = self.current.service() else {
-            return;
-        };
-        let cluster_state = Arc::clone(&service.cluster_state);
-        let cluster_state = self.leadership.join(&cluster_state, clocks);
-        // Use the current package, because the latest package may have been rejected.
-        let base = self.current.base().cloned();
-        let base = base.unwrap_or_else(|| self.layered_base());
-        self.rendering.demotion_requested();
-        self.request_render(cluster_state, base, Purpose::Demotion(term), clocks);
+        let state = self.leadership.join(&written.cluster_state, clocks);
+        self.demotion = Demotion::Rendering;
+        self.render(
+            Purpose::Demotion(term),
+            None,
+            written.revision,
+            &state,
+            clocks,
+        );
     }
 
-    /// Handles the result of a demotion render. `events` is empty if the render failed.
-    pub(super) fn demoted(&mut self, events: Vec<Event>, term: u64, clocks: Clocks) {
-        self.rendering.demotion_settled();
-        if self.gate != StartGate::Open {
-            return;
+    /// Passes the demoted files to the lifecycle.
+    pub(super) fn demoted(&mut self, job: Job, files: Arc<Files>, clocks: Clocks) {
+        if self.demotion == Demotion::Rendering {
+            self.demotion = Demotion::Settled;
         }
-        let mut rendered = false;
-        for event in events {
-            if let Event::Rendered { files, .. } = event {
-                rendered = true;
-                self.send_environment();
-                let change = self.recorder.pending_change();
-                self.feed(Event::Demote { files, change }, clocks);
-            }
+        self.applier.invalidate();
+        if self.gate == StartGate::Open {
+            self.hand_over(job);
+            let change = self.recorder.pending_change();
+            self.feed(Event::Demote { files, change }, clocks);
         }
-        if !rendered {
-            // The files on disk would make the program the leader again, so exiting is the only safe action.
+    }
+
+    /// Exits after a failed demotion render, because the files on disk would make the program the leader again.
+    pub(super) fn demotion_failed(&mut self, term: u64, clocks: Clocks) {
+        self.demotion = Demotion::Settled;
+        if self.gate == StartGate::Open {
             let line = LogRecord::error(
                 "cannot render the configuration for demotion, killing the program and exiting",
             );
@@ -148,12 +160,13 @@ impl Service {
 
     /// Returns whether the files on disk, or the files being written, make the program the leader.
     fn has_leader_files(&self) -> bool {
-        let service = self.current.service().map(|service| &service.cluster_state);
-        let cluster_states = service.into_iter().chain(self.rendering.being_written());
+        let mut jobs = self
+            .applier
+            .written()
+            .into_iter()
+            .chain(self.applier.writing());
         self.lifecycle.has_stray_promotion()
-            || cluster_states
-                .into_iter()
-                .any(|cluster_state| cluster_state.election.is_self_leader())
+            || jobs.any(|job| job.cluster_state.election.is_self_leader())
     }
 
     /// Returns the progress of the program's promotion.
@@ -167,8 +180,9 @@ impl Service {
         let accepted = accepted.and_then(|service| service.cluster_state.election.leader.as_ref());
         // A running check counts as progress, like a start. A check after a rejection does not, and neither does a slow
         // write.
-        let checked = self.rendering.being_checked();
-        let checked = checked.and_then(|cluster_state| cluster_state.election.leader.as_ref());
+        let checked = self.applier.checking();
+        let checked = checked.filter(|job| self.applier.failures(job) == 0);
+        let checked = checked.and_then(|job| job.cluster_state.election.leader.as_ref());
         PromotionProgress {
             accepted: checked.and_then(own_term).or(accepted.and_then(own_term)),
             applied: self.applied_leader().and_then(own_term),

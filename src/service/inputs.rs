@@ -42,13 +42,13 @@ impl Service {
         let settings = observed.startup_settings.as_ref();
         let settings = settings.unwrap_or_else(|| self.current.settings());
         let (timeout, now) = (settings.change_set_timeout, clocks.lifecycle.mono);
-        if let Some(warning) = self.change_set.hold(&mut observed, timeout, now) {
+        if let Some(warning) = self.input_gate.hold(&mut observed, timeout, now) {
             self.log(LogRecord::warn(warning));
         }
         // The inputs do not change while a change set is incomplete.
         if observed.restored_at.is_some() {
             self.leadership.set_input_source(InputSource::Cached);
-        } else if self.change_set.until().is_none() {
+        } else if self.input_gate.until().is_none() {
             self.leadership.set_input_source(InputSource::Live);
         }
         if *self.observed == observed {
@@ -76,8 +76,7 @@ impl Service {
                 since: clocks.lifecycle.wall,
                 objects: Arc::new(self.observed.versions.clone()),
             };
-            latest.advance_to(&mut self.revisions.latest, clocks.lifecycle.wall);
-            self.observe_latest();
+            latest.advance_to(&mut self.stages.latest, clocks.lifecycle.wall);
         }
         if let Some(termination) = self.observed.termination {
             self.on_pod_termination(termination, clocks);
@@ -97,6 +96,7 @@ impl Service {
                 PodTermination::Gone => Leaving::Gone,
             });
             self.stop_suitability_hook();
+            self.interrupt_check(clocks);
         } else if termination == PodTermination::Gone {
             self.log(LogRecord::info("this Pod no longer exists"));
             self.leadership.leave(Leaving::Gone);

@@ -9,34 +9,41 @@
 //! dedicated input, and no order of inputs lets a program remain the leader for too long.
 //!
 //! ```text
-//! Observed ─▶ store ─▶ debounce ─▶ Render ─▶ (Check) ─▶ Write ─▶ start gate ─▶ lifecycle ─▶ Run
-//!                                    ▲                                             ▲
-//!                           leadership begins or ends ─────────────────────────────┘ demotion, kill
+//! Observed ─▶ store ─▶ input gate ─▶ debounce ─▶ Revisions ─▶ Applier ─▶ start gate ─▶ Lifecycle ─▶ Run
+//!                                                   ▲            ▲                         │ ▲
+//!                                                   └─ Verifier ◀│─────────────────────────┘ │
+//!                                       leadership begins or ends┴───────────────────────────┘
 //! ```
+//!
+//! `Revisions` selects the inputs, `Applier` renders, checks and writes them, and `Verifier` decides whether the
+//! program works with them. Each has private fields, and [`Service`] routes values between them.
 
 pub mod announce;
+mod applier;
 mod binds;
 mod blocker_log;
 mod blockers;
-mod change_set;
 mod control;
 mod current;
 mod demotion;
 pub mod history;
+mod input_gate;
 mod inputs;
+mod jobs;
 mod leadership;
 mod offline;
 mod paths;
 mod planned_restart;
 mod policy;
 mod recorder;
-mod rendering;
 mod request;
+mod revisions;
 mod rollback;
 mod secrets;
 mod shutdown;
 pub mod snapshot;
 mod start_gate;
+mod startup;
 mod startup_log;
 pub mod status_body;
 mod suitability;
@@ -46,6 +53,7 @@ pub mod test_support;
 #[cfg(test)]
 mod tests;
 mod timers;
+mod verification;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -53,10 +61,12 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use applier::{Applier, Job};
 use blocker_log::BlockerLog;
-use change_set::ChangeSetGate;
 use control::PendingRequests;
 use current::CurrentState;
+use demotion::Demotion;
+use input_gate::InputGate;
 pub use kubesup_common::log_record::{Level, LogRecord};
 use kubesup_common::paths::Paths;
 use kubesup_common::settings::{Settings, SignalTarget, TerminationLog};
@@ -80,16 +90,16 @@ use planned_restart::RestartGate;
 use policy::policy;
 pub use recorder::MetricUpdate;
 use recorder::Recorder;
-use rendering::Rendering;
 pub use request::{RenderResult, Request};
-pub use rollback::RevisionFailures;
-use rollback::RollbackState;
+use revisions::Revisions;
 use secrets::RecentSecrets;
 use shutdown::ShutdownState;
 pub use start_gate::StartGate;
+use startup::FirstCheck;
+use verification::Verifier;
 
 use crate::history::History;
-use crate::snapshot::{RevisionInfo, Revisions, Snapshot};
+use crate::snapshot::Snapshot;
 
 /// A reading of both clocks at the same instant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -115,7 +125,7 @@ pub enum Input {
     UserToml(UserToml),
     /// The response to [`Output::Rescan`].
     Rescanned(UserToml),
-    /// The stored history, in response to [`Output::PersistHistory`]. Render results wait for this input.
+    /// The stored history, in response to [`Output::PersistHistory`]. The first render waits for this input.
     HistoryLoaded(Vec<u8>),
     /// The response to [`Output::Render`].
     Rendered(RenderResult),
@@ -287,25 +297,35 @@ pub enum DrainMode {
 pub struct Service {
     store: Store,
     observed: Arc<ObservedState>,
-    /// Holds back incomplete change sets.
-    change_set: ChangeSetGate,
+    /// Holds back incomplete change sets and recent deletions.
+    input_gate: InputGate,
     /// The cluster state warnings that were already logged.
     warned: BTreeSet<String>,
     base: BasePackage,
     local_layers: LocalLayers,
     debouncer: Debouncer,
+    /// The observed cluster state at the end of the last debounce period.
+    debounced: Option<Arc<ClusterState>>,
     gate: StartGate,
-    rendering: Rendering,
-    current: CurrentState,
+    first_check: FirstCheck,
     revisions: Revisions,
-    /// The last revision that was sent to the lifecycle.
-    last_sent: Option<RevisionInfo>,
+    applier: Applier,
+    verifier: Verifier,
+    demotion: Demotion,
+    current: CurrentState,
+    /// When each revision reached its stage, for the status.
+    stages: snapshot::Revisions,
+    /// The last job whose files were sent to the lifecycle.
+    last_sent: Option<Job>,
+    /// The cluster state that the program last loaded.
+    applied: Option<Arc<ClusterState>>,
+    /// The rejections that were already logged.
+    logged_rejections: Vec<String>,
     /// The configuration that the main process started with. The process still knows those values.
     started_with: Option<Arc<snapshot::CurrentConfig>>,
     recent_secrets: RecentSecrets,
     /// Whether the health check logs come from a previous container, whose Secrets are unknown.
     has_previous_logs: bool,
-    rollback: RollbackState,
     offline: Offline,
     lifecycle: Lifecycle,
     restart_gate: RestartGate,
@@ -345,13 +365,20 @@ impl Service {
         Service {
             store,
             observed: Arc::default(),
-            change_set: ChangeSetGate::default(),
+            input_gate: InputGate::default(),
             warned: BTreeSet::new(),
             base,
             local_layers: LocalLayers::new(variables),
             debouncer,
             gate: StartGate::default(),
-            rendering: Rendering::default(),
+            debounced: None,
+            first_check: FirstCheck::default(),
+            applier: Applier::default(),
+            verifier: Verifier::default(),
+            demotion: Demotion::default(),
+            stages: snapshot::Revisions::default(),
+            applied: None,
+            logged_rejections: Vec::new(),
             lifecycle: Lifecycle::new(policy(&Arc::new(settings.clone()), None, None)),
             current: CurrentState::new(settings, http),
             revisions: Revisions::default(),
@@ -359,7 +386,6 @@ impl Service {
             started_with: None,
             has_previous_logs: true,
             recent_secrets: RecentSecrets::default(),
-            rollback: RollbackState::default(),
             offline: Offline::default(),
             restart_gate: RestartGate::default(),
             leadership: Leadership::new(),
@@ -394,7 +420,7 @@ impl Service {
         match input {
             Input::Observed(updates) => self.observe(updates, clocks),
             Input::Lease(lease_event) => self.on_lease_event(lease_event, clocks),
-            Input::CacheLoaded(cache) => self.on_cache_loaded(*cache, clocks),
+            Input::CacheLoaded(cache) => self.on_cache_loaded(*cache),
             Input::Package(base) => {
                 self.base = base;
                 self.debouncer.changed(clocks.lifecycle.mono);
@@ -405,10 +431,14 @@ impl Service {
             }
             Input::Rescanned(text) => {
                 self.local_layers.user = Some(text);
-                self.clear_rollback();
-                self.render(clocks);
+                self.revisions.retry_all();
+                self.applier.invalidate();
+                self.debouncer.changed(clocks.lifecycle.mono);
+                if self.may_load_changes() {
+                    self.load_changes(clocks);
+                }
             }
-            Input::HistoryLoaded(record) => self.on_history_loaded(&record, clocks),
+            Input::HistoryLoaded(record) => self.recorder.restore(&record),
             Input::Rendered(result) => self.on_render_result(result, clocks),
             Input::Checked(ended) => self.on_checked(ended, clocks),
             Input::WriteReport(written) => self.on_written(written, clocks),
@@ -435,9 +465,9 @@ impl Service {
             let commands = self.lifecycle.step(event.clone(), clocks.lifecycle);
             self.recorder
                 .record_step(&event, &commands, clocks.lifecycle, &mut self.outputs);
-            let failure = self.track_program(&event, &commands, clocks);
             self.respond_to_requests(&event, &commands);
             for command in commands {
+                self.observe_command(&command);
                 match command {
                     Command::Notify(notice) => self.log_notice(&notice),
                     Command::Decided(_)
@@ -457,23 +487,18 @@ impl Service {
                     command => self.outputs.push(Output::Run(command)),
                 }
             }
-            if let Some(failure) = failure {
-                self.handle_failure(&failure, clocks);
-            }
         }
     }
 
     /// Returns the reasons why the latest revision is not current, one line each.
     fn rejections(&self) -> Vec<String> {
-        let lines = self.rollback.line().into_iter();
-        let rejections = self.current.rejections();
-        let refresh_errors = self.rendering.refresh_errors().iter();
-        let refresh_errors = refresh_errors.filter(|error| !rejections.contains(error));
+        let mut lines = Vec::new();
+        for line in self.revisions.errors().chain(self.applier.errors()) {
+            if !lines.contains(line) {
+                lines.push(line.clone());
+            }
+        }
         lines
-            .chain(rejections)
-            .chain(refresh_errors)
-            .cloned()
-            .collect()
     }
 
     fn log(&mut self, line: LogRecord) {
@@ -490,10 +515,10 @@ impl Service {
             status: self.lifecycle.status(),
             history: self.recorder.published(),
             role: self.role(),
-            revisions: self.revisions.clone(),
+            revisions: self.stages.clone(),
             binds: self.current.binds().to_vec(),
             waiting_for_binds: self.gate == StartGate::WaitsForBinds,
-            checking: self.rendering.check_deadline().is_some(),
+            checking: self.applier.checking().is_some(),
             rejections: self.rejections(),
             drifted: truncate::lines(self.current.drifted()),
             pending: truncate::lines(&self.current.pending(&self.observed)),

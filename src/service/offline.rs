@@ -4,11 +4,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use k8s_openapi::api::core::v1::Pod;
-use kubesup_state::{CachedState, ClusterState, Inputs, WatchUpdate};
+use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
+use kubesup_lifecycle::status::Phase;
+use kubesup_state::{CachedState, ClusterState, Inputs, RevisionId, Store, WatchUpdate};
 use serde::{Deserialize, Serialize};
 
-use super::{Clocks, LogRecord, RevisionFailures, Service};
+use crate::revisions::{Attempts, Revision};
+use crate::verification::{MAX_EXITS, Verifier};
+use crate::{Clocks, LogRecord, Service};
 
 /// How long kubesup waits for the remaining watches after the first watch responds during an offline start.
 ///
@@ -19,7 +22,7 @@ const PARTIAL_SYNC_TIMEOUT: Duration = Duration::from_secs(5);
 /// The cache that a previous start wrote.
 #[derive(Debug, Default)]
 pub struct LoadedCache {
-    /// The cached cluster state, including the applied revision.
+    /// The cached cluster state, including the selected revision.
     pub cached: Option<CachedState>,
     /// The revision that was unverified when kubesup exited.
     pub unverified: Option<UnverifiedRevision>,
@@ -50,14 +53,21 @@ impl CacheUpdate {
     }
 }
 
-/// A revision that has not passed the stability window.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// The failure counts of a revision that has not passed the stability window, or was rolled back.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct UnverifiedRevision {
     /// The UID of this Pod.
     pub pod: String,
-    /// The revision ID and its failure counts.
-    #[serde(flatten)]
-    pub failures: RevisionFailures,
+    /// The container's image. Another image gets a new attempt.
+    pub image: String,
+    /// The revision ID.
+    pub revision: RevisionId,
+    /// The number of exits with the revision, including the exit of this container unless it shuts down in order.
+    pub exits: u32,
+    /// The number of failed attempts that count toward the limit on retries.
+    pub attempts: u32,
+    /// Whether kubesup rolled the revision back.
+    pub is_failed: bool,
 }
 
 /// The state of an offline start.
@@ -66,6 +76,11 @@ pub(super) struct Offline {
     /// Whether the cache is still loading, which delays the first render.
     is_loading: bool,
     cached: Option<CachedState>,
+    /// The selected inputs and the rollback target of the previous container, until the first render.
+    inputs: Option<[Arc<Inputs>; 2]>,
+    unverified: Option<UnverifiedRevision>,
+    /// The image that this container started with.
+    image: String,
     /// Whether the API server was unreachable at the last attempt.
     server_unreachable: bool,
     /// When to stop waiting for the remaining watches.
@@ -76,6 +91,35 @@ impl Offline {
     pub(super) fn is_loading(&self) -> bool {
         self.is_loading
     }
+
+    /// Records the image at startup. The Pod shows a new image before the kubelet replaces the container.
+    pub(super) fn record_image(&mut self, store: &Store, container: &str) {
+        let spec = store.source().and_then(|pod| pod.spec.as_ref());
+        let mut containers = spec.into_iter().flat_map(|spec| {
+            spec.containers
+                .iter()
+                .chain(spec.init_containers.iter().flatten())
+        });
+        let own = containers.find(|own| own.name == container);
+        self.image = own.and_then(|own| own.image.clone()).unwrap_or_default();
+    }
+}
+
+/// Returns whether the kubelet reports that a SIGKILL other than an OOM kill ended the previous container.
+fn was_killed(pod: &Pod, container: &str) -> bool {
+    let statuses = pod
+        .status
+        .iter()
+        .flat_map(|status| [&status.container_statuses, &status.init_container_statuses]);
+    let last = |own: &ContainerStatus| own.last_state.as_ref()?.terminated.clone();
+    let own = statuses
+        .flatten()
+        .flatten()
+        .find(|own| own.name == container);
+    own.and_then(last).is_some_and(|last| {
+        last.exit_code == 128 + kubesup_common::signal::KILL
+            && last.reason.as_deref() != Some("OOMKilled")
+    })
 }
 
 impl Service {
@@ -84,7 +128,7 @@ impl Service {
         self.offline.is_loading = true;
     }
 
-    pub(super) fn on_cache_loaded(&mut self, cache: LoadedCache, clocks: Clocks) {
+    pub(super) fn on_cache_loaded(&mut self, cache: LoadedCache) {
         self.offline.is_loading = false;
         // Two containers in a Pod may share a root directory.
         let is_foreign = |cached: &CachedState| {
@@ -95,19 +139,61 @@ impl Service {
             let line = "ignoring a cache that belongs to another container; set cache to a separate directory for each container";
             return self.log(LogRecord::info(line));
         }
-        if let Some(cached) = &cache.cached {
-            let (inputs, last_known_good) = (
-                &cached.cluster_state.inputs,
-                cached.last_known_good.as_ref(),
-            );
-            // With `once`, the program would exit after a rollback without ever loading the latest revision.
-            let runs_once = self.current.settings().once;
-            let unverified = cache.unverified.filter(|_| !runs_once);
-            self.restore_rollback_state(clocks.lifecycle.wall, inputs, last_known_good, unverified);
-            // A newer revision may already have arrived.
-            self.observe_latest();
-        }
-        self.offline.cached = cache.cached;
+        // A task would finish without ever loading the latest revision.
+        let Some(cached) = cache.cached.filter(|_| !self.is_task()) else {
+            return;
+        };
+        let selected = &cached.cluster_state.inputs;
+        let target = cached.last_known_good.as_ref().unwrap_or(selected);
+        self.offline.inputs = Some([selected, target].map(Arc::clone));
+        self.offline.unverified = cache.unverified;
+        self.offline.cached = Some(cached);
+    }
+
+    /// Continues with the revisions and the failure counts of the previous container, once the latest revision is known.
+    pub(super) fn restore_revisions(&mut self, latest: &Revision) {
+        let Some(inputs) = self.offline.inputs.take().filter(|_| !self.is_task()) else {
+            return;
+        };
+        let [selected, target] = inputs.map(|inputs| Revision {
+            inputs,
+            base: latest.base.clone(),
+        });
+        let record = self.offline.unverified.take();
+        let record = record.filter(|record| {
+            record.image == self.offline.image && self.current.settings().rollback
+        });
+        let state = self.observed.state.as_ref();
+        let pod = self.store.source().zip(state);
+        let counts = !pod.is_some_and(|(pod, state)| was_killed(pod, &state.pod.container.name));
+        let attempts = record.as_ref().map(|record| {
+            let fails_now = !record.is_failed && record.exits >= MAX_EXITS;
+            let attempts = Attempts {
+                count: record.attempts + u32::from(fails_now && counts),
+                is_failed: record.is_failed || fails_now,
+            };
+            if !attempts.is_failed && record.revision == *latest.id() {
+                self.verifier = Verifier::after_exits(record.exits);
+            }
+            (&record.revision, attempts)
+        });
+        self.revisions
+            .restore(latest.clone(), &selected, &target, attempts);
+    }
+
+    /// Returns the failure counts that the next container needs if this container ends now.
+    pub fn unverified(&self) -> Option<UnverifiedRevision> {
+        let (revision, attempts) = self.revisions.attempts()?;
+        let phase = self.lifecycle.status().phase;
+        let is_running = matches!(phase, Phase::Initializing | Phase::Running) && !self.is_frozen();
+        Some(UnverifiedRevision {
+            pod: self.observed.pod.as_ref()?.uid.clone(),
+            image: self.offline.image.clone(),
+            revision: revision.id().clone(),
+            exits: self.verifier.exits() + u32::from(is_running),
+            attempts: attempts.count,
+            is_failed: attempts.is_failed,
+        })
     }
 
     /// Returns when startup stops waiting for the API server or for the remaining watches.
@@ -175,19 +261,16 @@ impl Service {
         }
     }
 
-    /// Returns the state to cache once the program has applied the current revision.
-    ///
-    /// A revision that the program has only just started with does not replace the rollback target in the cache.
+    /// Returns the state to cache, once the program has been healthy.
     pub fn cache_update(&self) -> Option<CacheUpdate> {
-        let service = self.current.service()?;
-        let applied = self.applied_revision()?;
+        let (written, target) = (self.applier.written()?, self.revisions.target()?);
         let is_whole = self.observed.restored_at.is_none() && self.pod_termination.is_none();
-        let is_applied = *applied == service.cluster_state.inputs.revision;
         let pod = self.store.source()?;
-        (is_whole && is_applied && !self.is_unverified()).then(|| CacheUpdate {
+        (is_whole && !self.is_task()).then(|| CacheUpdate {
             pod: Arc::clone(pod),
-            cluster_state: Arc::clone(&service.cluster_state),
-            last_known_good: self.last_known_good_before(applied).cloned(),
+            cluster_state: Arc::clone(&written.cluster_state),
+            last_known_good: (target.id() != written.revision.id())
+                .then(|| Arc::clone(&target.inputs)),
         })
     }
 }

@@ -37,14 +37,12 @@ pub struct RenderResult {
 /// The purpose of a render.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Purpose {
-    /// The inputs changed.
+    /// The inputs or the cluster state changed.
     Change,
     /// The program must be demoted in this term.
     Demotion(u64),
-    /// The program failed, and the next start uses an earlier revision that already passed its check.
+    /// The program failed, and returns to an earlier revision that already passed its check.
     Rollback,
-    /// The cluster state changed while an edit is rejected. The render uses the current inputs.
-    Refresh,
 }
 
 impl Request {
@@ -77,15 +75,13 @@ impl Request {
         };
         // Wait for the leaders of the bound groups, which arrive with the next update. Demotions and rollbacks never
         // wait.
-        let may_wait = matches!(purpose, Purpose::Change | Purpose::Refresh);
+        let may_wait = *purpose == Purpose::Change;
         let waits = may_wait && reads_leaders == Some(true) && has_unread_leader();
         RenderResult {
             revision: (!waits).then(|| {
                 let revision = renderer.make(cluster_state, base, settings, paths)?;
                 match purpose {
-                    Purpose::Change | Purpose::Refresh => {
-                        renderer.stage(revision, cluster_state, settings, paths)
-                    }
+                    Purpose::Change => renderer.stage(revision, cluster_state, settings, paths),
                     Purpose::Demotion(_) | Purpose::Rollback => Ok(revision),
                 }
             }),

@@ -92,7 +92,7 @@ impl Service {
         }
         self.leadership.leave(Leaving::Stopping);
         self.stop_suitability_hook();
-        self.cancel_check(clocks);
+        self.interrupt_check(clocks);
         let first = self.shutdown_state == ShutdownState::No && !self.lifecycle.is_stopping();
         if first && self.leadership.is_involved() {
             self.log(LogRecord::info("stepping down before shutdown"));

@@ -83,12 +83,12 @@ impl Snapshot {
 pub struct Revisions {
     /// The most recently observed revision.
     pub latest: Option<RevisionInfo>,
-    /// The most recent revision that passed validation, rendering and the `check` hook.
-    pub accepted: Option<RevisionInfo>,
     /// The revision whose files are on disk.
     pub current: Option<RevisionInfo>,
     /// The most recent revision that the program loaded.
     pub applied: Option<RevisionInfo>,
+    /// The revision that a rollback selects, once the program has passed the stability window.
+    pub last_known_good: Option<RevisionInfo>,
 }
 
 /// A revision at one stage.

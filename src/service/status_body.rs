@@ -94,6 +94,8 @@ pub struct RevisionsBody {
     pub current: Option<RevisionBody>,
     /// The revision that the program has applied.
     pub applied: Option<RevisionBody>,
+    /// The last revision with which the program stayed healthy for the stability window.
+    pub last_known_good: Option<RevisionBody>,
 }
 
 /// One revision.

@@ -85,7 +85,7 @@ impl Service {
     pub(super) fn before_cleanup(&mut self, scope: Scope, clocks: Clocks) {
         if scope == Scope::All {
             self.stop_suitability_hook();
-            self.cancel_check(clocks);
+            self.interrupt_check(clocks);
         }
     }
 }

@@ -5,6 +5,8 @@ mod jitter;
 mod leadership;
 mod offline;
 mod planned_restart;
+mod pod;
+mod properties;
 mod rejected_edit;
 mod rollback;
 mod slow_disk;

@@ -29,19 +29,23 @@ type Act = fn(&mut Service, Clocks);
 
 /// The timers in execution order. Each timer sees the effects of the earlier timers.
 #[rustfmt::skip]
-const TIMERS: [(Due, When, Act); 12] = [
-    (|it, _| it.change_set.until(),               When::Due,      Service::refresh_state),
+const TIMERS: [(Due, When, Act); 16] = [
+    (|it, _| it.input_gate.until(),          When::Due,      Service::refresh_state),
     (|it, _| it.offline_deadline(),          When::Due,      Service::continue_offline),
-    (|it, _| it.render_deadline(),           When::Due,      Service::render),
-    (|it, _| it.rendering.deadline(),         When::Due,      Service::on_render_timeout),
-    (|it, _| it.rendering.check_deadline(),   When::Due,      |it, _| it.on_check_timeout()),
-    (|it, _| it.lifecycle.next_deadline(),        When::Due,      |it, clocks| it.feed(Event::Tick, clocks)),
-    (|it, _| it.shutdown_state.until(),                 When::EachStep, Service::advance_shutdown),
+    (|it, _| it.debounce_deadline(),         When::Due,      Service::load_changes),
+    (|it, _| it.applier.render_deadline(),   When::Due,      Service::on_render_timeout),
+    (|it, _| it.applier.check_deadline(),    When::Due,      |it, _| it.applier.time_out_check(&mut it.outputs)),
+    (|it, _| it.lifecycle.next_deadline(),   When::Due,      |it, clocks| it.feed(Event::Tick, clocks)),
+    (|it, _| it.shutdown_state.until(),      When::EachStep, Service::advance_shutdown),
     (|it, _| it.suitability.next_deadline(), When::EachStep, Service::run_suitability_hook),
-    (|it, _| it.restart_gate.next_deadline(),      When::EachStep, Service::gate_restart),
-    (Service::leadership_deadline,                 When::EachStep, Service::apply_election),
-    (|it, _| it.rollback.next_deadline(),    When::EachStep, Service::update_applied),
-    (|it, _| it.blocker_log.next_deadline(),     When::EachStep, Service::log_blockers),
+    (|it, _| it.restart_gate.next_deadline(), When::EachStep, Service::gate_restart),
+    (Service::leadership_deadline,           When::EachStep, Service::apply_election),
+    (|it, _| it.verification_deadline(),     When::EachStep, Service::verify),
+    (|_, _| None,                            When::EachStep, Service::resume_first_check),
+    (|it, _| it.applier.due(),               When::Due,      Service::next_job),
+    (|it, _| it.start_deadline(),            When::Due,      Service::on_start_timeout),
+    (|_, _| None,                            When::EachStep, Service::resume_control_requests),
+    (|it, _| it.blocker_log.next_deadline(), When::EachStep, Service::log_blockers),
 ];
 
 impl Service {

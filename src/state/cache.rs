@@ -30,7 +30,7 @@ pub struct CachedState {
 
 impl CachedState {
     /// Returns the name of any Secret in the cached state, such as `Secret shop/tls`.
-    pub fn secret(&self) -> Option<&str> {
+    pub fn secret(&self) -> Option<String> {
         let last_known_good = self.last_known_good.as_ref();
         let last_known_good = last_known_good.and_then(|last_known_good| last_known_good.secret());
         self.cluster_state.inputs.secret().or(last_known_good)
@@ -73,7 +73,7 @@ pub enum CacheError {
 }
 
 /// The first line. It includes the crate version, because the format depends on the crate's types.
-pub(crate) const HEADER: &str = concat!("kubesup ", env!("CARGO_PKG_VERSION"), " state 4\n");
+pub(crate) const HEADER: &str = concat!("kubesup ", env!("CARGO_PKG_VERSION"), " state 5\n");
 
 /// The length of the checksum line: 64 hex digits and a newline.
 ///
@@ -166,26 +166,21 @@ mod tests {
 
     use super::*;
     use crate::test_support::UID;
-    use crate::{Document, Member, Sensitivity};
+    use crate::{Member, Object, Part, Sources};
 
     fn cached() -> CachedState {
-        let document = Document {
-            object: "ConfigMap shop/c".into(),
-            sensitivity: Sensitivity::Public,
-            data: [
+        let object = Object {
+            content: [
                 ("text".to_owned(), "a\n\"b\"".into()),
                 ("bytes".to_owned(), vec![0, 159, 146, 150].into()),
             ]
             .into(),
+            ..Object::default()
         };
-        let none = (BTreeMap::new(), BTreeMap::new());
-        let inputs = Inputs::new(
-            vec![document],
-            none.0,
-            none.1,
-            BTreeMap::new(),
-            "salt".into(),
-        );
+        let inputs = Inputs::from(Sources {
+            objects: [(Part::ConfigMap("c".into()), Arc::new(object))].into(),
+            ..Sources::default()
+        });
         let pod = json!({"metadata": {"name": "db-0", "uid": UID}});
         CachedState {
             cached_at: "2026-01-02T03:04:05Z".into(),

@@ -7,12 +7,15 @@ use std::collections::BTreeMap;
 use std::fmt::{self, Write as _};
 
 use ring::digest::{Context, SHA256};
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, Serializer};
 
-use super::{Blob, Document, OverlayFile, Sensitivity, ServiceFile, Variable};
+use super::{Blob, Document, OverlayFile, Sensitivity, ServiceFile, Sources, Variable};
 
 /// The immutable content of a service's ConfigMaps and Secrets.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+///
+/// Only the sources are serialized, because they determine the other fields.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(from = "Sources")]
 pub struct Inputs {
     /// The configuration documents in merge order: ConfigMaps, then Secrets.
     pub config: Vec<Document>,
@@ -24,8 +27,16 @@ pub struct Inputs {
     pub env: BTreeMap<String, Variable>,
     /// The hash that identifies this content.
     pub revision: RevisionId,
-    /// Additional input to the hash. Empty if the inputs include no Secrets.
-    salt: String,
+    /// The objects that the other fields were assembled from.
+    pub sources: Sources,
+    /// One line for each file conflict and for invalid keys.
+    pub warnings: Vec<String>,
+}
+
+impl Serialize for Inputs {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        self.sources.serialize(serializer)
+    }
 }
 
 /// Identifies inputs by content: the first 12 hex digits of a SHA-256 over the object names, keys and value digests.
@@ -48,24 +59,18 @@ const DIGITS: usize = 12;
 
 impl Default for Inputs {
     fn default() -> Self {
-        Inputs::new(
-            Vec::new(),
-            BTreeMap::new(),
-            BTreeMap::new(),
-            BTreeMap::new(),
-            String::new(),
-        )
+        Sources::default().into()
     }
 }
 
 impl Inputs {
-    /// Creates the inputs and computes their revision ID.
+    /// Creates inputs without sources, and computes their revision ID. `salt` is additional input to the hash.
     pub fn new(
         config: Vec<Document>,
         overlay: BTreeMap<String, OverlayFile>,
         files: BTreeMap<String, ServiceFile>,
         env: BTreeMap<String, Variable>,
-        salt: String,
+        salt: &str,
     ) -> Inputs {
         let mut digest = Digest(Context::new(&SHA256));
         digest.text(salt.as_bytes());
@@ -100,23 +105,15 @@ impl Inputs {
             files,
             env,
             revision: digest.name(),
-            salt,
+            sources: Sources::default(),
+            warnings: Vec::new(),
         }
     }
 
     /// Returns the name of any Secret among the inputs, such as `Secret shop/demo-passwords`.
-    pub fn secret(&self) -> Option<&str> {
-        let secret = |sensitivity: Sensitivity| sensitivity == Sensitivity::Secret;
-        let documents = self.config.iter();
-        let documents = documents.filter(|document| secret(document.sensitivity));
-        let files = self.files.values();
-        let files = files.filter(|file| secret(file.sensitivity));
-        let variables = self.env.values();
-        let variables = variables.filter(|variable| secret(variable.sensitivity));
-        let objects = documents.map(|document| &document.object);
-        let objects = objects.chain(files.map(|file| &file.object));
-        let mut objects = objects.chain(variables.map(|variable| &variable.object));
-        objects.next().map(String::as_str)
+    pub fn secret(&self) -> Option<String> {
+        let secret = self.sources.objects.keys().find(|part| part.is_secret())?;
+        Some(self.sources.name(secret))
     }
 
     /// The service files that came from Secrets.
@@ -124,19 +121,6 @@ impl Inputs {
         let files = self.files.values();
         let secret = files.filter(|file| file.sensitivity == Sensitivity::Secret);
         secret.map(|file| &file.content)
-    }
-
-    /// Returns whether the inputs have this content, without computing a revision ID.
-    pub fn has_content(
-        &self,
-        config: &[Document],
-        overlay: &BTreeMap<String, OverlayFile>,
-        files: &BTreeMap<String, ServiceFile>,
-        env: &BTreeMap<String, Variable>,
-        salt: &str,
-    ) -> bool {
-        let known = (&*self.config, &self.overlay, &self.files, &self.env);
-        known == (config, overlay, files, env) && self.salt == salt
     }
 }
 
@@ -185,13 +169,7 @@ mod tests {
 
     fn revision_of(config: Vec<Document>) -> String {
         let none = BTreeMap::new();
-        let inputs = Inputs::new(
-            config,
-            BTreeMap::new(),
-            BTreeMap::new(),
-            none,
-            String::new(),
-        );
+        let inputs = Inputs::new(config, BTreeMap::new(), BTreeMap::new(), none, "");
         inputs.revision.to_string()
     }
 
@@ -228,7 +206,7 @@ mod tests {
             };
             let env = BTreeMap::from([(name.to_owned(), variable)]);
             let none = BTreeMap::new();
-            let inputs = Inputs::new(vec![], none, BTreeMap::new(), env, String::new());
+            let inputs = Inputs::new(vec![], none, BTreeMap::new(), env, "");
             inputs.revision.to_string()
         };
         let all = BTreeSet::from([
@@ -242,18 +220,16 @@ mod tests {
         assert_eq!(all.len(), 6, "{all:?}");
         assert_eq!(revision_of("A", Some("1")), revision_of("A", Some("1")));
     }
+
     #[test]
-    fn finds_secret_in_environment_variables() {
+    fn finds_secret_that_no_document_uses() {
         assert_eq!(Inputs::default().secret(), None);
-        let variable = Variable {
-            object: "Secret shop/env, key PASSWORD".to_owned(),
-            sensitivity: Sensitivity::Secret,
-            value: Some(Blob::from("1")),
+        let sources = Sources {
+            namespace: "shop".into(),
+            objects: [(crate::Part::Secret("env".into()), std::sync::Arc::default())].into(),
+            ..Sources::default()
         };
-        let inputs = Inputs {
-            env: BTreeMap::from([("PASSWORD".to_owned(), variable)]),
-            ..Inputs::default()
-        };
-        assert_eq!(inputs.secret(), Some("Secret shop/env, key PASSWORD"));
+        let secret = Inputs::from(sources).secret();
+        assert_eq!(secret.as_deref(), Some("Secret shop/env"));
     }
 }

@@ -15,6 +15,7 @@ mod members;
 pub mod pod;
 pub mod rbac;
 mod selected;
+mod sources;
 mod spec;
 mod store;
 #[cfg(any(test, feature = "test-support"))]
@@ -38,6 +39,7 @@ pub use members::{Member, Members, Names, stable_id};
 pub use pod::Container;
 pub use pod::{DEFAULT_GRACE_SECONDS, LocalPod};
 use serde::{Deserialize, Serialize};
+pub use sources::{Object, Part, Parts, References, Sources};
 pub use spec::{Selector, WatchSpec};
 pub use store::Store;
 
@@ -249,7 +251,7 @@ pub struct Leader {
 }
 
 /// The data of one ConfigMap or Secret that serves as live configuration.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq)]
 pub struct Document {
     /// The name used in messages, such as `ConfigMap shop/demo-config`.
     pub object: String,
@@ -274,7 +276,7 @@ impl fmt::Debug for Document {
 }
 
 /// Whether a value may be shown in messages, in the API and by commands.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Sensitivity {
     /// The value may be displayed.
     #[default]
@@ -284,7 +286,7 @@ pub enum Sensitivity {
 }
 
 /// One file of the package that came from a ConfigMap.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OverlayFile {
     /// The name used in messages, such as `ConfigMap shop/demo-hooks, key run`.
     pub object: String,
@@ -293,7 +295,7 @@ pub struct OverlayFile {
 }
 
 /// A ConfigMap or Secret key that is written unchanged to `<svc>/files`.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq)]
 pub struct ServiceFile {
     /// The name used in messages, such as `Secret shop/demo-tls, key tls.key`.
     pub object: String,
@@ -316,7 +318,7 @@ impl fmt::Debug for ServiceFile {
 }
 
 /// An environment variable from a ConfigMap or Secret key.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq)]
 pub struct Variable {
     /// The name used in messages, such as `Secret shop/demo-env, key PASSWORD`.
     pub object: String,
@@ -356,8 +358,6 @@ pub struct ObservedState {
     /// The `resourceVersion` of each existing referenced ConfigMap and Secret, by names such as `ConfigMap
     /// shop/demo-config`.
     pub versions: BTreeMap<String, String>,
-    /// The `kubesup.dev/change-set` annotation of each object that has it, with the same keys as `versions`.
-    pub change_sets: BTreeMap<String, String>,
     /// The formatted timestamp of the cache, if part of the state was restored from the cache and has not been read
     /// since.
     pub restored_at: Option<Arc<str>>,

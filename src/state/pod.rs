@@ -61,6 +61,8 @@ pub struct Container {
     /// The variable names in the container's `env`.
     #[serde(skip)]
     pub variables: BTreeSet<String>,
+    /// Whether the container runs to completion, as in a Job or an ordinary init container.
+    pub is_task: bool,
 }
 
 /// Limits and requests as numbers.
@@ -201,6 +203,7 @@ fn container(pod: &Pod, identity: &PodIdentity) -> Result<Container, String> {
         resources: resources(found, status),
         stop_signal: status.and_then(|status| status.stop_signal.clone()),
         probe_grace: probe_grace(found),
+        is_task: is_task(pod, &found.name),
         variables: found
             .env
             .iter()
@@ -282,7 +285,7 @@ pub fn layer(pod: &Pod, own: &LocalPod, lower: &[Layer]) -> (Layer, Vec<String>)
     }
     let sets_on_exit =
         |layer: &Layer| layer.origin != Origin::Defaults && layer.values.contains_key(&Key::OnExit);
-    if is_task(pod, &own.container.name) && !lower.iter().any(sets_on_exit) {
+    if own.container.is_task && !lower.iter().any(sets_on_exit) {
         layer = layer.with_field(Key::OnExit, "exit", "restartPolicy".to_owned());
     }
     let mut warnings = Vec::new();

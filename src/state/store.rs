@@ -4,6 +4,7 @@
 //! problem and keeps the last content.
 
 mod apply;
+mod assemble;
 mod build;
 mod env;
 mod file_layout;
@@ -17,7 +18,7 @@ use std::sync::Arc;
 use build::CollectedInputs;
 use k8s_openapi::api::core::v1::Pod;
 use kubesup_common::settings::{Label, Layers, Settings};
-use objects::{references, watch};
+use objects::watch;
 use restored::RestoredState;
 
 use super::binds::BindStore;
@@ -27,7 +28,7 @@ use super::selected::Selection;
 use super::validate::InvalidValues;
 use super::{
     Change, ClusterState, DesiredWatches, LocalPod, ObservedState, PodIdentity, PodTermination,
-    WatchKey, WatchUpdate,
+    References, WatchKey, WatchUpdate,
 };
 
 /// The data received from all watches.
@@ -175,7 +176,12 @@ impl Store {
                     service: service.clone(),
                 }
             }));
-            required_watches.extend(references(settings).map(|(kind, object)| watch(kind, object)));
+            // The objects in use stay up to date while new references are incomplete.
+            let latest = References::of(settings);
+            let in_use = self.state.iter();
+            let in_use = in_use.flat_map(|state| state.inputs.sources.references.iter());
+            let references = latest.iter().chain(in_use);
+            required_watches.extend(references.map(|(_, kind, object)| watch(kind, object)));
             required_watches.extend(BindStore::desired_watches(
                 &settings.binds,
                 &self.identity.namespace,
@@ -196,7 +202,7 @@ impl Store {
     /// Builds the current observed state.
     pub fn observed_state(&mut self) -> ObservedState {
         let (mut problems, mut warnings) = (Vec::new(), self.warnings());
-        let built = self.build(&mut problems, &mut warnings);
+        let built = self.build(&mut problems);
         if problems.is_empty() {
             self.restored = None;
         }
@@ -208,11 +214,10 @@ impl Store {
                 .startup_settings
                 .take()
                 .or_else(|| self.settings.clone());
+            self.update_watches();
         }
-        let present = match &self.effective {
-            Some(settings) => self.present(settings),
-            None => Vec::new(),
-        };
+        let inputs = self.state.as_ref().map(|state| &state.inputs);
+        warnings.extend(inputs.into_iter().flat_map(|it| &it.warnings).cloned());
         ObservedState {
             state: self.state.clone(),
             settings: self.settings.clone(),
@@ -228,14 +233,9 @@ impl Store {
             gated: self.gated,
             problems,
             restored_at: self.restored.as_ref().map(RestoredState::at),
-            versions: present
-                .iter()
-                .map(|(object, version, _)| (object.clone(), (*version).to_owned()))
-                .collect(),
-            change_sets: present
-                .iter()
-                .filter_map(|(object, _, edit)| Some((object.clone(), (*edit)?.to_owned())))
-                .collect(),
+            versions: inputs
+                .map(|inputs| self.versions(&inputs.sources))
+                .unwrap_or_default(),
             watch_errors: self.watch_errors.clone(),
             warnings,
             termination: self.termination(),

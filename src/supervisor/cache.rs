@@ -40,12 +40,6 @@ const WRITE_INTERVAL_FACTOR: u32 = 100;
 /// old.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// How long a reconfigure can run before its revision is recorded as unverified. A container that is killed sooner
-/// restarts with the latest revision.
-///
-/// Rationale: most reloads finish sooner, and the record would be removed immediately.
-const RELOAD_RECORD_DELAY: Duration = Duration::from_millis(100);
-
 /// The result and the duration of a write.
 type WriteOutcome = (Result<(), CacheWriteError>, Duration);
 
@@ -60,8 +54,6 @@ pub(super) struct CacheWriter {
     is_due: bool,
     not_before: Instant,
     unverified: Option<UnverifiedRevision>,
-    /// The time at which a pending reconfigure is recorded as unverified.
-    record_at: Option<Instant>,
     /// The write of the unverified revision in progress. A newer value is written afterward.
     recording: Blocking<std::io::Result<()>>,
     last_recorded: Option<UnverifiedRevision>,
@@ -100,7 +92,6 @@ impl CacheWriter {
             is_due: false,
             not_before: Instant::now(),
             unverified: None,
-            record_at: None,
             recording: Blocking::default(),
             last_recorded: None,
             logged_errors: BTreeSet::new(),
@@ -118,7 +109,11 @@ impl CacheWriter {
         if self.cache.is_none() {
             return;
         }
-        self.set_unverified(service.unverified(), service.is_reload_pending());
+        // Until the first render, the record of the previous container is the only one.
+        if service.current().is_some() {
+            self.unverified = service.unverified();
+            self.record();
+        }
         let Some(cache_update) = service.cache_update() else {
             return;
         };
@@ -129,28 +124,12 @@ impl CacheWriter {
         }
     }
 
-    /// Sets the unverified revision. Recording is delayed while the program is only reloading.
-    fn set_unverified(&mut self, unverified: Option<UnverifiedRevision>, is_reloading: bool) {
-        if !is_reloading {
-            self.record_at = None;
-        } else if unverified != self.unverified {
-            // Further changes do not extend the deadline.
-            self.record_at
-                .get_or_insert(Instant::now() + RELOAD_RECORD_DELAY);
-        }
-        self.unverified = unverified;
-        self.record();
-    }
-
     /// Starts recording the unverified revision if it has changed.
     fn record(&mut self) {
         let Some(cache) = self.cache.clone() else {
             return;
         };
-        if !self.recording.is_busy()
-            && self.record_at.is_none()
-            && self.last_recorded != self.unverified
-        {
+        if !self.recording.is_busy() && self.last_recorded != self.unverified {
             self.last_recorded = self.unverified.clone();
             let unverified = self.unverified.clone();
             self.recording = Blocking::spawn("cache", move || {
@@ -182,7 +161,6 @@ impl CacheWriter {
 
     /// Writes the unverified revision and the latest state, with a timeout.
     pub(super) async fn finish(&mut self) {
-        self.set_unverified(self.unverified.clone(), false);
         let all = async {
             while self.wait_for_record().await {}
             self.wait_for_write().await;
@@ -198,19 +176,12 @@ impl CacheWriter {
     pub(super) async fn next(&mut self) -> Option<Input> {
         if let Some(read) = self.reading.wait().await {
             self.reading = Blocking::default();
-            return Some(Input::CacheLoaded(Box::new(read.unwrap_or_default())));
+            let loaded = read.unwrap_or_default();
+            self.last_recorded.clone_from(&loaded.unverified);
+            self.unverified.clone_from(&loaded.unverified);
+            return Some(Input::CacheLoaded(Box::new(loaded)));
         }
-        match self.record_at {
-            None => self.advance().await,
-            Some(until) => {
-                if tokio::time::timeout_at(until, self.advance())
-                    .await
-                    .is_err()
-                {
-                    self.set_unverified(self.unverified.clone(), false);
-                }
-            }
-        }
+        self.advance().await;
         None
     }
 
@@ -285,7 +256,6 @@ impl CacheWriter {
 mod tests {
     use kubesup_common::settings::CacheSettings;
     use kubesup_common::settings::cache::Secrets;
-    use serde_json::json;
 
     use super::*;
 
@@ -300,43 +270,11 @@ mod tests {
         (CacheWriter::start(cache, None, None, Metrics::new()), dir)
     }
 
-    fn unverified_revision(revision: &str) -> Option<UnverifiedRevision> {
-        serde_json::from_value(json!({"pod": "u", "revision": revision, "exits": 0})).expect("one")
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn records_start_immediately_but_skips_quick_reload() {
-        let (mut writer, _dir) = writer();
-        writer.set_unverified(unverified_revision("a"), true);
-        writer.set_unverified(None, false);
-        assert!(!writer.recording.is_busy() && writer.record_at.is_none());
-        writer.set_unverified(unverified_revision("b"), false);
-        assert!(writer.recording.is_busy());
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn further_changes_do_not_delay_recording_reload() {
-        let (mut writer, dir) = writer();
-        let began = Instant::now();
-        writer.set_unverified(unverified_revision("a"), true);
-        tokio::time::advance(RELOAD_RECORD_DELAY / 2).await;
-        writer.set_unverified(unverified_revision("b"), true);
-        writer.next().await;
-        assert_eq!(began.elapsed(), RELOAD_RECORD_DELAY);
-        writer.set_unverified(unverified_revision("b"), true);
-        assert!(writer.wait_for_record().await && writer.record_at.is_none());
-        let record = std::fs::read_to_string(dir.path().join("unverified"));
-        assert!(
-            record
-                .expect("the unverified revision record")
-                .contains(r#""revision":"b""#)
-        );
-    }
-
     #[tokio::test]
     async fn shutdown_records_pending_unverified_revision() {
         let (mut writer, dir) = writer();
-        writer.set_unverified(unverified_revision("a"), true);
+        writer.unverified = Some(UnverifiedRevision::default());
+        writer.record();
         writer.finish().await;
         assert!(dir.path().join("unverified").exists());
     }

@@ -27,7 +27,7 @@ const TEMPORARY: &str = ".kubesup-";
 const PRIVATE: u32 = 0o700;
 /// Maximum size in bytes of the file that records the unverified revision.
 ///
-/// Rationale: the file contains only a name, a UID and a number.
+/// Rationale: the file contains only a revision ID, a UID, an image name and a few numbers.
 const MAX_UNVERIFIED_BYTES: u64 = 4096;
 /// The `statfs` type of a tmpfs (`linux/magic.h`).
 const TMPFS: FsWord = 0x0102_1994;
@@ -131,7 +131,7 @@ impl Cache {
             // The existing cache may be older than the current revision.
             drop(fs::remove_file(&path));
             return Err(CacheWriteError::Secret {
-                secret: secret.to_owned(),
+                secret,
                 directory: self.directory.clone(),
             });
         }
@@ -222,12 +222,10 @@ fn read(path: &Path, max_size: u64) -> io::Result<Vec<u8>> {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeMap;
     use std::os::unix::fs::PermissionsExt as _;
     use std::sync::Arc;
 
-    use kubesup_service::RevisionFailures;
-    use kubesup_state::{ClusterState, Document, Inputs, Sensitivity};
+    use kubesup_state::{ClusterState, Inputs, Part, Sensitivity, Sources};
     use serde_json::json;
 
     use super::*;
@@ -243,18 +241,14 @@ mod tests {
     }
 
     fn state(sensitivity: Sensitivity) -> CachedState {
-        let document = Document {
-            object: "Secret shop/s".into(),
-            sensitivity,
-            data: [("a".to_owned(), "b".into())].into(),
+        let part = match sensitivity {
+            Sensitivity::Secret => Part::Secret("s".into()),
+            Sensitivity::Public => Part::ConfigMap("c".into()),
         };
-        let inputs = Inputs::new(
-            vec![document],
-            BTreeMap::new(),
-            BTreeMap::new(),
-            BTreeMap::new(),
-            String::new(),
-        );
+        let inputs = Inputs::from(Sources {
+            objects: [(part, Arc::default())].into(),
+            ..Sources::default()
+        });
         let pod = json!({"metadata": {"name": "db-0", "uid": UID}});
         CachedState {
             cached_at: "now".into(),
@@ -354,15 +348,8 @@ mod tests {
             .expect("the write succeeds");
         let record_unverified = UnverifiedRevision {
             pod: UID.into(),
-            failures: RevisionFailures {
-                revision: state(Sensitivity::Public)
-                    .cluster_state
-                    .inputs
-                    .revision
-                    .clone(),
-                exits: 1,
-                rollback_exits: None,
-            },
+            exits: 1,
+            ..UnverifiedRevision::default()
         };
         cache
             .record_unverified(Some(&record_unverified))

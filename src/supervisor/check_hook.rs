@@ -19,6 +19,9 @@ pub(super) struct PendingCheck {
 impl Supervisor {
     /// Stages a revision, after which its `check` hook starts.
     pub(super) fn check(&mut self, write: Write) {
+        if let Some(error) = self.jobs.check_limit_error() {
+            return self.inputs.push_back(Input::Checked(Err(vec![error])));
+        }
         self.pending_check = Some(PendingCheck {
             write: write.clone(),
             is_killed: false,

@@ -43,6 +43,8 @@ pub(super) enum JobEnd {
     Exit(Exit),
     /// A built-in action finished. `None` if the action was aborted, for example by a timeout.
     Probe(Option<ProbeResult>),
+    /// The `check` hook with this PID is still running after `SIGKILL`.
+    Abandoned(i32),
 }
 
 /// The running jobs.
@@ -56,6 +58,8 @@ pub(super) struct Jobs {
     /// The working directory of children, which is the directory in which kubesup was started.
     directory: Option<PathBuf>,
     children: Vec<Running>,
+    /// The PIDs of the `check` hooks that `SIGKILL` did not end.
+    abandoned_checks: Vec<i32>,
     /// The running built-in actions.
     probes: BTreeMap<Hook, AbortHandle>,
     /// The output of exited children whose pipes are still open.
@@ -92,6 +96,7 @@ impl Jobs {
             run_environment: None,
             directory,
             children: Vec::new(),
+            abandoned_checks: Vec::new(),
             probes: BTreeMap::new(),
             late_output: FuturesUnordered::new(),
             cleanup: None,
@@ -151,8 +156,12 @@ impl Jobs {
                     kill_token: child.killed.clone(),
                 });
                 debug!(hook = job.name(), pid, "started");
+                let abandoned = check_hook::abandoned(job, child.killed.clone());
                 self.running.push(Box::pin(async move {
-                    (job, JobEnd::Exit(child.finished().await))
+                    tokio::select! {
+                        exit = child.finished() => (job, JobEnd::Exit(exit)),
+                        () = abandoned => (job, JobEnd::Abandoned(pid)),
+                    }
                 }));
                 // A child that exited before its registration has already raised `SIGCHLD`.
                 self.reap();
@@ -194,6 +203,7 @@ impl Jobs {
                     cause,
                 };
             }
+            JobEnd::Abandoned(pid) => return self.abandon_check(pid),
             JobEnd::Exit(exit) => exit,
         };
         if LogFilter::applies_to(job) && self.log_filter.should_print(job, exit.code()) {

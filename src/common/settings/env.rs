@@ -19,7 +19,7 @@ use crate::names::is_name;
 pub(super) const SECRET: &str = "secret/";
 
 /// A reference to ConfigMap or Secret keys that become environment variables.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct EnvRef {
     /// The object kind.
     pub kind: ObjectKind,
@@ -30,7 +30,7 @@ pub struct EnvRef {
 }
 
 /// The mapping from keys to variable names.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum Keys {
     /// All keys, each named after the key with a prefix.
     All {

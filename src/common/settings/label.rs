@@ -6,7 +6,9 @@ use std::fmt;
 use crate::names::{is_label_value, is_name};
 
 /// A selector for a single label.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(
+    Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize,
+)]
 pub struct Label {
     key: String,
     /// `None` matches any value.

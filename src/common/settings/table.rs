@@ -135,9 +135,21 @@ macro_rules! table {
                 "Timeout for the check hook"
                 + "kubesup kills any hook that exceeds its timeout."
                 { check_timeout: Duration = positive() };
+            StabilityWindow ["stability-window" "DURATION" Pod Is("30s")]
+                "Time that the program must stay healthy after a change before the change becomes the last known good"
+                + "During this time, the health check runs every 2 seconds."
+                { stability_window: Duration = positive() };
+            Rollback ["rollback" "BOOL" Pod Is("true")]
+                "Return to the last known good ConfigMaps if a change makes the program fail"
+                { rollback: bool = boolean() };
+            StartTimeout ["start-timeout" "DURATION" Pod Is("60s")]
+                "Time that a task waits for its configuration before kubesup exits with an error"
+                + "A task is a Job, an ordinary init container, or a command that runs with once."
+                { start_timeout: Duration = positive() };
             HealthCheckInterval ["health-check-interval" "DURATION" Pod Is("30s")]
                 "Interval between health checks"
-                + "If the result is not OK, the next check runs within 30 seconds."
+                + "kubesup repeats a failing check within 5 seconds until it reaches the threshold. After any other \
+                 result than OK, the next check runs within 30 seconds."
                 { health_check_interval: Duration = positive() };
             HealthCheckTimeout ["health-check-timeout" "DURATION" Pod Is("60s")]
                 "Timeout for each health check"

@@ -128,7 +128,7 @@ impl Lifecycle {
 
     /// Returns whether the backoff may end.
     pub(super) fn may_leave_backoff(&self) -> bool {
-        self.awaits == Awaits::default() || self.is_terminating()
+        (self.awaits == Awaits::default() && !self.is_ready_for_check()) || self.is_terminating()
     }
 
     /// Returns whether a demotion blocks other actions.

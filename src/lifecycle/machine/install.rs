@@ -83,10 +83,13 @@ impl Lifecycle {
         if self.is_terminating() || settings.on_exit == OnExit::Exit {
             self.decide_after(job, notice, reason, NextStep::Finish(code), commands);
             self.cleanup(NextStep::Finish(code), None, After::Follow, now, commands);
-        } else if let Some(backoff) =
-            self.restarts
-                .after_failure(now.mono, duration, settings, &mut self.jitter)
-        {
+        } else if let Some(backoff) = self.restarts.after_failure(
+            now.mono,
+            duration,
+            settings,
+            self.verification,
+            &mut self.jitter,
+        ) {
             let min_backoff = not_started.map_or(Duration::ZERO, |_| SPAWN_RETRY_DELAY);
             let backoff = backoff.max(min_backoff);
             let then = NextStep::RestartAfter(backoff);

@@ -1,20 +1,54 @@
-//! Delays starting the program while a write or a rollback is in progress.
+//! Delays starting the program during a write, a rollback or the first check.
 
 use kubesup_common::Hook;
 
-use super::super::{Files, Now};
+use super::super::{Command, Files, Now, Verification};
 use super::{Lifecycle, Stage};
-use crate::action::Action;
+use crate::status::Condition;
 
 impl Lifecycle {
-    /// Delays starting the program until the rollback files are ready.
-    pub fn await_files(&mut self) {
-        self.awaits.rollback = true;
+    /// Sets the state of the verification. A delayed startup resumes at the next event.
+    pub fn set_verification(&mut self, verification: Verification, now: Now) {
+        if verification.checks_often && !self.verification.checks_often {
+            self.checks.hasten(now.mono);
+        }
+        self.awaits.rollback = verification.is_rolling_back;
+        self.verification = verification;
     }
 
-    /// Records that the rollback files were written or failed. A delayed startup resumes at the next event.
-    pub fn files_ready(&mut self) {
-        self.awaits.rollback = false;
+    /// Returns the health of the program.
+    pub fn condition(&self) -> Condition {
+        match (self.is_up(), self.has_check()) {
+            (false, _) => Condition::Starting,
+            (true, false) => Condition::Healthy,
+            (true, true) => self.checks.condition(),
+        }
+    }
+
+    /// Sets whether the main process waits for the `check` hook after `init` has run.
+    pub fn await_check(&mut self, is_awaited: bool) {
+        self.first_check.is_awaited = is_awaited;
+    }
+
+    /// Returns whether only the `check` hook delays the main process.
+    pub fn is_ready_for_check(&self) -> bool {
+        self.first_check.is_awaited && self.is_initialized()
+    }
+
+    /// Returns whether `init` has run with the files on disk, and the main process has not started since.
+    pub(super) fn is_initialized(&self) -> bool {
+        self.first_check.initialized.is_some() && self.first_check.initialized == self.rendered
+    }
+
+    /// Starts the main process, unless it waits for the `check` hook.
+    pub(super) fn begin_main(&mut self, now: Now, commands: &mut Vec<Command>) {
+        if self.first_check.is_awaited {
+            self.first_check.initialized.clone_from(&self.rendered);
+            return self.wait_for_files(now);
+        }
+        self.first_check.initialized = None;
+        self.stage = Stage::Running;
+        self.begin(Hook::Run, None, now, commands);
     }
 
     /// Records that a write has begun, so that the program does not start with partial files.
@@ -55,20 +89,8 @@ impl Lifecycle {
         (!self.is_terminating() && !self.awaits.write) || self.is_urgent
     }
 
-    /// Returns whether the program has yet to reload the latest files.
-    pub fn needs_reconfigure(&self) -> bool {
-        let rendered = self.rendered.as_ref();
-        rendered.is_some_and(|rendered| self.action_for(rendered) == Action::Reconfigure)
-    }
-
     /// Returns the error of the last reload attempt while the reload is failing.
     pub fn reconfigure_error(&self) -> Option<&str> {
         self.reconfigure.error()
-    }
-
-    /// Returns whether the next failure exhausts the restart budget.
-    pub fn is_last_chance(&self, now: Now) -> bool {
-        self.restarts
-            .is_last_chance(now.mono, self.policy.settings.restart_budget)
     }
 }

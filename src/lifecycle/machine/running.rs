@@ -126,6 +126,8 @@ impl Lifecycle {
             Checked {
                 result,
                 hung: ended.killed,
+                threshold: self.policy.settings.health_check_threshold,
+                is_verifying: self.verification.checks_often,
             },
             self.policy.settings.health_check_interval,
             &mut self.jitter,

@@ -28,10 +28,7 @@ impl Lifecycle {
             Stage::Initializing if end.code == 0 && self.awaits.demotion => {
                 self.wait_for_files(now);
             }
-            Stage::Initializing if end.code == 0 => {
-                self.stage = Stage::Running;
-                self.begin(Hook::Run, None, now, commands);
-            }
+            Stage::Initializing if end.code == 0 => self.begin_main(now, commands),
             Stage::Stopping(then) => self.tear_down(then, Some(ended), now, commands),
             _ => self.failed(Hook::Init, ended, end, None, now, commands),
         }
@@ -128,10 +125,13 @@ impl Lifecycle {
         let mut is_budget_exhausted = false;
         let then = if self.is_terminating() || settings.on_exit == OnExit::Exit {
             NextStep::Finish(code)
-        } else if let Some(backoff) =
-            self.restarts
-                .after_failure(now.mono, duration, settings, &mut self.jitter)
-        {
+        } else if let Some(backoff) = self.restarts.after_failure(
+            now.mono,
+            duration,
+            settings,
+            self.verification,
+            &mut self.jitter,
+        ) {
             let min_backoff = not_started.map_or(Duration::ZERO, |_| SPAWN_RETRY_DELAY);
             NextStep::RestartAfter(backoff.max(min_backoff))
         } else {

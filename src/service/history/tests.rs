@@ -471,13 +471,7 @@ mod differences {
         files: BTreeMap<String, ServiceFile>,
     ) -> ClusterState {
         ClusterState {
-            inputs: Arc::new(Inputs::new(
-                config,
-                overlay,
-                files,
-                BTreeMap::new(),
-                String::new(),
-            )),
+            inputs: Arc::new(Inputs::new(config, overlay, files, BTreeMap::new(), "")),
             ..cluster_state()
         }
     }

@@ -41,6 +41,8 @@ pub struct Simulator {
     pub started: Vec<Hook>,
     /// Whether the files made the main process the leader, for each time that it started.
     pub led_at_start: Vec<bool>,
+    /// The number of writes before each start of the main process.
+    pub writes_at_start: Vec<usize>,
     pub signalled: Vec<(Hook, i32)>,
     pub killed: Vec<Hook>,
     /// Whether kills have no effect.
@@ -148,6 +150,7 @@ impl Simulator {
             user_toml: None,
             started: Vec::new(),
             led_at_start: Vec::new(),
+            writes_at_start: Vec::new(),
             signalled: Vec::new(),
             killed: Vec::new(),
             ignores_kills: false,
@@ -397,6 +400,7 @@ impl Simulator {
                 self.started.push(job);
                 if job == Hook::Run {
                     self.led_at_start.push(self.has_leader_files());
+                    self.writes_at_start.push(self.writes.len());
                 }
                 let pid = i32::try_from(self.started.len()).expect("few");
                 self.inputs

@@ -109,13 +109,10 @@ fn restart_never_uses_rejected_configuration() {
 }
 
 #[test]
-fn edit_cancels_running_check_only_if_files_differ() {
+fn edit_interrupts_unusually_slow_check() {
     let mut shell = running();
     shell.see_config("b");
     shell.advance(S);
-    shell.see_config_with("b", "# a remark");
-    shell.advance(S);
-    assert_eq!((shell.checks.len(), &*shell.killed), (2, &[][..]));
     shell.see_config("c");
     shell.advance(S);
     assert_eq!(
@@ -134,41 +131,30 @@ fn edit_cancels_running_check_only_if_files_differ() {
 
 #[test]
 fn rapid_changes_do_not_starve_program() {
-    let mut shell = running();
+    let mut shell = checked(&[]);
+    shell.advance(4 * S);
+    shell.end_check(0, &[]);
     for greeting in ["b", "c", "d", "e"] {
         shell.see_config(greeting);
         shell.advance(S);
-        if greeting == "c" {
-            // The preempted check of `b` exits.
-            shell.end_check(137, &[]);
-        }
     }
-    assert_eq!(
-        shell.killed,
-        [Hook::Check],
-        "only the first check is preempted"
-    );
+    assert_eq!(shell.killed, []);
     shell.end_check(0, &[]);
-    assert_eq!(shell.disk[APP], "c leads=false");
-    shell.advance(S);
+    assert_eq!(shell.disk[APP], "b leads=false");
     shell.end_check(0, &[]);
     assert_eq!(shell.disk[APP], "e leads=false");
 }
 
 #[test]
-fn check_result_is_reused_if_next_render_matches() {
-    for (greeting, current) in [("b", "b leads=false"), ("c", "a leads=false")] {
-        let mut shell = running();
-        shell.see_config("b");
-        shell.advance(S);
-        shell.holds_renders = true;
-        shell.see_config_with(greeting, "# a remark");
-        shell.advance(S);
-        shell.end_check(0, &[]);
-        assert_eq!(shell.writes.len(), 1);
-        shell.finish_render();
-        assert_eq!(shell.disk[APP], current, "{greeting}");
+fn edit_that_is_reverted_during_check_is_not_written() {
+    let mut shell = running();
+    for greeting in ["b", "a"] {
+        shell.see_config(greeting);
+        shell.advance(S / 4);
     }
+    shell.end_check(0, &[]);
+    shell.advance(S);
+    assert_eq!(shell.started, [Hook::Run]);
 }
 
 #[test]
@@ -244,4 +230,44 @@ fn demotion_does_not_use_rejected_configuration() {
     shell.acks_lease_writes = false;
     shell.advance(11 * S);
     assert_eq!(shell.disk[APP], "default leads=false");
+}
+
+#[test]
+fn failed_first_check_runs_again_after_init() {
+    for code in [0, 1] {
+        let mut package = package();
+        for hook in [Hook::Check, Hook::Init] {
+            let source = Source {
+                origin: "a test".into(),
+                text: "#!/bin/sh\n".into(),
+            };
+            package.hooks.insert(hook, source);
+        }
+        let mut shell = Simulator::of(package, &[]);
+        shell.see_pod(json!({}));
+        shell.see_config("a");
+        shell.end_check(1, &[]);
+        assert_eq!(
+            (&*shell.started, shell.checks.len()),
+            (&[Hook::Init][..], 1)
+        );
+        shell.end(Hook::Init, 0);
+        shell.advance(S);
+        assert_eq!(
+            (&*shell.started, shell.checks.len()),
+            (&[Hook::Init][..], 2)
+        );
+        shell.end_check(code, &[]);
+        shell.advance(S);
+        assert_eq!(shell.started.contains(&Hook::Run), code == 0);
+        if code != 0 {
+            assert_eq!(shell.service.snapshot().rejections.len(), 1);
+            shell.see_config("b");
+            shell.advance(S);
+            shell.end_check(0, &[]);
+            shell.advance(S);
+            shell.end(Hook::Init, 0);
+            assert_eq!(shell.started, [Hook::Init, Hook::Init, Hook::Run]);
+        }
+    }
 }

@@ -28,10 +28,6 @@ fn cached(shell: &Simulator) -> CachedState {
 
 fn up(given: &[(Key, &str)]) -> Simulator {
     let mut shell = Simulator::running(given);
-    assert!(
-        shell.service.cache_update().is_none(),
-        "the program may still fail"
-    );
     shell.advance(2 * S);
     shell
 }
@@ -200,47 +196,14 @@ fn online_start_waits_for_cache_but_renders_latest() {
 }
 
 #[test]
-fn next_start_skips_unverified_revision() {
-    let mut before = up(&[]);
-    let cached = cached(&before);
-    assert_eq!(before.service.unverified(), None);
-    before.see_config("b");
-    before.advance(S);
-    let unverified = before.service.unverified().expect("the hook is running");
-    assert_eq!(unverified.failures.exits, 0);
-    assert!(before.service.is_reload_pending());
-    let mut shell = next(cached, Some(unverified), &[]);
-    shell.see_pod(json!({}));
-    shell.see_config("b");
-    assert_eq!(
-        (&*shell.started, &*shell.disk[APP]),
-        (&[Hook::Run][..], "a leads=false")
-    );
-    shell.advance(2 * S);
-    assert_eq!(shell.started, [Hook::Run, Hook::Reconfigure]);
-    assert_eq!(shell.disk[APP], "b leads=false");
-    // The revision already caused one container exit, so the cache must record it immediately.
-    assert!(shell.service.unverified().is_some() && !shell.service.is_reload_pending());
-}
-
-#[test]
 fn rejected_edit_does_not_block_next_container() {
     let mut shell = next(cached(&up(&[])), None, &[]);
     shell.see_pod(json!({}));
     shell.see_config_with("b", "= no TOML");
     assert_eq!(shell.started, [Hook::Run]);
     assert_eq!(shell.disk[APP], "a leads=false");
-    assert!(shell.logged("revision ")[0].contains("was rejected, starting the program with"));
     let rejections = shell.service.snapshot().rejections;
-    assert!(rejections[0].contains("was rejected"), "{rejections:?}");
-    // Once the program is up, the revision is retried and rejected like any other edit.
-    shell.advance(2 * S);
-    assert_eq!(shell.started, [Hook::Run]);
-    let rejections = shell.service.snapshot().rejections;
-    assert!(
-        !rejections[0].contains("was rejected, starting"),
-        "{rejections:?}"
-    );
+    assert!(rejections[0].contains("a.toml"), "{rejections:?}");
     shell.see_config("b");
     shell.advance(S);
     assert_eq!(shell.disk[APP], "b leads=false");
@@ -258,12 +221,13 @@ fn unverified_revision_does_not_replace_last_known_good() {
             .cache_update()
             .map(|cached| cached.last_known_good.is_some())
     };
-    assert_eq!(is_cached(&shell), None, "the hook is running");
     shell.end(Hook::Reconfigure, 0);
+    assert_eq!(is_cached(&shell), Some(true));
+    shell.advance(31 * S);
     assert_eq!(
         is_cached(&shell),
-        Some(true),
-        "reloaded, but not verified by a start"
+        Some(false),
+        "the older revision is dropped"
     );
 }
 
@@ -311,4 +275,37 @@ fn offline_start_waits_without_pod_ip() {
     shell.see_pod(json!({}));
     shell.see_config("a");
     assert_eq!(shell.started, [Hook::Run]);
+}
+
+#[test]
+fn task_ignores_cache_and_exits_after_start_timeout() {
+    let mut shell = next(cached(&up(&[])), None, &[(Key::Once, "true")]);
+    shell.send(Input::Observed(vec![WatchUpdate::ServerUnreachable]));
+    shell.advance(58 * S);
+    assert_eq!(shell.exit, None);
+    shell.advance(3 * S);
+    assert_eq!((shell.exit, &*shell.started), (Some(78), &[][..]));
+}
+
+#[test]
+fn task_exits_if_rejected_and_ignores_later_edits() {
+    let job = |greeting: &str| {
+        let mut shell = Simulator::new(&[]);
+        shell.see_pods(&[json!({
+            "metadata": {"name": "db-0", "namespace": "shop", "uid": "u-0", "annotations": {"kubesup.dev/config": "c"}},
+            "spec": {"restartPolicy": "Never", "containers": [{"name": "db"}]},
+            "status": {"podIP": "10.0.0.1"},
+        })]);
+        shell.see_config(greeting);
+        shell.advance(S);
+        shell
+    };
+    assert_eq!(job("no \" TOML").exit, Some(78));
+    let mut shell = job("a");
+    shell.see_config("b");
+    shell.advance(120 * S);
+    assert_eq!(
+        (shell.exit, shell.writes.len(), &*shell.started),
+        (None, 1, &[Hook::Run][..])
+    );
 }

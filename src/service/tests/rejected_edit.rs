@@ -246,7 +246,7 @@ fn failed_reload_is_retried_after_rollback() {
     member.edit(Cause::Reload);
     member.set_peers(1);
     member.assert_loaded_despite_error("2 a leads=false");
-    member.run(35);
+    member.run(75);
     assert!(member.shell.disk[APP].starts_with("2 fails-reload"));
     assert_ne!(member.errors(), [""; 0]);
 }

@@ -1,157 +1,328 @@
-//! Tests rollback after the program fails with the latest revision.
+//! Tests verification, rollback and retries.
 
-use kubesup_common::Hook;
-use kubesup_common::settings::Key;
-use serde_json::json;
+use kubesup_lifecycle::control::{ControlOutcome, ControlRequest};
 
-use super::{S, Signal};
-use crate::Input;
-use crate::test_support::simulator::{Simulator, package};
+use super::pod::{APP, Edit, Outage, Pod};
+use super::*;
 
-const APP: &str = "config/app.conf";
-
-/// Returns a program without a `reconfigure` hook, for which `a` is the last known good revision.
-fn without_hook(given: &[(Key, &str)]) -> Simulator {
-    let mut package = package();
-    package.hooks.remove(&Hook::Reconfigure);
-    let mut shell = Simulator::of(package, given);
-    shell.see_pod(json!({}));
-    shell.see_config("a");
-    shell.advance(60 * S);
-    shell
+fn rejections(pod: &Pod) -> String {
+    pod.shell.service.snapshot().rejections.join("\n")
 }
 
-fn starts(shell: &Simulator) -> usize {
-    shell
-        .started
+/// Returns how often the program started with this greeting.
+fn starts(pod: &Pod, greeting: &str) -> usize {
+    pod.starts
         .iter()
-        .filter(|job| **job == Hook::Run)
+        .filter(|it| it.greeting == greeting)
         .count()
 }
 
+/// Returns a Pod that has rolled back the edit `Crashing-1`.
+fn rolled_back(flags: &[(Key, &'static str)]) -> Pod {
+    let mut pod = Pod::verified(false, flags);
+    pod.edit(Edit::Crashing);
+    pod.run(10);
+    assert_eq!((pod.running(), starts(&pod, "Crashing-1")), ("Good-0", 2));
+    pod
+}
+
 #[test]
-fn exit_after_failed_reload_rolls_back_then_retries() {
-    let mut shell = Simulator::running(&[]);
-    shell.see_config("b");
-    shell.advance(S / 2);
-    shell.end(Hook::Reconfigure, 1);
-    shell.end(Hook::Run, 137);
-    assert_eq!(shell.disk[APP], "a leads=false");
-    let rejections = shell.service.snapshot().rejections.concat();
+fn two_exits_roll_back_and_report_failure() {
+    let pod = rolled_back(&[]);
+    let revisions = pod.shell.service.snapshot().revisions;
+    let [latest, current, applied, good] = [
+        revisions.latest,
+        revisions.current,
+        revisions.applied,
+        revisions.last_known_good,
+    ]
+    .map(|it| it.expect("a revision").id);
+    assert_eq!((&current, &applied), (&good, &good));
+    let message = rejections(&pod);
     assert!(
-        rejections.contains("the program exited before applying revision"),
-        "{rejections}"
+        message.starts_with(&format!("revision {latest} failed: run hook")),
+        "{message}"
     );
-    assert_eq!(starts(&shell), 1, "waits for the backoff");
-    shell.advance(S);
-    assert_eq!(starts(&shell), 2);
-    assert_eq!(shell.disk[APP], "a leads=false");
-    shell.advance(2 * S);
-    assert_eq!(shell.disk[APP], "b leads=false");
-    assert_eq!(shell.started.last(), Some(&Hook::Reconfigure));
-    shell.end(Hook::Reconfigure, 0);
-    let snapshot = shell.service.snapshot();
-    assert_eq!(snapshot.rejections, [""; 0]);
-    assert_eq!(
-        snapshot.revisions.applied.map(|known| known.id),
-        snapshot.revisions.latest.map(|known| known.id)
+    assert!(
+        message.ends_with(&format!("rolling back to revision {good}")),
+        "{message}"
     );
 }
 
 #[test]
-fn two_failed_restarts_roll_back() {
-    let mut shell = without_hook(&[]);
-    shell.see_config("b");
-    shell.advance(S);
-    shell.end(Hook::Run, 0);
-    assert_eq!(starts(&shell), 2);
-    shell.end(Hook::Run, 1);
-    shell.advance(5 * S);
-    assert_eq!((starts(&shell), &*shell.disk[APP]), (3, "b leads=false"));
-    shell.end(Hook::Run, 1);
-    shell.advance(10 * S);
-    assert_eq!((starts(&shell), &*shell.disk[APP]), (4, "a leads=false"));
-    let snapshot = shell.service.snapshot();
-    assert!(
-        snapshot.rejections[0].contains(" failed: "),
-        "{:?}",
-        snapshot.rejections
-    );
-    let [latest, applied] =
-        [snapshot.revisions.latest, snapshot.revisions.applied].map(|known| known.expect("one").id);
-    assert_ne!(latest, applied);
-    assert_eq!(snapshot.revisions.current.expect("one").id, applied);
-    // Other cluster state changes do not end the rollback.
-    shell.see_pod(json!({"another": "annotation"}));
-    shell.advance(60 * S);
-    assert_eq!((starts(&shell), &*shell.disk[APP]), (4, "a leads=false"));
-    shell.see_config("c");
-    shell.advance(S);
-    shell.end(Hook::Run, 0);
-    assert_eq!((starts(&shell), &*shell.disk[APP]), (5, "c leads=false"));
-    assert_eq!(shell.service.snapshot().rejections, [""; 0]);
+fn unhealthy_reload_rolls_back_within_eight_seconds() {
+    let mut pod = Pod::verified(true, &[]);
+    pod.edit(Edit::Unhealthy);
+    pod.run(1);
+    assert_eq!(pod.running(), "Unhealthy-1");
+    pod.run(7);
+    assert_eq!((pod.running(), pod.starts.len()), ("Good-0", 1));
+    assert!(rejections(&pod).contains("health is CRITICAL"));
 }
 
 #[test]
-fn last_budgeted_restart_uses_previous_revision() {
-    let mut shell = without_hook(&[(Key::RestartBudget, "2/5m")]);
-    shell.see_config("b");
-    shell.advance(S);
-    shell.end(Hook::Run, 0);
-    shell.end(Hook::Run, 1);
-    shell.advance(5 * S);
-    assert_eq!((starts(&shell), &*shell.disk[APP]), (3, "a leads=false"));
-    assert_eq!(shell.exit, None);
+fn restarted_program_has_five_minutes_to_become_healthy() {
+    let mut pod = Pod::verified(false, &[]);
+    pod.edit(Edit::Unhealthy);
+    pod.run(295);
+    assert_eq!(pod.running(), "Unhealthy-1");
+    pod.run(10);
+    assert_eq!(pod.running(), "Good-0");
+}
+
+#[test]
+fn edit_to_unhealthy_program_is_not_judged_by_health() {
+    let mut pod = Pod::verified(true, &[]);
+    pod.outage = Some(Outage::Unhealthy);
+    pod.run(60);
+    pod.edit(Edit::Good);
+    pod.run(400);
+    assert_eq!((pod.running(), &*rejections(&pod)), ("Good-1", ""));
+}
+
+#[test]
+fn outage_never_rolls_back_verified_reloads() {
+    for outage in [Outage::Exits, Outage::Unhealthy] {
+        for seconds in [1, 5, 20, 60] {
+            let mut pod = Pod::verified(true, &[]);
+            for _ in 0..3 {
+                pod.edit(Edit::Good);
+                pod.run(35);
+            }
+            pod.outage = Some(outage);
+            pod.run(seconds);
+            pod.outage = None;
+            pod.run(30);
+            assert_eq!(pod.running(), "Good-3", "{outage:?} for {seconds} s");
+            assert!(pod.starts[1..].iter().all(|it| it.greeting == "Good-3"));
+        }
+    }
+}
+
+#[test]
+fn cluster_state_and_secrets_do_not_reset_window() {
+    let mut pod = Pod::verified(true, &[]);
+    pod.edit(Edit::Good);
+    for peers in 1..=7 {
+        pod.run(5);
+        pod.peers = peers;
+        pod.renew_secret();
+    }
+    assert!(!pod.shell.service.revisions.can_roll_back());
+}
+
+#[test]
+fn rollback_keeps_renewed_secret() {
+    let mut pod = Pod::verified(true, &[]);
+    pod.secret = 1;
+    pod.edit(Edit::Crashing);
+    pod.run(10);
+    assert_eq!(pod.running(), "Good-0");
+    assert!(pod.starts[1..].iter().all(|it| it.secret == 1));
+    pod.renew_secret();
+    pod.run(1);
+    assert_eq!(pod.loaded.as_ref().map(|it| it.secret), Some(2));
+    assert!(rejections(&pod).contains(" failed: "));
+}
+
+#[test]
+fn failed_revision_is_retried_twice() {
+    let mut pod = rolled_back(&[]);
+    for (seconds, attempts) in [(45, 1), (35, 2), (560, 2), (180, 3), (1800, 3)] {
+        pod.run(seconds);
+        assert_eq!(
+            starts(&pod, "Crashing-1"),
+            2 * attempts,
+            "{:?}",
+            pod.shell.now
+        );
+        assert_eq!((pod.running(), pod.containers), ("Good-0", 1));
+    }
+}
+
+#[test]
+fn external_kills_do_not_use_up_retries() {
+    let mut pod = Pod::verified(true, &[(Key::ServiceMaxBackoffPeriod, "1s")]);
+    pod.edit(Edit::Good);
+    for _ in 0..5 {
+        for _ in 0..2 {
+            pod.run(8);
+            pod.kill_program();
+        }
+        pod.run(40);
+        assert_eq!(pod.running(), "Good-0");
+        while pod.running() != "Good-1" {
+            assert!(pod.shell.now < 600 * S, "the edit was not retried");
+            pod.run(1);
+        }
+    }
+}
+
+#[test]
+fn failing_older_revision_retries_latest_with_backoff() {
+    let mut pod = Pod::verified(true, &[]);
+    pod.edit(Edit::Good);
+    pod.run(1);
+    pod.outage = Some(Outage::Unhealthy);
+    pod.run(1200);
+    pod.outage = None;
+    pod.run(80);
+    assert_eq!(pod.running(), "Good-1");
+}
+
+#[test]
+fn unrelated_edit_does_not_retry_failed_one() {
+    let mut pod = rolled_back(&[]);
+    for other in 1..=2 {
+        pod.other = other;
+        pod.sync();
+        pod.run(5);
+        assert_eq!(
+            pod.loaded.as_ref().map(|it| it.other.clone()),
+            Some(other.to_string())
+        );
+    }
+    assert_eq!((pod.running(), starts(&pod, "Crashing-1")), ("Good-0", 2));
+}
+
+#[test]
+fn unverified_failures_do_not_use_restart_budget() {
+    let mut pod = rolled_back(&[(Key::RestartBudget, "1/5m")]);
+    pod.edit(Edit::Crashing);
+    pod.run(15);
+    assert_eq!((pod.running(), pod.containers), ("Good-0", 1));
+}
+
+#[test]
+fn rollback_false_keeps_failing_revision() {
+    let mut pod = Pod::verified(true, &[(Key::Rollback, "false")]);
+    pod.edit(Edit::Unhealthy);
+    pod.run(60);
+    assert_eq!(pod.running(), "Unhealthy-1");
+}
+
+#[test]
+fn restart_request_retries_with_single_restart() {
+    let mut pod = Pod::verified(false, &[]);
+    pod.edit(Edit::Good);
+    for _ in 0..2 {
+        pod.run(3);
+        pod.kill_program();
+    }
+    pod.run(10);
+    let before = pod.starts.len();
+    assert_eq!(pod.running(), "Good-0");
+    let request = ControlRequest::Restart;
+    pod.shell.send(Input::Control { number: 1, request });
+    pod.run(5);
+    assert_eq!((pod.running(), pod.starts.len()), ("Good-1", before + 1));
+    assert_eq!(pod.shell.responses[0].1.outcome, ControlOutcome::Done);
 }
 
 #[test]
 fn sighup_retries_failed_revision() {
-    let mut shell = without_hook(&[]);
-    shell.see_config("b");
-    shell.advance(S);
-    shell.end(Hook::Run, 0);
-    for _ in 0..2 {
-        shell.end(Hook::Run, 1);
-        shell.advance(10 * S);
-    }
-    assert_eq!((starts(&shell), &*shell.disk[APP]), (4, "a leads=false"));
-    shell.send(Input::Signal(Signal::Hangup));
-    shell.advance(S);
-    assert_eq!(shell.disk[APP], "b leads=false");
+    let mut pod = rolled_back(&[]);
+    pod.shell.send(Input::Signal(Signal::Hangup));
+    pod.run(10);
+    assert_eq!(starts(&pod, "Crashing-1"), 4);
+}
+
+#[test]
+fn failure_outlives_container_unless_image_changes() {
+    let mut pod = rolled_back(&[]);
+    pod.kill_container();
+    pod.run(10);
+    assert_eq!((pod.running(), starts(&pod, "Crashing-1")), ("Good-0", 2));
+    assert!(rejections(&pod).contains("failed in a previous container"));
+    pod.image = "db:2";
+    pod.kill_container();
+    pod.run(10);
+    assert_eq!((pod.running(), starts(&pod, "Crashing-1")), ("Good-0", 4));
+}
+
+#[test]
+fn two_container_exits_roll_back() {
+    let mut pod = Pod::verified(false, &[(Key::OnExit, "exit")]);
+    pod.edit(Edit::Crashing);
+    pod.run(10);
+    assert_eq!(
+        (pod.running(), starts(&pod, "Crashing-1"), pod.containers),
+        ("Good-0", 2, 3)
+    );
 }
 
 #[test]
 fn restart_waits_for_rollback_files_unless_write_fails() {
-    let mut shell = Simulator::running(&[(Key::ServiceMinBackoffPeriod, "0s")]);
-    shell.see_config("b");
-    shell.advance(S / 2);
-    shell.end(Hook::Reconfigure, 1);
-    shell.holds_renders = true;
-    shell.end(Hook::Run, 1);
-    shell.advance(S);
-    assert_eq!(starts(&shell), 1);
-    shell.holds_renders = false;
-    shell.finish_render();
-    assert_eq!((starts(&shell), &*shell.disk[APP]), (2, "a leads=false"));
-    shell.advance(2 * S);
-    shell.end(Hook::Reconfigure, 1);
-    shell.fails_writes = true;
-    shell.end(Hook::Run, 1);
-    assert_eq!((starts(&shell), &*shell.disk[APP]), (3, "b leads=false"));
+    for (fails, greeting) in [(false, "a"), (true, "b")] {
+        let mut shell = Simulator::running(&[(Key::ServiceMinBackoffPeriod, "0s")]);
+        shell.see_config("b");
+        shell.advance(S / 2);
+        shell.end(Hook::Reconfigure, 1);
+        (shell.holds_renders, shell.fails_writes) = (true, fails);
+        shell.end(Hook::Run, 1);
+        shell.advance(S);
+        assert_eq!(shell.led_at_start.len(), 1);
+        shell.holds_renders = false;
+        shell.finish_render();
+        shell.advance(S / 10);
+        assert_eq!(shell.led_at_start.len(), 2);
+        assert_eq!(shell.disk[APP], format!("{greeting} leads=false"));
+    }
 }
 
 #[test]
-fn edit_during_rollback_is_applied_afterwards() {
-    let mut shell = Simulator::running(&[]);
-    shell.see_config("b");
-    shell.advance(S / 2);
-    shell.end(Hook::Reconfigure, 1);
-    shell.holds_renders = true;
-    shell.end(Hook::Run, 1);
-    shell.see_config("c");
-    shell.holds_renders = false;
-    shell.finish_render();
-    shell.advance(5 * S);
-    assert_eq!(shell.disk[APP], "c leads=false");
-    assert_eq!(starts(&shell), 2);
+fn bad_edit_blocks_neither_secret_nor_cluster_state() {
+    for edit in [
+        Edit::Invalid,
+        Edit::Refused,
+        Edit::Hanging,
+        Edit::Unloadable,
+    ] {
+        for seconds in [0, 2, 70] {
+            let mut pod = Pod::verified(true, &[]);
+            pod.edit(edit);
+            pod.run(seconds);
+            pod.peers = 1;
+            pod.renew_secret();
+            pod.run(5);
+            let loaded = pod.loaded.clone().expect("a running program");
+            assert_eq!(
+                (loaded.secret, loaded.members, loaded.number()),
+                (1, 2, 0),
+                "{edit:?} {seconds}"
+            );
+        }
+    }
+}
+
+#[test]
+fn hanging_check_delays_no_promotion_and_times_out_despite_updates() {
+    let mut pod = Pod::verified(true, &[(Key::Topology, "leader")]);
+    pod.edit(Edit::Hanging);
+    pod.tick();
+    pod.shell.edit_lease(released(9));
+    pod.run(1);
+    assert_eq!(pod.loaded.as_ref().map(|it| it.is_leader), Some(true));
+    for peers in 1..=20 {
+        pod.peers = peers;
+        pod.sync();
+        pod.run(4);
+        assert_eq!(
+            pod.loaded.as_ref().map(|it| it.members),
+            Some(usize::from(peers) + 1)
+        );
+    }
+    assert!(rejections(&pod).contains("timed out after 60s"));
+}
+
+#[test]
+fn failing_check_makes_program_unready_within_ten_seconds() {
+    let mut pod = Pod::verified(true, &[(Key::HealthCheck, "tcp://:80")]);
+    pod.outage = Some(Outage::Unhealthy);
+    let health = |pod: &Pod| pod.shell.service.snapshot().status.health.to_string();
+    while health(&pod) == "OK" {
+        pod.tick();
+    }
+    pod.run(11);
+    assert_eq!(health(&pod), "CRITICAL");
 }

@@ -63,6 +63,7 @@ fn rejection_changes_no_files_and_counts_no_action() {
         ("the disk is full", |shell| shell.fails_writes = true),
         ("timed out", |shell| shell.holds_renders = true),
         ("unreadable", |shell| {
+            shell.see_config("a");
             shell.send(Input::Package(Err(vec!["unreadable".into()])));
         }),
     ];

@@ -3,131 +3,117 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use kubesup_common::settings::{ObjectKind as Kind, ObjectRef, ObjectSelector, Settings};
+use kubesup_common::settings::Settings;
 
-use super::objects::references;
+use super::restored::RestoredState;
 use super::{PodState, Store};
-use crate::{ClusterState, Election, Inputs, LocalPod, WatchKey, members};
+use crate::{ClusterState, Election, Inputs, LocalPod, References, Sources, WatchKey, members};
 
-/// The inputs from ConfigMaps and Secrets, with their problems and warnings.
+/// The inputs from ConfigMaps and Secrets, with a message for each missing object.
 #[derive(Debug)]
 pub(super) struct CollectedInputs {
-    inputs: Arc<Inputs>,
+    inputs: Option<Arc<Inputs>>,
     problems: Vec<String>,
-    warnings: Vec<String>,
 }
 
 impl Store {
-    /// Returns the cluster state if all required objects have been read.
+    /// Returns the cluster state, and adds missing and invalid objects to `problems`.
     ///
-    /// Adds missing objects to `problems`, and file conflicts and invalid keys to `warnings`.
-    pub(super) fn build(
-        &self,
-        problems: &mut Vec<String>,
-        warnings: &mut Vec<String>,
-    ) -> Option<ClusterState> {
-        let object = self.pod_display_name();
-        let present = match &self.pod {
-            PodState::Present(present) => present,
-            PodState::Unknown => {
-                problems.push(self.with_watch_error(
-                    &WatchKey::Pod,
-                    format!("Pod {object} has not been read yet"),
-                ));
-                return None;
-            }
-            PodState::Absent => {
-                problems.push(format!("Pod {object} does not exist or was replaced by a Pod with the same name; check the namespace"));
-                return None;
-            }
-            PodState::Invalid(reason) => {
-                problems.push(format!("Pod {object}: {reason}"));
-                return self.with_last_inputs(&self.state.as_ref()?.pod);
-            }
+    /// The first state requires all objects. Afterward, a problem with one object does not block updates to the others.
+    pub(super) fn build(&self, problems: &mut Vec<String>) -> Option<ClusterState> {
+        let own = self.own_pod(problems)?;
+        let settings = self.effective.as_ref()?;
+        // If the Pod is invalid, the other objects belong to outdated settings, so omit their problems.
+        let mut omitted = Vec::new();
+        let is_valid = problems.is_empty();
+        let others = if is_valid {
+            &mut *problems
+        } else {
+            &mut omitted
         };
-        if !present.problems.is_empty() {
-            problems.extend_from_slice(&present.problems);
-            return self.with_last_inputs(&present.own);
+        if own.ip.is_empty() {
+            others.push(format!("Pod {} has no IP yet", self.pod_display_name()));
         }
-        let settings = Arc::clone(self.effective.as_ref()?);
-        if present.own.ip.is_empty() {
-            problems.push(format!("Pod {object} has no IP yet"));
-        }
-        self.check_slices(&settings, problems);
-        let gathered = self.gathered.get_or_init(|| self.gather(&settings));
-        problems.extend_from_slice(&gathered.problems);
-        warnings.extend_from_slice(&gathered.warnings);
-        let binds = self.bound.groups(
+        self.check_slices(settings, others);
+        let gathered = self.gathered.get_or_init(|| self.gather(settings));
+        others.extend_from_slice(&gathered.problems);
+        let mut binds = self.bound.groups(
             &settings.binds,
-            &present.own,
+            own,
             &self.identity.namespace,
             &self.watch_errors,
-            problems,
+            others,
         );
-        // The deletion of an object in use is a problem, but must not block updates to the other objects.
-        let is_synced = self.restored.as_ref().is_none_or(|restored| {
-            restored.allows_partial_updates() && binds.values().all(|group| group.unread.is_none())
-        });
-        let has_been_complete = self.state.is_some() && is_synced;
-        let complete =
-            problems.is_empty() || (has_been_complete && self.everything_has_content(&settings));
-        let slices = settings
-            .service
-            .iter()
-            .filter_map(|service| self.slices.get(service))
-            .flat_map(BTreeMap::values);
-        if !complete {
-            return self.merge_with_cached(&settings, &present.own, &binds);
+        let restored = self.restored.as_ref();
+        let allows_partial = restored.is_none_or(RestoredState::allows_partial_updates);
+        let before = self.state.as_ref().filter(|_| allows_partial);
+        if before.is_none() && !problems.is_empty() {
+            return None;
         }
+        let cached = before.filter(|_| restored.is_some() && !problems.is_empty());
+        for (name, group) in binds.iter_mut().filter(|(_, it)| it.unread.is_some()) {
+            if let Some(cached) = cached.and_then(|cached| cached.binds.get(name)) {
+                group.clone_from(cached);
+            }
+        }
+        let slices = settings.service.as_ref().map(|name| self.slices.get(name));
         let join = || {
-            let joined = members::join(slices, &present.own);
+            let slices = slices.into_iter().flatten().flat_map(BTreeMap::values);
+            let joined = members::join(slices, own);
             match &self.state {
                 Some(known) if *known.members == joined => Arc::clone(&known.members),
                 _ => Arc::new(joined),
             }
         };
         Some(ClusterState {
-            members: Arc::clone(self.members.get_or_init(join)),
-            pod: LocalPod::clone(&present.own),
-            inputs: Arc::clone(&gathered.inputs),
+            members: Arc::clone(match slices {
+                Some(None) => &before?.members,
+                _ => self.members.get_or_init(join),
+            }),
+            pod: own.clone(),
+            inputs: gathered.inputs.clone()?,
             binds,
             election: Election::default(),
         })
     }
 
-    /// Returns the cluster state with the last complete inputs, for a Pod whose annotations are invalid.
-    fn with_last_inputs(&self, own: &LocalPod) -> Option<ClusterState> {
-        let settings = self.effective.as_ref()?;
-        let binds = self.bound.groups(
-            &settings.binds,
-            own,
-            &self.identity.namespace,
-            &self.watch_errors,
-            &mut Vec::new(),
-        );
-        self.merge_with_cached(settings, own, &binds)
+    /// Returns this Pod, or its last valid version. Adds its errors to `problems`.
+    fn own_pod(&self, problems: &mut Vec<String>) -> Option<&LocalPod> {
+        let object = self.pod_display_name();
+        match &self.pod {
+            PodState::Present(present) => {
+                problems.extend_from_slice(&present.problems);
+                return Some(&present.own);
+            }
+            PodState::Invalid(reason) => {
+                problems.push(format!("Pod {object}: {reason}"));
+                return Some(&self.state.as_ref()?.pod);
+            }
+            PodState::Unknown => problems.push(self.with_watch_error(
+                &WatchKey::Pod,
+                format!("Pod {object} has not been read yet"),
+            )),
+            PodState::Absent => problems.push(format!(
+                "Pod {object} does not exist or was replaced by a Pod with the same name; check the namespace"
+            )),
+        }
+        None
     }
 
+    /// Collects the inputs. While the objects of new references are missing, uses the previous references.
     fn gather(&self, settings: &Settings) -> CollectedInputs {
-        let (mut problems, mut warnings) = (Vec::new(), Vec::new());
-        let mut config = self.documents(settings, Kind::ConfigMap, &mut problems);
-        config.extend(self.documents(settings, Kind::Secret, &mut problems));
-        let overlay = self.overlay(settings, &mut problems, &mut warnings);
-        let files = self.files(settings, &mut problems, &mut warnings);
-        let env = self.env(settings, &mut problems, &mut warnings);
-        let salt = self.salt(settings);
+        let mut problems = Vec::new();
         let known = self.state.as_ref().map(|state| &state.inputs);
-        let inputs = match known {
-            Some(known) if known.has_content(&config, &overlay, &files, &env, &salt) => {
-                Arc::clone(known)
-            }
-            _ => Arc::new(Inputs::new(config, overlay, files, env, salt)),
-        };
-        CollectedInputs {
-            inputs,
-            problems,
-            warnings,
-        }
+        let none = Sources::default();
+        let before = known.map_or(&none, |known| &known.sources);
+        let sources = self
+            .collect(&Arc::new(References::of(settings)), before, &mut problems)
+            .or_else(|| self.collect(&known?.sources.references, before, &mut Vec::new()));
+        let inputs = sources.map(|sources| match known {
+            Some(known) if known.sources == sources => Arc::clone(known),
+            _ => Arc::new(sources.into()),
+        });
+        CollectedInputs { inputs, problems }
     }
 
     fn pod_display_name(&self) -> String {
@@ -153,19 +139,5 @@ impl Store {
             )),
             Some(_) => {}
         }
-    }
-
-    fn everything_has_content(&self, settings: &Settings) -> bool {
-        let read = |(kind, object): (Kind, &ObjectRef)| match &object.selector {
-            ObjectSelector::Name(name) => self.watched(kind, name).is_some_and(|watched| {
-                watched.content.is_some() || (object.optional && watched.present == Some(false))
-            }),
-            ObjectSelector::Label(label) => self.selected(label).is_some(),
-        };
-        let slices = settings
-            .service
-            .as_ref()
-            .is_none_or(|service| self.slices.contains_key(service));
-        slices && references(settings).all(read)
     }
 }

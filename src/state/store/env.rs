@@ -4,12 +4,11 @@
 use std::collections::BTreeMap;
 
 use kubesup_common::names::is_variable;
-use kubesup_common::settings::{EnvRef, Keys, ObjectKind as Kind, Settings};
+use kubesup_common::settings::{EnvRef, Keys, ObjectKind as Kind};
 
-use super::Store;
+use super::assemble::sensitivity;
 use super::file_layout::ObjectContent;
-use super::objects::sensitivity;
-use crate::{Blob, Variable};
+use crate::{Blob, Sources, Variable};
 
 /// The maximum number of invalid keys listed in a warning. Further keys are only counted.
 ///
@@ -20,23 +19,18 @@ const MAX_LISTED_KEYS: usize = 3;
 /// Rationale: keeps the warning readable.
 const MAX_KEY_CHARS: usize = 60;
 
-impl Store {
+impl Sources {
     /// Returns the variables that the settings request, by name. Like `envFrom`, skips keys that are not valid variable
     /// names.
-    pub(super) fn env(
-        &self,
-        settings: &Settings,
-        problems: &mut Vec<String>,
-        warnings: &mut Vec<String>,
-    ) -> BTreeMap<String, Variable> {
+    pub(super) fn env(&self, warnings: &mut Vec<String>) -> BTreeMap<String, Variable> {
         let mut env = BTreeMap::new();
         for EnvRef {
             kind,
             object,
             selection: takes,
-        } in &settings.env
+        } in &self.references.env
         {
-            for held in self.contents(*kind, object, "env", problems) {
+            for held in self.contents(*kind, object) {
                 let variable = |key: &str, value| Variable {
                     object: format!("{}, key {key}", held.display_name()),
                     sensitivity: sensitivity(*kind),

@@ -1,17 +1,14 @@
-//! Collects documents, hooks, templates and service files from the ConfigMaps and Secrets that the settings refer to.
+//! Collects the ConfigMaps and Secrets that the settings refer to.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
-use kubesup_common::settings::{
-    FilesRef, Label, ObjectKind as Kind, ObjectRef, ObjectSelector, Settings,
-};
+use kubesup_common::settings::{Label, ObjectKind as Kind, ObjectRef, ObjectSelector};
 
 use super::Store;
-use super::file_layout::{FileLayout, ObjectContent};
-use crate::config_map::{Content, Watched};
-use crate::file_keys::is_file;
+use crate::config_map::Watched;
 use crate::selected::{Objects, Selection};
-use crate::{Document, Edit, OverlayFile, Sensitivity, ServiceFile, WatchKey};
+use crate::{Edit, Object, Part, References, Sources, WatchKey};
 
 impl Store {
     pub(super) fn watched(&self, kind: Kind, name: &str) -> Option<&Watched> {
@@ -22,72 +19,93 @@ impl Store {
     }
 
     /// Returns the current ConfigMaps for a label, or `None` until a list within the limits has been read.
-    pub(super) fn selected(&self, label: &Label) -> Option<&Objects> {
+    fn selected(&self, label: &Label) -> Option<&Objects> {
         self.selected.get(label)?.current()
     }
 
-    /// Returns the content of the objects that a reference matches, in order. Adds missing objects to `problems`.
-    pub(super) fn contents<'a>(
-        &'a self,
-        kind: Kind,
-        object: &'a ObjectRef,
-        annotation: &str,
+    /// Returns the objects for these references, or `None` if some content is unknown. An object that is unread, or
+    /// required and deleted, keeps its content from `before`. Adds such objects to `problems`.
+    pub(super) fn collect(
+        &self,
+        references: &Arc<References>,
+        before: &Sources,
         problems: &mut Vec<String>,
-    ) -> Vec<ObjectContent<'a>> {
-        let namespace = self.identity.namespace.as_str();
-        let contents = |name, selected, content| ObjectContent {
-            kind: kind.name(),
-            namespace,
-            name,
-            selected,
-            content,
+    ) -> Option<Sources> {
+        let mut objects = BTreeMap::new();
+        let mut is_complete = true;
+        // Share unchanged objects, which makes later comparisons cheap.
+        let shared = |part: Part, object: Object| {
+            let known = before.objects.get(&part).filter(|known| ***known == object);
+            (part, known.cloned().unwrap_or_else(|| Arc::new(object)))
         };
-        match &object.selector {
-            ObjectSelector::Name(name) => {
-                let content = self.content(kind, object, annotation, problems);
-                let content = content.into_iter();
-                content
-                    .map(|content| contents(name, None, content))
-                    .collect()
-            }
-            ObjectSelector::Label(label) => {
-                self.check_selected(label, problems);
-                let objects = self.selected(label);
-                let objects = objects.into_iter().flatten();
-                objects
-                    .map(|(name, selected)| {
-                        let directory = selected.directory.as_deref().map_err(String::as_str);
-                        contents(name, Some((label, directory)), &selected.content)
-                    })
-                    .collect()
+        for (setting, kind, reference) in references.iter() {
+            match &reference.selector {
+                ObjectSelector::Name(name) => {
+                    let part = Part::named(kind, name);
+                    let watched = self.watched(kind, name);
+                    let present = watched.and_then(|watched| watched.present);
+                    if present == Some(false) && reference.optional {
+                        continue;
+                    }
+                    problems.extend(self.missing_object(setting, kind, name, present));
+                    let live = watched.and_then(|watched| named_object(kind, watched));
+                    let known = || before.objects.get(&part).cloned();
+                    match live.map(|live| shared(part.clone(), live).1).or_else(known) {
+                        Some(object) => drop(objects.insert(part, object)),
+                        None => {
+                            is_complete &= reference.optional && before.references.covers(&part);
+                        }
+                    }
+                }
+                ObjectSelector::Label(label) => {
+                    self.check_selected(label, problems);
+                    let part = |name: &str| Part::Selected(label.clone(), name.to_owned());
+                    let Some(live) = self.selected(label) else {
+                        is_complete &= before.references.covers(&part(""));
+                        let known = before.selected(label);
+                        objects.extend(known.map(|(name, known)| (part(name), Arc::clone(known))));
+                        continue;
+                    };
+                    objects.extend(live.iter().map(|(name, selected)| {
+                        let object = Object {
+                            content: selected.content.clone(),
+                            directory: Some(selected.directory.clone()),
+                            uid: String::new(),
+                            change_set: selected.change_set.clone(),
+                            version: selected.version.clone(),
+                        };
+                        shared(part(name), object)
+                    }));
+                }
             }
         }
+        is_complete.then(|| Sources {
+            namespace: self.identity.namespace.clone(),
+            references: Arc::clone(references),
+            objects,
+        })
     }
 
-    /// Returns the current content of a named ConfigMap or Secret. Adds a missing object to `problems`.
-    fn content(
+    /// Returns a message if a named object is unread or does not exist.
+    fn missing_object(
         &self,
+        setting: &str,
         kind: Kind,
-        object: &ObjectRef,
-        annotation: &str,
-        problems: &mut Vec<String>,
-    ) -> Option<&Content> {
-        let name = object.name()?;
+        name: &str,
+        present: Option<bool>,
+    ) -> Option<String> {
         let display_name = self.object_display_name(kind, name);
-        let watched = self.watched(kind, name);
-        match watched.and_then(|watched| watched.present) {
-            None => problems.push(self.with_watch_error(
+        match present {
+            None => Some(self.with_watch_error(
                 &watch_of(kind, name),
                 format!("{display_name} has not been read yet"),
             )),
-            Some(false) if !object.optional => problems.push(format!(
+            Some(false) => Some(format!(
                 "{display_name} does not exist; create it, or write \"{name}?\" in the annotation \
-                 kubesup.dev/{annotation} to make it optional"
+                 kubesup.dev/{setting} to make it optional"
             )),
-            Some(false) => return None,
-            Some(true) => {}
+            Some(true) => None,
         }
-        watched.and_then(|watched| watched.content.as_ref())
     }
 
     /// Reports a label watch that is unsynced or over the limits. Reports each problem once, because several settings
@@ -113,146 +131,23 @@ impl Store {
         }
     }
 
-    pub(super) fn documents(
-        &self,
-        settings: &Settings,
-        kind: Kind,
-        problems: &mut Vec<String>,
-    ) -> Vec<Document> {
-        let (objects, annotation) = match kind {
-            Kind::ConfigMap => (&settings.config, "config"),
-            Kind::Secret => (&settings.secrets, "secrets"),
+    /// Returns the `resourceVersion` of each of these objects that exists, by its name in messages.
+    pub(super) fn versions(&self, sources: &Sources) -> BTreeMap<String, String> {
+        let version = |part: &Part| {
+            let watched = match part {
+                Part::Selected(label, name) => {
+                    return Some(&self.selected(label)?.get(name)?.version);
+                }
+                Part::ConfigMap(name) => self.config_maps.get(name)?,
+                Part::Secret(name) => self.secrets.get(name)?,
+                Part::References | Part::Local => return None,
+            };
+            (watched.present == Some(true)).then_some(&watched.version)
         };
-        let contents = objects
-            .iter()
-            .flat_map(|object| self.contents(kind, object, annotation, problems));
-        let document = |contents: ObjectContent<'_>| {
-            let mut data = contents.content.clone();
-            if self.has_files(settings, kind, contents.name) {
-                // These keys are templates or service files, not configuration.
-                data.retain(|key, content| !is_file(key, content));
-            }
-            Document {
-                object: contents.display_name(),
-                sensitivity: sensitivity(kind),
-                data,
-            }
-        };
-        contents.map(document).collect()
-    }
-
-    pub(super) fn overlay(
-        &self,
-        settings: &Settings,
-        problems: &mut Vec<String>,
-        warnings: &mut Vec<String>,
-    ) -> BTreeMap<String, OverlayFile> {
-        let mut layout = FileLayout::new();
-        for (objects, annotation, top) in [
-            (&settings.hooks, "hooks", "hooks"),
-            (&settings.templates, "templates", "config"),
-        ] {
-            for object in objects {
-                for contents in self.contents(Kind::ConfigMap, object, annotation, problems) {
-                    let Some(directory) = layout.directory(&contents) else {
-                        continue;
-                    };
-                    for (key, content) in contents.content {
-                        let path = path(&[top, &object.directory, directory, key]);
-                        let file = OverlayFile {
-                            object: format!("{}, key {key}", contents.display_name()),
-                            content: content.clone(),
-                        };
-                        layout.insert(path, contents, file);
-                    }
-                }
-            }
-        }
-        layout.finish(warnings)
-    }
-
-    /// Returns the service files. If paths conflict, the later object takes precedence.
-    pub(super) fn files(
-        &self,
-        settings: &Settings,
-        problems: &mut Vec<String>,
-        warnings: &mut Vec<String>,
-    ) -> BTreeMap<String, ServiceFile> {
-        let mut layout = FileLayout::new();
-        for FilesRef { kind, object } in &settings.files {
-            for contents in self.contents(*kind, object, "files", problems) {
-                let Some(directory) = layout.directory(&contents) else {
-                    continue;
-                };
-                for (key, content) in contents.content {
-                    let file = ServiceFile {
-                        object: format!("{}, key {key}", contents.display_name()),
-                        sensitivity: sensitivity(*kind),
-                        folder: directory.to_owned(),
-                        content: content.clone(),
-                    };
-                    layout.insert(path(&[directory, key]), contents, file);
-                }
-            }
-        }
-        layout.finish(warnings)
-    }
-
-    /// Returns whether the object is also referenced as a source of hooks, templates or service files.
-    fn has_files(&self, settings: &Settings, kind: Kind, name: &str) -> bool {
-        let is_referenced = |object: &ObjectRef| match &object.selector {
-            ObjectSelector::Name(other) => other == name,
-            ObjectSelector::Label(label) => {
-                let objects = self.selected(label);
-                objects.is_some_and(|objects| objects.contains_key(name))
-            }
-        };
-        let mut templates = settings.templates.iter().chain(&settings.hooks);
-        let mut files = settings.files.iter();
-        (kind == Kind::ConfigMap && templates.any(is_referenced))
-            || files.any(|files| files.kind == kind && is_referenced(&files.object))
-    }
-
-    /// Returns the UIDs of the Secrets in use. They salt the revision hash, so that a reader of the hash cannot guess
-    /// passwords against it.
-    pub(super) fn salt(&self, settings: &Settings) -> String {
-        let secrets = references(settings).filter(|(kind, _)| *kind == Kind::Secret);
-        let watched = secrets.filter_map(|(kind, object)| self.watched(kind, object.name()?));
-        watched.map(|watched| watched.uid.as_str()).collect()
-    }
-
-    /// Returns the display name, `resourceVersion` and change set of each referenced object that exists.
-    pub(super) fn present(&self, settings: &Settings) -> Vec<(String, &str, Option<&str>)> {
-        let mut all = Vec::new();
-        for (kind, object) in references(settings) {
-            match &object.selector {
-                ObjectSelector::Name(name) => {
-                    let watched = self.watched(kind, name);
-                    let existing = watched.filter(|watched| watched.present == Some(true));
-                    all.extend(existing.map(|existing| {
-                        let display_name = self.object_display_name(kind, name);
-                        (
-                            display_name,
-                            existing.version.as_str(),
-                            existing.change_set.as_deref(),
-                        )
-                    }));
-                }
-                ObjectSelector::Label(label) => {
-                    let objects = self.selected(label);
-                    let objects = objects.into_iter().flatten();
-                    all.extend(objects.map(|(name, selected)| {
-                        let display_name = self.object_display_name(kind, name);
-                        (
-                            display_name,
-                            selected.version.as_str(),
-                            selected.change_set.as_deref(),
-                        )
-                    }));
-                }
-            }
-        }
-        all
+        let parts = sources.objects.keys();
+        parts
+            .filter_map(|part| Some((sources.name(part), version(part)?.clone())))
+            .collect()
     }
 
     /// Returns the write that produced this version of an object, such as `ConfigMap shop/demo-config`. Returns `None`
@@ -287,17 +182,17 @@ impl Store {
     }
 }
 
-/// Joins the non-empty parts into a path.
-fn path(parts: &[&str]) -> String {
-    let parts = parts.iter().filter(|part| !part.is_empty());
-    parts.copied().collect::<Vec<_>>().join("/")
-}
-
-pub(super) fn sensitivity(kind: Kind) -> Sensitivity {
-    match kind {
-        Kind::ConfigMap => Sensitivity::Public,
-        Kind::Secret => Sensitivity::Secret,
-    }
+fn named_object(kind: Kind, watched: &Watched) -> Option<Object> {
+    Some(Object {
+        content: watched.content.clone()?,
+        directory: None,
+        uid: match kind {
+            Kind::Secret => watched.uid.clone(),
+            Kind::ConfigMap => String::new(),
+        },
+        change_set: watched.change_set.clone(),
+        version: watched.version.clone(),
+    })
 }
 
 pub(super) fn watch(kind: Kind, object: &ObjectRef) -> WatchKey {
@@ -315,23 +210,4 @@ fn watch_of(kind: Kind, name: &str) -> WatchKey {
         Kind::ConfigMap => WatchKey::ConfigMap { name },
         Kind::Secret => WatchKey::Secret { name },
     }
-}
-
-/// Returns all object references in the settings.
-pub(super) fn references(settings: &Settings) -> impl Iterator<Item = (Kind, &ObjectRef)> {
-    let config_maps = settings
-        .config
-        .iter()
-        .chain(&settings.hooks)
-        .chain(&settings.templates);
-    config_maps
-        .map(|object| (Kind::ConfigMap, object))
-        .chain(settings.secrets.iter().map(|object| (Kind::Secret, object)))
-        .chain(
-            settings
-                .files
-                .iter()
-                .map(|files| (files.kind, &files.object)),
-        )
-        .chain(settings.env.iter().map(|env| (env.kind, &env.object)))
 }

@@ -2,17 +2,13 @@
 //!
 //! The cached state is used until all watches have synced, or is replaced piecemeal once partial updates are allowed.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use k8s_openapi::api::core::v1::Pod;
-use kubesup_common::settings::Settings;
 
 use super::{PodState, Store};
 use crate::pod::CONTAINER_VARIABLE;
-use crate::{
-    BoundGroup, CachedState, Change, ClusterState, Delta, Election, LocalPod, WatchKey, members,
-};
+use crate::{CachedState, Change, ClusterState, Delta, Election, LocalPod, Part, WatchKey};
 
 /// Metadata for a state that was restored from the cache.
 #[derive(Debug)]
@@ -67,8 +63,8 @@ impl Store {
         }
     }
 
-    /// Restores the cached state, unless this Pod is deleted, is invalid or has no IP address. Live data replaces the
-    /// cached state when all watches have synced.
+    /// Restores the cached state, unless this Pod is deleted, is invalid or has no IP address, or a cached Secret was
+    /// deleted. Live data replaces the cached state when all watches have synced.
     pub fn restore(&mut self, cached: &CachedState) {
         match self.pod {
             PodState::Unknown => {
@@ -81,9 +77,14 @@ impl Store {
         let PodState::Present(present) = &self.pod else {
             return;
         };
-        if present.own.ip.is_empty() {
+        let objects = &cached.cluster_state.inputs.sources.objects;
+        let is_revoked = self.secrets.iter().any(|(name, watched)| {
+            watched.present == Some(false) && objects.contains_key(&Part::Secret(name.clone()))
+        });
+        if present.own.ip.is_empty() || is_revoked {
             return;
         }
+        self.gathered.take();
         self.state = Some(Arc::new(ClusterState {
             pod: LocalPod::clone(&present.own),
             // The current leader is unknown.
@@ -105,39 +106,5 @@ impl Store {
         if let Some(restored) = &mut self.restored {
             restored.allow_partial = true;
         }
-    }
-
-    /// Returns the last complete or restored inputs with the cluster state observed since then.
-    /// Returns `None` if there are no such inputs, or if restored state cannot be updated in parts yet.
-    pub(super) fn merge_with_cached(
-        &self,
-        settings: &Settings,
-        own: &LocalPod,
-        binds: &BTreeMap<String, BoundGroup>,
-    ) -> Option<ClusterState> {
-        if self
-            .restored
-            .as_ref()
-            .is_some_and(|restored| !restored.allow_partial)
-        {
-            return None;
-        }
-        let cached = self.state.as_ref()?;
-        let slices = settings.service.as_ref();
-        let slices = slices.and_then(|service| self.slices.get(service));
-        let known = |(name, group): (&String, &BoundGroup)| {
-            let cached = cached.binds.get(name).filter(|_| group.unread.is_some());
-            (name.clone(), cached.unwrap_or(group).clone())
-        };
-        Some(ClusterState {
-            pod: own.clone(),
-            members: match slices {
-                Some(slices) => Arc::new(members::join(slices.values(), own)),
-                None => Arc::clone(&cached.members),
-            },
-            inputs: Arc::clone(&cached.inputs),
-            binds: binds.iter().map(known).collect(),
-            election: Election::default(),
-        })
     }
 }

@@ -1,19 +1,68 @@
 //! Starts the `check` hook with the staged files instead of the current files.
 
 use std::ffi::OsString;
+use std::time::Duration;
 
 use kubesup_common::Hook;
+use kubesup_common::signal::KILL;
 use kubesup_lifecycle::Event;
 use kubesup_os::process::{Forwarding, GroupRole, OutputMode, ProcessSpec, Stdin};
 use kubesup_service::Write;
+use tokio_util::sync::CancellationToken;
+use tracing::warn;
 
 use super::command::{format, log_access, secrets};
-use super::{Jobs, NOT_FOUND, SpawnContext, not_started};
+use super::{Jobs, KILLED, NOT_FOUND, SpawnContext, not_started};
 
 /// The environment variable that contains the path of the staged files.
 const STAGED: &str = "KUBESUP_STAGED";
 
+/// How long kubesup waits for a killed `check` hook to exit.
+///
+/// Rationale: only a process that is blocked in the kernel, for example on a volume, survives `SIGKILL` this long.
+/// At the limit: kubesup abandons the process and continues with the next check.
+const KILL_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The maximum number of abandoned `check` hooks.
+///
+/// Rationale: each retry on an unresponsive volume leaves another process behind.
+/// At the limit: kubesup rejects changes that need a check, until one of the processes exits.
+const MAX_ABANDONED: usize = 8;
+
+/// Completes if the job is a `check` hook that `SIGKILL` has not ended in time.
+pub(super) async fn abandoned(job: Hook, killed: CancellationToken) {
+    if job != Hook::Check {
+        return std::future::pending().await;
+    }
+    killed.cancelled().await;
+    tokio::time::sleep(KILL_TIMEOUT).await;
+}
+
 impl Jobs {
+    /// Stops waiting for a killed `check` hook, and returns its exit event.
+    pub(super) fn abandon_check(&mut self, pid: i32) -> Event {
+        warn!(
+            pid,
+            "the check hook is still running after SIGKILL, continuing without waiting"
+        );
+        self.children.retain(|child| child.pid != pid);
+        self.abandoned_checks.push(pid);
+        not_started(Hook::Check, KILLED, Vec::new())
+    }
+
+    /// Returns an error if too many abandoned `check` hooks are still running.
+    pub(crate) fn check_limit_error(&mut self) -> Option<String> {
+        let processes = &self.processes;
+        self.abandoned_checks
+            .retain(|pid| processes.signal(*pid, KILL));
+        (self.abandoned_checks.len() >= MAX_ABANDONED).then(|| {
+            format!(
+                "cannot run the check hook: {MAX_ABANDONED} earlier checks are still running after SIGKILL; check \
+                 the volumes that the hook reads"
+            )
+        })
+    }
+
     /// Starts the `check` hook of a staged revision and returns the resulting event.
     pub(crate) fn start_check(&mut self, write: &Write, context: Option<&SpawnContext>) -> Event {
         match self.check_command(write, context) {

@@ -114,7 +114,7 @@ fn restart_requires_consecutive_failures_and_setting() {
     }
     let mut ignoring = Harness::new(checked(OnHealthFailure::Ignore));
     ignoring.rendered(&[RUN]);
-    for _ in 0..10 {
+    for _ in 0..20 {
         assert_eq!(ignoring.ended(Hook::HealthCheck, 2), [""; 0]);
         assert_eq!(ignoring.next(), ["start health-check"]);
     }

@@ -61,6 +61,7 @@ pub(super) fn context_with(binds: std::collections::BTreeMap<String, BoundGroup>
             annotations: [("note".to_owned(), "text".to_owned())].into(),
             container: Container {
                 name: "main".to_owned(),
+                is_task: false,
                 ports: [("sql".to_owned(), 5432)].into(),
                 resources: Resources {
                     limits: Quantities {

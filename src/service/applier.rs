@@ -1,0 +1,395 @@
+//! Makes the files on disk match the selected revision and the cluster state, and validates candidates.
+//!
+//! One job runs at a time, through `Rendering -> Checking -> Writing`. A job that does not reach the disk leaves the
+//! files unchanged.
+
+mod check_hook;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use kubesup_common::Hook;
+use kubesup_common::backoff::exponential;
+use kubesup_lifecycle::{Command, Event};
+use kubesup_render::package::redaction::Secrets;
+use kubesup_render::revision::RenderedConfig;
+use kubesup_state::ClusterState;
+
+use crate::request::{Purpose, Request};
+use crate::revisions::{Candidate, Revision};
+use crate::snapshot::RevisionInfo;
+use crate::{Output, Write};
+
+/// The timeout for rendering one revision.
+///
+/// Rationale: the render budgets allow about two seconds of work on one busy core, so only a starved CPU reaches this
+/// timeout.
+/// At the limit: kubesup rejects the change, keeps the current configuration and retries later.
+pub(crate) const RENDER_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The initial backoff after a failed `check` hook, a failed write or a render timeout.
+///
+/// Rationale: the cause can be temporary, such as a DNS outage or a full disk.
+const INITIAL_BACKOFF: Duration = Duration::from_secs(5);
+
+/// The maximum backoff after a failed `check` hook, a failed write or a render timeout.
+///
+/// Rationale: kubesup should notice soon when the cause is fixed.
+/// At the limit: kubesup retries at this interval.
+const MAX_BACKOFF: Duration = Duration::from_secs(60);
+
+/// The minimum time that a `check` hook can run while other work is waiting. The time grows to twice the duration of
+/// the last successful check.
+///
+/// Rationale: a hook that hangs on an edit must not delay endpoint updates, but frequent updates must not interrupt
+/// every check.
+/// At the limit: kubesup kills the hook, does the other work, and then runs the hook again.
+const MIN_CHECK_SLICE: Duration = Duration::from_secs(1);
+
+/// How long the first `check` hook can run while other work is waiting.
+///
+/// Rationale: the normal duration is still unknown, and an interruption can start the program with a cached revision.
+/// At the limit: kubesup kills the hook, does the other work, and then runs the hook again.
+const FIRST_CHECK_SLICE: Duration = Duration::from_secs(5);
+
+/// One attempt to bring a revision and a cluster state to the disk.
+#[derive(Debug, Clone)]
+pub(crate) struct Job {
+    pub(crate) purpose: Purpose,
+    /// The changes that the job validates. `None` if the revision is already selected.
+    pub(crate) candidate: Option<Candidate>,
+    pub(crate) revision: Revision,
+    pub(crate) info: RevisionInfo,
+    /// The cluster state, with the inputs of the revision.
+    pub(crate) cluster_state: Arc<ClusterState>,
+    /// Whether the templates read the leaders of bound groups, if known.
+    pub(crate) reads_leaders: Option<bool>,
+    /// When the job began, relative to the start of kubesup.
+    pub(crate) since: Duration,
+}
+
+impl Job {
+    /// Returns whether both jobs render the same files.
+    fn is_same(&self, revision: &Revision, cluster_state: &ClusterState) -> bool {
+        self.revision.has_same_content(revision)
+            && self.cluster_state.has_same_cluster_state(cluster_state)
+    }
+}
+
+#[derive(Debug, Default)]
+enum Work {
+    #[default]
+    Idle,
+    /// The job is `None` if it was canceled, and the render thread has not responded yet.
+    Rendering(Option<Job>),
+    /// The time is `None` until a previous, killed hook has exited.
+    Checking(Job, Write, Option<Duration>),
+    Writing(Job, Arc<RenderedConfig>),
+}
+
+/// The last job for the selected revision, which did not reach the disk.
+#[derive(Debug)]
+struct FailedRefresh {
+    job: Job,
+    errors: Vec<String>,
+    retry_at: Option<Duration>,
+    failures: u32,
+}
+
+/// The state of the render, check and write pipeline.
+#[derive(Debug, Default)]
+pub(crate) struct Applier {
+    work: Work,
+    /// The last job that reached the disk.
+    written: Option<Job>,
+    failed: Option<FailedRefresh>,
+    /// Whether the selected revision must be rendered again, even if nothing has changed.
+    is_invalidated: bool,
+    /// Whether the last job was a candidate that did not reach the disk. The selected revision then has priority.
+    has_candidate_failed: bool,
+    /// Whether a killed hook has not exited yet.
+    has_killed_hook: bool,
+    /// How long a `check` hook is expected to run, once known.
+    check_duration: Option<Duration>,
+    /// When to look for the next job.
+    due: Option<Duration>,
+}
+
+/// Returns the backoff after this many earlier failures.
+pub(crate) fn backoff(failures: u32) -> Duration {
+    exponential(INITIAL_BACKOFF, failures, MAX_BACKOFF)
+}
+
+impl Applier {
+    /// Returns the job whose files are on disk.
+    pub(crate) fn written(&self) -> Option<&Job> {
+        self.written.as_ref()
+    }
+
+    /// Returns the job whose files are being written.
+    pub(crate) fn writing(&self) -> Option<&Job> {
+        match &self.work {
+            Work::Writing(job, _) => Some(job),
+            _ => None,
+        }
+    }
+
+    /// Returns the job that is waiting for the `check` hook.
+    pub(crate) fn checking(&self) -> Option<&Job> {
+        match &self.work {
+            Work::Checking(job, ..) => Some(job),
+            _ => None,
+        }
+    }
+
+    /// Returns whether a render or a write is running. Neither can be interrupted immediately.
+    pub(crate) fn is_busy(&self) -> bool {
+        matches!(self.work, Work::Rendering(_) | Work::Writing(..))
+    }
+
+    /// Returns whether no job is running or due.
+    pub(crate) fn is_settled(&self, now: Duration) -> bool {
+        matches!(self.work, Work::Idle) && self.due.is_none_or(|due| due > now)
+    }
+
+    /// Returns why the selected revision and the cluster state are not on disk.
+    pub(crate) fn errors(&self) -> &[String] {
+        self.failed.as_ref().map_or(&[], |failed| &failed.errors)
+    }
+
+    /// Returns how often this job has failed before.
+    pub(crate) fn failures(&self, job: &Job) -> u32 {
+        match &job.candidate {
+            Some(candidate) => candidate.rejections,
+            None => self.failed.as_ref().map_or(0, |failed| failed.failures),
+        }
+    }
+
+    /// Returns whether the selected revision goes before the next candidate.
+    pub(crate) fn has_candidate_failed(&self) -> bool {
+        self.has_candidate_failed
+    }
+
+    /// Returns whether rendering this revision and this cluster state can change the disk.
+    pub(crate) fn is_stale(
+        &self,
+        revision: &Revision,
+        state: &ClusterState,
+        now: Duration,
+    ) -> bool {
+        let is_same = |job: &Job| job.is_same(revision, state);
+        self.is_invalidated
+            || match &self.failed {
+                Some(failed) => {
+                    !is_same(&failed.job) || failed.retry_at.is_some_and(|at| at <= now)
+                }
+                None => !self.written.as_ref().is_some_and(is_same),
+            }
+    }
+
+    /// Returns whether the last attempt to write this revision has ended, whether or not it succeeded.
+    pub(crate) fn has_attempted(&self, revision: &Revision) -> bool {
+        let failed = self.failed.as_ref().map(|failed| &failed.job);
+        let mut jobs = self.written.iter().chain(failed);
+        jobs.any(|job| job.revision.has_same_content(revision))
+    }
+
+    /// Requests another render of the selected revision.
+    pub(crate) fn invalidate(&mut self) {
+        self.is_invalidated = true;
+    }
+
+    /// Records that a candidate's write failed after it had replaced some files, which the selected revision must repair.
+    pub(crate) fn torn(&mut self, job: &Job) {
+        self.is_invalidated |= job.candidate.is_some();
+    }
+
+    /// Looks for the next job as soon as possible.
+    pub(crate) fn wake(&mut self) {
+        self.due = Some(Duration::ZERO);
+    }
+
+    /// Records that no job is due before `at`, except for a retry of the selected revision.
+    pub(crate) fn sleep(&mut self, at: Option<Duration>, now: Duration) {
+        let retry_at = self.failed.as_ref().and_then(|failed| failed.retry_at);
+        self.due = at.into_iter().chain(retry_at.filter(|at| *at > now)).min();
+    }
+
+    /// Returns when to look for the next job.
+    pub(crate) fn due(&self) -> Option<Duration> {
+        self.due.filter(|_| !self.is_busy())
+    }
+
+    /// Starts a job. The applier must be idle.
+    pub(crate) fn render(&mut self, job: Job, request: Request, outputs: &mut Vec<Output>) {
+        outputs.push(Output::Render(Box::new(request)));
+        self.is_invalidated &= job.candidate.is_some();
+        self.work = Work::Rendering(Some(job));
+        self.wake();
+    }
+
+    /// Ends the render, and returns its job unless the job was canceled.
+    pub(crate) fn rendered(&mut self) -> Option<Job> {
+        match std::mem::take(&mut self.work) {
+            Work::Rendering(job) => job,
+            other => {
+                self.work = other;
+                None
+            }
+        }
+    }
+
+    /// Returns when the running render times out.
+    pub(crate) fn render_deadline(&self) -> Option<Duration> {
+        match &self.work {
+            Work::Rendering(Some(job)) => Some(job.since + RENDER_TIMEOUT),
+            _ => None,
+        }
+    }
+
+    /// Cancels a render or a check, and returns its job. A write cannot be canceled.
+    pub(crate) fn cancel(&mut self, now: Duration, outputs: &mut Vec<Output>) -> Option<Job> {
+        if let Work::Rendering(job) = &mut self.work {
+            outputs.extend(job.as_ref().map(|_| Output::CancelRender));
+            return job.take();
+        }
+        let (mut job, _, since) = self.take_check()?;
+        self.wake();
+        if let Some(since) = since {
+            self.has_killed_hook = true;
+            outputs.push(Output::Run(Command::Kill(Hook::Check)));
+            let duration = now.saturating_sub(since);
+            if let Some(candidate) = &mut job.candidate {
+                candidate.checked_for += duration;
+            }
+            if job.candidate.is_none() || self.written.is_none() {
+                // No other files can serve the program, so the next check must get more time.
+                self.check_duration = self.check_duration.max(Some(duration));
+            }
+        }
+        Some(job)
+    }
+
+    fn take_check(&mut self) -> Option<(Job, Write, Option<Duration>)> {
+        match std::mem::take(&mut self.work) {
+            Work::Checking(job, write, since) => Some((job, write, since)),
+            other => {
+                self.work = other;
+                None
+            }
+        }
+    }
+
+    /// Queues a rendered job for the `check` hook.
+    pub(crate) fn check(&mut self, job: Job, write: Write) {
+        self.work = Work::Checking(job, write, None);
+    }
+
+    /// Returns the files to check if the hook can start now.
+    pub(crate) fn start_check(&mut self, now: Duration) -> Option<Write> {
+        match &mut self.work {
+            Work::Checking(_, write, since @ None) if !self.has_killed_hook => {
+                *since = Some(now);
+                Some(write.clone())
+            }
+            _ => None,
+        }
+    }
+
+    /// Returns when other work can interrupt the check.
+    pub(crate) fn check_slice_end(&self, now: Duration) -> Duration {
+        let since = match self.work {
+            Work::Checking(_, _, Some(since)) => since,
+            _ => now,
+        };
+        let slice = self
+            .check_duration
+            .map(|normal| MIN_CHECK_SLICE.max(normal * 2));
+        since + slice.unwrap_or(FIRST_CHECK_SLICE)
+    }
+
+    /// Returns when the `check` hook times out. Interrupted runs for the same candidate count toward the timeout.
+    pub(crate) fn check_deadline(&self) -> Option<Duration> {
+        let (Work::Checking(job, write, Some(since)), false) = (&self.work, self.has_killed_hook)
+        else {
+            return None;
+        };
+        let used = job.candidate.as_ref().map(|it| it.checked_for);
+        Some(
+            *since
+                + write
+                    .settings
+                    .check_timeout
+                    .saturating_sub(used.unwrap_or_default()),
+        )
+    }
+
+    /// Kills the hook after its timeout. The job fails when the exit is reported.
+    pub(crate) fn time_out_check(&mut self, outputs: &mut Vec<Output>) {
+        self.has_killed_hook = true;
+        outputs.push(Output::Run(Command::Kill(Hook::Check)));
+    }
+
+    /// Ends the check, and returns its job and its errors. Returns `None` if the job was canceled. `secrets` contains
+    /// the current Secret values, which the hook can also read.
+    pub(crate) fn checked(
+        &mut self,
+        ended: Result<Event, Vec<String>>,
+        secrets: &Secrets,
+        now: Duration,
+    ) -> Option<(Job, Write, Vec<String>)> {
+        let has_timed_out = std::mem::take(&mut self.has_killed_hook);
+        let Work::Checking(_, _, Some(since)) = self.work else {
+            return None;
+        };
+        let (job, write, _) = self.take_check()?;
+        let errors = match ended {
+            Ok(event) => Vec::from_iter(check_hook::error(&write, &event, has_timed_out, secrets)),
+            Err(errors) => errors,
+        };
+        if errors.is_empty() {
+            self.check_duration = Some(now.saturating_sub(since));
+        }
+        self.wake();
+        Some((job, write, errors))
+    }
+
+    /// Starts writing a job's files.
+    pub(crate) fn write(&mut self, job: Job, write: Write, outputs: &mut Vec<Output>) {
+        self.work = Work::Writing(job, Arc::clone(&write.revision));
+        outputs.push(Output::Write(write));
+    }
+
+    /// Ends the write, and returns its job and its files.
+    pub(crate) fn wrote(&mut self) -> Option<(Job, Arc<RenderedConfig>)> {
+        self.writing()?;
+        match std::mem::take(&mut self.work) {
+            Work::Writing(job, rendered) => Some((job, rendered)),
+            _ => None,
+        }
+    }
+
+    /// Records that a job's files are on disk.
+    pub(crate) fn succeeded(&mut self, job: Job) {
+        (self.written, self.failed) = (Some(job), None);
+        self.has_candidate_failed = false;
+    }
+
+    /// Records that a job did not reach the disk. `retry_at` is `None` if only a change can help.
+    pub(crate) fn failed(&mut self, job: &Job, errors: &[String], retry_at: Option<Duration>) {
+        self.has_candidate_failed = job.candidate.is_some();
+        if job.candidate.is_none() {
+            self.failed = Some(FailedRefresh {
+                failures: self.failures(job) + u32::from(!errors.is_empty()),
+                job: job.clone(),
+                errors: if errors.is_empty() {
+                    self.errors()
+                } else {
+                    errors
+                }
+                .to_vec(),
+                retry_at,
+            });
+        }
+    }
+}

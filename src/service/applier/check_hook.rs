@@ -1,0 +1,62 @@
+//! Describes the failure of the `check` hook.
+
+use kubesup_common::printable;
+use kubesup_lifecycle::Event;
+use kubesup_render::package::redaction::Secrets;
+
+use crate::Write;
+
+/// The number of bytes of `check` hook output in a rejection message.
+///
+/// Rationale: enough for an error, its location and a summary on one line.
+/// At the limit: earlier lines appear only in `logs/check.stdout.log` and `logs/check.stderr.log`.
+const MAX_OUTPUT_BYTES: usize = 700;
+
+/// Returns the reason for a rejection, or `None` if the hook succeeded.
+pub(super) fn error(
+    write: &Write,
+    ended: &Event,
+    has_timed_out: bool,
+    known: &Secrets,
+) -> Option<String> {
+    let Event::Ended {
+        code,
+        output,
+        cause,
+        ..
+    } = ended
+    else {
+        return None;
+    };
+    let outcome = match has_timed_out.then_some(write.settings.check_timeout) {
+        Some(time) => format!("timed out after {time:?} and was killed"),
+        None if *code == 0 => return None,
+        None if cause.signal.is_some() => cause.with_code(*code),
+        None => format!("exited with status {code}"),
+    };
+    let hook_output = shown_output(write, output, known);
+    let colon = if hook_output.is_empty() { "" } else { ": " };
+    Some(format!("the check hook {outcome}{colon}{hook_output}"))
+}
+
+/// Returns the tail of the hook's output as one line, with staging paths made relative to the service directory.
+fn shown_output(write: &Write, output: &[String], known: &Secrets) -> String {
+    let staged = format!("{}/", write.paths.staged().svc.display());
+    let mut secrets = write.secrets();
+    secrets.join(known);
+    let lines = output.iter().rev().map(String::as_str);
+    let lines = secrets.scrub(lines.filter(|line| !line.trim().is_empty()));
+    let mut message = String::new();
+    for line in lines {
+        let line = line.replace(&staged, "");
+        let line = printable::line(line.trim());
+        if message.is_empty() {
+            message = line.into_owned();
+        } else if message.len() + line.len() > MAX_OUTPUT_BYTES {
+            break;
+        } else {
+            message = format!("{line} | {message}");
+        }
+    }
+    message
+}

@@ -1,0 +1,156 @@
+//! Assembles documents, hooks, templates, service files and variables from ConfigMaps and Secrets.
+
+use std::collections::BTreeMap;
+
+use kubesup_common::settings::{FilesRef, ObjectKind as Kind, ObjectRef, ObjectSelector};
+
+use super::file_layout::{FileLayout, ObjectContent};
+use crate::file_keys::is_file;
+use crate::{Document, Inputs, Object, OverlayFile, Part, Sensitivity, ServiceFile, Sources};
+
+impl From<Sources> for Inputs {
+    fn from(sources: Sources) -> Inputs {
+        let mut warnings = Vec::new();
+        let mut config = sources.documents(Kind::ConfigMap, &sources.references.config);
+        config.extend(sources.documents(Kind::Secret, &sources.references.secrets));
+        let overlay = sources.overlay(&mut warnings);
+        let files = sources.files(&mut warnings);
+        let env = sources.env(&mut warnings);
+        // The UIDs of the Secrets prevent a reader of the hash from guessing passwords against it.
+        let salt: String = sources.objects.values().map(|one| &*one.uid).collect();
+        Inputs {
+            sources,
+            warnings,
+            ..Inputs::new(config, overlay, files, env, &salt)
+        }
+    }
+}
+
+impl Sources {
+    /// Returns the content of the objects that a reference matches, in order.
+    pub(super) fn contents<'a>(
+        &'a self,
+        kind: Kind,
+        reference: &'a ObjectRef,
+    ) -> Vec<ObjectContent<'a>> {
+        let contents = |name, object: &'a Object| ObjectContent {
+            kind: kind.name(),
+            namespace: &self.namespace,
+            name,
+            selected: reference.label().zip(
+                (object.directory.as_ref()).map(|found| found.as_deref().map_err(String::as_str)),
+            ),
+            content: &object.content,
+        };
+        match &reference.selector {
+            ObjectSelector::Name(name) => {
+                let object = self.objects.get(&Part::named(kind, name)).into_iter();
+                object.map(|object| contents(name, object)).collect()
+            }
+            ObjectSelector::Label(label) => {
+                let objects = self.selected(label);
+                objects
+                    .map(|(name, object)| contents(name, object))
+                    .collect()
+            }
+        }
+    }
+
+    fn documents(&self, kind: Kind, references: &[ObjectRef]) -> Vec<Document> {
+        let contents = references
+            .iter()
+            .flat_map(|object| self.contents(kind, object));
+        let document = |contents: ObjectContent<'_>| {
+            let mut data = contents.content.clone();
+            if self.has_files(kind, contents.name) {
+                // These keys are templates or service files, not configuration.
+                data.retain(|key, content| !is_file(key, content));
+            }
+            Document {
+                object: contents.display_name(),
+                sensitivity: sensitivity(kind),
+                data,
+            }
+        };
+        contents.map(document).collect()
+    }
+
+    fn overlay(&self, warnings: &mut Vec<String>) -> BTreeMap<String, OverlayFile> {
+        let mut layout = FileLayout::new();
+        for (objects, top) in [
+            (&self.references.hooks, "hooks"),
+            (&self.references.templates, "config"),
+        ] {
+            for object in objects {
+                for contents in self.contents(Kind::ConfigMap, object) {
+                    let Some(directory) = layout.directory(&contents) else {
+                        continue;
+                    };
+                    for (key, content) in contents.content {
+                        let path = path(&[top, &object.directory, directory, key]);
+                        let file = OverlayFile {
+                            object: format!("{}, key {key}", contents.display_name()),
+                            content: content.clone(),
+                        };
+                        layout.insert(path, contents, file);
+                    }
+                }
+            }
+        }
+        layout.finish(warnings)
+    }
+
+    /// Returns the service files. If paths conflict, the later object takes precedence.
+    fn files(&self, warnings: &mut Vec<String>) -> BTreeMap<String, ServiceFile> {
+        let mut layout = FileLayout::new();
+        for FilesRef { kind, object } in &self.references.files {
+            for contents in self.contents(*kind, object) {
+                let Some(directory) = layout.directory(&contents) else {
+                    continue;
+                };
+                for (key, content) in contents.content {
+                    let file = ServiceFile {
+                        object: format!("{}, key {key}", contents.display_name()),
+                        sensitivity: sensitivity(*kind),
+                        folder: directory.to_owned(),
+                        content: content.clone(),
+                    };
+                    layout.insert(path(&[directory, key]), contents, file);
+                }
+            }
+        }
+        layout.finish(warnings)
+    }
+
+    /// Returns whether the object is also referenced as a source of hooks, templates or service files.
+    fn has_files(&self, kind: Kind, name: &str) -> bool {
+        let is_referenced = |object: &ObjectRef| match &object.selector {
+            ObjectSelector::Name(other) => other == name,
+            ObjectSelector::Label(label) => {
+                let part = Part::Selected(label.clone(), name.to_owned());
+                self.objects.contains_key(&part)
+            }
+        };
+        let mut templates = self
+            .references
+            .templates
+            .iter()
+            .chain(&self.references.hooks);
+        let mut files = self.references.files.iter();
+        (kind == Kind::ConfigMap && templates.any(is_referenced))
+            || files.any(|files| files.kind == kind && is_referenced(&files.object))
+    }
+}
+
+/// Joins the non-empty parts into a path.
+fn path(parts: &[&str]) -> String {
+    let parts = parts.iter().filter(|part| !part.is_empty());
+    parts.copied().collect::<Vec<_>>().join("/")
+}
+
+pub(super) fn sensitivity(kind: Kind) -> Sensitivity {
+    match kind {
+        Kind::ConfigMap => Sensitivity::Public,
+        Kind::Secret => Sensitivity::Secret,
+    }
+}
