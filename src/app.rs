@@ -144,6 +144,10 @@ pub async fn run(
         environment: variables.clone(),
         ..PackageSource::default()
     };
+    let mut input_paths = [source.paths(), package.directories()].concat();
+    input_paths.extend(arguments.kubeconfig);
+    let settings_file = settings_path(arguments.settings_file, &process_env);
+    input_paths.extend(settings_file.map(|path| directory.clone().unwrap_or_default().join(path)));
     let is_cluster = source.is_cluster();
     let watch_start = if settings.once {
         WatchStart::Deferred
@@ -184,6 +188,7 @@ pub async fn run(
             signals,
             environment,
             directory,
+            input_paths,
             shutdown: tasks.shutdown.clone(),
         },
     );
@@ -200,6 +205,12 @@ fn nonce() -> String {
 /// Rationale: a file with every setting and comments is about 10 KiB, but a pipe or device can be endless.
 /// At the limit: kubesup reports an error and does not start.
 const MAX_SETTINGS_FILE_BYTES: u64 = 1024 * 1024;
+
+/// Returns the path of the settings file from the flag or the environment.
+fn settings_path(flag: Option<PathBuf>, process_env: &ProcessEnv) -> Option<PathBuf> {
+    let variable = process_env.environment.get("KUBESUP_CONFIG");
+    flag.or_else(|| variable.map(PathBuf::from))
+}
 
 /// Reads a settings file, and returns its values and errors.
 pub(crate) fn settings_file(path: &Path) -> (Layer, Vec<Problem>) {
@@ -231,12 +242,7 @@ pub(crate) fn layers(
     let mut problems = Vec::new();
     let mut below_pod = vec![load::defaults()];
     below_pod.extend(local);
-    let file = arguments.settings_file.clone().or_else(|| {
-        process_env
-            .environment
-            .get("KUBESUP_CONFIG")
-            .map(PathBuf::from)
-    });
+    let file = settings_path(arguments.settings_file.clone(), process_env);
     if let Some((layer, errors)) = file.map(|path| settings_file(&path)) {
         below_pod.push(layer);
         problems.extend(errors);

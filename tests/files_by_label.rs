@@ -26,12 +26,14 @@ fn dashboard(number: usize, title: &str) -> Value {
     })
 }
 
-/// Returns the relative paths of all files under a directory.
+/// Returns the relative paths of all files under a directory, except kubesup's internal entries.
 fn files_under(dir: &Path) -> BTreeSet<String> {
     let entries = fs::read_dir(dir).expect("a directory").flatten();
     let paths = entries.flat_map(|entry| {
         let name = entry.file_name().into_string().expect("a name");
-        if entry.path().is_dir() {
+        if name.starts_with("..") {
+            Vec::new()
+        } else if entry.path().is_dir() {
             let inside = files_under(&entry.path()).into_iter();
             inside.map(|path| format!("{name}/{path}")).collect()
         } else {
@@ -223,4 +225,76 @@ fn local_manifests_update_files_and_report_conflicts() {
     wait_files(&kubesup, "all files are removed", BTreeSet::is_empty);
     let checked = command(&["check", "-f", &path], &[]);
     assert!(checked.stdout.contains("label-unmatched"), "{checked:?}");
+}
+
+#[test]
+fn many_directories_need_few_descriptors() {
+    let (package, dir) = (demo_package(), TestDir::new());
+    let names = (0..200).map(|number| format!("d{number}"));
+    let objects: Vec<Value> = names.map(|name| object(&name, &name, "a")).collect();
+    manifests(&dir, &objects);
+    let kubesup = Kubesup::builder()
+        .under(&["prlimit", "--nofile=100"])
+        .manifests(dir.path())
+        .package(package.path())
+        .start();
+    kubesup.wait_ready();
+    assert_eq!(files_under(&kubesup.file("files")).len(), 200);
+}
+
+#[test]
+fn keys_and_directories_cannot_use_internal_names() {
+    let (package, dir) = (demo_package(), TestDir::new());
+    manifests(&dir, &[]);
+    let kubesup = Kubesup::builder()
+        .manifests(dir.path())
+        .package(package.path())
+        .start();
+    kubesup.wait_ready();
+    // These keys sort first. If they were the temporary names of later files, they would replace those files.
+    let mut hostile = object("hostile", "", "other");
+    for number in 100..200 {
+        hostile["data"][format!(".kubesup-{}-{number}.tmp", kubesup.pid())] = json!("hostile");
+    }
+    let mut objects = vec![hostile, object("trusted", "", "ca.crt")];
+    objects.extend(
+        ["..data", "..1", "..2"].map(|name| object(&format!("d{}", &name[2..]), name, "ca.crt")),
+    );
+    manifests(&dir, &objects);
+    let has_other = |files: &BTreeSet<String>| files.contains("other");
+    wait_files(&kubesup, "the files are written", has_other);
+    assert_eq!(kubesup.read("files/ca.crt"), "trusted");
+    assert_eq!(files_under(&kubesup.file("files")).len(), 102);
+}
+
+#[test]
+fn linked_folder_survives_deletion_of_last_config_map() {
+    let (package, dir, etc) = (demo_package(), TestDir::new(), TestDir::new());
+    let path = etc.path().join("team");
+    let start = || {
+        let kubesup = Kubesup::builder()
+            .manifests(dir.path())
+            .package(package.path())
+            .flag("--link", &format!("files/team={}", path.display()))
+            .flag("--link-replace", "true")
+            .start();
+        kubesup.wait_ready();
+        kubesup
+    };
+    let count = || fs::read_dir(&path).map(Iterator::count).ok();
+    manifests(&dir, &[object("a", "team", "a.json")]);
+    let kubesup = start();
+    assert_eq!(fs::read(path.join("a.json")).expect("a file"), b"a");
+    manifests(&dir, &[]);
+    wait_until("the directory is empty", count, |count| *count == Some(0));
+    drop(kubesup);
+
+    let _kubesup = start();
+    assert_eq!(count(), Some(0));
+    // A key can take the place of the empty directory.
+    manifests(&dir, &[object("a", "", "team")]);
+    let read = || fs::read_to_string(&path).ok();
+    wait_until("the target is a file", read, |text| {
+        text.as_deref() == Some("a")
+    });
 }

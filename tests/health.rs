@@ -63,3 +63,20 @@ fn consecutive_failures_restart_program_when_configured() {
     kubesup.wait_printed("up\nup\n");
     kubesup.wait_ready();
 }
+
+#[test]
+fn foreign_log_text_is_replaced_and_never_served() {
+    let dir = TestDir::new();
+    let kubesup = with_health_check(&dir, r#"exec:["/bin/true"]"#).start();
+    kubesup.wait_ready();
+    let log = kubesup.file("logs/health-check.stdout.log");
+    let read = || std::fs::read_to_string(&log).ok();
+    let is_empty = |text: &Option<String>| text.as_deref() == Some("");
+    wait_until("the log exists", read, is_empty);
+    std::fs::write(&log, "foreign").expect("a log");
+    let health = kubesup.get("/services/demo/default/health").1;
+    assert!(!health.contains("foreign"), "{health}");
+    wait_until("the log is emptied", read, is_empty);
+    std::fs::remove_file(&log).expect("a log");
+    wait_until("the log is recreated", read, is_empty);
+}

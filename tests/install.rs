@@ -129,4 +129,10 @@ fn unprivileged_user_installs_into_world_writable_directory() {
             .uid(),
         65534
     );
+    // After a node reboot, the init container finds the directory as `kubesup run` left it.
+    fs::set_permissions(&directory, Permissions::from_mode(0o755)).expect("a mode");
+    let mut again = Command::new(&program);
+    again.args([Path::new("install"), &directory]).uid(65534);
+    let output = again.output().expect("kubesup");
+    assert!(output.status.success(), "{output:?}");
 }

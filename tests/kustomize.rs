@@ -405,6 +405,12 @@ fn both_injection_components_set_kubesup_command() {
                 .find(|container| container["name"] == "main")
                 .expect("main");
             assert_eq!(main["command"], json!([command, "run", "--"]), "{kind}");
+            let mounts = main["volumeMounts"].as_array().expect("mounts").iter();
+            let mut read_only = mounts.filter(|mount| mount["readOnly"] == true);
+            let has_binary = |mount: &serde_json::Value| {
+                command.starts_with(mount["mountPath"].as_str().expect("a path"))
+            };
+            assert!(read_only.any(has_binary), "{main}");
             assert_eq!(main["args"], json!(["nginx", "-g", "daemon off;"]));
             assert_eq!(spec["enableServiceLinks"], json!(false));
         }

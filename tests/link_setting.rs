@@ -144,3 +144,34 @@ fn linked_directory_exists_while_selection_is_empty() {
     let _kubesup = start();
     assert_eq!(count(), Some(0));
 }
+
+#[test]
+fn link_is_replaced_only_if_its_target_changes() {
+    let (package, dir) = (demo_package(), TestDir::new());
+    package
+        .write("config/other.conf", "")
+        .write("hooks/reconfigure", "#!/bin/sh\n");
+    let links =
+        ["app.conf", "other.conf"].map(|name| format!("{name}={}/{name}", dir.path().display()));
+    let kubesup = local(&package, &links.join(",")).start();
+    kubesup.wait_ready();
+    let inode = |name: &str| {
+        dir.path()
+            .join(name)
+            .symlink_metadata()
+            .expect("a link")
+            .ino()
+    };
+    let before = (inode("app.conf"), inode("other.conf"));
+    package.write("config/app.conf", "new");
+    wait_until(
+        "the link is replaced",
+        || inode("app.conf"),
+        |now| *now != before.0,
+    );
+    assert_eq!(
+        fs::read(dir.path().join("app.conf")).expect("a file"),
+        b"new"
+    );
+    assert_eq!(inode("other.conf"), before.1);
+}

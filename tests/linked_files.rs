@@ -25,7 +25,7 @@ fn wait_greeting(kubesup: &Kubesup, greeting: &str) {
 
 /// Atomically replaces a symbolic link, as git-sync and the kubelet do.
 fn swap_link(link: &Path, target: &str) {
-    let part = link.with_extension("part");
+    let part = link.with_file_name("..part");
     symlink(target, &part).expect("a link");
     fs::rename(part, link).expect("a link");
 }
@@ -154,4 +154,33 @@ fn ancestor_symlink_swap_is_detected() {
     );
     let log = kubesup.log();
     assert!(!log.contains("cannot watch"), "{log}");
+}
+
+#[test]
+fn kubelet_updates_do_not_switch_to_polling() {
+    let (package, volume) = (demo_package(), TestDir::new());
+    package.write("hooks/reconfigure", RECONFIGURE);
+    let at = |name: &str| volume.path().join(name);
+    let update = |version: u32| {
+        let directory = format!("..{version}");
+        volume.write(
+            &format!("{directory}/user.toml"),
+            &format!("greeting = 'v{version}'"),
+        );
+        swap_link(&at("..data"), &directory);
+    };
+    update(0);
+    symlink("..data/user.toml", at("user.toml")).expect("a link");
+    let kubesup = Kubesup::builder()
+        .manifests(package.path())
+        .flag("--name", "demo")
+        .flag("--user-toml", &at("user.toml").display().to_string())
+        .start();
+    kubesup.wait_ready();
+    for version in 1..=3000 {
+        update(version);
+        fs::remove_dir_all(at(&format!("..{}", version - 1))).expect("the previous version");
+    }
+    wait_greeting(&kubesup, "v3000");
+    assert!(!kubesup.log().contains("cannot watch"), "{}", kubesup.log());
 }

@@ -152,9 +152,9 @@ fn replaced_secret_stays_redacted_in_old_check_output() {
     };
     let mut kubesup = builder().flag("--health-check-interval", "10000h").start();
     kubesup.wait_ready();
-    let log = || kubesup.read("logs/health-check.stdout.log");
-    wait_until("the health check has run", log, |text| {
-        text.contains("hunter2")
+    let health = || kubesup.get("/services/demo/default/health").1;
+    wait_until("the health check has run", health, |text| {
+        text.contains("asks")
     });
     let revision = || kubesup.item()["cfg"]["user"].clone();
     dir.write("pod.yaml", &SECRET.replace("hunter2", "other, user: new"));

@@ -232,3 +232,35 @@ fn invalid_annotation_error_shows_expected_syntax() {
         "{report}"
     );
 }
+
+#[test]
+fn reader_never_sees_new_certificate_with_old_key() {
+    let (package, dir) = (demo_package(), TestDir::new());
+    let renew = |version: u32| {
+        // The other files sort between the certificate and the key.
+        let others = (0..100).map(|number| format!("tls.d{number}"));
+        let keys = others.chain(["tls.crt", "tls.key"].map(str::to_owned));
+        let data: Value = keys.map(|key| (key, version.to_string())).collect();
+        manifests(&dir, "demo-files", &[&map(&data.to_string())]);
+    };
+    renew(0);
+    let kubesup = local(&dir, &package).start();
+    kubesup.wait_ready();
+    let read = |name: &str| kubesup.read(&format!("files/tls.{name}")).parse::<u32>();
+    for version in 1..=10 {
+        renew(version);
+        crate::support::wait_for(
+            "the files are renewed",
+            crate::support::WAIT_TIMEOUT,
+            || {
+                for _ in 0..20_000 {
+                    if read("crt") == Ok(version) {
+                        assert_eq!(read("key"), Ok(version));
+                        return Ok(());
+                    }
+                }
+                Err(read("crt"))
+            },
+        );
+    }
+}

@@ -153,12 +153,12 @@ fn user_switch_works_after_binary_is_deleted() {
     let script =
         "#!/bin/sh\ncat /proc/self/status; ls /proc/self/fd | wc -l; ps -o pid=,pgid= -p $$; env\n";
     dir.write("hooks/run", script);
-    // Copy the binary to a directory where any user can delete it.
     let bin_dir = TestDir::new();
-    let all = std::fs::Permissions::from_mode(0o777);
-    std::fs::set_permissions(bin_dir.path(), all).expect("a mode");
     let copy = bin_dir.path().join("kubesup").display().to_string();
-    dir.write("hooks/init", &format!("#!/bin/sh\nexec rm {copy}\n"));
+    dir.write(
+        "hooks/init",
+        "#!/bin/sh\nuntil [ -e {{pkg.svc_var_path}}/deleted ]; do sleep 0.05; done\n",
+    );
     let become_copy = format!("cp \"$0\" {copy} && exec {copy} \"$@\"");
     let root = tempfile::tempdir().expect("a root directory");
     std::fs::set_permissions(root.path(), std::fs::Permissions::from_mode(0o755)).expect("a mode");
@@ -171,6 +171,10 @@ fn user_switch_works_after_binary_is_deleted() {
         .env("HAB_SUP_GATEWAY_AUTH_TOKEN", "hidden")
         .flag("--user", "65534:65534")
         .spawn();
+    let has_started = || kubesup.file("logs/init.stdout.log").exists();
+    wait_until("init has started", has_started, |started| *started);
+    std::fs::remove_file(&copy).expect("the binary");
+    std::fs::write(kubesup.file("var/deleted"), "").expect("a file");
     assert_eq!(kubesup.wait_exit(), 0, "{}", kubesup.log());
     let text = kubesup.output();
     let value = |name: &str| {

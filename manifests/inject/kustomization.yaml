@@ -2,6 +2,8 @@
 # replaces the `command` of the container named `main`, so put the program's full command line in `args`, for example
 # args: [nginx, -g, "daemon off;"].
 #
+# The container mounts the binary read-only, so that the program cannot replace it.
+#
 #   resources: [<base>, <your workload>]
 #   components: [<this directory>]
 #   images: [{name: kubesup, newName: <your kubesup image>, newTag: <version>}]
@@ -26,14 +28,16 @@ patches:
                   readOnlyRootFilesystem: true
                   capabilities: {drop: [ALL]}
                 volumeMounts:
-                  - {name: kubesup, mountPath: /kubesup}
+                  - {name: kubesup-binary, mountPath: /kubesup}
             containers:
               - name: main
                 command: [/kubesup/kubesup, run, "--"]
                 volumeMounts:
                   - {name: kubesup, mountPath: /kubesup}
+                  - {name: kubesup-binary, mountPath: /kubesup/kubesup, subPath: kubesup, readOnly: true}
             volumes:
               - {name: kubesup, emptyDir: {}}
+              - {name: kubesup-binary, emptyDir: {}}
   - target: {kind: Deployment}
     patch: |-
       apiVersion: apps/v1
@@ -52,14 +56,16 @@ patches:
                   readOnlyRootFilesystem: true
                   capabilities: {drop: [ALL]}
                 volumeMounts:
-                  - {name: kubesup, mountPath: /kubesup}
+                  - {name: kubesup-binary, mountPath: /kubesup}
             containers:
               - name: main
                 command: [/kubesup/kubesup, run, "--"]
                 volumeMounts:
                   - {name: kubesup, mountPath: /kubesup}
+                  - {name: kubesup-binary, mountPath: /kubesup/kubesup, subPath: kubesup, readOnly: true}
             volumes:
               - {name: kubesup, emptyDir: {}}
+              - {name: kubesup-binary, emptyDir: {}}
   - target: {kind: DaemonSet}
     patch: |-
       apiVersion: apps/v1
@@ -78,11 +84,13 @@ patches:
                   readOnlyRootFilesystem: true
                   capabilities: {drop: [ALL]}
                 volumeMounts:
-                  - {name: kubesup, mountPath: /kubesup}
+                  - {name: kubesup-binary, mountPath: /kubesup}
             containers:
               - name: main
                 command: [/kubesup/kubesup, run, "--"]
                 volumeMounts:
                   - {name: kubesup, mountPath: /kubesup}
+                  - {name: kubesup-binary, mountPath: /kubesup/kubesup, subPath: kubesup, readOnly: true}
             volumes:
               - {name: kubesup, emptyDir: {}}
+              - {name: kubesup-binary, emptyDir: {}}

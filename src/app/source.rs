@@ -147,6 +147,19 @@ impl StateSource {
         merge_environment(own, self.literal_environment().into_iter().collect())
     }
 
+    /// Returns the manifest files and directories.
+    pub(crate) fn paths(&self) -> Vec<PathBuf> {
+        let StateSource::Manifests { load_options, .. } = self else {
+            return Vec::new();
+        };
+        let given = &load_options.files.paths;
+        let mut paths = load_options.files.directories();
+        // The directory that contains a given file is watched, but not read.
+        paths.retain(|directory| given.iter().any(|path| directory.starts_with(path)));
+        paths.extend(given.iter().filter(|path| path.is_file()).cloned());
+        paths
+    }
+
     /// Returns whether the source is an API server, which enables draining and leader election.
     pub(crate) fn is_cluster(&self) -> bool {
         matches!(self, StateSource::Cluster { .. })

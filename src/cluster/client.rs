@@ -435,10 +435,11 @@ impl Connection {
             .service(service_fn(move |mut request: Request<Body>| {
                 let (transport, contact) = (transport.clone(), contact.clone());
                 let token = token.clone();
-                if let Some(token) = &token {
-                    request.headers_mut().insert(AUTHORIZATION, token.header());
-                }
                 async move {
+                    if let Some(token) = &token {
+                        let header = token.header().await;
+                        request.headers_mut().insert(AUTHORIZATION, header);
+                    }
                     let response = transport.send(request, contact).await?;
                     if let Some(token) = &token
                         && response.status() == StatusCode::UNAUTHORIZED

@@ -4,11 +4,11 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use http::HeaderValue;
-use tokio::time::Instant;
+use kubesup_os::blocking::Reloaded;
 
 use super::small_file;
 
@@ -33,15 +33,8 @@ pub(super) struct NoToken {
 #[derive(Debug, Clone)]
 pub(super) struct TokenFile {
     file: PathBuf,
-    /// Shared by all clients of a connection. The lock is never held across an await.
-    cached: Arc<Mutex<CachedToken>>,
-}
-
-#[derive(Debug)]
-struct CachedToken {
-    header: HeaderValue,
-    /// When the file was last read. `None` forces a reread.
-    read: Option<Instant>,
+    /// Shared by all clients of a connection.
+    cached: Arc<Reloaded<HeaderValue>>,
 }
 
 impl TokenFile {
@@ -51,30 +44,22 @@ impl TokenFile {
             file: file.clone(),
             problem,
         })?;
-        let read = Some(Instant::now());
         Ok(TokenFile {
             file,
-            cached: Arc::new(Mutex::new(CachedToken { header, read })),
+            cached: Arc::new(Reloaded::new(header, AGE)),
         })
     }
 
     /// Returns the `Authorization` header value.
-    pub(super) fn header(&self) -> HeaderValue {
-        let mut cached = self.cached.lock().unwrap_or_else(PoisonError::into_inner);
-        let is_old = cached.read.is_none_or(|read| read.elapsed() >= AGE);
-        if is_old {
-            cached.read = Some(Instant::now());
-            if let Ok(header) = header(&self.file) {
-                cached.header = header;
-            }
-        }
-        cached.header.clone()
+    pub(super) async fn header(&self) -> HeaderValue {
+        let file = self.file.clone();
+        let reload = move |previous| header(&file).unwrap_or(previous);
+        self.cached.get(reload).await
     }
 
     /// Forces a reread after the server rejected the token.
     pub(super) fn invalidate(&self) {
-        let mut cached = self.cached.lock().unwrap_or_else(PoisonError::into_inner);
-        cached.read = None;
+        self.cached.invalidate();
     }
 }
 
@@ -105,26 +90,27 @@ mod tests {
         let write = |text: &str| std::fs::write(&path, text).unwrap();
         write("first\n");
         let token = TokenFile::new(path.clone()).unwrap();
-        let sent = || token.header().to_str().unwrap().to_owned();
-        assert!(token.header().is_sensitive());
+        let sent = async || token.header().await.to_str().unwrap().to_owned();
+        assert!(token.header().await.is_sensitive());
         write("second");
-        assert_eq!(sent(), "Bearer first");
+        assert_eq!(sent().await, "Bearer first");
         tokio::time::advance(AGE).await;
-        assert_eq!(sent(), "Bearer second");
+        tokio::time::resume();
+        assert_eq!(sent().await, "Bearer second");
         for invalid in ["", " \n", "a b", "a\nb", &"x".repeat(1 << 20)] {
             write(invalid);
             token.invalidate();
-            assert_eq!(sent(), "Bearer second");
+            assert_eq!(sent().await, "Bearer second");
         }
         std::fs::remove_file(&path).unwrap();
         rustix::fs::mkfifoat(rustix::fs::CWD, &path, rustix::fs::Mode::RWXU).unwrap();
         token.invalidate();
-        assert_eq!(sent(), "Bearer second");
+        assert_eq!(sent().await, "Bearer second");
         std::fs::remove_file(&path).unwrap();
         write("third");
         token.invalidate();
         assert_eq!(
-            sent(),
+            sent().await,
             "Bearer third",
             "reread immediately after a rejection"
         );

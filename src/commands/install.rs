@@ -38,7 +38,11 @@ fn copy(program: &Path, directory: &Path) -> io::Result<PathBuf> {
     let target = directory.join(NAME);
     let mut from = File::open(program)?;
     // Stage in the target directory, because a rename cannot cross file systems and a scratch image has no `/tmp`.
-    let mut staged = Builder::new().prefix(".kubesup-").tempfile_in(directory)?;
+    let mut staged = match Builder::new().prefix(".kubesup-").tempfile_in(directory) {
+        // An init container runs again after a node reboot. By then, `kubesup run` may have restricted the directory.
+        Err(_) if is_identical(program, &target) => return Ok(target),
+        staged => staged?,
+    };
     io::copy(&mut from, staged.as_file_mut())?;
     // Set the mode explicitly, so that the umask does not apply.
     staged
@@ -46,4 +50,8 @@ fn copy(program: &Path, directory: &Path) -> io::Result<PathBuf> {
         .set_permissions(Permissions::from_mode(MODE))?;
     staged.persist(&target)?;
     Ok(target)
+}
+
+fn is_identical(program: &Path, copy: &Path) -> bool {
+    matches!((fs::read(program), fs::read(copy)), (Ok(program), Ok(copy)) if program == copy)
 }

@@ -16,6 +16,9 @@ pub enum PathProblem {
     /// A segment is `..`.
     #[error("the path has a `..` segment, which could escape the directory; remove the segment")]
     ParentSegment,
+    /// A segment starts with `..`. kubesup uses such names for its own files, as the kubelet does.
+    #[error("a path segment starts with `..`, which is reserved; rename the file")]
+    Reserved,
     /// A segment is empty or `.`.
     #[error("the path has an empty or `.` segment; remove the segment")]
     Empty,
@@ -39,6 +42,7 @@ pub fn check(path: &str) -> Result<(), PathProblem> {
         match part {
             ".." => return Err(PathProblem::ParentSegment),
             "" | "." => return Err(PathProblem::Empty),
+            _ if part.starts_with("..") => return Err(PathProblem::Reserved),
             _ if part.len() > NAME_MAX => return Err(PathProblem::TooLong),
             _ => {}
         }
@@ -66,7 +70,7 @@ mod tests {
             "app.conf",
             "sub/dir/app.conf",
             ".pgpass",
-            "..odd",
+            "odd..",
             "with space",
             "é",
         ] {
@@ -81,6 +85,8 @@ mod tests {
             ("/etc/passwd", PathProblem::Absolute),
             ("../x", PathProblem::ParentSegment),
             ("a/../../x", PathProblem::ParentSegment),
+            ("..data", PathProblem::Reserved),
+            ("a/..1/b", PathProblem::Reserved),
             ("", PathProblem::Empty),
             ("a//b", PathProblem::Empty),
             ("a/", PathProblem::Empty),

@@ -9,7 +9,9 @@ use std::io;
 use std::os::fd::{AsRawFd as _, OwnedFd};
 use std::os::unix::fs::{DirBuilderExt as _, FileTypeExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
+use kubesup_os::blocking::Blocking;
 use rustix::fs::{AtFlags, Mode, OFlags, chmodat, renameat, unlinkat};
 use rustix::net::{AddressFamily, SocketAddrUnix, SocketFlags, SocketType};
 use tokio::net::{UnixListener, UnixSocket, UnixStream};
@@ -38,6 +40,11 @@ const BACKLOG: u32 = 64;
 ///
 /// Rationale: the kernel's limit.
 const ADDRESS: usize = 108;
+
+/// How long shutdown waits for the removal of the socket file.
+///
+/// Rationale: the container must exit even if the disk is stalled.
+const REMOVAL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// This supervisor's control socket. Dropping the value removes the socket file.
 #[derive(Debug)]
@@ -98,8 +105,15 @@ impl Socket {
 
 impl Drop for Socket {
     fn drop(&mut self) {
-        // If this fails, the next startup removes the file.
-        let _ = unlinkat(&self.directory, &self.name, AtFlags::empty());
+        let (Ok(directory), name) = (self.directory.try_clone(), self.name.clone()) else {
+            return;
+        };
+        // If the removal fails, the next startup removes the file.
+        let (done, finished) = std::sync::mpsc::channel();
+        let _removal = Blocking::spawn_or_run("socket", move || {
+            done.send(unlinkat(directory, name, AtFlags::empty()))
+        });
+        let _result = finished.recv_timeout(REMOVAL_TIMEOUT);
     }
 }
 

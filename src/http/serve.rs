@@ -21,7 +21,6 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until, timeout};
-use tokio_rustls::TlsAcceptor;
 use tokio_util::either::Either;
 use tokio_util::sync::CancellationToken;
 use tower::Service as _;
@@ -94,7 +93,7 @@ async fn run_server(
         queue: Arc::clone(&queue),
         http: &http,
         service,
-        tls,
+        tls: tls.as_ref(),
         slots: ConnectionSlots::new(limits),
         connections: FuturesUnordered::new(),
         resume: Instant::now(),
@@ -139,7 +138,7 @@ type Accepted = io::Result<(Stream, SocketAddr)>;
 struct Acceptor<'a> {
     http: &'a http1::Builder,
     service: MeteredRouter,
-    tls: Option<Tls>,
+    tls: Option<&'a Tls>,
     slots: ConnectionSlots,
     queue: Arc<FairQueue>,
     connections: FuturesUnordered<BoxFuture<'a, Arc<Slot>>>,
@@ -189,9 +188,9 @@ impl Acceptor<'_> {
     }
 
     fn admit(&mut self, stream: Stream, peer: SocketAddr) {
-        let (begin, acceptor) = match &self.tls {
-            Some(tls) => (FirstStep::Handshake, Some(tls.acceptor())),
-            None => (FirstStep::Headers, None),
+        let begin = match self.tls {
+            Some(_) => FirstStep::Handshake,
+            None => FirstStep::Headers,
         };
         let (handle, registration) = AbortHandle::new_pair();
         let now = Instant::now();
@@ -205,7 +204,7 @@ impl Acceptor<'_> {
             queue: Arc::clone(&self.queue),
         };
         let mut connection =
-            run_connection(self.http, stream, registration, acceptor, service).boxed();
+            run_connection(self.http, stream, registration, self.tls, service).boxed();
         // Poll immediately, so that a request that has already arrived does not queue behind busy clients.
         match connection.as_mut().now_or_never() {
             Some(slot) => self.slots.release(&slot),
@@ -246,7 +245,7 @@ async fn run_connection(
     http: &http1::Builder,
     stream: Stream,
     registration: AbortRegistration,
-    acceptor: Option<TlsAcceptor>,
+    tls: Option<&Tls>,
     service: ConnectionService,
 ) -> Arc<Slot> {
     let slot = Arc::clone(&service.slot);
@@ -257,7 +256,7 @@ async fn run_connection(
     }
     let connection = Iterations {
         slot: Arc::clone(&slot),
-        connection: Box::pin(connection(http, stream, acceptor, service)),
+        connection: Box::pin(connection(http, stream, tls, service)),
     };
     // Ignore connection errors, which clients cause.
     let _ = Abortable::new(connection, registration).await;
@@ -268,16 +267,16 @@ async fn run_connection(
 async fn connection(
     http: &http1::Builder,
     stream: Stream,
-    acceptor: Option<TlsAcceptor>,
+    tls: Option<&Tls>,
     service: ConnectionService,
 ) {
     let slot = Arc::clone(&service.slot);
     let stream = WriteTimeout::new(stream, Arc::clone(&slot));
-    let Some(acceptor) = acceptor else {
+    let Some(tls) = tls else {
         let _ = http.serve_connection(TokioIo::new(stream), service).await;
         return;
     };
-    match timeout(HEADER_TIMEOUT, acceptor.accept(stream)).await {
+    match timeout(HEADER_TIMEOUT, tls.acceptor().await.accept(stream)).await {
         Ok(Ok(stream)) => {
             slot.handshake_done(Instant::now());
             let _ = http.serve_connection(TokioIo::new(stream), service).await;

@@ -5,10 +5,11 @@
 use std::fs::{self, File};
 use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
-use std::time::SystemTime;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
 
 use kubesup_common::settings::TlsFiles;
+use kubesup_os::blocking::Reloaded;
 use rustix::fs::{Mode, OFlags};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -38,15 +39,20 @@ pub enum TlsError {
     },
 }
 
+/// Minimum interval between two checks of the HTTPS files for changes.
+///
+/// Rationale: each check uses a thread, and any client can trigger a check by connecting.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
 /// A TLS configuration that reloads its files.
 #[derive(Debug)]
 pub struct Tls {
     files: TlsFiles,
-    /// The last valid configuration. The lock is never held across an await.
-    current: Mutex<Current>,
+    /// The last valid configuration.
+    current: Reloaded<Current>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct Current {
     config: Arc<ServerConfig>,
     stamps: Stamps,
@@ -58,35 +64,44 @@ type Stamps = Vec<Option<SystemTime>>;
 impl Tls {
     /// Loads the files.
     pub fn open(files: TlsFiles) -> Result<Tls, TlsError> {
+        Tls::checking_every(files, CHECK_INTERVAL)
+    }
+
+    pub(super) fn checking_every(files: TlsFiles, interval: Duration) -> Result<Tls, TlsError> {
         let current = Current {
             stamps: stamps(&files),
             config: Arc::new(read(&files)?),
         };
         Ok(Tls {
             files,
-            current: Mutex::new(current),
+            current: Reloaded::new(current, interval),
         })
     }
 
     /// Returns an acceptor for one connection. Reloads changed files, and keeps the previous configuration if they are
     /// invalid.
-    pub(super) fn acceptor(&self) -> TlsAcceptor {
-        let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
-        let stamps = stamps(&self.files);
-        if current.stamps != stamps {
-            current.stamps = stamps;
-            match read(&self.files) {
-                Ok(config) => {
-                    info!("reloaded HTTPS certificates");
-                    current.config = Arc::new(config);
-                }
-                Err(error) => {
-                    warn!(%error, "cannot reload HTTPS certificates, keeping the previous certificates");
-                }
+    pub(super) async fn acceptor(&self) -> TlsAcceptor {
+        let files = self.files.clone();
+        let current = self.current.get(move |current| reload(&files, current));
+        TlsAcceptor::from(current.await.config)
+    }
+}
+
+fn reload(files: &TlsFiles, mut current: Current) -> Current {
+    let stamps = stamps(files);
+    if current.stamps != stamps {
+        current.stamps = stamps;
+        match read(files) {
+            Ok(config) => {
+                info!("reloaded HTTPS certificates");
+                current.config = Arc::new(config);
+            }
+            Err(error) => {
+                warn!(%error, "cannot reload HTTPS certificates, keeping the previous certificates");
             }
         }
-        TlsAcceptor::from(Arc::clone(&current.config))
     }
+    current
 }
 
 fn stamps(files: &TlsFiles) -> Stamps {
@@ -147,7 +162,7 @@ fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
 
 /// Maximum size in bytes of an HTTPS key or certificate file.
 ///
-/// Rationale: four times the size of a bundle of all public CAs. The file is read on the main thread.
+/// Rationale: four times the size of a bundle of all public CAs.
 /// At the limit: startup fails, or on a reload the previous certificates stay in effect.
 const FILE_BYTES: u64 = 1024 * 1024;
 

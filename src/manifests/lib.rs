@@ -40,7 +40,7 @@ pub async fn run(
     let mut is_read = false;
     loop {
         if !is_read {
-            let read = tokio::select! {
+            let (read, directories) = tokio::select! {
                 () = shutdown.cancelled() => return,
                 read = reader.read(input.clone()) => read,
             };
@@ -49,10 +49,8 @@ pub async fn run(
             if let Some(pod) = state.objects.as_ref().and_then(Objects::selected_name) {
                 input.pod_filter.previous = Some(pod);
             }
-            // Read again if a new directory appeared, because it may contain manifests.
-            if changes.watch(input.files.directories()) {
-                continue;
-            }
+            // A new directory triggers another read, because it may contain manifests.
+            changes.watch(directories);
             is_read = true;
         }
         let error_update = WatchUpdate::Error {

@@ -1,5 +1,6 @@
 //! Reads manifests on a separate thread, so that large inputs do not delay probes or signal handling.
 
+use std::path::PathBuf;
 use std::sync::mpsc;
 use std::thread;
 
@@ -13,8 +14,8 @@ use super::objects::Objects;
 /// Rationale: the nesting limit for documents assumes the stack size of a main thread. Untouched pages use no memory.
 const STACK_SIZE: usize = 8 * 1024 * 1024;
 
-/// The loaded objects, or all error messages.
-type ReadResult = Result<Objects, Vec<String>>;
+/// The loaded objects or all error messages, and the directories to watch.
+type ReadResult = (Result<Objects, Vec<String>>, Vec<PathBuf>);
 
 /// A handle to the reader thread. Dropping the handle stops the thread.
 #[derive(Debug)]
@@ -35,7 +36,7 @@ impl Reader {
                     let read =
                         read.map_err(|errors| errors.iter().map(ToString::to_string).collect());
                     // The receiver is dropped only if kubesup is shutting down.
-                    let _gone = result_tx.send(read);
+                    let _gone = result_tx.send((read, options.files.directories()));
                 }
             })?;
         Ok(Reader { jobs })
@@ -48,7 +49,7 @@ impl Reader {
         let _full_or_gone = self.jobs.try_send((options, result_tx));
         result_rx.await.unwrap_or_else(|_gone| {
             let message = "the manifest reader thread exited; please report this bug in kubesup";
-            Err(vec![message.to_owned()])
+            (Err(vec![message.to_owned()]), Vec::new())
         })
     }
 }

@@ -17,7 +17,9 @@ mod links;
 mod ownership;
 mod service_files;
 mod staging;
+mod symlinks;
 mod tree;
+pub mod trust;
 pub mod watched_file;
 pub mod watcher;
 
@@ -251,20 +253,13 @@ impl ServiceFiles {
         let staged = stage(&self.tree, files, &self.modes, &self.ledger)?;
         let mut ledger = self.ledger.clone();
         self.replacements += 1;
-        staged.commit(&self.tree, &mut ledger)?;
+        staged.commit(&mut ledger)?;
         for path in &writes.remove {
             self.tree.remove(path)?;
         }
-        for directory in self
-            .permanent
-            .iter()
-            .filter(|path| !rendered.contains_key(*path))
-        {
-            self.tree
-                .create_directories(directory, SERVICE_DIRECTORY, self.tree.owner())?;
-        }
         let wanted = rendered.keys().map(String::as_str).collect();
-        self.replace_ledger(self.pruned(&self.ledger, &ledger, &wanted)?)?;
+        self.create_permanent(ledger::RENDERED, &wanted, &mut ledger)?;
+        self.replace_ledger(self.pruned(&ledger, &wanted)?)?;
         let owned = |paths: &[&str]| paths.iter().map(|&path| path.to_owned()).collect();
         Ok(WriteSummary {
             written: writes.write.keys().map(|&path| path.to_owned()).collect(),
@@ -425,18 +420,30 @@ impl ServiceFiles {
         Ok(())
     }
 
-    /// Removes unused directories listed in `made` and returns the updated ledger. `known` supplies the file
-    /// attributes.
-    fn pruned(
+    /// Creates the permanent directories of a scope, unless a wanted file has the path or is an ancestor.
+    fn create_permanent(
         &self,
-        made: &Ledger,
-        known: &Ledger,
+        scope: ledger::Scope,
         wanted: &BTreeSet<&str>,
-    ) -> Result<Ledger, FilesError> {
+        ledger: &mut Ledger,
+    ) -> Result<(), FilesError> {
+        for directory in self.permanent.iter().filter(|path| scope.contains(path)) {
+            let inside = format!("{directory}/");
+            if !path::parents(&inside).any(|parent| wanted.contains(parent)) {
+                self.add_missing(ledger, [inside.as_str()].into_iter());
+                self.tree
+                    .create_directories(directory, SERVICE_DIRECTORY, self.tree.owner())?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Removes the unused directories of a ledger and returns the updated ledger.
+    fn pruned(&self, known: &Ledger, wanted: &BTreeSet<&str>) -> Result<Ledger, FilesError> {
         let mut ledger = known.filtered(|path| wanted.contains(path));
         let mut needed = parents(wanted.iter().copied());
         needed.extend(self.permanent.iter().map(String::as_str));
-        for directory in made.directories().rev() {
+        for directory in known.directories().rev() {
             if needed.contains(directory) || !self.tree.remove_empty_directory(directory)? {
                 ledger.add_directory(directory);
             }

@@ -186,13 +186,6 @@ impl Service {
         if let Event::Started { job: Hook::Run, .. } = event {
             self.started_with = self.current.service().cloned();
         }
-        if let Event::Ended {
-            job: Hook::HealthCheck,
-            ..
-        } = event
-        {
-            self.has_previous_logs = false;
-        }
         self.feed(self.without_secrets(event), clocks);
     }
 

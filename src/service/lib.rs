@@ -324,8 +324,6 @@ pub struct Service {
     /// The configuration that the main process started with. The process still knows those values.
     started_with: Option<Arc<snapshot::CurrentConfig>>,
     recent_secrets: RecentSecrets,
-    /// Whether the health check logs come from a previous container, whose Secrets are unknown.
-    has_previous_logs: bool,
     offline: Offline,
     lifecycle: Lifecycle,
     restart_gate: RestartGate,
@@ -384,7 +382,6 @@ impl Service {
             revisions: Revisions::default(),
             last_sent: None,
             started_with: None,
-            has_previous_logs: true,
             recent_secrets: RecentSecrets::default(),
             offline: Offline::default(),
             restart_gate: RestartGate::default(),
@@ -511,7 +508,7 @@ impl Service {
             observed: Arc::clone(&self.observed),
             service: self.current.service().cloned(),
             recent_secrets: Arc::clone(self.recent_secrets.all()),
-            has_previous_logs: self.has_previous_logs,
+            health_output: None,
             status: self.lifecycle.status(),
             history: self.recorder.published(),
             role: self.role(),

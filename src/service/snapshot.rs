@@ -25,8 +25,8 @@ pub struct Snapshot {
     pub service: Option<Arc<CurrentConfig>>,
     /// The Secret values of recent configurations, which must be redacted from hook output.
     pub recent_secrets: Arc<Secrets>,
-    /// Whether no health check has finished yet, so that its logs come from a previous container with unknown Secrets.
-    pub has_previous_logs: bool,
+    /// The stdout and stderr of the last health check, before redaction. The supervisor sets this field.
+    pub health_output: Option<Arc<[String; 2]>>,
     /// The lifecycle status.
     pub status: Status,
     /// The history.
@@ -64,7 +64,7 @@ impl Snapshot {
             && Arc::ptr_eq(&self.observed, &other.observed)
             && Arc::ptr_eq(&self.history, &other.history)
             && Arc::ptr_eq(&self.recent_secrets, &other.recent_secrets)
-            && self.has_previous_logs == other.has_previous_logs
+            && self.health_output == other.health_output
             && self.status == other.status
             && self.role == other.role
             && self.rejections == other.rejections

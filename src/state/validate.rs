@@ -12,10 +12,6 @@ pub use kubesup_common::names::{is_label, is_label_value, is_name};
 ///
 /// Rationale: keeps the warning readable.
 const MAX_DISPLAY_CHARS: usize = 60;
-/// The maximum length of a file name, in bytes.
-///
-/// Rationale: this is `NAME_MAX` on Linux file systems.
-const MAX_FILE_NAME_BYTES: usize = 255;
 /// The maximum length of a ConfigMap's `kubesup.dev/folder` annotation, in bytes.
 ///
 /// Rationale: the full path, including the root and the file name, must stay below 4,096 bytes.
@@ -25,15 +21,7 @@ const MAX_DIRECTORY_BYTES: usize = 1_024;
 /// Returns whether `text` is a relative path, such as `team/database`, that cannot escape its parent directory and is
 /// short enough to open.
 pub fn is_relative_directory(text: &str) -> bool {
-    text.len() <= MAX_DIRECTORY_BYTES && text.split('/').all(is_file_name)
-}
-
-/// Returns whether `text` is a valid file or directory name.
-pub fn is_file_name(text: &str) -> bool {
-    let is_invalid = |character: char| character == '/' || character.is_control();
-    !["", ".", ".."].contains(&text)
-        && text.len() <= MAX_FILE_NAME_BYTES
-        && !text.contains(is_invalid)
+    text.len() <= MAX_DIRECTORY_BYTES && kubesup_common::path::check(text).is_ok()
 }
 
 /// Returns whether `text` is a UID of letters, digits and `-`. The API server generates UUIDs, and the kubelet

@@ -9,6 +9,8 @@ use std::path::{Path, PathBuf};
 
 use kubesup_common::settings::CacheSettings;
 use kubesup_common::settings::cache::Secrets;
+use kubesup_os::files::trust;
+use kubesup_os::process::users;
 use kubesup_service::{LoadedCache, UnverifiedRevision};
 use kubesup_state::CachedState;
 use rustix::fs::{FsWord, Mode, OFlags, statfs};
@@ -164,7 +166,11 @@ impl Cache {
         DirBuilder::new()
             .recursive(true)
             .mode(PRIVATE)
-            .create(&self.directory)
+            .create(&self.directory)?;
+        if is_privileged() {
+            trust::restrict(&self.directory)?;
+        }
+        Ok(())
     }
 
     /// Replaces a file atomically. The temporary file is private from its creation.
@@ -197,6 +203,12 @@ impl Cache {
     }
 }
 
+/// Returns whether the cached Pod could select another user for the program. An unprivileged kubesup cannot restrict a
+/// volume that is mounted at the cache directory, and does not need to.
+fn is_privileged() -> bool {
+    users::may_switch().unwrap_or(true)
+}
+
 fn is_in_memory(directory: &Path) -> io::Result<bool> {
     Ok(statfs(directory)?.f_type == TMPFS)
 }
@@ -211,6 +223,10 @@ fn read(path: &Path, max_size: u64) -> io::Result<Vec<u8>> {
         return Err(io::Error::other(
             "not a regular file that only kubesup's user can write",
         ));
+    }
+    // Another user could have moved any of kubesup's files here, such as a hook log.
+    if is_privileged() && trust::is_shared(&path.with_file_name(".").metadata()?) {
+        return Err(io::Error::other("another user can write to the directory"));
     }
     if found.len() > max_size {
         return Err(io::Error::other("the file is larger than cache-max-size"));
@@ -321,6 +337,21 @@ mod tests {
             cache.secrets = Secrets::Anywhere;
             cache.save(&secret).expect("the write succeeds");
             assert!(cache.read(UID).cached.is_some());
+        }
+    }
+
+    #[test]
+    #[ignore = "needs root: run make test"]
+    fn cache_in_shared_directory_is_rejected() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let cache = cache(dir.path());
+        for (mode, owner) in [(0o1777, 0), (0o2770, 0), (0o700, 42)] {
+            cache.save(&state(Sensitivity::Public)).expect("a write");
+            assert!(cache.read(UID).cached.is_some(), "a write restricts it");
+            let permissions = fs::Permissions::from_mode(mode);
+            fs::set_permissions(&cache.directory, permissions).expect("a mode");
+            std::os::unix::fs::chown(&cache.directory, Some(owner), None).expect("root");
+            assert!(cache.read(UID).cached.is_none(), "{mode:o}");
         }
     }
 

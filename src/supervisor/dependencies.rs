@@ -30,6 +30,8 @@ pub struct Dependencies {
     pub environment: Vec<(String, String)>,
     /// The working directory of children. `None` uses kubesup's directory.
     pub directory: Option<PathBuf>,
+    /// The files and directories that kubesup reads in addition to those in the settings, such as the package.
+    pub input_paths: Vec<PathBuf>,
     /// Stops the service like `SIGTERM` if another component fails.
     pub shutdown: CancellationToken,
 }

@@ -6,6 +6,7 @@ pub(super) mod install;
 mod linking;
 mod staging;
 mod startable;
+mod trusted;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -26,6 +27,8 @@ use tracing::{debug, error, info, warn};
 pub(super) struct Disk {
     /// The `PATH` of hooks, unless the package sets it.
     path: Option<String>,
+    /// The files and directories that kubesup reads in addition to those in the settings.
+    pub(super) input_paths: Vec<PathBuf>,
     files: Option<ServiceFiles>,
     /// The user for hooks and the main process. `None` means kubesup's user.
     user: Option<Ids>,
@@ -68,6 +71,7 @@ impl Disk {
         let path = environment.iter().find(|(name, _)| name == "PATH");
         Disk {
             path: path.map(|(_, path)| path.clone()),
+            input_paths: Vec::new(),
             files: None,
             user: None,
             run: None,
@@ -173,6 +177,7 @@ impl Disk {
         if self.files.is_none() {
             let metadata = &revision.package.metadata;
             self.user = user(settings, metadata).map_err(|error| vec![error])?;
+            self.protect(write)?;
             let owner = self.user.as_ref().map(|ids| Owner {
                 uid: ids.uid,
                 gid: ids.gid,
@@ -208,6 +213,7 @@ impl Disk {
         for path in written.written.iter().chain(&written.removed) {
             info!(%path, "service file changed");
         }
+        let mut changed = [written.written, written.removed].concat();
         let mut drifted = written.drifted;
         let written = files.write(rendered, confirmed, secrecy)?;
         for path in &written.written {
@@ -217,6 +223,8 @@ impl Disk {
             info!(%path, "removed rendered file");
         }
         drifted.extend(written.drifted);
+        changed.extend(written.written.into_iter().chain(written.removed));
+        self.renew_links(&changed);
         for path in drifted.iter().filter(|path| !self.drifted.contains(path)) {
             debug!(%path, "file was changed or removed externally, restoring it before the next start");
         }

@@ -7,13 +7,14 @@ use kubesup_service::Input;
 use super::Supervisor;
 use super::disk::install::install_status;
 use super::jobs::JobEnd;
-use super::writer::{Done, Task};
+use super::writer::{Done, Task, Ticket};
 
 impl Supervisor {
     /// Handles a completed disk task.
     pub(super) fn on_disk_done(&mut self, done: Done) {
         match done {
             Done::Written(written) => self.inputs.push_back(Input::WriteReport(written)),
+            Done::Staged(Ok(())) => self.starts.add(Hook::Check, Ticket::default()),
             Done::Staged(result) => self.on_staged(result),
             Done::Other => {}
         }

@@ -57,6 +57,10 @@ pub(super) struct Jobs {
     run_environment: Option<Arc<Environment>>,
     /// The working directory of children, which is the directory in which kubesup was started.
     directory: Option<PathBuf>,
+    /// Whether the working directory existed at the last prefetch.
+    pub(super) has_directory: bool,
+    /// The stdout and stderr of the last health check.
+    pub(super) health_output: Option<Arc<[String; 2]>>,
     children: Vec<Running>,
     /// The PIDs of the `check` hooks that `SIGKILL` did not end.
     abandoned_checks: Vec<i32>,
@@ -95,6 +99,8 @@ impl Jobs {
             environment,
             run_environment: None,
             directory,
+            has_directory: true,
+            health_output: None,
             children: Vec::new(),
             abandoned_checks: Vec::new(),
             probes: BTreeMap::new(),
@@ -110,9 +116,23 @@ impl Jobs {
     /// Returns the working directory for a child. If the directory no longer exists, the child inherits kubesup's
     /// directory.
     fn directory(&self) -> Option<PathBuf> {
-        self.directory
-            .clone()
-            .filter(|directory| directory.is_dir())
+        self.directory.clone().filter(|_| self.has_directory)
+    }
+
+    /// Returns an operation that accesses the files that a spawn of the job would wait for, and returns whether the
+    /// working directory exists. Returns `None` for a built-in action.
+    pub(super) fn prefetch(
+        &self,
+        job: Hook,
+        service: &Service,
+        context: Option<&SpawnContext>,
+    ) -> Option<impl FnOnce() -> bool + use<>> {
+        let is_process = self.builtin(job, service.settings()).is_none();
+        let (command, directory) = (self.command(job, service, context), self.directory.clone());
+        is_process.then_some(move || {
+            command.inspect(ProcessSpec::prefetch);
+            directory.is_some_and(|directory| directory.is_dir())
+        })
     }
 
     /// Captures the current environment for a new run. Hooks use the same environment during the run, so that they
@@ -206,6 +226,11 @@ impl Jobs {
             JobEnd::Abandoned(pid) => return self.abandon_check(pid),
             JobEnd::Exit(exit) => exit,
         };
+        if job == Hook::HealthCheck {
+            let streams = [&exit.stdout_tail, &exit.stderr_tail];
+            let output = streams.map(|bytes| String::from_utf8_lossy(bytes).into_owned());
+            self.health_output = Some(Arc::new(output));
+        }
         if LogFilter::applies_to(job) && self.log_filter.should_print(job, exit.code()) {
             self.print_deferred_output(job, &exit, service);
         }

@@ -1,6 +1,5 @@
 //! The supervisor loop. Waits for events, passes them to the `Service` state machine, and executes its outputs.
 
-mod blocking;
 mod cache;
 pub mod cache_dir;
 mod check_hook;
@@ -38,13 +37,14 @@ use kubesup_common::Hook;
 use kubesup_common::settings::LogFormat;
 use kubesup_election::Moment;
 use kubesup_lifecycle::{Drained, Event, Now};
-use kubesup_os::clock;
 use kubesup_os::process::{self, Signals};
 use kubesup_os::stdio;
+use kubesup_os::{blocking, clock};
 use kubesup_render::package::BasePackage;
 use kubesup_service::{Clocks, Input, Service, Signal};
 use kubesup_state::WatchUpdate;
 use pending_starts::PendingStarts;
+use termination::TerminationWriter;
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -85,6 +85,7 @@ struct Supervisor {
     /// The pending response to a drain request.
     draining: Option<oneshot::Receiver<Drained>>,
     history_writer: HistoryWriter,
+    termination: TerminationWriter,
     shutdown: CancellationToken,
     exit_code: Option<i32>,
 }
@@ -101,6 +102,8 @@ enum Wake {
     Cleanup,
     /// The disk writer has completed a task.
     Disk(Done),
+    /// The files of a pending job were read. The flag is whether its working directory exists.
+    Prefetched(Hook, bool),
     /// A history write is due.
     SaveHistory,
     /// The channel of watch updates has closed.
@@ -134,6 +137,8 @@ impl Supervisor {
         if cache.is_loading() {
             service.await_cache();
         }
+        let mut disk = Disk::new(&dependencies.environment);
+        disk.input_paths = dependencies.input_paths;
         Supervisor {
             service,
             inputs: VecDeque::new(),
@@ -142,7 +147,7 @@ impl Supervisor {
             watches_closed: false,
             base_rx: dependencies.base_rx,
             user_toml: UserTomlFile::default(),
-            writer: Writer::new(Disk::new(&dependencies.environment)),
+            writer: Writer::new(disk),
             starts: PendingStarts::default(),
             pending_check: None,
             cache,
@@ -155,6 +160,7 @@ impl Supervisor {
             signals: dependencies.signals,
             draining: None,
             history_writer: HistoryWriter::default(),
+            termination: TerminationWriter::default(),
             shutdown: dependencies.shutdown,
             exit_code: None,
         }
@@ -163,6 +169,8 @@ impl Supervisor {
     async fn run(mut self) -> i32 {
         loop {
             if let Some(code) = self.exit_code {
+                // Write the message first, because the kubelet may kill a container whose output is blocked.
+                self.termination.finish().await;
                 let time_left = self.service.time_left(self.clocks());
                 self.jobs.flush(time_left).await;
                 self.writer.submit(Task::Unstage);
@@ -193,6 +201,7 @@ impl Supervisor {
                     self.shutdown.cancel();
                 }
                 Wake::Disk(done) => self.on_disk_done(done),
+                Wake::Prefetched(job, has_directory) => self.on_prefetched(job, has_directory),
                 Wake::SaveHistory => self
                     .history_writer
                     .write(&self.channels.publisher.history()),
@@ -240,6 +249,8 @@ impl Supervisor {
                 history::Next::Loaded(saved) => Wake::Input(Input::HistoryLoaded(saved)),
                 history::Next::Due => Wake::SaveHistory,
             },
+            () = self.termination.flush(), if self.termination.is_busy() => Wake::More,
+            (job, has_directory) = self.starts.prefetched() => Wake::Prefetched(job, has_directory),
             () = cleanup => Wake::Cleanup,
             () = sleep_until(self.start, self.service.due()) => Wake::Input(Input::Tick),
         }
@@ -290,7 +301,10 @@ impl Supervisor {
         }
         // Publish only after an input, so that a burst of orphan exits does not publish a snapshot for each exit.
         if has_processed {
-            self.channels.publisher.publish(&self.service);
+            let health_output = self.jobs.health_output.clone();
+            self.channels
+                .publisher
+                .publish(&self.service, health_output);
             self.cache.update(&self.service);
         }
     }

@@ -10,7 +10,7 @@ use tokio::sync::oneshot;
 use tracing::{debug, error, info, warn};
 
 use super::writer::Task;
-use super::{ClusterRequest, Supervisor, termination};
+use super::{ClusterRequest, Supervisor};
 
 impl Supervisor {
     pub(super) fn execute(&mut self, output: Output) {
@@ -44,7 +44,7 @@ impl Supervisor {
             }
             Output::Metric(update) => self.channels.publisher.measure(update),
             Output::Log(line) => log_record(&line),
-            Output::TerminationMessage(log, text) => termination::write(&log, &text),
+            Output::TerminationMessage(log, text) => self.termination.submit(log, text),
             Output::Exit(code) => self.exit_code = Some(code),
         }
     }
@@ -53,7 +53,13 @@ impl Supervisor {
         let event = match command {
             Command::Start { job, .. } => return self.start(job),
             Command::Signal { job, signal, .. } if self.cancel_pending_start(job, signal) => None,
-            Command::Kill(Hook::Check) if self.cancel_pending_check() => None,
+            Command::Kill(Hook::Check) if self.cancel_pending_check() => {
+                // Report the canceled check without waiting for its prefetch.
+                if self.starts.cancel(Hook::Check) {
+                    self.on_staged(Ok(()));
+                }
+                None
+            }
             Command::Kill(job) if self.cancel_pending_start(job, KILL) => None,
             Command::Restore => {
                 if !self.writer.is_fresh() {

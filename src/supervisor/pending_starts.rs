@@ -1,7 +1,14 @@
 //! Delays job starts until their files are on disk. A job that is signaled while waiting never starts.
+//!
+//! A spawn blocks until the kernel has opened the program. Another thread therefore reads the program first, so that a
+//! stalled volume delays only that job.
 
+use std::collections::{BTreeMap, BTreeSet};
+
+use futures::future::select_all;
 use kubesup_common::Hook;
 use kubesup_lifecycle::{Event, ExitCause};
+use kubesup_os::blocking::Blocking;
 
 use super::Supervisor;
 use super::writer::{Task, Ticket, Writer};
@@ -11,11 +18,32 @@ use super::writer::{Task, Ticket, Writer};
 pub(super) struct PendingStarts {
     /// The waiting jobs, each with the ticket of the last disk task that it requires.
     waiting: Vec<(Hook, Ticket)>,
+    /// The jobs that start when their prefetch completes.
+    prefetching: BTreeSet<Hook>,
+    /// The running prefetches. A prefetch outlives a canceled start, so that each job blocks at most one thread.
+    prefetches: BTreeMap<Hook, Blocking<bool>>,
     /// The start event of the main process, delayed until the PID file is written.
     started: Option<(Ticket, Event)>,
 }
 
 impl PendingStarts {
+    /// Adds a job that starts after the ticket's tasks.
+    pub(super) fn add(&mut self, job: Hook, ticket: Ticket) {
+        self.waiting.push((job, ticket));
+    }
+
+    /// Waits for the next prefetch, and returns its job and whether the working directory exists. Cancel-safe.
+    pub(super) async fn prefetched(&mut self) -> (Hook, bool) {
+        if self.prefetches.is_empty() {
+            return std::future::pending().await;
+        }
+        let all = self.prefetches.iter_mut();
+        let all = all.map(|(job, prefetch)| Box::pin(async { (*job, prefetch.wait().await) }));
+        let (job, has_directory) = select_all(all).await.0;
+        self.prefetches.remove(&job);
+        (job, has_directory != Some(Ok(false)))
+    }
+
     /// Removes and returns the next job that is ready to start.
     fn take(&mut self, writer: &Writer) -> Option<Hook> {
         let mut waiting = self.waiting.iter();
@@ -24,10 +52,10 @@ impl PendingStarts {
     }
 
     /// Cancels a pending start. Returns whether the job was waiting.
-    fn cancel(&mut self, job: Hook) -> bool {
+    pub(super) fn cancel(&mut self, job: Hook) -> bool {
         let before = self.waiting.len();
         self.waiting.retain(|(waiting, _)| *waiting != job);
-        self.waiting.len() != before
+        self.prefetching.remove(&job) || self.waiting.len() != before
     }
 
     /// Returns the start event of the main process after its PID file is written.
@@ -45,7 +73,7 @@ impl Supervisor {
             Hook::Run => self.writer.submit(Task::CopyRun),
             _ => self.writer.before_hooks(),
         };
-        self.starts.waiting.push((job, ticket));
+        self.starts.add(job, ticket);
         self.start_ready_jobs();
     }
 
@@ -55,17 +83,39 @@ impl Supervisor {
         self.push_event(started);
         while let Some(job) = self.starts.take(&self.writer) {
             let context = self.writer.spawn_context();
-            let event = self.jobs.start(job, &self.service, context);
-            match event {
-                Some(Event::Started {
-                    job: Hook::Run,
-                    pid,
-                }) => {
-                    let ticket = self.writer.submit(Task::UpdatePidFile(Some(pid)));
-                    self.starts.started = event.map(|event| (ticket, event));
-                }
-                event => self.report_start(job, event),
+            let Some(prefetch) = self.jobs.prefetch(job, &self.service, context) else {
+                self.start_now(job);
+                continue;
+            };
+            self.starts.prefetching.insert(job);
+            let running = self.starts.prefetches.entry(job);
+            running.or_insert_with(|| Blocking::spawn_or_run("prefetch", prefetch));
+        }
+    }
+
+    /// Starts a job whose files were read, unless the start was canceled.
+    pub(super) fn on_prefetched(&mut self, job: Hook, has_directory: bool) {
+        self.jobs.has_directory = has_directory;
+        if self.starts.prefetching.remove(&job) {
+            self.start_now(job);
+        }
+    }
+
+    fn start_now(&mut self, job: Hook) {
+        if job == Hook::Check {
+            return self.on_staged(Ok(()));
+        }
+        let context = self.writer.spawn_context();
+        let event = self.jobs.start(job, &self.service, context);
+        match event {
+            Some(Event::Started {
+                job: Hook::Run,
+                pid,
+            }) => {
+                let ticket = self.writer.submit(Task::UpdatePidFile(Some(pid)));
+                self.starts.started = event.map(|event| (ticket, event));
             }
+            event => self.report_start(job, event),
         }
     }
 
@@ -96,6 +146,9 @@ impl Supervisor {
 
     /// Reports the result of a start.
     fn report_start(&mut self, job: Hook, event: Option<Event>) {
+        if let (Hook::HealthCheck, Some(Event::Ended { .. })) = (job, &event) {
+            self.jobs.health_output = None;
+        }
         match event {
             Some(event) if job == Hook::Suitability => {
                 self.on_suitability_event(event, String::new());

@@ -18,7 +18,7 @@ pub(super) struct Publisher {
 
 impl Publisher {
     /// Publishes the current state, and notifies subscribers only of changes.
-    pub(super) fn publish(&self, service: &Service) {
+    pub(super) fn publish(&self, service: &Service, health_output: Option<Arc<[String; 2]>>) {
         self.wanted_tx.send_if_modified(|known| {
             let changed = known != service.desired_watches();
             if changed {
@@ -26,7 +26,10 @@ impl Publisher {
             }
             changed
         });
-        let snapshot = service.snapshot();
+        let snapshot = Snapshot {
+            health_output,
+            ..service.snapshot()
+        };
         self.snapshots_tx.send_if_modified(|known| {
             let changed = !known.is_same(&snapshot);
             *known = snapshot;

@@ -4,14 +4,52 @@ use std::fs::OpenOptions;
 use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
+use std::time::Duration;
 
 use kubesup_common::settings::TerminationLog;
+use kubesup_os::blocking::Blocking;
 use kubesup_service::termination::truncate;
 use rustix::fs::OFlags;
 use tracing::warn;
 
 /// The default `terminationMessagePath`.
 pub const PATH: &str = "/dev/termination-log";
+
+/// How long shutdown waits for the termination log to be written.
+///
+/// Rationale: the container must exit even if the disk is stalled.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Writes termination messages on another thread. A newer message replaces a waiting message.
+#[derive(Debug, Default)]
+pub(super) struct TerminationWriter {
+    writing: Blocking<()>,
+    waiting: Option<(TerminationLog, String)>,
+}
+
+impl TerminationWriter {
+    pub(super) fn submit(&mut self, log: TerminationLog, text: String) {
+        self.waiting = Some((log, text));
+    }
+
+    pub(super) fn is_busy(&self) -> bool {
+        self.writing.is_busy() || self.waiting.is_some()
+    }
+
+    /// Writes the submitted messages. Cancel-safe.
+    pub(super) async fn flush(&mut self) {
+        self.writing.wait().await;
+        if let Some((log, text)) = self.waiting.take() {
+            self.writing = Blocking::spawn_or_run("termination", move || write(&log, &text));
+            self.writing.wait().await;
+        }
+    }
+
+    /// Writes the submitted messages, with a timeout.
+    pub(super) async fn finish(&mut self) {
+        let _timeout = tokio::time::timeout(FLUSH_TIMEOUT, self.flush()).await;
+    }
+}
 
 /// Writes the termination message. An error does not prevent kubesup from exiting.
 pub fn write(log: &TerminationLog, text: &str) {

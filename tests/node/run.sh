@@ -96,11 +96,15 @@ assert_no_leaks "the unmodified image tests"
 
 echo "# orphans"
 mkdir "$images/bin" "$images/none"
-for applet in awk cat grep sleep wc; do ln -s sh "$images/bin/$applet"; done
+for applet in awk cat chmod grep id ln mkdir mv rm sleep wc; do ln -s sh "$images/bin/$applet"; done
 "$root/image/archive.sh" "$images/orphans.tar" docker.io/library/orphans:node "$(dpkg --print-architecture)" /bin/kubesup --user 0 \
   bin="$images/bin" none="$images/none" bin/kubesup="$binaries/kubesup":0755 bin/sh="$busybox":0755 bin/tini="$(command -v tini-static)":0755
 NODE_IMAGES=$images/orphans.tar "$here/node.sh" "$here/orphans.sh"
 assert_no_leaks "the orphan test"
+
+echo "# a hostile program under a root supervisor"
+NODE_IMAGES="$images/kubesup.tar $images/orphans.tar" "$here/node.sh" "$here/isolation.sh"
+assert_no_leaks "the isolation test"
 
 status=0
 "$here/node.sh" bash -c 'exit 7' || status=$?

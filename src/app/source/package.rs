@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use kubesup_os::blocking::Blocking;
 use kubesup_os::files::watcher::DirWatcher;
 use kubesup_render::package::habitat::environment;
 use kubesup_render::package::{BasePackage, Package, overlay};
@@ -96,12 +97,17 @@ impl PackageSource {
             }
             // Editors save in several steps, so wait for the final content.
             tokio::time::sleep(DEBOUNCE).await;
-            // Watch new directories before reading them.
-            while changes.watch(self.directories()) {
-                tokio::task::yield_now().await;
-            }
+            let mut reading = Blocking::spawn_or_run("package", move || {
+                let (directories, read) = (self.directories(), self.read());
+                (self, directories, read)
+            });
+            let Some(Ok((source, directories, read))) = reading.wait().await else {
+                return;
+            };
+            self = source;
+            // A new directory triggers another read.
+            changes.watch(directories);
             base.send_if_modified(|current| {
-                let read = self.read();
                 let differs = *current != read;
                 *current = read;
                 differs

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use super::{ObjectRef, Settings};
+use super::Settings;
 
 /// A symbolic link to a file or directory of the service.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -51,16 +51,28 @@ impl Link {
 }
 
 impl Settings {
-    /// Returns the link targets that a label selector in `templates` fills. These directories exist even if the
-    /// selection is empty.
+    /// Returns the link targets that are directories and that a label selector can fill. These directories exist even
+    /// if the selection is empty.
+    ///
+    /// A `kubesup.dev/folder` annotation can name any path under a selector's directory. Such a target counts as a
+    /// directory unless its name has an extension other than `.d`, so that a missing file is still an error.
     pub fn linked_directories(&self) -> Vec<String> {
-        let fills = |object: &ObjectRef, target: &str| {
-            let directory = Path::new("config").join(&object.directory);
-            object.label().is_some() && directory.starts_with(target)
+        let templates = self.templates.iter().map(|object| ("config", object));
+        let files = self.files.iter().map(|files| ("files", &files.object));
+        let selected: Vec<PathBuf> = templates
+            .chain(files)
+            .filter(|(_, object)| object.label().is_some())
+            .map(|(top, object)| Path::new(top).join(&object.directory))
+            .collect();
+        let is_filled = |target: &Path| {
+            let is_directory = target.extension().is_none_or(|extension| extension == "d");
+            selected.iter().any(|directory| {
+                directory.starts_with(target) || is_directory && target.starts_with(directory)
+            })
         };
         let targets = self.links.iter().map(|link| &link.target);
         targets
-            .filter(|target| self.templates.iter().any(|object| fills(object, target)))
+            .filter(|target| is_filled(Path::new(target)))
             .cloned()
             .collect()
     }

@@ -20,7 +20,6 @@ pub struct Fixture {
     endpoints: Vec<Value>,
     bound: Vec<Value>,
     applied: Vec<Document>,
-    root: PathBuf,
     status: Status,
 }
 
@@ -31,7 +30,6 @@ pub fn demo() -> Fixture {
         endpoints: Vec::new(),
         bound: Vec::new(),
         applied: Vec::new(),
-        root: PathBuf::from("/kubesup"),
         status: Status {
             phase: Phase::Running,
             pid: Some(42),
@@ -46,11 +44,6 @@ pub fn demo() -> Fixture {
 impl Fixture {
     pub fn with(mut self, key: Key, value: &'static str) -> Fixture {
         self.settings.push((key, value));
-        self
-    }
-
-    pub fn root(mut self, root: PathBuf) -> Fixture {
-        self.root = root;
         self
     }
 
@@ -181,8 +174,8 @@ impl Fixture {
             .hooks
             .insert(Hook::HealthCheck, source("#!/bin/sh\n"));
         let paths = Paths {
-            svc: self.root.join("svc/demo"),
-            root: self.root,
+            svc: PathBuf::from("/kubesup/svc/demo"),
+            root: PathBuf::from("/kubesup"),
             http: Some(([127, 0, 0, 1], 9631).into()),
         };
         let rendered = Renderer::default()

@@ -122,15 +122,13 @@ async fn repeated_long_rejection_is_deduplicated() {
     assert_eq!(history.changes().len(), 1);
 }
 
-/// The health check wrote 3 MB, and 60 requests read the output.
+/// The health check wrote the maximum amount of control characters, and 60 requests read the output.
 #[tokio::test]
-async fn health_output_is_truncated_and_cached() {
-    let directory = tempfile::tempdir().expect("a directory");
-    let logs = directory.path().join("svc/demo/logs");
-    std::fs::create_dir_all(&logs).expect("a directory");
-    let text = format!("{}the end", "\u{1}".repeat(3_000_000));
-    std::fs::write(logs.join("health-check.stdout.log"), text).expect("a file");
-    let router = TestRouter::new(demo().root(directory.path().to_owned()).snapshot());
+async fn health_output_is_bounded_and_cached() {
+    let text = format!("{}the end", "\u{1}".repeat(64 * 1024));
+    let mut snapshot = demo().snapshot();
+    snapshot.health_output = Some(Arc::new([text, String::new()]));
+    let router = TestRouter::new(snapshot);
     let path = "/services/demo/default/health";
     let first = router.get(path).await;
     assert!(
@@ -142,13 +140,6 @@ async fn health_output_is_truncated_and_cached() {
     for _ in 0..60 {
         assert_eq!(router.get(path).await.body.as_ptr(), first.body.as_ptr());
     }
-    // New output invalidates the cache.
-    std::fs::write(logs.join("health-check.stdout.log"), "well").expect("a file");
-    let next = super::eventually(async || {
-        let stdout = router.get(path).await.json()["stdout"].clone();
-        (stdout == "well").then_some(())
-    });
-    next.await;
 }
 
 /// With 10,000 members, a response is built once per change, regardless of the number of requests.

@@ -300,27 +300,20 @@ async fn health_returns_status_code_and_hook_output() {
         (Health::Critical, "CRITICAL", 503),
         (Health::Unknown, "UNKNOWN", 500),
     ] {
-        let directory = tempfile::tempdir().expect("a directory");
-        let router = TestRouter::new(
-            demo()
-                .root(directory.path().to_owned())
-                .status(|status| status.health = health)
-                .snapshot(),
-        );
+        let mut snapshot = demo().status(|status| status.health = health).snapshot();
+        let router = TestRouter::new(snapshot.clone());
         let response = router.get("/services/demo/default/health").await;
         assert_eq!(response.status, code, "{text}");
         assert_eq!(
             response.body,
             format!(r#"{{"status":"{text}","stdout":"","stderr":""}}"#)
         );
-        let logs = directory.path().join("svc/demo/logs");
-        std::fs::create_dir_all(&logs).expect("a directory");
-        std::fs::write(logs.join("health-check.stdout.log"), "fine\n").expect("a file");
-        std::fs::write(logs.join("health-check.stderr.log"), b"odd\xff").expect("a file");
+        snapshot.health_output = Some(["fine\n", "odd"].map(str::to_owned).into());
+        let router = TestRouter::new(snapshot);
         let response = router.get("/services/demo/default/health").await.json();
         assert_eq!(
             response,
-            json!({"status": text, "stdout": "fine\n", "stderr": "odd\u{fffd}"})
+            json!({"status": text, "stdout": "fine\n", "stderr": "odd"})
         );
     }
 }

@@ -147,7 +147,7 @@ async fn client_ca_requires_trusted_client_certificate() {
 #[tokio::test]
 async fn reloads_valid_files_and_ignores_invalid_files() {
     let https = Https::new();
-    let tls = Tls::open(https.files()).expect("usable files");
+    let tls = Tls::checking_every(https.files(), std::time::Duration::ZERO).expect("usable files");
     let directory = https.directory.path();
     let certificate = |client: ClientConfig, port| async move {
         let stream = TcpStream::connect(("127.0.0.1", port))
@@ -180,7 +180,8 @@ async fn reloads_valid_files_and_ignores_invalid_files() {
         assert_eq!(certificate(https.client(None), port).await, first);
         std::fs::remove_file(&path).expect("the file exists");
         issue(&https.authority, directory, "server");
-        assert_ne!(certificate(https.client(None), port).await, first);
+        let renewed = async || (certificate(https.client(None), port).await != first).then_some(());
+        super::eventually(renewed).await;
     })
     .await;
 }

@@ -3,21 +3,26 @@
 //! All operations use an open directory and a plain name, so they never follow a symlink. The `tempfile` crate uses
 //! paths, in which a symlink could replace a directory between two calls.
 
+use std::ffi::OsStr;
 use std::fs::File;
 use std::io::{self, Write};
 use std::os::fd::OwnedFd;
 use std::os::unix::fs::fchown;
+use std::path::Path;
 use std::process;
-use std::rc::Rc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use rustix::fs::{AtFlags, FileType, Mode, OFlags, fchmod, openat, renameat, statat, unlinkat};
+use rustix::fs::{
+    AtFlags, FileType, Gid, Mode, OFlags, Uid, chownat, fchmod, fstat, openat, renameat, statat,
+    symlinkat, unlinkat,
+};
 use rustix::io::Errno;
 
 use super::Owner;
 
-/// Temporary files are `.kubesup-<pid>-<number>.tmp`.
-const PREFIX: &str = ".kubesup-";
+/// Temporary files are `..kubesup-<pid>-<number>.tmp`. No key or directory can have such a name, because
+/// [`kubesup_common::path::check`] rejects the leading dots.
+const PREFIX: &str = "..kubesup-";
 const SUFFIX: &str = ".tmp";
 
 /// Maximum number of attempts to find an unused temporary name.
@@ -29,32 +34,24 @@ static NEXT: AtomicU64 = AtomicU64::new(0);
 
 /// A temporary file that is ready to replace its target. Dropping the value removes the file.
 #[derive(Debug)]
-pub(super) struct Staged {
-    directory: Rc<OwnedFd>,
+pub(super) struct Staged<'a> {
+    directory: &'a OwnedFd,
     temporary: Option<String>,
-    name: String,
+    name: &'a OsStr,
 }
 
 /// Writes `content` to a temporary file next to `name` in `directory`.
-pub(super) fn stage(
-    directory: &Rc<OwnedFd>,
-    name: &str,
+pub(super) fn stage<'a>(
+    directory: &'a OwnedFd,
+    name: &'a str,
     content: &[u8],
     mode: u32,
     owner: Option<Owner>,
-) -> io::Result<Staged> {
-    // Fail early. The rename would also fail, but only after other files were replaced.
-    if let Ok(stat) = statat(directory, name, AtFlags::SYMLINK_NOFOLLOW)
-        && FileType::from_raw_mode(stat.st_mode).is_dir()
-    {
-        return Err(Errno::ISDIR.into());
-    }
-    let (mut file, temporary) = create(directory)?;
-    let staged = Staged {
-        directory: Rc::clone(directory),
-        temporary: Some(temporary),
-        name: name.to_owned(),
-    };
+) -> io::Result<Staged<'a>> {
+    let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::NOFOLLOW | OFlags::CLOEXEC;
+    let (mut file, staged) = create(directory, name.as_ref(), |temporary| {
+        openat(directory, temporary, flags, Mode::RUSR | Mode::WUSR).map(File::from)
+    })?;
     file.write_all(content)?;
     if let Some(Owner { uid, gid }) = owner {
         fchown(&file, Some(uid), Some(gid))?;
@@ -64,8 +61,30 @@ pub(super) fn stage(
     Ok(staged)
 }
 
+/// Creates a temporary symlink next to `name` in `directory`. The owner lets the service user run `chown -R`.
+pub(super) fn stage_link<'a>(
+    directory: &'a OwnedFd,
+    name: &'a (impl AsRef<OsStr> + ?Sized),
+    target: &Path,
+    owner: Option<Owner>,
+) -> Result<Staged<'a>, Errno> {
+    let ((), staged) = create(directory, name.as_ref(), |temporary| {
+        symlinkat(target, directory, temporary)
+    })?;
+    if let (Some(Owner { uid, gid }), Some(temporary)) = (owner, &staged.temporary) {
+        // The service user can put another file under this name, so check the type of the open file.
+        let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
+        let link = openat(directory, temporary, flags, Mode::empty())?;
+        if FileType::from_raw_mode(fstat(&link)?.st_mode).is_symlink() {
+            let (uid, gid) = (Uid::from_raw(uid), Gid::from_raw(gid));
+            chownat(&link, "", Some(uid), Some(gid), AtFlags::EMPTY_PATH)?;
+        }
+    }
+    Ok(staged)
+}
+
 /// Returns a temporary file name that is unique within this process.
-pub(super) fn temporary_name() -> String {
+fn temporary_name() -> String {
     let number = NEXT.fetch_add(1, Ordering::Relaxed);
     format!("{PREFIX}{}-{number}{SUFFIX}", process::id())
 }
@@ -75,54 +94,68 @@ pub(super) fn is_temporary(name: &str) -> bool {
     name.starts_with(PREFIX) && name.ends_with(SUFFIX)
 }
 
-impl Staged {
+impl Staged<'_> {
     /// Replaces the target.
-    pub(super) fn commit(mut self) -> io::Result<()> {
+    pub(super) fn commit(mut self) -> Result<(), Errno> {
         if let Some(temporary) = &self.temporary {
-            renameat(
-                &self.directory,
-                temporary.as_str(),
-                &self.directory,
-                self.name.as_str(),
-            )?;
+            renameat(self.directory, temporary, self.directory, self.name)?;
             self.temporary = None;
         }
         Ok(())
     }
+
+    /// Returns the temporary name. The caller must rename or remove the file.
+    pub(super) fn keep(mut self) -> String {
+        self.temporary.take().unwrap_or_default()
+    }
 }
 
-impl Drop for Staged {
+impl Drop for Staged<'_> {
     fn drop(&mut self) {
         if let Some(temporary) = &self.temporary {
             // Ignore errors. The next startup removes the file.
-            let _ = unlinkat(&self.directory, temporary.as_str(), AtFlags::empty());
+            let _ = unlinkat(self.directory, temporary.as_str(), AtFlags::empty());
         }
     }
 }
 
-fn create(directory: &OwnedFd) -> io::Result<(File, String)> {
-    let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-    for _ in 0..MAX_ATTEMPTS {
-        let name = temporary_name();
-        match openat(directory, name.as_str(), flags, Mode::RUSR | Mode::WUSR) {
-            Ok(file) => return Ok((file.into(), name)),
-            Err(Errno::EXIST) => {}
-            Err(error) => return Err(error.into()),
-        }
+/// Calls `create` with temporary names until a name is unused.
+fn create<'a, T>(
+    directory: &'a OwnedFd,
+    name: &'a OsStr,
+    create: impl Fn(&str) -> Result<T, Errno>,
+) -> Result<(T, Staged<'a>), Errno> {
+    // Fail early. The rename would also fail, but only after other files were replaced.
+    if let Ok(stat) = statat(directory, name, AtFlags::SYMLINK_NOFOLLOW)
+        && FileType::from_raw_mode(stat.st_mode).is_dir()
+    {
+        return Err(Errno::ISDIR);
     }
-    Err(Errno::EXIST.into())
+    for _ in 0..MAX_ATTEMPTS {
+        let temporary = temporary_name();
+        let created = match create(&temporary) {
+            Err(Errno::EXIST) => continue,
+            created => created?,
+        };
+        let staged = Staged {
+            directory,
+            temporary: Some(temporary),
+            name,
+        };
+        return Ok((created, staged));
+    }
+    Err(Errno::EXIST)
 }
 
 #[cfg(test)]
 mod tests {
     use std::fs;
     use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
-    use std::path::Path;
 
     use super::*;
 
-    fn directory(path: &Path) -> Rc<OwnedFd> {
-        Rc::new(File::open(path).unwrap().into())
+    fn directory(path: &Path) -> OwnedFd {
+        File::open(path).unwrap().into()
     }
 
     fn names(path: &Path) -> Vec<String> {
@@ -139,7 +172,8 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let target = dir.path().join("a");
         fs::write(&target, "old").unwrap();
-        let staged = stage(&directory(dir.path()), "a", b"new", 0o740, None).unwrap();
+        let directory = directory(dir.path());
+        let staged = stage(&directory, "a", b"new", 0o740, None).unwrap();
         assert_eq!(fs::read(&target).unwrap(), b"old");
         let left = names(dir.path());
         assert!(left.iter().any(|name| is_temporary(name)), "{left:?}");

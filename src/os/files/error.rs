@@ -48,6 +48,21 @@ pub enum FilesError {
         /// The UID of kubesup.
         own: u32,
     },
+    /// The service user can modify a path that kubesup trusts.
+    #[error(
+        "cannot run the program as user {user}: kubesup relies on {}, but that user can modify {}; remove the \
+         user's ownership and write permission, mount the volume read-only, or use another path",
+        path.display(),
+        through.display()
+    )]
+    Exposed {
+        /// The trusted path.
+        path: PathBuf,
+        /// The file or directory that the user can modify.
+        through: PathBuf,
+        /// The UID of the service user.
+        user: u32,
+    },
     /// Another kubesup process has locked the directory.
     #[error(
         "cannot use directory {}: it is locked by another kubesup process; containers that share a root need \

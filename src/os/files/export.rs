@@ -32,7 +32,7 @@ pub fn rendering(
     let files = files.map(|(path, text)| (path.as_str(), text.as_bytes()));
     // With an empty ledger, the attributes of existing files are not preserved.
     let mut ledger = Ledger::default();
-    stage(&tree, files, &modes, &ledger)?.commit(&tree, &mut ledger)?;
+    stage(&tree, files, &modes, &ledger)?.commit(&mut ledger)?;
     Ok(rendered.keys().map(|path| tree.path(path)).collect())
 }
 

@@ -21,6 +21,13 @@ pub(super) struct Scope {
     prefixes: &'static [&'static str],
 }
 
+impl Scope {
+    /// Returns whether a path belongs in this ledger.
+    pub(super) fn contains(self, path: &str) -> bool {
+        self.prefixes.iter().any(|top| path.starts_with(top))
+    }
+}
+
 /// Rendered files.
 pub(super) const RENDERED: Scope = Scope {
     name: ".rendered",
@@ -62,8 +69,7 @@ impl Ledger {
         for line in text.lines() {
             let (assigned, line) = attributes(line);
             let path = line.strip_suffix('/').unwrap_or(line);
-            let in_scope = scope.prefixes.iter().any(|top| path.starts_with(top));
-            if !in_scope || path::check(path).is_err() {
+            if !scope.contains(path) || path::check(path).is_err() {
                 continue;
             }
             if path == line {

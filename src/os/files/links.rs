@@ -10,8 +10,7 @@ use std::path::{Path, PathBuf};
 
 use kubesup_common::settings::{Link, OnConflict};
 use rustix::fs::{
-    AtFlags, FileType, Mode, OFlags, Stat, fstat, openat, readlinkat, renameat, stat, statat,
-    symlinkat, unlinkat,
+    AtFlags, FileType, Mode, OFlags, Stat, fstat, openat, readlinkat, stat, statat, symlinkat,
 };
 use rustix::io::Errno;
 
@@ -56,7 +55,7 @@ impl Links {
     pub fn create(&self) -> Result<Vec<PathBuf>, Vec<LinkError>> {
         let (mut created, mut errors) = (Vec::new(), Vec::new());
         for link in &self.links {
-            match self.create_link(link) {
+            match self.create_link(link, false) {
                 Ok(true) => created.push(link.path.clone()),
                 Ok(false) => {}
                 Err(reason) => errors.push(LinkError {
@@ -70,6 +69,21 @@ impl Links {
         } else {
             Err(errors)
         }
+    }
+
+    /// Replaces each link whose target is, or contains, one of the `changed` paths. A program that watches the link's
+    /// directory then receives an event. Returns all errors.
+    pub fn renew(&self, changed: &[String]) -> Vec<LinkError> {
+        let is_changed = |link: &&Link| {
+            let mut changed = changed.iter().map(Path::new);
+            changed.any(|path| path.starts_with(&link.target))
+        };
+        let errors = self.links.iter().filter(is_changed).filter_map(|link| {
+            let reason = self.create_link(link, true).err()?;
+            let path = link.path.clone();
+            Some(LinkError { path, reason })
+        });
+        errors.collect()
     }
 
     /// Returns the link record. Each line has the inode of the link's directory and the link's path.
@@ -99,8 +113,8 @@ impl Links {
         Some(format!("{} {}\n", found.st_ino, path.display()))
     }
 
-    /// Creates or updates a link. Returns `false` if the link was already correct.
-    fn create_link(&self, link: &Link) -> Result<bool, String> {
+    /// Creates or updates a link. Returns `false` if the link was already correct and `renew` is not set.
+    fn create_link(&self, link: &Link, renew: bool) -> Result<bool, String> {
         let target = self.svc.join(&link.target);
         let (Some(parent), Some(name)) = (link.path.parent(), link.path.file_name()) else {
             return Err("the path has no file name".to_owned());
@@ -115,7 +129,7 @@ impl Links {
             Err(error) => return Err(failure(error)),
             Ok(found) if FileType::from_raw_mode(found.st_mode).is_symlink() => {
                 let found = readlinkat(&directory, name, Vec::new()).map_err(failure)?;
-                if found.as_bytes() == target.as_os_str().as_bytes() {
+                if found.as_bytes() == target.as_os_str().as_bytes() && !renew {
                     return Ok(false);
                 }
                 let found = Path::new(std::ffi::OsStr::from_bytes(found.as_bytes()));
@@ -140,13 +154,8 @@ impl Links {
             Ok(_) => {}
         }
         // Create a temporary link and rename it, so that the path always exists.
-        let temporary = atomic::temporary_name();
-        symlinkat(&target, &directory, &temporary).map_err(failure)?;
-        renameat(&directory, &temporary, &directory, name).map_err(|error| {
-            // Cleanup is best effort.
-            let _ = unlinkat(&directory, &temporary, AtFlags::empty());
-            failure(error)
-        })?;
+        let staged = atomic::stage_link(&directory, name, &target, None);
+        staged.and_then(atomic::Staged::commit).map_err(failure)?;
         Ok(true)
     }
 

@@ -1,17 +1,28 @@
 //! Writes the service files in `<svc>/files`, the equivalent of Habitat's `hab file upload`.
 //!
-//! Changed files are staged as a set and replaced atomically. Unrelated files in the directory are preserved.
+//! All files change in one step, as in a Secret volume. The contents are stored in a version directory, such as `..7`,
+//! and one rename switches the symlink `..data` to the next version. Each visible file is a symlink through `..data`.
+//! Unlike in a volume, subdirectories are real, because some programs do not follow symlinks to directories.
+//! Unrelated files in the directory are preserved.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
 
 use kubesup_common::path;
 
 use super::ledger::{self, Ledger};
-use super::staging::stage;
+use super::staging::{NewFile, Staging};
+use super::tree::split;
 use super::{FilesError, READABLE, ServiceFiles, WriteSummary};
 
 /// The directory of the service files.
 const DIRECTORY: &str = "files";
+/// The symlink to the current version.
+const CURRENT: &str = "files/..data";
+/// The mode of a version directory. The mode of `files` itself controls access.
+///
+/// Not a limit: a file mode.
+const VERSION_DIRECTORY: u32 = 0o755;
 
 /// The contents of service files by name. A name can include subdirectories.
 pub type Contents<'a> = BTreeMap<&'a str, &'a [u8]>;
@@ -20,50 +31,112 @@ impl ServiceFiles {
     /// Updates the service files on disk to match `files`.
     ///
     /// A file that is unchanged since `before` but differs on disk has drifted and is not rewritten. An error before
-    /// the first rename leaves the old files intact.
+    /// the switch leaves the old files intact.
     pub fn write_uploaded(
         &mut self,
         files: &Contents<'_>,
         before: &Contents<'_>,
     ) -> Result<WriteSummary, FilesError> {
-        let mut combined = self.uploaded.clone();
-        let mut written = WriteSummary::default();
-        let mut changed = Vec::new();
+        let mut ledger = self.uploaded.clone();
+        let mut summary = WriteSummary::default();
+        let version = self.version();
+        let mut paths = Vec::new();
         for (name, content) in files {
             check(name)?;
             let at = format!("{DIRECTORY}/{name}");
             let needs_new_mode = self.modes.have_changed(&at, self.uploaded.assigned(&at));
-            let found = self.tree.read(&at, content.len())?;
-            let is_same = found.is_some_and(|bytes| bytes == *content);
-            combined.add_file(&at);
+            let found = self.tree.read(&stored(version, name), content.len())?;
+            let is_same = found.is_some_and(|bytes| bytes == *content)
+                && self.tree.read_link(&at) == Some(link_target(name));
+            ledger.add_file(&at);
             if needs_new_mode || !is_same && before.get(name) != Some(content) {
-                changed.push((at, *content));
+                summary.written.push(at.clone());
             } else if !is_same {
-                written.drifted.push(at);
+                summary.drifted.push(at.clone());
+            }
+            paths.push(at);
+        }
+        let wanted: BTreeSet<&str> = paths.iter().map(String::as_str).collect();
+        let obsolete = self.uploaded.files().filter(|at| !wanted.contains(at));
+        summary.removed = obsolete.map(str::to_owned).collect();
+        let changed: BTreeSet<&str> = summary.written.iter().map(String::as_str).collect();
+        let removed: Vec<&str> = summary.removed.iter().map(String::as_str).collect();
+        if !changed.is_empty() || !removed.is_empty() {
+            self.add_missing(&mut ledger, changed.iter().copied());
+            // Record new paths before creating them, so that a crash leaves no untracked files.
+            self.save_uploaded_ledger(ledger.clone())?;
+            self.remove_conflicts(&self.uploaded, &changed, &removed)?;
+            self.remove_old_versions();
+            let switched = self.switch_version(files, &changed, &mut ledger);
+            let removed =
+                switched.and_then(|()| removed.iter().try_for_each(|at| self.tree.remove(at)));
+            self.remove_old_versions();
+            removed?;
+        }
+        self.create_permanent(ledger::UPLOADED, &wanted, &mut ledger)?;
+        self.save_uploaded_ledger(self.pruned(&ledger, &wanted)?)?;
+        Ok(summary)
+    }
+
+    /// Writes the next version and switches to it. Then replaces the links of the changed files, so that a program that
+    /// watches their directory receives an event with their names.
+    fn switch_version(
+        &self,
+        files: &Contents<'_>,
+        changed: &BTreeSet<&str>,
+        ledger: &mut Ledger,
+    ) -> Result<(), FilesError> {
+        let (tree, version) = (&self.tree, self.version());
+        let next = version.wrapping_add(1);
+        let create =
+            |file: &str| tree.create_directories(split(file).0, VERSION_DIRECTORY, tree.owner());
+        create(&stored(next, ""))?;
+        let (mut staging, mut links) = (Staging::new(tree), Vec::new());
+        for (name, content) in files {
+            let (old, new) = (stored(version, name), stored(next, name));
+            let path = format!("{DIRECTORY}/{name}");
+            create(&new)?;
+            if changed.contains(path.as_str()) {
+                links.push((path.clone(), link_target(name)));
+            } else if tree.hard_link(&old, &new).is_ok() {
+                // An unchanged file keeps its inode, its attributes and any drift.
+                continue;
+            }
+            let file = NewFile {
+                path: &path,
+                stored: &new,
+                found: tree.attributes(&old),
+                content,
+            };
+            staging.add_file(&file, &self.modes, &self.uploaded)?;
+        }
+        staging.add_link(CURRENT, &format!("..{next}"))?;
+        for (path, target) in links {
+            staging.add_link(&path, &target)?;
+        }
+        staging.commit(ledger)
+    }
+
+    /// Returns the number of the current version, or 0 before the first write.
+    fn version(&self) -> u64 {
+        let target = self.tree.read_link(CURRENT);
+        target.as_deref().and_then(version_number).unwrap_or(0)
+    }
+
+    /// Removes all versions except the current version. Ignores errors, because the next switch tries again.
+    fn remove_old_versions(&self) {
+        // Do not follow a symlink at `files`.
+        if !self.tree.has_directory(DIRECTORY) {
+            return;
+        }
+        let current = self.version();
+        let entries = fs::read_dir(self.tree.path(DIRECTORY));
+        for entry in entries.into_iter().flatten().flatten() {
+            let number = entry.file_name().to_str().and_then(version_number);
+            if number.is_some_and(|number| number != current) {
+                let _ = fs::remove_dir_all(entry.path());
             }
         }
-        let wanted: Vec<String> = files
-            .keys()
-            .map(|name| format!("{DIRECTORY}/{name}"))
-            .collect();
-        let wanted: BTreeSet<&str> = wanted.iter().map(String::as_str).collect();
-        let obsolete = self.uploaded.files().filter(|at| !wanted.contains(at));
-        written.removed = obsolete.map(str::to_owned).collect();
-        let new: BTreeSet<&str> = changed.iter().map(|(at, _)| at.as_str()).collect();
-        self.add_missing(&mut combined, new.iter().copied());
-        // Record new paths before creating them, so that a crash leaves no untracked files.
-        self.save_uploaded_ledger(combined.clone())?;
-        let removed: Vec<&str> = written.removed.iter().map(String::as_str).collect();
-        self.remove_conflicts(&self.uploaded, &new, &removed)?;
-        let contents = changed.iter().map(|(at, content)| (at.as_str(), *content));
-        let staged = stage(&self.tree, contents, &self.modes, &self.uploaded)?;
-        staged.commit(&self.tree, &mut combined)?;
-        for at in &written.removed {
-            self.tree.remove(at)?;
-        }
-        self.save_uploaded_ledger(self.pruned(&self.uploaded, &combined, &wanted)?)?;
-        written.written = changed.into_iter().map(|(at, _)| at).collect();
-        Ok(written)
     }
 
     fn save_uploaded_ledger(&mut self, ledger: Ledger) -> Result<(), FilesError> {
@@ -75,6 +148,20 @@ impl ServiceFiles {
         }
         Ok(())
     }
+}
+
+/// Returns the path of a file's content in a version.
+fn stored(version: u64, name: &str) -> String {
+    format!("{DIRECTORY}/..{version}/{name}")
+}
+
+fn version_number(directory: &str) -> Option<u64> {
+    directory.strip_prefix("..")?.parse().ok()
+}
+
+/// Returns the relative target of a visible file.
+fn link_target(name: &str) -> String {
+    format!("{}..data/{name}", "../".repeat(path::parents(name).count()))
 }
 
 fn check(name: &str) -> Result<(), FilesError> {
@@ -107,6 +194,7 @@ mod tests {
         let mut names: Vec<_> = fs::read_dir(svc.join("files"))
             .unwrap()
             .map(|entry| entry.unwrap().file_name().into_string().unwrap())
+            .filter(|name| !name.starts_with(".."))
             .collect();
         names.sort();
         names
@@ -173,6 +261,41 @@ mod tests {
         fs::remove_file(svc.join("files/team/theirs")).unwrap();
         write(&mut files, &[]);
         assert_eq!(names(&svc), Vec::<String>::new());
+    }
+
+    #[test]
+    fn switch_preserves_drift_and_mode_and_removes_old_version() {
+        let dir = tempfile::tempdir().unwrap();
+        let svc = dir.path().join("svc/demo");
+        let at = |name: &str| svc.join("files").join(name);
+        let mut files = open(&svc);
+        let first: Contents<'_> = ["a", "edited", "replaced"]
+            .map(|name| (name, "1".as_bytes()))
+            .into();
+        files.write_uploaded(&first, &Contents::new()).unwrap();
+        fs::set_permissions(at("a"), fs::Permissions::from_mode(0o600)).unwrap();
+        fs::write(at("edited"), "x").unwrap();
+        fs::remove_file(at("replaced")).unwrap();
+        fs::write(at("replaced"), "x").unwrap();
+        let read = || ["a", "edited", "replaced"].map(|name| fs::read_to_string(at(name)).unwrap());
+
+        let mut second = first.clone();
+        second.insert("a", b"2");
+        let summary = files.write_uploaded(&second, &first).unwrap();
+        assert_eq!(summary.drifted, ["files/edited", "files/replaced"]);
+        assert_eq!(read(), ["2", "x", "x"]);
+        assert_eq!(
+            at("a").metadata().unwrap().permissions().mode() & 0o777,
+            0o600
+        );
+
+        files.write_uploaded(&second, &Contents::new()).unwrap();
+        assert_eq!(read(), ["2", "1", "1"]);
+        assert_eq!(
+            fs::read_dir(at("")).unwrap().count(),
+            5,
+            "..data and one version"
+        );
     }
 
     #[test]

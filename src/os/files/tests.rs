@@ -308,7 +308,7 @@ fn open_removes_only_temporary_files() {
     service.write(&[("config/sub/a", "1")]).unwrap();
     let svc = service.svc();
     let temporaries = ["x", "config/x", "config/sub/x", "hooks/x"]
-        .map(|path| svc.join(path).with_file_name(".kubesup-1-7.tmp"));
+        .map(|path| svc.join(path).with_file_name("..kubesup-1-7.tmp"));
     for path in &temporaries {
         fs::write(path, "half").unwrap();
     }

@@ -8,11 +8,10 @@ use std::io::{self, Read};
 use std::os::fd::OwnedFd;
 use std::os::unix::fs::{DirBuilderExt, PermissionsExt, fchown};
 use std::path::PathBuf;
-use std::rc::Rc;
 
 use rustix::fs::{
-    AtFlags, Dir, FileType, FlockOperation, Mode, OFlags, fchmod, flock, fstat, mkdirat, openat,
-    statat, unlinkat,
+    AtFlags, Dir, FileType, FlockOperation, Mode, OFlags, fchmod, flock, fstat, linkat, mkdirat,
+    openat, readlinkat, renameat, statat, unlinkat,
 };
 use rustix::io::Errno;
 
@@ -240,9 +239,30 @@ impl Tree {
     ) -> Result<(), FilesError> {
         self.directory("")
             .map_err(io::Error::from)
-            .and_then(|top| atomic::stage(&Rc::new(top), name, content, mode, owner))
-            .and_then(atomic::Staged::commit)
+            .and_then(|top| Ok(atomic::stage(&top, name, content, mode, owner)?.commit()?))
             .map_err(|error| self.failed("write file", name, error))
+    }
+
+    /// Replaces a file with the entry `temporary` of the same directory.
+    pub(super) fn rename(&self, temporary: &str, relative: &str) -> Result<(), FilesError> {
+        let (parent, name) = split(relative);
+        self.directory(parent)
+            .and_then(|directory| renameat(&directory, temporary, &directory, name))
+            .map_err(|error| self.failed("replace file", relative, error))
+    }
+
+    /// Creates a hard link in an existing directory, without following symlinks.
+    pub(super) fn hard_link(&self, from: &str, to: &str) -> Result<(), Errno> {
+        let ((from, from_name), (to, to_name)) = (split(from), split(to));
+        let (from, to) = (self.directory(from)?, self.directory(to)?);
+        linkat(from, from_name, to, to_name, AtFlags::empty())
+    }
+
+    /// Returns the target of a symlink, or `None` for any other path.
+    pub(super) fn read_link(&self, relative: &str) -> Option<String> {
+        let (parent, name) = split(relative);
+        let target = readlinkat(self.directory(parent).ok()?, name, Vec::new()).ok()?;
+        target.into_string().ok()
     }
 
     /// Removes a file. Succeeds without changes if the path is missing or is a directory.
@@ -310,7 +330,7 @@ fn parts(relative: &str) -> impl Iterator<Item = (&str, &str)> {
 }
 
 /// Splits a path into its directory and its file name.
-fn split(relative: &str) -> (&str, &str) {
+pub(super) fn split(relative: &str) -> (&str, &str) {
     relative.rsplit_once('/').unwrap_or(("", relative))
 }
 

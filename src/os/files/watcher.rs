@@ -4,10 +4,11 @@
 //! Watches are on directories, because a watch on a file ends at the first swap of `..data` in a mounted ConfigMap.
 //! Symlinks in a directory and in its path are followed, even if their targets change. If inotify is unavailable (its
 //! limits apply to each user and node), the files are polled every two seconds.
+//!
+//! Only the constructors access the disk on the calling thread.
 
 mod debounce;
 mod notifier;
-mod symlinks;
 mod watch_set;
 
 use std::collections::BTreeMap;
@@ -22,6 +23,8 @@ use notifier::Notifier;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
+
+use crate::blocking::Blocking;
 
 /// Interval for polling watched files if inotify is unavailable.
 ///
@@ -55,6 +58,8 @@ enum Mode {
     Delayed { at: Instant },
     /// Watching has stopped.
     Stopped,
+    /// Another thread accesses the disk. The result is the next mode, and whether to report a change.
+    Updating(Blocking<(Mode, bool)>),
     /// Uses inotify.
     Notified {
         notifier: Notifier,
@@ -78,10 +83,7 @@ impl DirWatcher {
     /// Watches directories non-recursively. If that fails, for example because a directory is missing, logs a warning
     /// and uses polling from then on.
     pub fn start(directories: Vec<PathBuf>) -> Self {
-        let mode = match notified(&directories) {
-            Ok(mode) => mode,
-            Err(error) => polled(&directories, &error),
-        };
+        let mode = started(&directories);
         Self::new(directories, mode)
     }
 
@@ -114,21 +116,12 @@ impl DirWatcher {
         Self { stop, ..self }
     }
 
-    /// Replaces the watched directories. Returns `true` if the watch restarted, in which case changes may have been
-    /// missed.
-    pub fn watch(&mut self, directories: Vec<PathBuf>) -> bool {
-        if self.directories == directories {
-            return false;
-        }
-        match self.mode {
-            Mode::Notified { .. } | Mode::Polled { .. } => {
-                *self = Self::start(directories).until(self.stop.clone());
-                true
-            }
-            // A delayed watch reports its start as a change.
-            Mode::Delayed { .. } | Mode::Stopped => {
-                self.directories = directories;
-                false
+    /// Replaces the watched directories. If they differ, the watch restarts and reports its start as a change.
+    pub fn watch(&mut self, directories: Vec<PathBuf>) {
+        if self.directories != directories {
+            self.directories = directories;
+            if !matches!(self.mode, Mode::Delayed { .. } | Mode::Stopped) {
+                self.mode = Mode::Delayed { at: Instant::now() };
             }
         }
     }
@@ -151,13 +144,29 @@ impl DirWatcher {
     async fn next_change(&mut self) {
         loop {
             match &mut self.mode {
-                Mode::Delayed { at } => {
+                Mode::Delayed { at } | Mode::Polled { at, .. } => {
                     tokio::time::sleep_until(*at).await;
-                    *self =
-                        Self::start(std::mem::take(&mut self.directories)).until(self.stop.clone());
-                    return;
+                    self.update();
                 }
                 Mode::Stopped => std::future::pending().await,
+                Mode::Updating(updating) => {
+                    // After a panic, start again.
+                    let restart = (
+                        Mode::Delayed {
+                            at: Instant::now() + POLL_INTERVAL,
+                        },
+                        false,
+                    );
+                    let (mode, is_changed) = updating
+                        .wait()
+                        .await
+                        .and_then(Result::ok)
+                        .unwrap_or(restart);
+                    self.mode = mode;
+                    if is_changed {
+                        return;
+                    }
+                }
                 Mode::Notified {
                     notifications,
                     reported,
@@ -166,8 +175,8 @@ impl DirWatcher {
                     let next = reported.next(&notifications.borrow_and_update(), Instant::now());
                     let at = match next {
                         Next::Reported => {
-                            self.refresh();
-                            return;
+                            self.update();
+                            continue;
                         }
                         Next::At(at) => Some(at),
                         Next::Notifications => None,
@@ -183,35 +192,46 @@ impl DirWatcher {
                         () = quiet => Ok(()),
                     };
                     if more.is_err() {
-                        // The watcher thread has exited. Report a change, so that the caller re-reads any missed edits.
-                        self.mode = polled(
-                            &self.directories,
-                            &notify::Error::generic("the watcher thread exited"),
-                        );
-                        return;
-                    }
-                }
-                Mode::Polled { seen, at } => {
-                    tokio::time::sleep_until(*at).await;
-                    *at = Instant::now() + POLL_INTERVAL;
-                    let now = contents(&self.directories);
-                    if *seen != now {
-                        *seen = now;
-                        return;
+                        // The watcher thread has exited. Start again, which reports any missed edits.
+                        self.mode = Mode::Delayed {
+                            at: Instant::now() + POLL_INTERVAL,
+                        };
                     }
                 }
             }
         }
     }
 
-    /// Updates the watches for replaced directories. Falls back to polling if a directory is missing.
-    fn refresh(&mut self) {
-        if let Mode::Notified { notifier, .. } = &mut self.mode
-            && let Err(error) = notifier.refresh(&self.directories)
-        {
-            self.mode = polled(&self.directories, &error);
+    /// Starts the disk access of the current mode on another thread.
+    fn update(&mut self) {
+        let mode = std::mem::replace(&mut self.mode, Mode::Stopped);
+        let directories = self.directories.clone();
+        let update = move || mode.updated(&directories);
+        self.mode = Mode::Updating(Blocking::spawn_or_run("watch", update));
+    }
+}
+
+impl Mode {
+    /// Starts a delayed watch, updates the watches for replaced directories, or polls. Returns the next mode, and
+    /// whether to report a change.
+    fn updated(mut self, directories: &[PathBuf]) -> (Mode, bool) {
+        match &mut self {
+            Mode::Notified { notifier, .. } => match notifier.refresh(directories) {
+                Ok(()) => (self, true),
+                Err(error) => (polled(directories, &error), true),
+            },
+            Mode::Polled { seen, at } => {
+                *at = Instant::now() + POLL_INTERVAL;
+                let is_changed = std::mem::replace(seen, contents(directories)) != *seen;
+                (self, is_changed)
+            }
+            _ => (started(directories), true),
         }
     }
+}
+
+fn started(directories: &[PathBuf]) -> Mode {
+    notified(directories).unwrap_or_else(|error| polled(directories, &error))
 }
 
 fn notified(directories: &[PathBuf]) -> notify::Result<Mode> {
@@ -406,6 +426,7 @@ mod tests {
             timeout(START_DELAY / 2, watcher.changed()).await.is_err(),
             "not yet"
         );
+        tokio::time::resume();
         expect_change(&mut watcher, "beginning").await;
         assert!(matches!(watcher.mode, Mode::Notified { .. }));
     }
@@ -424,7 +445,7 @@ mod tests {
         assert!(matches!(watcher.mode, Mode::Stopped));
     }
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test]
     async fn polls_missing_directory_until_created() {
         let (dir, _) = directory();
         let path = dir.path().join("later");
@@ -435,7 +456,7 @@ mod tests {
         expect_change(&mut watcher, "directory").await;
     }
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test]
     async fn polling_detects_symlink_target_change() {
         let (dir, paths) = directory();
         let elsewhere = tempfile::tempdir().unwrap();
@@ -448,7 +469,7 @@ mod tests {
         expect_change(&mut watcher, "edit").await;
     }
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test]
     async fn polling_reports_only_real_changes() {
         let (dir, paths) = directory();
         let file = dir.path().join("a.yaml");
@@ -461,7 +482,7 @@ mod tests {
             },
         );
         assert!(
-            timeout(LONG, watcher.changed()).await.is_err(),
+            timeout(2 * POLL_INTERVAL, watcher.changed()).await.is_err(),
             "nothing changed"
         );
         fs::write(&file, "2").unwrap();

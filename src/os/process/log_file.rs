@@ -120,12 +120,13 @@ fn create(directory: &OwnedFd, name: &OsStr, mode: Mode) -> io::Result<File> {
         Err(Errno::LOOP | Errno::NXIO) => replaced(directory, name, flags, first)?,
         Err(error) => return Err(error.into()),
     };
+    // Truncate first, so that the new mode never exposes the content of a file that another user moved here.
+    rustix::fs::ftruncate(&file, 0)?;
     // Set the mode before writing. This fails if another user owns the file.
     match fchmod(&file, mode) {
         Ok(()) | Err(Errno::PERM) => {}
         Err(error) => return Err(error.into()),
     }
-    rustix::fs::ftruncate(&file, 0)?;
     Ok(file.into())
 }
 

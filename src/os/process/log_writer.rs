@@ -1,14 +1,9 @@
 //! Writes each hook log file on a dedicated thread, so that a stalled disk does not block the supervisor.
-//!
-//! If the previous run left the file empty, which is typical for stderr, the thread starts only when the hook produces
-//! output.
 
-use std::cell::RefCell;
-use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread;
 use std::time::Duration;
@@ -39,29 +34,6 @@ const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 thread_local! {
     /// The number of active writer threads. The supervisor spawns all children from a single thread.
     static OPEN: Arc<AtomicUsize> = Arc::default();
-    /// The permissions and the state of each log file since its last truncation. Each hook has two files.
-    static FILE_STATES: RefCell<BTreeMap<PathBuf, (LogAccess, Arc<FileState>)>> = RefCell::default();
-}
-
-/// The state of a log file, shared by its writer thread and by every run that can still write to the file.
-#[derive(Debug, Default)]
-struct FileState {
-    is_empty: AtomicBool,
-    /// Whether a run started while a background process of an earlier run could still write. The file content is then
-    /// unknown.
-    is_shared: AtomicBool,
-}
-
-impl FileState {
-    /// Records the start of a new run. Returns whether the file is known to be empty.
-    fn next_run(self: &mut Arc<FileState>) -> bool {
-        let Some(exclusive) = Arc::get_mut(self) else {
-            self.is_shared.store(true, Ordering::Relaxed);
-            return false;
-        };
-        let was_shared = std::mem::take(exclusive.is_shared.get_mut());
-        *exclusive.is_empty.get_mut() && !was_shared
-    }
 }
 
 /// A slot for a writer thread, released on drop.
@@ -84,84 +56,9 @@ impl Drop for WriterSlot {
     }
 }
 
-/// The log file for a single run of a hook.
+/// The log file for a single run of a hook: a handle to its writer thread.
 #[derive(Debug)]
 pub(super) struct LogWriter {
-    path: PathBuf,
-    access: LogAccess,
-    file_state: Arc<FileState>,
-    state: State,
-}
-
-#[derive(Debug)]
-enum State {
-    /// The file is already empty and has the correct mode.
-    NotNeeded,
-    WriterThread(WriterThread),
-    /// The thread could not be started, and a warning was logged.
-    Failed,
-}
-
-impl LogWriter {
-    /// Starts an empty log file for a new run.
-    pub(super) fn start(path: &Path, access: LogAccess) -> LogWriter {
-        let (is_reusable, file_state) = FILE_STATES.with_borrow_mut(|states| {
-            let file = states.entry(path.to_owned());
-            let (before, file_state) = file.or_insert_with(|| (access, Arc::default()));
-            let has_same_access = std::mem::replace(before, access) == access;
-            (
-                file_state.next_run() && has_same_access,
-                Arc::clone(file_state),
-            )
-        });
-        let mut writer = LogWriter {
-            path: path.to_owned(),
-            access,
-            file_state,
-            state: State::NotNeeded,
-        };
-        if !is_reusable {
-            writer.begin();
-        }
-        writer
-    }
-
-    fn begin(&mut self) {
-        self.file_state.is_empty.store(false, Ordering::Relaxed);
-        let (path, access, file_state) =
-            (self.path.clone(), self.access, Arc::clone(&self.file_state));
-        let writing = WriterThread::of(&self.path, move |chunks, waiting| {
-            if let Err(error) = write(&path, access, chunks, waiting, &file_state.is_empty) {
-                warn!(%error, path = %path.display(), "cannot write hook log file");
-            }
-        });
-        self.state = writing.map_or(State::Failed, State::WriterThread);
-    }
-
-    /// Queues bytes for the writer thread without blocking.
-    pub(super) fn write(&mut self, bytes: &[u8]) {
-        // Late output of an earlier run must not truncate the file of a later run or change its mode.
-        if matches!(self.state, State::NotNeeded)
-            && !self.file_state.is_shared.load(Ordering::Relaxed)
-        {
-            self.begin();
-        }
-        if let State::WriterThread(writing) = &mut self.state {
-            writing.write(bytes);
-        }
-    }
-
-    /// Waits for queued output to be written, with a timeout.
-    pub(super) async fn finish(self) {
-        if let State::WriterThread(writing) = self.state {
-            writing.finish().await;
-        }
-    }
-}
-
-/// A handle to the writer thread.
-#[derive(Debug)]
-struct WriterThread {
     path: PathBuf,
     chunks: Sender<Vec<u8>>,
     /// The number of queued bytes.
@@ -172,12 +69,22 @@ struct WriterThread {
     dropped: usize,
 }
 
-impl WriterThread {
+impl LogWriter {
+    /// Starts an empty log file for a new run. Logs a warning and returns `None` on failure.
+    pub(super) fn start(path: &Path, access: LogAccess) -> Option<LogWriter> {
+        let file = path.to_owned();
+        LogWriter::of(path, move |chunks, waiting| {
+            if let Err(error) = write(&file, access, chunks, waiting) {
+                warn!(%error, path = %file.display(), "cannot write hook log file");
+            }
+        })
+    }
+
     /// Starts the thread. Logs a warning and returns `None` on failure.
     fn of(
         path: &Path,
         write: impl FnOnce(&Receiver<Vec<u8>>, &AtomicUsize) + Send + 'static,
-    ) -> Option<WriterThread> {
+    ) -> Option<LogWriter> {
         let Some(open) = WriterSlot::acquire() else {
             warn!(path = %path.display(), "cannot write hook log file: too many log files are waiting for the disk");
             return None;
@@ -197,7 +104,7 @@ impl WriterThread {
             warn!(%error, path = %path.display(), "cannot write hook log file: cannot start the writer thread");
             return None;
         }
-        Some(WriterThread {
+        Some(LogWriter {
             path: path.to_owned(),
             chunks,
             waiting,
@@ -207,7 +114,8 @@ impl WriterThread {
         })
     }
 
-    fn write(&mut self, bytes: &[u8]) {
+    /// Queues bytes for the writer thread without blocking.
+    pub(super) fn write(&mut self, bytes: &[u8]) {
         if self
             .waiting
             .load(Ordering::Relaxed)
@@ -240,9 +148,10 @@ impl WriterThread {
         let _result = self.chunks.send(bytes.to_owned());
     }
 
-    async fn finish(mut self) {
+    /// Waits for queued output to be written, with a timeout.
+    pub(super) async fn finish(mut self) {
         self.mark_gap();
-        let WriterThread { chunks, done, .. } = self;
+        let LogWriter { chunks, done, .. } = self;
         drop(chunks);
         let _result = timeout(FLUSH_TIMEOUT, done).await;
     }
@@ -253,12 +162,9 @@ fn write(
     access: LogAccess,
     chunks: &Receiver<Vec<u8>>,
     waiting: &AtomicUsize,
-    is_empty: &AtomicBool,
 ) -> io::Result<()> {
     let mut file = LogFile::open(path, access)?;
-    is_empty.store(true, Ordering::Relaxed);
     for chunk in chunks {
-        is_empty.store(false, Ordering::Relaxed);
         file.write(&chunk)?;
         waiting.fetch_sub(chunk.len(), Ordering::Relaxed);
     }
@@ -273,7 +179,7 @@ mod tests {
     async fn stalled_disk_blocks_neither_output_nor_exit() {
         let (resume, stalled) = std::sync::mpsc::channel::<()>();
         let (total_tx, total_rx) = std::sync::mpsc::channel();
-        let writer = WriterThread::of(Path::new("log"), move |chunks, _| {
+        let writer = LogWriter::of(Path::new("log"), move |chunks, _| {
             let _ = stalled.recv();
             let _ = total_tx.send(chunks.iter().map(|chunk| chunk.len()).collect::<Vec<_>>());
         });
@@ -299,9 +205,9 @@ mod tests {
     #[tokio::test]
     async fn dropped_output_is_marked_where_it_is_missing() {
         let (chunks, received) = channel();
-        let mut writer = WriterThread::of(Path::new("log"), |_, _| {}).expect("a thread");
+        let mut writer = LogWriter::of(Path::new("log"), |_, _| {}).expect("a thread");
         writer.chunks = chunks;
-        let write = |writer: &mut WriterThread, queued, bytes: &[u8]| {
+        let write = |writer: &mut LogWriter, queued, bytes: &[u8]| {
             writer.waiting.store(queued, Ordering::Relaxed);
             writer.write(bytes);
         };
@@ -322,7 +228,7 @@ mod tests {
     async fn log_is_complete_after_finish() {
         let dir = tempfile::tempdir().expect("a directory");
         let path = dir.path().join("init.stdout.log");
-        let mut writer = LogWriter::start(&path, LogAccess::All);
+        let mut writer = LogWriter::start(&path, LogAccess::All).expect("a thread");
         writer.write(b"one\n");
         writer.write(b"two\n");
         writer.finish().await;
@@ -332,72 +238,19 @@ mod tests {
         );
     }
 
-    /// Simulates a run. Returns whether the thread started immediately, and the final file content.
-    async fn run(path: &Path, access: LogAccess, printed: &str) -> (bool, String) {
-        let mut writer = LogWriter::start(path, access);
-        let has_thread = matches!(writer.state, State::WriterThread(_));
-        if !printed.is_empty() {
-            writer.write(printed.as_bytes());
-        }
-        if let State::WriterThread(WriterThread { chunks, done, .. }) = writer.state {
-            drop(chunks);
-            done.await.expect("the thread exits");
-        }
-        (
-            has_thread,
-            std::fs::read_to_string(path).unwrap_or_default(),
-        )
-    }
-
-    #[tokio::test]
-    async fn empty_file_needs_no_thread_until_output() {
-        let dir = tempfile::tempdir().expect("a directory");
-        let path = dir.path().join("init.stderr.log");
-        std::fs::write(&path, "of a former container").expect("a file");
-        for (access, printed, has_thread) in [
-            (LogAccess::All, "", true),
-            (LogAccess::All, "", false),
-            (LogAccess::All, "one", false),
-            (LogAccess::All, "", true),
-            (LogAccess::Restricted, "", true),
-            (LogAccess::Restricted, "", false),
-        ] {
-            let expected = (has_thread, printed.to_owned());
-            assert_eq!(run(&path, access, printed).await, expected);
-        }
-    }
-
-    #[tokio::test]
-    async fn late_output_preserves_content_and_mode() {
-        use std::os::unix::fs::MetadataExt as _;
-        let dir = tempfile::tempdir().expect("a directory");
-        let path = dir.path().join("init.stderr.log");
-        run(&path, LogAccess::All, "").await;
-        let mut earlier = LogWriter::start(&path, LogAccess::All);
-        run(&path, LogAccess::Restricted, "secret").await;
-        earlier.write(b"late");
-        earlier.finish().await;
-        assert_eq!(std::fs::read_to_string(&path).expect("a file"), "secret");
-        assert_eq!(path.metadata().expect("a file").mode() & 0o777, 0o640);
-    }
-
-    #[tokio::test]
-    async fn next_run_truncates_shared_file() {
-        let dir = tempfile::tempdir().expect("a directory");
-        let path = dir.path().join("init.stderr.log");
-        let earlier = LogWriter::start(&path, LogAccess::All);
-        run(&path, LogAccess::All, "").await;
-        earlier.finish().await;
-        assert!(run(&path, LogAccess::All, "").await.0);
+    async fn run_silently(path: &Path) {
+        let writer = LogWriter::start(path, LogAccess::All).expect("a thread");
+        drop(writer.chunks);
+        writer.done.await.expect("the thread exits");
     }
 
     #[tokio::test]
     async fn retries_file_creation_on_next_run() {
         let dir = tempfile::tempdir().expect("a directory");
         let path = dir.path().join("logs/init.stderr.log");
-        run(&path, LogAccess::All, "").await;
+        run_silently(&path).await;
         std::fs::create_dir(dir.path().join("logs")).expect("a directory");
-        run(&path, LogAccess::All, "").await;
+        run_silently(&path).await;
         assert!(path.exists());
     }
 }

@@ -63,7 +63,7 @@ pub(super) fn copiers(
             access,
             forwarding,
         } => {
-            let open = |path: &PathBuf| Some(LogWriter::start(path, *access));
+            let open = |path: &PathBuf| LogWriter::start(path, *access);
             let backpressure = match forwarding {
                 Forwarding::Immediate => Backpressure::Short,
                 Forwarding::Deferred => Backpressure::None,
@@ -77,6 +77,10 @@ pub(super) fn copiers(
         OutputMode::Pipe => Retention::Recent,
         _ => Retention::Elsewhere,
     };
+    let tails_of = |stream: &Tail| match retention {
+        Retention::Recent => vec![tails.both.clone()],
+        Retention::Elsewhere => vec![stream.clone(), tails.both.clone()],
+    };
     let stderr_to = match format.stderr_to() {
         StderrTo::Stderr => stdio::stderr(),
         StderrTo::Stdout => stdio::stdout(),
@@ -87,7 +91,7 @@ pub(super) fn copiers(
             to: stdio::stdout(),
             backpressure,
             ended: ended.clone(),
-            tails: vec![tails.stdout.clone(), tails.both.clone()],
+            tails: tails_of(&tails.stdout),
             retention,
             file: stdout_file,
             lines: format.stdout_lines(),
@@ -97,7 +101,7 @@ pub(super) fn copiers(
             to: stderr_to,
             backpressure,
             ended: ended.clone(),
-            tails: vec![tails.both.clone()],
+            tails: tails_of(&tails.stderr),
             retention,
             file: stderr_file,
             lines: format.stderr_lines(),

@@ -51,6 +51,25 @@ pub struct ProcessSpec {
     pub group_role: GroupRole,
 }
 
+impl ProcessSpec {
+    /// Reads the start of the program and of its interpreters, which [`Processes::spawn`] would otherwise wait for.
+    /// Blocks while their volume is stalled, so call this method on another thread.
+    pub fn prefetch(&self) {
+        let program = if self.program.components().count() > 1 {
+            let directory = self.current_dir.as_deref().unwrap_or(Path::new("/"));
+            Some(directory.join(&self.program))
+        } else {
+            let path = self.env.iter().rfind(|(name, _)| name == "PATH");
+            let path = path.map(|(_, path)| path.clone());
+            let path = path.or_else(|| std::env::var_os("PATH"));
+            let name = self.program.to_string_lossy();
+            interpreter::find(&name, path.as_deref(), None)
+        };
+        // The spawn reports any error.
+        let _error = program.and_then(|program| interpreter::exec_error(&program, None));
+    }
+}
+
 /// The standard input of a child.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Stdin {
@@ -130,8 +149,10 @@ impl SpawnError {
 pub struct Exit {
     /// The status reported by the kernel.
     pub status: ExitStatus,
-    /// The last bytes of stdout, at most 8 KiB.
+    /// The last bytes of a hook's stdout, at most 64 KiB.
     pub stdout_tail: Vec<u8>,
+    /// The last bytes of a hook's stderr, at most 64 KiB.
+    pub stderr_tail: Vec<u8>,
     /// The last bytes of stdout and stderr in arrival order, at most 8 KiB.
     pub tail: Vec<u8>,
     /// Output that is still being copied, because a background process holds the pipe or the reader is slow. Dropping
@@ -267,6 +288,7 @@ impl Child {
             // The reaper is dropped only when kubesup exits.
             status: status.unwrap_or_else(|_| ExitStatus::from_raw(0xff00)),
             stdout_tail: tails.stdout.take(),
+            stderr_tail: tails.stderr.take(),
             tail: tails.both.take(),
             rest,
         }

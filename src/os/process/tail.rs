@@ -6,16 +6,28 @@ use std::rc::Rc;
 
 use kubesup_common::truncate::ELLIPSIS;
 
-/// The tails of a child's stdout and of both streams in arrival order.
-#[derive(Debug, Clone, Default)]
+/// The tails of each stream of a hook, and of both streams in arrival order.
+#[derive(Debug, Clone)]
 pub(super) struct Tails {
     pub(super) stdout: Tail,
+    pub(super) stderr: Tail,
     pub(super) both: Tail,
 }
 
+impl Default for Tails {
+    fn default() -> Self {
+        Tails {
+            stdout: Tail::new(STREAM_TAIL_BYTES),
+            stderr: Tail::new(STREAM_TAIL_BYTES),
+            both: Tail::new(TAIL_BYTES),
+        }
+    }
+}
+
 /// A buffer of the most recent bytes. Clones share the buffer.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone)]
 pub(super) struct Tail {
+    limit: usize,
     /// Written by the copying future and read by the future that waits for the child, on the same thread.
     bytes: Rc<RefCell<VecDeque<u8>>>,
 }
@@ -26,23 +38,34 @@ pub(super) struct Tail {
 /// At the limit: the oldest bytes are discarded.
 const TAIL_BYTES: usize = 8 * 1024;
 
+/// Maximum number of bytes of the health check's stdout, and of its stderr, that `…/health` returns.
+///
+/// Rationale: the last lines are the most useful, and the log file has the full output.
+/// At the limit: the start of the output is replaced with `…`.
+const STREAM_TAIL_BYTES: usize = 64 * 1024;
+
 impl Tail {
+    fn new(limit: usize) -> Tail {
+        let bytes = Rc::default();
+        Tail { limit, bytes }
+    }
+
     pub(super) fn push(&self, chunk: &[u8]) {
         let mut bytes = self.bytes.borrow_mut();
         // An extra byte indicates that older output was discarded.
         bytes.extend(
             chunk
                 .iter()
-                .skip(chunk.len().saturating_sub(TAIL_BYTES + 1)),
+                .skip(chunk.len().saturating_sub(self.limit + 1)),
         );
-        let extra = bytes.len().saturating_sub(TAIL_BYTES + 1);
+        let extra = bytes.len().saturating_sub(self.limit + 1);
         bytes.drain(..extra);
     }
 
     /// Takes the bytes. The result starts with [`ELLIPSIS`] if older output was discarded.
     pub(super) fn take(&self) -> Vec<u8> {
         let mut bytes = Vec::from(self.bytes.take());
-        if bytes.len() > TAIL_BYTES {
+        if bytes.len() > self.limit {
             bytes.splice(..1, ELLIPSIS.bytes());
         }
         bytes
@@ -60,7 +83,7 @@ mod tests {
         fn tail_is_independent_of_chunk_boundaries(
             chunks in proptest::collection::vec(proptest::collection::vec(any::<u8>(), 0..2 * TAIL_BYTES), 0..8),
         ) {
-            let tail = Tail::default();
+            let tail = Tail::new(TAIL_BYTES);
             for chunk in &chunks {
                 tail.push(chunk);
             }
@@ -72,7 +95,7 @@ mod tests {
 
     #[test]
     fn retains_only_last_bytes() {
-        let tail = Tail::default();
+        let tail = Tail::new(TAIL_BYTES);
         tail.push(&[1; 10]);
         tail.push(&vec![2; TAIL_BYTES + 5]);
         tail.push(&[3; 2]);

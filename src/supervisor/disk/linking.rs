@@ -43,6 +43,14 @@ impl Disk {
         Ok(())
     }
 
+    /// Replaces the links to the changed paths, so that a program that watches a link's directory receives an event.
+    pub(super) fn renew_links(&self, changed: &[String]) {
+        let links = self.links.iter().filter(|_| self.is_linked);
+        for error in links.flat_map(|links| links.renew(changed)) {
+            warn!(%error, "cannot renew link after its target changed");
+        }
+    }
+
     /// Recreates removed links. Errors are only logged, because they must not prevent a restart.
     pub(super) fn restore_links(&self) {
         let Some(links) = self.links.as_ref().filter(|_| self.is_linked) else {

@@ -50,10 +50,14 @@ impl Notifier {
                 // This fails if the directory and its watch no longer exist.
                 let _ = self.watcher.unwatch(removed);
             }
-            for new in now.difference(&watched) {
-                self.watcher.watch(new, RecursiveMode::NonRecursive)?;
-            }
-            watched = now;
+            let new = now.difference(&watched);
+            let results = new.map(|new| self.watcher.watch(new, RecursiveMode::NonRecursive));
+            watched = match results.filter_map(Result::err).last() {
+                None => now,
+                Some(error) if WatchSet::of(directories) == now => return Err(error),
+                // The directory disappeared after a symlink swap, as the kubelet's previous `..data` target does.
+                Some(_) => WatchSet::default(),
+            };
         }
         Ok(())
     }

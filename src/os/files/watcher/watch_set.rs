@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 
 use notify::Event;
 
-use super::symlinks::resolve;
+use crate::files::symlinks::resolve;
 
 /// The device and inode of a directory.
 type FileId = (u64, u64);

@@ -3,16 +3,17 @@
 //! `tokio::task::spawn_blocking` is unsuitable: it panics if the Pod's process limit prevents a new thread.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
 
-use tokio::sync::oneshot;
+use tokio::sync::{Mutex, oneshot};
 use tokio::time::{Instant, timeout_at};
 
 /// The reason why an operation has no result.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub(super) enum Error {
+pub enum Error {
     /// The thread did not start, or the operation panicked.
     #[error("cannot run a background thread")]
     Failed,
@@ -23,7 +24,7 @@ pub(super) enum Error {
 
 /// A slot for one background operation. Dropping it abandons the operation.
 #[derive(Debug)]
-pub(super) struct Blocking<T> {
+pub struct Blocking<T> {
     result: Option<oneshot::Receiver<T>>,
     timeout: Option<(Instant, Duration)>,
 }
@@ -39,12 +40,12 @@ impl<T> Default for Blocking<T> {
 
 impl<T: Send + 'static> Blocking<T> {
     /// Runs `operation` on a new thread.
-    pub(super) fn spawn(name: &str, operation: impl FnOnce() -> T + Send + 'static) -> Self {
+    pub fn spawn(name: &str, operation: impl FnOnce() -> T + Send + 'static) -> Self {
         Self::start(name, operation, false)
     }
 
     /// Runs `operation` on a new thread, or on this thread if no thread can be created.
-    pub(super) fn spawn_or_run(name: &str, operation: impl FnOnce() -> T + Send + 'static) -> Self {
+    pub fn spawn_or_run(name: &str, operation: impl FnOnce() -> T + Send + 'static) -> Self {
         Self::start(name, operation, true)
     }
 
@@ -71,18 +72,19 @@ impl<T: Send + 'static> Blocking<T> {
     }
 
     /// Makes [`wait`](Self::wait) return [`Error::TimedOut`] once, if the operation takes longer than `timeout`.
-    pub(super) fn with_timeout(mut self, timeout: Duration) -> Self {
+    #[must_use]
+    pub fn with_timeout(mut self, timeout: Duration) -> Self {
         self.timeout = Some((Instant::now() + timeout, timeout));
         self
     }
 
     /// Returns whether [`wait`](Self::wait) has a result to return, now or later.
-    pub(super) fn is_busy(&self) -> bool {
+    pub fn is_busy(&self) -> bool {
         self.result.is_some()
     }
 
     /// Waits for the result. Returns `None` immediately if the slot is empty. Cancel-safe.
-    pub(super) async fn wait(&mut self) -> Option<Result<T, Error>> {
+    pub async fn wait(&mut self) -> Option<Result<T, Error>> {
         let receiver = self.result.as_mut()?;
         let result = match self.timeout {
             None => receiver.await,
@@ -99,6 +101,52 @@ impl<T: Send + 'static> Blocking<T> {
     }
 }
 
+/// How long a request waits for a credential file to be read again.
+///
+/// Rationale: a read takes microseconds unless the disk is stalled, and the previous credential is usually still valid.
+const RELOAD_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// A value from disk that is reloaded on demand. The previous value stays in use while the disk is stalled.
+#[derive(Debug)]
+pub struct Reloaded<T> {
+    max_age: Duration,
+    is_invalid: AtomicBool,
+    /// The value, the start of the last load, and the load in progress.
+    state: Mutex<(T, Instant, Blocking<T>)>,
+}
+
+impl<T: Clone + Send + 'static> Reloaded<T> {
+    /// Wraps a value that was just loaded.
+    pub fn new(value: T, max_age: Duration) -> Self {
+        Reloaded {
+            max_age,
+            is_invalid: AtomicBool::new(false),
+            state: Mutex::new((value, Instant::now(), Blocking::default())),
+        }
+    }
+
+    /// Returns the value. If the value is too old, first passes it to `reload` on another thread. Cancel-safe.
+    pub async fn get(&self, reload: impl FnOnce(T) -> T + Send + 'static) -> T {
+        let (value, since, loading) = &mut *self.state.lock().await;
+        if !loading.is_busy()
+            && (self.is_invalid.swap(false, Ordering::Relaxed) || since.elapsed() >= self.max_age)
+        {
+            let previous = value.clone();
+            *loading = Blocking::spawn_or_run("reload", move || reload(previous));
+            *since = Instant::now();
+        }
+        if let Ok(Some(Ok(new))) = timeout_at(*since + RELOAD_TIMEOUT, loading.wait()).await {
+            *value = new;
+        }
+        value.clone()
+    }
+
+    /// Makes the next call to [`get`](Self::get) reload the value.
+    pub fn invalidate(&self) {
+        self.is_invalid.store(true, Ordering::Relaxed);
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -112,6 +160,18 @@ mod tests {
         resume.send(7).expect("a thread");
         assert_eq!(slot.wait().await, Some(Ok(Ok(7))));
         assert_eq!(slot.wait().await, None);
+    }
+
+    #[tokio::test]
+    async fn stalled_reload_keeps_previous_value() {
+        let (resume, stall) = mpsc::channel();
+        let value = Reloaded::new(1, Duration::ZERO);
+        assert_eq!(value.get(move |_| stall.recv().expect("a value")).await, 1);
+        assert_eq!(value.get(|_| 3).await, 1, "only one reload runs");
+        resume.send(2).expect("a thread");
+        while value.get(|_| 3).await == 1 {
+            tokio::task::yield_now().await;
+        }
     }
 
     #[tokio::test]

@@ -18,7 +18,10 @@ pub(super) struct ResolvedPath {
 }
 
 /// Resolves an absolute path. `read_link` returns the target of a symlink, or `None` for other files.
-pub(super) fn resolve(path: &Path, read_link: impl Fn(&Path) -> Option<PathBuf>) -> ResolvedPath {
+pub(super) fn resolve(
+    path: &Path,
+    mut read_link: impl FnMut(&Path) -> Option<PathBuf>,
+) -> ResolvedPath {
     let (mut links, mut end) = (Vec::new(), PathBuf::from("/"));
     let mut remaining = parts(path);
     while let Some(part) = remaining.pop() {

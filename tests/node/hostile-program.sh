@@ -1,0 +1,31 @@
+#!/bin/sh
+# A program that attacks its root supervisor. Prints "escaped: COMMAND" for each attack that succeeds, and then "done".
+# tests/node/isolation.sh runs it in a Pod, and tests/isolation.rs runs it on a directory that is set up like a volume.
+#
+#   hostile-program.sh ROOT SERVICE SECRET_FILE
+root=$1 name=$2 secret=$3
+svc=$root/svc/$name
+try() { if (eval "$1") >/dev/null 2>&1; then echo "escaped: $1"; fi; }
+echo "user $(id -u)"
+# Prove that the tools work, so that an attack cannot fail for another reason.
+(cd "$svc/var" && rm -rf a && mkdir a && ln -s b a/c && mv a/c a/d && chmod 700 a && cat "$0" >a/e) || exit 1
+
+try 'cat "$secret"'
+# The next container would serve the file as its configuration.
+try 'mkdir -p "$root/user/$name/config" && ln -s "$secret" "$root/user/$name/config/user.toml"'
+# kubesup would write through these links as root.
+try 'ln -s "$secret" "$svc/config/app.conf.new" && mv "$svc/config/app.conf.new" "$svc/config/app.conf" && cat "$svc/config/app.conf"'
+try 'mv "$svc/logs" "$svc/logs.old"'
+try 'mv "$svc/hooks" "$svc/hooks.old"'
+try ': >"$svc/hooks/planted"'
+# A forged cache selects the user for a start without the API server.
+try ': >"$root/cache/planted"'
+try 'mv "$root/cache" "$root/cache.old"'
+# The next container would run the replacement as root.
+try 'chmod u+w "$root/kubesup"'
+try 'mv "$root/kubesup" "$root/kubesup.old"'
+try ': >"$root/planted"'
+try 'mv "$svc" "$svc.old"'
+try 'mv "$root/svc" "$root/svc.old"'
+echo done
+exec sleep 1000

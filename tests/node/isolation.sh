@@ -1,0 +1,103 @@
+#!/usr/bin/env bash
+# Runs a hostile program as another user under a kubesup that runs as root, on a real emptyDir. The program must not gain
+# control of any path that kubesup trusts, in the first container or after a restart. Called by tests/node/run.sh.
+set -euo pipefail
+here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+: "${KUBECTL:?}" "${KUBECONFIG:?}" "${NODE_WORK:?}" "${KUBESUP_VERSION:?}"
+k() { "$KUBECTL" "$@"; }
+pod=hostile-it-0
+fail() {
+  echo "FAILED: $*" >&2
+  k get pods -o wide >&2 || true
+  k logs $pod --all-containers --tail=25 >&2 || true
+  k get events --sort-by=.lastTimestamp 2>/dev/null | tail -n 12 >&2 || true
+  exit 1
+}
+await() { # DESCRIPTION SECONDS CONDITION
+  local deadline=$((SECONDS + $2))
+  until eval "$3" >/dev/null 2>&1; do
+    [ $SECONDS -lt $deadline ] || fail "timed out after $2 s waiting until $1"
+    sleep 0.2
+  done
+}
+dir=$NODE_WORK/isolation
+mkdir -p "$dir"
+cp "$here/hostile-program.sh" "$dir"
+manifests=$(realpath --relative-to="$(realpath "$dir")" "$(realpath "$here/../../manifests")")
+
+# With "inject", the component mounts the binary read-only. With "shared", the binary is in the root directory's volume,
+# and belongs to the same UID as the program.
+deploy() { # inject|shared SECURITY_CONTEXT
+  local components="$manifests/inject" install= command= mount= volume=
+  if [ "$1" = shared ]; then
+    components=
+    mount=", {name: kubesup, mountPath: /kubesup}" volume=", {name: kubesup, emptyDir: {}}"
+    command='command: [/kubesup/kubesup, run, "--"]'
+    install="- {name: install, image: kubesup, args: [install, /kubesup], volumeMounts: [${mount#, }]}"
+  fi
+  cat >"$dir/kustomization.yaml" <<KUSTOMIZATION
+namespace: default
+namePrefix: hostile-
+resources: [$manifests/base, workload.yaml]
+components: [$components]
+images: [{name: kubesup, newTag: $KUBESUP_VERSION}]
+configMapGenerator: [{name: program, files: [hostile-program.sh]}]
+KUSTOMIZATION
+  cat >"$dir/workload.yaml" <<WORKLOAD
+apiVersion: apps/v1
+kind: StatefulSet
+metadata: {name: it}
+spec:
+  serviceName: peers
+  selector: {matchLabels: {kubesup.dev/supervised: "true"}}
+  template:
+    metadata:
+      labels: {kubesup.dev/supervised: "true", app.kubernetes.io/name: hostile}
+      annotations: {kubesup.dev/user: "65534:2000"}
+    spec:
+      serviceAccountName: kubesup
+      enableServiceLinks: false
+      securityContext: $2
+      initContainers:
+        # fsGroup would make a file from a Secret volume readable by the program's group.
+        - name: secret
+          image: docker.io/library/orphans:node
+          command: [/bin/sh, -c, 'umask 077 && echo "greeting = \"only-root\"" >/private/secret.toml']
+          volumeMounts: [{name: private, mountPath: /private}]
+        $install
+      containers:
+        - name: main
+          image: docker.io/library/orphans:node
+          $command
+          args: [/bin/sh, /program/hostile-program.sh, /kubesup, hostile, /private/secret.toml]
+          volumeMounts: [{name: program, mountPath: /program}, {name: private, mountPath: /private, readOnly: true}$mount]
+      volumes: [{name: program, configMap: {name: program}}, {name: private, emptyDir: {}}$volume]
+WORKLOAD
+  k apply -k "$dir" >/dev/null
+}
+
+assert_attack_fails() { # RESTART_COUNT
+  local log address config
+  await "container $1 is running" 90 '[ "$(k get pod $pod -o "jsonpath={.status.containerStatuses[0].restartCount} {.status.containerStatuses[0].started}")" = "'"$1"' true" ]'
+  await "the attack is over" 60 'log=$(k logs $pod -c main) && grep -qx done <<<"$log"'
+  grep -qx "user 65534" <<<"$log" || fail "the program does not run as user 65534"
+  if grep "^escaped: " <<<"$log" >&2; then fail "an attack succeeded"; fi
+  address=$(k get pod $pod -o 'jsonpath={.status.podIP}')
+  config=$(curl -fsS --max-time 5 "http://$address:9631/services/hostile/default/config") || fail "cannot read the configuration"
+  [[ $config != *only-root* ]] || fail "kubesup serves a file that only root can read: $config"
+}
+
+passed=0
+for layout in inject shared; do
+  for context in '{}' '{fsGroup: 2000}'; do
+    deploy $layout "$context"
+    assert_attack_fails 0
+    # The command can fail, because the container exits while it runs.
+    k exec $pod -c main -- /bin/sh -c 'kill 1' || true
+    assert_attack_fails 1
+    passed=$((passed + 1))
+    echo "ok $passed - a hostile program gains nothing in two containers ($layout, securityContext: $context)"
+    k delete -k "$dir" --wait >/dev/null
+    await "the Pod is deleted" 90 '[ -z "$(k get pods -o name)" ]'
+  done
+done
