@@ -205,7 +205,7 @@ fn invalid_environment_is_rejected_without_restart() {
             "ConfigMap default/app, key LONG: the variable has 131078 bytes, but the limit is",
         ),
         (
-            json!({"LEVEL": "nul"}),
+            json!({"LEVEL": "info"}),
             &json!({"NUL": "hunter2\0"}),
             "Secret default/app, key NUL: the value contains a NUL byte",
         ),

@@ -316,13 +316,17 @@ fn restart_after_failed_reload_uses_applied_revision() {
         .namespace
         .config_map(CONFIG, json!({"greeting": "bad"}));
     kubesup.wait_readyz("reconfigure hook failed with status 1");
+    let record =
+        || std::fs::read_to_string(cache_file.with_file_name("unverified")).unwrap_or_default();
+    wait_until("the failure is recorded", record, |text| {
+        text.contains(r#""exits":2"#)
+    });
     let root = kill(kubesup, "cache/unverified");
 
     let kubesup = container.kubesup(root).start();
     kubesup.wait_ready();
     kubesup.wait_printed("greeting=old\n");
-    // kubesup applies the latest revision once the program is up, and the reload fails again.
-    kubesup.wait_readyz("reconfigure hook failed with status 1");
+    kubesup.wait_readyz("failed in a previous container");
     container
         .namespace
         .config_map(CONFIG, json!({"greeting": "mended"}));

@@ -82,21 +82,14 @@ fn crash_after_failed_reload_restarts_with_applied_revision() {
     signal_process(i32::try_from(pid).expect("a pid"), KILL);
     kubesup.wait_printed("greeting=old\ngreeting=old\n");
     kubesup.wait_ready();
-    wait_for_warning(&namespace, "the program exited before applying revision");
+    wait_for_warning(&namespace, "; rolling back to revision ");
     let pid = kubesup.main_pid();
-    // kubesup retries the latest revision, and the reload fails again.
-    wait_until(
-        "the latest revision is current again",
-        || revisions(&kubesup),
-        |state| state["latest"]["id"] == state["current"]["id"],
-    );
-    kubesup.wait_readyz("reconfigure hook failed with status 1");
     let state = revisions(&kubesup);
-    assert_eq!(state["latest"]["id"], state["current"]["id"], "{state}");
+    assert_eq!(state["current"]["id"], state["applied"]["id"], "{state}");
     assert_ne!(state["latest"]["id"], state["applied"]["id"], "{state}");
     let history = kubesup.get("/v1/history").1;
     let applied = state["applied"]["id"].as_str().expect("a revision ID");
-    let applied = format!("rolling back to previously applied revision {applied}");
+    let applied = format!("rolling back to revision {applied}");
     assert!(history.contains(&applied), "{history}");
 
     namespace.config_map(CONFIG, json!({"greeting": "mended"}));
@@ -125,7 +118,7 @@ fn revision_rolls_back_after_two_failed_starts() {
     kubesup.wait_ready();
     let report = kubesup.wait_readyz("[-]config failed (informational): revision ");
     assert!(
-        report.contains("until a newer revision arrives"),
+        report.contains("failed: run hook exited with status 1"),
         "{report}"
     );
     assert_eq!(kubesup.read("config/app.conf"), "greeting=old\nport=8080\n");

@@ -126,7 +126,7 @@ impl Service {
             }
             // The program starts with a cached revision only if the latest revision is rejected.
             None => (
-                !self.revisions.has_postponed() && !self.revisions.has_new_candidate(None),
+                !self.revisions.has_held() && !self.revisions.has_new_candidate(None),
                 false,
             ),
         };
@@ -177,11 +177,15 @@ impl Service {
     /// Cancels the running render or check. Its job is repeated later.
     pub(super) fn interrupt(&mut self, clocks: Clocks) {
         let now = clocks.lifecycle.mono;
-        match self.applier.cancel(now, &mut self.outputs) {
-            Some(job) if job.candidate.is_some() => self.postpone(job, Some(now)),
-            Some(_) => self.applier.invalidate(),
-            None => {}
-        }
+        let Some(job) = self.applier.cancel(now, &mut self.outputs) else {
+            return;
+        };
+        let Some(candidate) = job.candidate.clone() else {
+            return self.applier.invalidate();
+        };
+        self.applier.failed(&job, &[], None);
+        self.revisions
+            .reject(candidate, &job.revision, Vec::new(), Some(now));
     }
 
     /// Cancels the running check, but not the render for a demotion.
@@ -248,7 +252,7 @@ impl Service {
         };
         job.reads_leaders = result.reads_leaders;
         let Some(result) = result.revision else {
-            return self.postpone(job, None);
+            return self.hold(job);
         };
         self.update_binds(&job.cluster_state, &job.revision.base);
         if self.gate == StartGate::WaitsForBinds {
@@ -259,7 +263,7 @@ impl Service {
                     .publish(&job.cluster_state, rendered, &mut self.outputs);
             }
             self.record(&job, &Files::new(), &[], clocks);
-            return self.postpone(job, None);
+            return self.hold(job);
         }
         let write = match result {
             Ok(rendered) => Write {
@@ -274,7 +278,7 @@ impl Service {
             self.applier.check(job, write);
             self.start_check(clocks);
         } else {
-            self.start_write(job, write);
+            self.start_write(job, write, clocks);
         }
     }
 
@@ -342,13 +346,16 @@ impl Service {
             self.applier.invalidate();
         } else if errors.is_empty() || self.defer_first_check(&job, &write) {
             // A newer edit or cluster state follows. Otherwise, frequent changes would never reach the disk.
-            self.start_write(job, write);
+            self.start_write(job, write, clocks);
         } else {
             self.reject(job, &errors, Retry::WithBackoff, clocks);
         }
     }
 
-    fn start_write(&mut self, job: Job, write: Write) {
+    fn start_write(&mut self, job: Job, write: Write, clocks: Clocks) {
+        if job.candidate.is_some() && self.holds_edit(&write, clocks.lifecycle.mono) {
+            return self.hold(job);
+        }
         self.recent_secrets.record(&write);
         self.lifecycle.await_write();
         self.applier.write(job, write, &mut self.outputs);
@@ -431,12 +438,11 @@ impl Service {
         }
     }
 
-    /// Records a job that must wait for a bind, for the leader of a bound group, or for more urgent work.
-    fn postpone(&mut self, job: Job, retry_at: Option<Duration>) {
-        self.applier.failed(&job, &[], retry_at);
+    /// Records a job that must wait for a bind, for the leader of a bound group, or for a restart.
+    fn hold(&mut self, job: Job) {
+        self.applier.failed(&job, &[], None);
         if let Some(candidate) = job.candidate {
-            self.revisions
-                .reject(candidate, &job.revision, Vec::new(), retry_at);
+            self.revisions.hold(candidate, &job.revision);
         }
     }
 

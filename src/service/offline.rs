@@ -190,7 +190,7 @@ impl Service {
             pod: self.observed.pod.as_ref()?.uid.clone(),
             image: self.offline.image.clone(),
             revision: revision.id().clone(),
-            exits: self.verifier.exits() + u32::from(is_running),
+            exits: self.verifier.exits(is_running),
             attempts: attempts.count,
             is_failed: attempts.is_failed,
         })

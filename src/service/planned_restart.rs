@@ -4,6 +4,9 @@
 //! from the time at which it first needed the restart. A wave begins when `restart-interval` has passed since the
 //! previous wave and less than a full wave of other members is unavailable. A slow start therefore delays all later
 //! waves and does not merge them.
+//!
+//! An edit that needs a restart is not written until the restart may begin. In the meantime, the program can still
+//! reload the cluster state and renewed Secrets.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,7 +15,7 @@ use kubesup_lifecycle::status::Health;
 use kubesup_lifecycle::{Event, Files, RestartPermit};
 use kubesup_state::{ClusterState, Leader, Member};
 
-use super::{Clocks, DrainMode, LogRecord, Service};
+use super::{Clocks, DrainMode, LogRecord, Service, Write};
 
 /// The share of the members, in percent, that restart together to apply a change. A wave has at least one member.
 ///
@@ -128,6 +131,8 @@ pub(super) struct RestartGate {
     rendered: (Option<Leader>, Arc<Files>),
     /// Whether the program has yet to apply a promotion or a new leader.
     leader_changed: bool,
+    /// Whether an edit has been kept off the disk for this restart.
+    holds_edit: bool,
     waves: Option<Waves>,
     /// The group, cached with its inputs because its cost depends on the number of members.
     group: Option<(Arc<ClusterState>, Option<Leader>, Group)>,
@@ -191,40 +196,66 @@ impl Service {
         if self.leadership.is_demoting() {
             return;
         }
-        if !self.lifecycle.wants_restart() {
+        let now = clocks.lifecycle.mono;
+        let is_settled = self.applier.is_settled(now);
+        gate.holds_edit = gate.holds_edit && (!is_settled || self.revisions.has_held());
+        let wants_restart = self.lifecycle.wants_restart();
+        if !wants_restart && !gate.holds_edit {
             let is_active = gate.leader_changed || gate.waves.is_some();
-            if is_active && self.lifecycle.has_applied() {
+            if is_active && is_settled && self.lifecycle.has_applied() {
                 gate.reset();
             }
             return;
         }
-        let group = gate.group(self.observed.state.as_ref().unwrap_or(rendered));
-        if let Some(permit) = self.restart_permit(group, clocks.lifecycle.mono) {
-            self.restart_gate.reset();
-            self.feed(Event::RestartPermitted(permit), clocks);
+        if self.is_stopping() || self.must_wait(now) {
+            return;
         }
+        if std::mem::take(&mut self.restart_gate.holds_edit) {
+            self.revisions.revalidate();
+            self.applier.wake();
+        }
+        if !wants_restart {
+            return;
+        }
+        let permit = if !self
+            .disrupts_group()
+            .is_some_and(|group| group.has_ready_peer)
+        {
+            RestartPermit::Immediate
+        } else if self.leadership.step_down_for_restart() {
+            return;
+        } else {
+            RestartPermit::AfterDrain
+        };
+        self.restart_gate.reset();
+        self.feed(Event::RestartPermitted(permit), clocks);
     }
 
-    /// Returns the permit, or `None` if the restart must wait.
-    fn restart_permit(&mut self, group: Group, now: Duration) -> Option<RestartPermit> {
-        if self.is_stopping() {
-            return None;
-        }
-        // The restart of a member that is already unavailable takes nothing from the group.
+    /// Returns whether to keep an edit off the disk, because it needs a restart that may not begin yet.
+    pub(super) fn holds_edit(&mut self, write: &Write, now: Duration) -> bool {
+        let (files, environment) = (&write.revision.tracked, write.revision.environment.digest());
+        let holds = !self.lifecycle.wants_restart()
+            && self.lifecycle.would_restart(files, environment)
+            && self.must_wait(now);
+        self.restart_gate.holds_edit |= holds;
+        holds
+    }
+
+    /// Returns the group if a restart would take an available member from it.
+    fn disrupts_group(&mut self) -> Option<Group> {
+        let rendered = self.current.service().map(|current| &current.cluster_state);
+        let group = self
+            .restart_gate
+            .group(self.observed.state.as_ref().or(rendered)?);
         let is_healthy = matches!(self.lifecycle.status().health, Health::Ok | Health::Warning);
-        let is_available = is_healthy && group.is_serving;
-        if self.restart_gate.leader_changed || !is_available || self.drains == DrainMode::No {
-            return Some(RestartPermit::Immediate);
-        }
-        if !self.is_restart_due(group, now) {
-            None
-        } else if !group.has_ready_peer {
-            Some(RestartPermit::Immediate)
-        } else if self.leadership.step_down_for_restart() {
-            None
-        } else {
-            Some(RestartPermit::AfterDrain)
-        }
+        let is_planned = !self.restart_gate.leader_changed && self.drains == DrainMode::Yes;
+        (is_healthy && group.is_serving && is_planned).then_some(group)
+    }
+
+    /// Returns whether a restart must wait for other members.
+    fn must_wait(&mut self, now: Duration) -> bool {
+        let group = self.disrupts_group();
+        group.is_some_and(|group| !self.is_restart_due(group, now))
     }
 
     /// Returns whether this member's wave has begun. Otherwise, sets the timer and logs the reason for the wait.

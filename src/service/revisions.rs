@@ -120,12 +120,13 @@ impl Candidate {
 #[derive(Debug)]
 struct Rejection {
     candidate: Candidate,
-    /// Empty if the validation was only postponed.
+    /// Empty if the candidate is held or its validation was interrupted.
     errors: Vec<String>,
     /// `None` if only a change can make the candidate valid.
     retry_at: Option<Duration>,
     /// Whether one of the parts has changed since. The errors stay visible until the next result.
     is_outdated: bool,
+    is_held: bool,
 }
 
 /// A change that kubesup rolled back.
@@ -198,14 +199,11 @@ impl Revisions {
         !self.changes().is_empty()
     }
 
-    /// Returns whether a candidate is waiting for a bind or for the leader of a bound group.
-    pub(crate) fn has_postponed(&self) -> bool {
-        let mut rejections = self.rejections.iter();
-        rejections.any(|rejection| {
-            !rejection.is_outdated
-                && rejection.errors.is_empty()
-                && rejection.candidate.checked_for.is_zero()
-        })
+    /// Returns whether a candidate is held. See [`Revisions::hold`].
+    pub(crate) fn has_held(&self) -> bool {
+        let plan = self.plan();
+        plan.iter()
+            .any(|(_, rejection)| rejection.is_some_and(|it| it.is_held))
     }
 
     /// Returns whether a change is rolled back.
@@ -382,7 +380,7 @@ impl Revisions {
         !self.changes().is_disjoint(&candidate.parts)
     }
 
-    /// Records that a candidate did not reach the disk. Without errors, the candidate is only postponed.
+    /// Records that a candidate did not reach the disk. Without errors, the validation was only interrupted.
     pub(crate) fn reject(
         &mut self,
         mut candidate: Candidate,
@@ -406,11 +404,20 @@ impl Revisions {
         if self.is_pending(&candidate) {
             self.rejections.push(Rejection {
                 is_outdated: !self.is_latest(&candidate, revision),
+                is_held: retry_at.is_none() && errors.is_empty(),
                 candidate,
                 errors,
                 retry_at,
             });
         }
+    }
+
+    /// Records that a candidate has no errors, but cannot be written until [`Revisions::revalidate`] is called.
+    pub(crate) fn hold(&mut self, mut candidate: Candidate, revision: &Revision) {
+        self.rejections
+            .retain(|known| known.candidate.parts != candidate.parts);
+        (candidate.rejections, candidate.checked_for) = (0, Duration::ZERO);
+        self.reject(candidate, revision, Vec::new(), None);
     }
 
     /// Makes all rejected candidates due, because the cluster state or the selected revision has changed.

@@ -107,15 +107,16 @@ impl Verifier {
         self.is_verified
     }
 
-    pub(crate) fn exits(&self) -> u32 {
-        self.exits
+    /// Returns the number of exits so far, plus the weight of one more exit if `is_running`.
+    pub(crate) fn exits(&self, is_running: bool) -> u32 {
+        // A program that cannot reload a revision is unlikely to start with it.
+        self.exits + u32::from(is_running) * (1 + u32::from(self.has_reload_failed))
     }
 
     /// Records an unexpected exit. The window begins again when the program is healthy.
     pub(crate) fn exited(&mut self, cause: Cause) {
         self.window_end = None;
-        // A program that cannot reload a revision is unlikely to start with it.
-        self.exits += 1 + u32::from(self.has_reload_failed);
+        self.exits = self.exits(true);
         if self.exits >= MAX_EXITS {
             self.failure = Some(cause);
         }

@@ -17,6 +17,21 @@ impl Lifecycle {
             && !self.is_terminating()
     }
 
+    /// Returns whether these files and this environment would make the running program restart.
+    pub fn would_restart(
+        &self,
+        files: &crate::Files,
+        environment: kubesup_common::EnvironmentDigest,
+    ) -> bool {
+        let action = crate::action::required_action(
+            &self.applied,
+            files,
+            environment,
+            self.policy.reconfigure,
+        );
+        self.stage == Stage::Running && matches!(action, crate::action::Action::Restart(_))
+    }
+
     pub(super) fn schedule_restart(
         &mut self,
         reason: TerminationReason,

@@ -258,3 +258,28 @@ fn new_leader_ends_wait_only_if_files_change() {
         assert_eq!(phase(&shell), then, "{template}");
     }
 }
+
+#[test]
+fn waiting_restart_does_not_block_cluster_state() {
+    let mut package = simulator::package();
+    package
+        .hooks
+        .insert(Hook::Run, source("#!/bin/sh\nexec db {{cfg.greeting}}"));
+    package
+        .config
+        .insert("peers".into(), source("{{len svc.members}}"));
+    let mut shell = edited(package, None, &["a", "b"]);
+    see_members(&mut shell, &["a", "b", "z"]);
+    shell.advance(S);
+    assert_eq!(shell.started, [Hook::Run, Hook::Reconfigure]);
+    assert_eq!(
+        (
+            &*shell.disk["config/peers"],
+            &*shell.disk["config/app.conf"]
+        ),
+        ("4", "a leads=false")
+    );
+    shell.end(Hook::Reconfigure, 0);
+    assert_eq!(wait(&mut shell), 29);
+    assert_eq!(shell.disk["config/app.conf"], "b leads=false");
+}
