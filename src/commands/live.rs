@@ -26,7 +26,7 @@ use crate::display::table::ColorMode;
 
 /// Exit status if the supervisor cannot be queried.
 const EXIT_QUERY_FAILED: i32 = 2;
-/// Exit status if the service is not ready or healthy, or the request failed.
+/// Exit status if the service is not ready or healthy, or the latest revision or the request failed.
 pub(super) const EXIT_FAILURE: i32 = 1;
 
 /// The polling interval of `kubesup status --watch`.
@@ -193,7 +193,11 @@ impl Supervisor {
                 }
             }
             if !watch {
-                return Ok(if status.ready { 0 } else { EXIT_FAILURE });
+                return Ok(if status::is_ok(&status) {
+                    0
+                } else {
+                    EXIT_FAILURE
+                });
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
@@ -201,8 +205,15 @@ impl Supervisor {
 
     async fn health(&self) -> Result<i32, Failure> {
         let (_, status) = self.fetch_status().await?;
-        let reason = status.health_reason.map(|reason| format!(": {reason}"));
-        let line = format!("health is {}{}", status.health, reason.unwrap_or_default());
+        let reason = status
+            .health_reason
+            .as_ref()
+            .map(|reason| format!(": {reason}"));
+        let line = format!(
+            "health is {}{}",
+            status::health(&status),
+            reason.unwrap_or_default()
+        );
         print_escaped(&format!("{}\n", printable::line(&line)))?;
         let is_healthy = ["OK", "WARNING"].contains(&status.health.as_str());
         Ok(if is_healthy { 0 } else { EXIT_FAILURE })

@@ -54,13 +54,14 @@ struct Outcome {
 }
 
 /// The valid values of `--action`.
-pub const ACTIONS: [&str; 7] = [
+pub const ACTIONS: [&str; 8] = [
     "none",
     "render_only",
     "reconfigure",
     "restart",
     "start",
     "reject",
+    "roll_back",
     "stop",
 ];
 
@@ -68,19 +69,19 @@ impl Change {
     /// Returns a single-line summary.
     pub fn summary(&self) -> String {
         let state = match self.result.state.as_str() {
-            "" | "applied" => String::new(),
+            "" | "applied" | "rolled_back" => String::new(),
             "rejected" if self.action == "reject" => String::new(),
             state => format!(" ({state})"),
         };
         match self.action.as_str() {
-            "" | "none" => self.cause.clone(),
+            "" | "none" => format!("{}{state}", self.cause),
             action => format!("{action}{state}: {}", self.cause),
         }
     }
 
     fn tone(&self) -> Tone {
         match self.result.state.as_str() {
-            "failed" | "rejected" => Tone::Error,
+            "failed" | "rejected" | "rolled_back" => Tone::Error,
             "pending" => Tone::Warning,
             "superseded" => Tone::Faint,
             _ => Tone::Plain,

@@ -37,6 +37,27 @@ const STALE_AFTER: Duration = Duration::from_secs(400);
 /// The phase shown for a Pod that could not be queried.
 const UNKNOWN_PHASE: &str = "unknown";
 
+/// The health shown for a running program without a health check.
+const UNCHECKED: &str = "unchecked";
+
+/// Returns the health to show.
+pub fn health(status: &Status) -> &str {
+    if status.health_unchecked {
+        UNCHECKED
+    } else {
+        &status.health
+    }
+}
+
+/// Returns whether the service is ready and no error keeps the latest revision from the program.
+pub fn is_ok(status: &Status) -> bool {
+    let config = status.checks.iter().filter(|check| check.name == "config");
+    // A setting that waits for a container restart is not an error.
+    let pending = &status.configuration.pending_settings;
+    let mut reasons = config.flat_map(|check| &check.reasons);
+    status.ready && reasons.all(|reason| pending.contains(reason))
+}
+
 /// Creates a placeholder status for a Pod that could not be queried.
 pub fn unknown(pod: &str, error: &str) -> Status {
     Status {
@@ -86,6 +107,8 @@ fn row(status: &Status, most_common: &str, now: u64, width: Width) -> Vec<Cell> 
         plain(name(status)),
         if status.phase == UNKNOWN_PHASE {
             cell("?", Tone::Error)
+        } else if status.ready && status.health_unchecked {
+            plain("assumed")
         } else if status.ready {
             cell("yes", Tone::Success)
         } else {
@@ -93,8 +116,9 @@ fn row(status: &Status, most_common: &str, now: u64, width: Width) -> Vec<Cell> 
         },
         plain(&status.phase),
         cell(
-            &status.health,
-            match status.health.as_str() {
+            health(status),
+            match health(status) {
+                UNCHECKED => Tone::Plain,
                 "OK" => Tone::Success,
                 "CRITICAL" => Tone::Error,
                 _ => Tone::Warning,
@@ -256,6 +280,14 @@ pub fn single(status: &Status, now: u64, width: Width, color: ColorMode) -> Stri
     for warning in &status.warnings {
         labeled_line(&mut text, "warning", warning, Tone::Warning, color);
     }
+    if let Some(good) = &status.revisions.last_known_good {
+        let line = format!(
+            "revision {}, verified {} ago",
+            good.id,
+            ago(good.since, now)
+        );
+        labeled_line(&mut text, "known good", &line, Tone::Plain, color);
+    }
     if let Some(change) = status.last_changes.first() {
         let summary = format!(
             "{} ago: {}",
@@ -416,6 +448,19 @@ mod tests {
                 true
             )
         );
+    }
+
+    #[test]
+    fn pending_setting_is_not_an_error() {
+        let mut status = status("demo-0", "aaa");
+        status.checks = vec![CheckBody {
+            name: "config".into(),
+            reasons: vec!["group".into()],
+            ..CheckBody::default()
+        }];
+        assert!(!is_ok(&status));
+        status.configuration.pending_settings = vec!["group".into()];
+        assert!(is_ok(&status));
     }
 
     #[test]

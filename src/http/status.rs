@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use kubesup_common::truncate;
 use kubesup_election::HolderIdentity;
-use kubesup_lifecycle::status::Phase;
+use kubesup_lifecycle::status::{Health, Phase};
 use kubesup_service::history::Change;
 use kubesup_service::snapshot::{RevisionInfo, Snapshot};
 use kubesup_service::status_body::{
@@ -129,6 +129,8 @@ pub(super) fn body(
         last_transition_at: Some(status.process_state_entered).filter(|since| *since > 0),
         health: status.health.to_string(),
         health_reason: status.health_reason.as_deref().map(truncate::line),
+        health_unchecked: status.health == Health::Ok
+            && service.is_some_and(|service| !service.has_health_check()),
         leader: state.and_then(|state| state.election.leader.as_ref().map(leader)),
         pid: status.pid,
         stopping: status.stopping,

@@ -177,6 +177,7 @@ fn change_event(change: &Change) -> Option<PodEvent> {
             let errors = revision("rejected", errors);
             reported(true, "ConfigurationRejected", errors)
         }
+        (Decision::RollBack, _) => reported(true, "RolledBack", errors),
         (Decision::Start, State::Applied) => {
             reported(false, "ProgramStarted", applied(description))
         }

@@ -91,6 +91,7 @@ impl History {
             edits: Vec::new(),
             files: Vec::new(),
             leadership: None,
+            health: None,
             action: Decision::None,
             decided: None,
             reason: None,

@@ -219,14 +219,7 @@ impl Recorder {
 
     /// Records a rollback and its reason.
     pub(super) fn record_rollback(&mut self, line: &str, now: Now) {
-        self.history.record_render(
-            Attempt {
-                cause: "the program failed with the latest revision".to_owned(),
-                rejections: vec![line.to_owned()],
-                ..Attempt::default()
-            },
-            now,
-        );
+        self.history.record_rollback(line, now);
     }
 
     /// Records a lifecycle step.

@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use kubesup_common::Hook;
 use kubesup_common::paths::Paths;
 use kubesup_common::settings::Settings;
 use kubesup_election::Role;
@@ -150,6 +151,11 @@ impl CurrentConfig {
     /// Returns the configuration with Secret values redacted.
     pub fn redacted_cfg(&self) -> &serde_json::Value {
         self.redacted.as_ref().unwrap_or(&self.cfg)
+    }
+
+    /// Returns whether the `health-check` setting or hook exists.
+    pub fn has_health_check(&self) -> bool {
+        self.settings.health_check.is_some() || self.package.hooks.contains_key(&Hook::HealthCheck)
     }
 
     /// Returns the Secret values that the program and its hooks can read.

@@ -32,6 +32,8 @@ pub struct StatusBody<C> {
     pub health: String,
     /// The reason why the health is not `OK`.
     pub health_reason: Option<String>,
+    /// Whether `health` and `ready` show only that the program is running, because it has no health check.
+    pub health_unchecked: bool,
     /// The leader, or `null` if there is none.
     pub leader: Option<LeaderBody>,
     /// The PID of the main process.

@@ -86,7 +86,7 @@ pub(super) async fn status(
             return Ok(
                 if all.iter().any(|pod_result| pod_result.response.is_err()) {
                     EXIT_QUERY_FAILED
-                } else if statuses.iter().all(|status| status.ready) {
+                } else if statuses.iter().all(status::is_ok) {
                     0
                 } else {
                     EXIT_FAILURE

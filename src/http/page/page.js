@@ -135,21 +135,22 @@ const CHECK_FAILURES = {
 };
 const ACTIONS = {
   none: 'none', render_only: 'write files', reconfigure: 'reconfigure', restart: 'restart', start: 'first start',
-  reject: 'reject', stop: 'stop',
+  reject: 'reject', roll_back: 'roll back', stop: 'stop',
 };
 const LEADERSHIP_EVENTS = {acquired: 'Acquired leadership', stepped_down: 'Stepped down', lost: 'Lost leadership', new_leader: 'New leader'};
-const RESULT_STYLES = {applied: 'good', signaled: 'good', failed: 'bad', rejected: 'bad', pending: 'warn', superseded: 'muted'};
-const HEALTH_STYLES = {OK: 'good', WARNING: 'warn', CRITICAL: 'bad', UNKNOWN: 'warn'};
+const RESULT_STYLES = {applied: 'good', signaled: 'good', failed: 'bad', rejected: 'bad', rolled_back: 'bad', pending: 'warn', superseded: 'muted'};
+const HEALTH_STYLES = {OK: 'good', WARNING: 'warn', CRITICAL: 'bad', UNKNOWN: 'warn', unchecked: 'muted'};
 
 function render() {
   if (!snapshot) return;
   const {status, members, config, health} = snapshot;
+  const shownHealth = status.health_unchecked ? 'unchecked' : status.health;
   showReadiness(status.ready, status.service_group ?? 'kubesup', status.stopping);
   update('metadata', [status.pod, status.version, status.started_at], metadataSection);
-  update('reasons', [status.checks, status.phase, status.pid, status.last_transition_at, status.health, status.restart_count], reasonsSection);
+  update('reasons', [status.checks, status.phase, status.pid, status.last_transition_at, shownHealth, status.restart_count], reasonsSection);
   update('changes', status.last_changes, changesSection);
   update('config', [config, status.configuration, status.revisions], configSection);
-  update('health', [status.health, health], healthSection);
+  update('health', [shownHealth, health], healthSection);
   update('members', [members, status.revisions.current?.id, status.ready, status.watches.map(entry => entry.watch)], membersSection);
   update('watches', [status.watches, status.omitted_watches, status.warnings], watchesSection);
   update('routes', [status.service_group, token !== ''], routesSection);
@@ -187,7 +188,7 @@ function reasonsSection([checks, phase, pid, startedAt, health, restarts]) {
   return [
     el('p', null, PHASES[phase] ?? phase,
       pid && [' (', code(`pid ${pid}`), startedAt && [', started ', age(startedAt, ' ago')], ')'],
-      `. Health is ${health}.`, restarts > 0 && ` Unplanned restarts: ${restarts}.`),
+      `. Health is ${health}.`, restarts > 0 && ` Restarts: ${restarts}.`),
     failed.map(check => el('div', {class: 'problem'},
       el('p', {class: check.required ? 'is-bad' : 'is-warn'}, el('strong', null, CHECK_FAILURES[check.name] ?? check.name), !check.required && ' (does not affect readiness)'),
       el('div', null, lineList(`reasons-${check.name}`, check.reasons)))),
@@ -204,7 +205,8 @@ function changesSection(changes) {
     changedObjects(change.changed), changedFiles(change),
     change.result.errors.length > 0 && el('div', {class: 'problem'}, lineList(`errors-${change.id}`, change.result.errors, 1))],
     [change.hooks.every(run => run.hook !== change.action) && el('div', null, ACTIONS[change.action] ?? change.action), change.hooks.map((run, index) => hookRun(`hook-${change.id}-${index}`, run))],
-    badge(RESULT_STYLES[change.result.state] ?? 'muted', change.result.state),
+    change.health ? badge(HEALTH_STYLES[change.health] ?? 'warn', change.health)
+      : badge(RESULT_STYLES[change.result.state] ?? 'muted', change.result.state.replace('_', ' ')),
   ]));
 }
 

@@ -125,7 +125,7 @@ async fn history_lists_newest_first_with_all_keys() {
             "changed": [{"object": "ConfigMap shop/demo", "key": "b", "change": "changed"}],
             "revision": "3f9ac0ffee12",
             "edits": [{"object": "ConfigMap shop/demo", "manager": "kubectl-edit", "time": "2026-03-01T10:00:00Z"}],
-            "files": ["config/app.conf"], "leadership": null,
+            "files": ["config/app.conf"], "leadership": null, "health": null,
             "action": "none", "reason": null, "hooks": [],
             "result": {"state": "pending", "errors": []},
         })

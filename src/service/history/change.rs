@@ -39,6 +39,8 @@ pub struct Change {
     pub files: Vec<String>,
     /// The leadership change, if any.
     pub leadership: Option<LeadershipChange>,
+    /// The new health of the program, if the entry records a health change.
+    pub health: Option<String>,
     /// The action that the event required.
     pub action: Decision,
     /// The lifecycle decision for this entry.
@@ -81,6 +83,8 @@ pub enum Decision {
     Start,
     /// The change was rejected, and the current configuration remains in effect.
     Reject,
+    /// The program failed with a change. The next entry for the older revision shows how the program loaded it.
+    RollBack,
     /// Shut down.
     Stop,
 }
@@ -135,6 +139,8 @@ pub enum State {
     Failed,
     /// The change was rejected.
     Rejected,
+    /// kubesup selected an older revision.
+    RolledBack,
     /// A newer change replaced this change before it completed.
     Superseded,
 }

@@ -6,7 +6,8 @@ use kubesup_common::Hook;
 use kubesup_lifecycle::decision::{
     Cause, DecisionId, DecisionRecord, DecisionState, DecisionUpdate, LifecycleAction,
 };
-use kubesup_lifecycle::{Command, Event, Now};
+use kubesup_lifecycle::status::Health;
+use kubesup_lifecycle::{Command, Event, Notice, Now};
 
 use super::change::last_lines;
 use super::retention::RetentionClass;
@@ -81,6 +82,29 @@ impl History {
         Ok(self.changes.remove(last))
     }
 
+    /// Records a rollback. `line` names both revisions and the reason.
+    pub fn record_rollback(&mut self, line: &str, now: Now) {
+        let change = self.add("the program failed after a change", now.wall);
+        (change.action, change.result.state) = (Decision::RollBack, State::RolledBack);
+        change.result.add_error(line);
+        self.enforce_limits();
+    }
+
+    /// Records a health change. `OK` is recorded only as a recovery.
+    fn record_health(&mut self, health: Health, reason: Option<&str>, now: Now) {
+        let name = health.to_string();
+        let own = self.changes.iter().filter(|it| !it.previous_container);
+        let last = own.rev().find_map(|change| change.health.as_ref());
+        if health == Health::Ok && last.is_none_or(|last| *last == name) {
+            return;
+        }
+        let change = self.add(&format!("health changed to {name}"), now.wall);
+        (change.health, change.result.state) = (Some(name), State::Applied);
+        if let Some(reason) = reason {
+            change.result.add_error(reason);
+        }
+    }
+
     /// Returns the ID of the latest accepted change that the lifecycle has not received.
     pub fn pending_change(&self) -> Option<u64> {
         self.pending_change
@@ -88,12 +112,23 @@ impl History {
 
     /// Records a lifecycle step.
     pub fn record_step(&mut self, event: &Event, commands: &[Command], now: Now) {
+        let is_failed_start =
+            |command: &Command| matches!(command, Command::Notify(Notice::FailedToStart { .. }));
+        if commands.iter().any(is_failed_start) {
+            self.update(
+                |change| change.has_open_hook(Hook::Run.name()),
+                |change| change.result.state = State::Failed,
+            );
+        }
         self.record_event(event, now);
         for command in commands {
             match command {
                 Command::Start { job, decision } => self.starting(*job, *decision, now),
                 Command::Decided(decided) => self.decided(decided, now),
                 Command::Concluded(concluded) => self.concluded(concluded),
+                Command::Notify(Notice::Health { health, reason }) => {
+                    self.record_health(*health, reason.as_deref(), now);
+                }
                 _ => {}
             }
         }

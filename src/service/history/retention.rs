@@ -72,6 +72,7 @@ impl Change {
     fn can_merge(&self, later: &Change) -> bool {
         let has_no_effect = |change: &Change| {
             change.result.state == State::Applied
+                && change.health.is_none()
                 && RetentionClass::of(change) == RetentionClass::NoEffect
         };
         !self.previous_container

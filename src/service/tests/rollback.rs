@@ -61,6 +61,22 @@ fn unhealthy_reload_rolls_back_within_eight_seconds() {
 }
 
 #[test]
+fn history_records_health_changes_and_rollback() {
+    let mut pod = Pod::verified(true, &[]);
+    pod.edit(Edit::Unhealthy);
+    pod.run(12);
+    let history = pod.shell.service.history();
+    let health = history.changes().filter_map(|it| it.health.as_deref());
+    let health: Vec<_> = health.collect();
+    assert!(health.ends_with(&["CRITICAL", "OK"]), "{health:?}");
+    assert_ne!(health[0], "OK");
+    let events = crate::announce::EventTracker::default().events(history);
+    let warnings = events.iter().filter(|event| event.warning);
+    let reasons: Vec<_> = warnings.map(|event| event.reason).collect();
+    assert_eq!(reasons, ["RolledBack"]);
+}
+
+#[test]
 fn restarted_program_has_five_minutes_to_become_healthy() {
     let mut pod = Pod::verified(false, &[]);
     pod.edit(Edit::Unhealthy);
