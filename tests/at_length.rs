@@ -2,7 +2,7 @@
 //!
 //! Tests start in name order. This module must sort early, or these tests delay the end of the test run.
 
-mod chaos;
+pub mod chaos;
 mod etcd_restore;
 mod example_redis;
 mod idle_group;

@@ -26,7 +26,7 @@ fn namespace(annotations: Value) -> Namespace<'static> {
 }
 
 /// Returns a package that runs a command with the template `config/app.conf`.
-fn package(command: &str, template: &str) -> TestDir {
+pub fn package(command: &str, template: &str) -> TestDir {
     let package = TestDir::new();
     package
         .write("hooks/run", &format!("#!/bin/sh\nexec {command}\n"))
@@ -34,12 +34,12 @@ fn package(command: &str, template: &str) -> TestDir {
     package
 }
 
-fn kubesup(namespace: &Namespace<'_>, package: &TestDir) -> Builder {
+pub fn kubesup(namespace: &Namespace<'_>, package: &TestDir) -> Builder {
     let builder = namespace.kubesup().package(package.path());
     builder.env("PATH", &network::path())
 }
 
-fn get_json(kubesup: &Kubesup, path: &str) -> Value {
+pub fn get_json(kubesup: &Kubesup, path: &str) -> Value {
     serde_json::from_str(&kubesup.get(path).1).expect("JSON")
 }
 
@@ -149,7 +149,7 @@ fn prometheus_survives_10_startup_edits_without_check() {
 }
 
 /// Stores a new certificate in the Secret `tls`, and returns a client configuration that trusts only that certificate.
-fn renew(namespace: &Namespace<'_>) -> Arc<ClientConfig> {
+pub fn renew(namespace: &Namespace<'_>) -> Arc<ClientConfig> {
     let key = KeyPair::generate().expect("a key");
     let params = CertificateParams::new(vec!["localhost".to_owned()]).expect("a name");
     let certificate = params.self_signed(&key).expect("a certificate");
@@ -169,7 +169,7 @@ fn renew(namespace: &Namespace<'_>) -> Arc<ClientConfig> {
 }
 
 /// Completes a TLS handshake, which verifies the server's certificate.
-fn handshake(address: &str, client: &Arc<ClientConfig>) -> std::io::Result<()> {
+pub fn handshake(address: &str, client: &Arc<ClientConfig>) -> std::io::Result<()> {
     let mut stream = TcpStream::connect(address)?;
     stream.set_read_timeout(Some(WAIT_TIMEOUT))?;
     let name = ServerName::try_from("localhost").expect("a name");

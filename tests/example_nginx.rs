@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::io::{Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -13,11 +14,13 @@ use k8s_openapi::api::discovery::v1::EndpointSlice;
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 
+use crate::edit_safety::{BadEdit, DELIVERY_TIMEOUT, HANG};
 use crate::support::api_server::ApiServer;
 use crate::support::kubesup::Kubesup;
 use crate::support::namespace::{Namespace, POD};
 use crate::support::network::{in_own_network_with_the_api_server, path};
-use crate::support::{repository, wait_until};
+use crate::support::package::TestDir;
+use crate::support::{repository, wait_for, wait_until};
 
 /// The number of backends. Only some are ready at a time.
 const BACKENDS: u8 = 6;
@@ -133,6 +136,10 @@ fn put_backends(namespace: &Namespace<'_>, ready: &BTreeSet<u8>) {
 }
 
 fn start(namespace: &Namespace<'_>, annotations: Value) -> Kubesup {
+    start_package(namespace, annotations, &repository().join("examples/nginx"))
+}
+
+fn start_package(namespace: &Namespace<'_>, annotations: Value, package: &Path) -> Kubesup {
     // Grant exactly the permissions of the example.
     let rbac = include_str!("../examples/nginx/rbac.yaml");
     let role = serde_yaml::Deserializer::from_str(rbac)
@@ -146,10 +153,9 @@ fn start(namespace: &Namespace<'_>, annotations: Value) -> Kubesup {
         "spec": {"containers": [{"name": "nginx", "image": "nginx"}]},
     }));
     namespace.address(POD, "10.213.1.1");
-    let package = repository().join("examples/nginx");
     namespace
         .kubesup()
-        .package(&package)
+        .package(package)
         .env("PATH", &path())
         .start()
 }
@@ -299,6 +305,44 @@ fn invalid_nginx_configuration_is_never_loaded() {
             };
             let _response = wait_until("nginx has no backend", send_request, is_502);
             assert!(listed(&kubesup).is_empty(), "{}", kubesup.log());
+        },
+    );
+}
+
+#[test]
+#[ignore = "needs an API server, root and Debian programs: run make test"]
+fn follows_backend_rollout_while_edit_is_pending() {
+    in_own_network_with_the_api_server(
+        "example_nginx::follows_backend_rollout_while_edit_is_pending",
+        || {
+            let _backends: Vec<_> = (0..BACKENDS).map(backend).collect();
+            let namespace = Namespace::new(ApiServer::shared());
+            put_backends(&namespace, &BTreeSet::from([0]));
+            let package = TestDir::copy_of(&repository().join("examples/nginx"));
+            let check = include_str!("../examples/nginx/hooks/check");
+            package.write(
+                "hooks/check",
+                &check.replace("exec ", &format!("{HANG}exec ")),
+            );
+            let annotations =
+                json!({"kubesup.dev/config": "nginx-config", "kubesup.dev/bind": "backend:web"});
+            let kubesup = start_package(&namespace, annotations, package.path());
+            kubesup.wait_ready();
+            let pid = pid_of(&kubesup);
+
+            for (edit, rollout) in BadEdit::ALL.into_iter().zip([[1, 2], [3, 4]]) {
+                namespace.config_map("nginx-config", edit.data());
+                edit.wait_pending(&kubesup);
+                for number in rollout {
+                    put_backends(&namespace, &BTreeSet::from([number]));
+                    let description = format!("{edit:?}: nginx uses backend {number}");
+                    wait_for(&description, DELIVERY_TIMEOUT, || match send_request() {
+                        Ok(body) if body == number.to_string() => Ok(()),
+                        response => Err((response, kubesup.log())),
+                    });
+                }
+            }
+            assert_eq!(pid_of(&kubesup), pid);
         },
     );
 }

@@ -24,6 +24,7 @@ mod demo;
 mod diagnostics;
 mod documentation;
 mod drain;
+mod edit_safety;
 mod editors;
 mod environment;
 mod events;

@@ -1,4 +1,5 @@
-//! Injects random faults into a group: lost API server connections, killed members, edits and deleted objects.
+//! Injects random faults into a group: lost API server connections, killed members, good and bad edits,
+//! Secret rotations, dependency outages and deleted objects.
 //!
 //! The invariants must hold at all times, and the members must converge after the faults stop.
 //!
@@ -17,7 +18,7 @@ mod error_server;
 mod programs;
 mod schedule;
 mod slot;
-mod volume;
+pub mod volume;
 
 use std::fmt::Write as _;
 use std::io::Write as _;
@@ -25,20 +26,21 @@ use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
 use k8s_openapi::api::coordination::v1::Lease;
-use k8s_openapi::api::core::v1::ConfigMap;
+use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube::api::{DeleteParams, Preconditions};
 use serde_json::json;
 
 use self::error_server::{EXPIRED, OVERLOADED};
-use self::programs::RUN_HOOK_KEY;
-use self::schedule::{Action, Length, MEMBERS, bursts};
+use self::programs::{REFUSED, RUN_HOOK_KEY};
+use self::schedule::{Action, Flaw, Length, MEMBERS, bursts};
 use self::slot::{MemberState, Slot};
 use crate::leader::group::{Group, LEASE, Timing, name, rules};
 use crate::support::api_server::ApiServer;
 use crate::support::{WAIT_TIMEOUT, account, block_on, wait_for};
 
 const CONFIG: &str = "demo-config";
+const SECRET: &str = "demo-secret";
 /// The journal entry that a program writes if it detects a second leader.
 const SECOND_LEADER: &str = "TWO";
 /// The interval between invariant checks.
@@ -53,6 +55,7 @@ const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(150);
 /// through a FIFO.
 const RUN: &str = "# {{cfg.restarts}}
 cd $NOTES && rm -f role || exit
+[ {{cfg.restarts}} -ge 0 ] && [ ! -e outage ] || exit REFUSED
 [ -p told ] || mkfifo told || exit
 exec 8<>told 9>>LOCK
 role=$(cat {{pkg.svc_config_path}}/role)
@@ -77,6 +80,9 @@ until [ \"$(cat role 2>/dev/null)\" = \"$role\" ]; do
 done
 ";
 
+const HEALTH_CHECK: &str =
+    "[ ! -e $NOTES/outage ] && ! grep -q Unhealthy {{pkg.svc_config_path}}/greeting || exit 2\n";
+
 struct Chaos {
     seed: u64,
     /// The actions since the group last converged.
@@ -87,24 +93,35 @@ struct Chaos {
     /// The number of ConfigMap edits. `hooks` counts the edits that changed the `run` hook.
     edits: u32,
     hooks: u32,
+    /// Whether the last edit was a bad edit.
+    is_flawed: bool,
+    rotations: u32,
 }
 
 impl Chaos {
     fn start(server: &'static ApiServer, seed: u64, length: Length) -> Chaos {
-        let annotations =
-            json!({"kubesup.dev/config": CONFIG, "kubesup.dev/restart-budget": "unlimited"});
+        let annotations = json!({
+            "kubesup.dev/config": CONFIG, "kubesup.dev/secrets": SECRET, "kubesup.dev/restart-budget": "unlimited",
+            "kubesup.dev/health-check-interval": "2s", "kubesup.dev/health-check-threshold": "2",
+        });
         let group = Group::on(server, Timing::Relaxed, &annotations);
         let mut permissions = rules().as_array().expect("rules").clone();
-        permissions.push(json!({"apiGroups": [""], "resources": ["configmaps"], "resourceNames": [CONFIG], "verbs": ["list", "watch"]}));
+        permissions.push(json!({"apiGroups": [""], "resources": ["configmaps", "secrets"], "resourceNames": [CONFIG, SECRET], "verbs": ["list", "watch"]}));
         group.namespace.role(permissions.into());
         account::make(&group.namespace);
         let lock = group.package.path().join("lock").display().to_string();
         group
-            .hook("run", &RUN.replace("LOCK", &lock))
+            .hook(
+                "run",
+                &RUN.replace("LOCK", &lock)
+                    .replace("REFUSED", &REFUSED.to_string()),
+            )
+            .hook("health-check", HEALTH_CHECK)
             .hook("reconfigure", RECONFIGURE);
         group
             .package
             .write("default.toml", "greeting = \"\"\nrestarts = 0\n")
+            .write("config/password", "{{cfg.password}}")
             .write("config/greeting", "{{cfg.greeting}}")
             .write(
                 "config/members",
@@ -118,7 +135,10 @@ impl Chaos {
             slots: Vec::new(),
             edits: 0,
             hooks: 0,
+            is_flawed: false,
+            rotations: 0,
         };
+        chaos.rotate_secret();
         chaos.edit();
         for number in 0..MEMBERS {
             chaos.slots.push(Slot::new(&chaos.group, number, length));
@@ -129,9 +149,28 @@ impl Chaos {
 
     fn edit(&mut self) {
         self.edits += 1;
+        self.is_flawed = false;
         let data =
             json!({"greeting": self.edits.to_string(), RUN_HOOK_KEY: self.hooks.to_string()});
         self.group.namespace.config_map(CONFIG, data);
+    }
+
+    fn edit_badly(&mut self, flaw: Flaw) {
+        self.is_flawed = true;
+        let restarts = match flaw {
+            Flaw::Rejected => "not a number".to_owned(),
+            Flaw::Crashing => "-1".to_owned(),
+            Flaw::Unhealthy => self.hooks.to_string(),
+        };
+        let data = json!({"greeting": format!("{flaw:?}"), RUN_HOOK_KEY: restarts});
+        self.group.namespace.config_map(CONFIG, data);
+    }
+
+    fn rotate_secret(&mut self) {
+        self.rotations += 1;
+        let data = json!({"password": format!("version-{}", self.rotations)});
+        let secret = json!({"metadata": {"name": SECRET}, "stringData": data});
+        self.group.namespace.put::<Secret>(secret);
     }
 
     fn act(&mut self, action: Action) {
@@ -155,6 +194,9 @@ impl Chaos {
             Action::KillProgram(number) => self.slots[slot(number)].kill_program(),
             Action::ReplaceToken(number) => self.slots[slot(number)].replace_token(&self.group),
             Action::Edit => self.edit(),
+            Action::BadEdit(flaw) => self.edit_badly(flaw),
+            Action::RotateSecret => self.rotate_secret(),
+            Action::DependencyOutage(number) => self.slots[slot(number)].begin_outage(),
             Action::EditHook => {
                 self.hooks += 1;
                 self.edit();
@@ -257,6 +299,9 @@ impl Chaos {
         for slot in &mut self.slots {
             slot.repair();
         }
+        if self.is_flawed {
+            self.edit();
+        }
         let began = Instant::now();
         while let Err(states) = self.check_converged() {
             if began.elapsed() > CONVERGENCE_TIMEOUT {
@@ -269,7 +314,7 @@ impl Chaos {
         began.elapsed()
     }
 
-    /// Checks that all members have the latest edit, list all peers, agree on the leader, report no errors and have
+    /// Checks that all members have the latest edit and Secret, list all peers, agree on the leader, report no errors and have
     /// applied their roles.
     fn check_converged(&mut self) -> Result<(), Vec<MemberState>> {
         let (holder, term) = self.group.holder();
@@ -277,6 +322,7 @@ impl Chaos {
         let expected = (0..MEMBERS).map(|number| MemberState {
             leader: json!({"pod": leader, "term": term}),
             greeting: json!(self.edits.to_string()),
+            password: self.rotations,
             members: usize::from(MEMBERS),
             role: if name(number) == leader {
                 format!("leads {term}")
@@ -290,10 +336,17 @@ impl Chaos {
             return Ok(());
         }
         if states.iter().any(MemberState::is_rolled_back) {
-            let is_kill =
-                |action: &Action| matches!(action, Action::KillMember(_) | Action::KillProgram(_));
-            if !self.done.iter().any(is_kill) {
-                self.fail("a revision was rolled back, but no program was killed");
+            let breaks_program = |action: &Action| {
+                matches!(
+                    action,
+                    Action::KillMember(_)
+                        | Action::KillProgram(_)
+                        | Action::DependencyOutage(_)
+                        | Action::BadEdit(Flaw::Crashing | Flaw::Unhealthy)
+                )
+            };
+            if !self.done.iter().any(breaks_program) {
+                self.fail("a revision was rolled back, but no program failed");
             }
             self.edit();
         }

@@ -4,12 +4,13 @@ mod client;
 mod group;
 
 use std::sync::{Mutex, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use client::{Redis, Writer};
 use group::{Group, MEMBERS, address};
 use serde_json::json;
 
+use crate::edit_safety::{BadEdit, HANG};
 use crate::support::network::in_own_network_with_the_api_server;
 use crate::support::{wait_for, wait_until};
 
@@ -325,6 +326,53 @@ fn graceful_stop_keeps_writes_and_edit_avoids_restart() {
                 "{} must load the value from its configuration file",
                 address(leader)
             );
+        },
+    );
+}
+
+#[test]
+#[ignore = "needs an API server, root and Debian programs: run make test"]
+#[expect(
+    clippy::disallowed_methods,
+    reason = "the failover is measured in real time"
+)]
+fn pending_edit_does_not_delay_failover() {
+    run_serially(
+        "at_length::example_redis::pending_edit_does_not_delay_failover",
+        || {
+            let mut group = Group::start_with(&[("hooks/check", &format!("#!/bin/sh\n{HANG}"))]);
+            let mut fail_over = |edit: Option<BadEdit>| {
+                let killed = group.wait_stable(FAILOVER);
+                if let Some(edit) = edit {
+                    let mut data = edit.data();
+                    // The hook runs only if a rendered file changes.
+                    data["maxmemory"] = json!("128mb");
+                    group.namespace.config_map("redis-config", data);
+                    (0..MEMBERS).for_each(|number| edit.wait_pending(group.kubesup(number)));
+                }
+                group.kill(killed);
+                let began = Instant::now();
+                group.wait_for_new_leader(killed, FAILOVER);
+                let leader = group.leader().expect("a leader");
+                for replica in Group::others(leader) {
+                    if replica != killed {
+                        Group::wait_caught_up(replica, leader);
+                    }
+                }
+                let took = began.elapsed();
+                let valid = json!({"maxmemory": "64mb"});
+                group.namespace.config_map("redis-config", valid);
+                group.start_member(killed);
+                took
+            };
+            let normal = fail_over(None);
+            for edit in BadEdit::ALL {
+                let took = fail_over(Some(edit));
+                assert!(
+                    took.div_duration_f64(normal) < 1.5,
+                    "{edit:?}: {took:?}, but {normal:?} without an edit"
+                );
+            }
         },
     );
 }

@@ -13,6 +13,16 @@ impl TestDir {
         TestDir(tempfile::tempdir().expect("a directory"))
     }
 
+    /// Creates a directory with a copy of the contents of `source`.
+    #[expect(clippy::disallowed_methods, reason = "cp is a child of the test")]
+    pub fn copy_of(source: &Path) -> Self {
+        let dir = TestDir::new();
+        let mut copy = std::process::Command::new("cp");
+        let status = copy.arg("-RT").args([source, dir.path()]).status();
+        assert!(status.expect("cp").success());
+        dir
+    }
+
     /// Writes a file by atomically replacing it, as many editors do.
     pub fn write(&self, path: &str, text: &str) -> &Self {
         let file = self.0.path().join(path);

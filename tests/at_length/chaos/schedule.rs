@@ -22,7 +22,7 @@ pub enum Action {
     Expire(u8),
     /// Fills the member's volume.
     FillDisk(u8),
-    /// Removes all network and disk faults from the member.
+    /// Removes all network, disk and dependency faults from the member.
     Repair(u8),
     /// Kills and restarts the member's container.
     KillMember(u8),
@@ -31,6 +31,11 @@ pub enum Action {
     Edit,
     /// Edits a value that the `run` hook uses, which restarts the program.
     EditHook,
+    /// Makes the ConfigMap invalid or harmful, until the next edit or the end of the burst.
+    BadEdit(Flaw),
+    RotateSecret,
+    /// Stops the program. Until the repair, the program fails to start and fails its health check.
+    DependencyOutage(u8),
     /// Deletes the ConfigMap and recreates it with different content.
     RecreateConfigMap,
     RecreateSlice,
@@ -41,6 +46,14 @@ pub enum Action {
     StopServer(Duration),
     /// Kills the API server for the given time and compacts its history.
     KillServer(Duration),
+}
+
+/// The effect of a bad edit.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Flaw {
+    Rejected,
+    Crashing,
+    Unhealthy,
 }
 
 /// The length of a schedule.
@@ -99,6 +112,11 @@ fn common_actions(random: &mut Rng) -> Vec<Action> {
         Action::KillProgram(member()),
         Action::Edit,
         Action::EditHook,
+        Action::BadEdit(Flaw::Rejected),
+        Action::BadEdit(Flaw::Crashing),
+        Action::BadEdit(Flaw::Unhealthy),
+        Action::RotateSecret,
+        Action::DependencyOutage(member()),
         Action::RecreateConfigMap,
         Action::RecreateSlice,
         Action::RecreateLease,

@@ -31,6 +31,8 @@ pub struct Slot {
     /// `None` only while the container restarts.
     member: Option<Member>,
     programs: Programs,
+    /// The newest version of the Secret that this container has written.
+    password: u32,
     /// The directory in which the program records its role. It is outside the volume, which may be full.
     state_dir: TestDir,
     /// Set only for long schedules.
@@ -42,6 +44,8 @@ pub struct Slot {
 pub struct MemberState {
     pub leader: Value,
     pub greeting: Value,
+    /// The version of the Secret in the rendered files.
+    pub password: u32,
     /// The number of Service endpoints in the rendered files.
     pub members: usize,
     /// The role that the program has assumed.
@@ -70,6 +74,7 @@ impl Slot {
             tokens: 0,
             member: None,
             programs: Programs::default(),
+            password: 0,
             state_dir: TestDir::new(),
             volume: (length == Length::Long).then(Volume::mount),
         };
@@ -85,11 +90,13 @@ impl Slot {
             .env("POD_UID", &self.uid)
             .env("POD_IP", &format!("10.1.0.{}", self.number + 1))
             .env("NOTES", &self.state_dir.path().display().to_string())
+            .flag("--cache-secrets", "true")
             .flag("--service-max-backoff-period", "1s");
         if let Some(root) = root {
             kubesup = kubesup.root(root);
         }
         self.programs = Programs::default();
+        self.password = 0;
         self.member = Some(group.start_with(self.number, kubesup));
     }
 
@@ -117,6 +124,11 @@ impl Slot {
         let pid = i32::try_from(pid).ok().and_then(Pid::from_raw);
         // The process may already have exited.
         let _gone = kill_process(pid.expect("a pid"), Signal::KILL);
+    }
+
+    pub fn begin_outage(&mut self) {
+        self.state_dir.write("outage", "");
+        self.kill_program();
     }
 
     pub fn cut(&mut self) {
@@ -152,6 +164,7 @@ impl Slot {
             self.proxy.open();
         }
         self.volume.iter().for_each(Volume::free_space);
+        let _had_no_outage = std::fs::remove_file(self.state_dir.path().join("outage"));
     }
 
     /// Replaces the token. A token is valid while the Secret that it is bound to exists.
@@ -202,6 +215,13 @@ impl Slot {
         if !matches!(response, Ok((200, _))) || took > PROBE_TIMEOUT {
             return Err(format!("/livez: {response:?} after {took:?}"));
         }
+        if kubesup.read("config/greeting") == "Rejected" {
+            return Err("a rejected edit is on disk".to_owned());
+        }
+        let password = self.written_password();
+        if password < std::mem::replace(&mut self.password, password) {
+            return Err(format!("the Secret went back to version {password}"));
+        }
         if let Some(pid) = self.get_json("/v1/status")["pid"].as_i64()
             && !self.programs.has_seen(pid)
         {
@@ -212,6 +232,12 @@ impl Slot {
             }
         }
         Ok(())
+    }
+
+    fn written_password(&self) -> u32 {
+        let text = self.member().kubesup.read("config/password");
+        let version = text.strip_prefix("version-");
+        version.and_then(|it| it.parse().ok()).unwrap_or_default()
     }
 
     pub fn state(&self) -> MemberState {
@@ -226,6 +252,7 @@ impl Slot {
         MemberState {
             leader,
             greeting: self.get_json("/services/demo/default/config")["greeting"].take(),
+            password: self.written_password(),
             members: kubesup.read("config/members").split_whitespace().count(),
             role: std::fs::read_to_string(self.state_dir.path().join("role"))
                 .unwrap_or_default()
@@ -237,10 +264,11 @@ impl Slot {
 }
 
 impl MemberState {
-    /// Returns whether kubesup rolled back the latest revision after a program exit and is waiting for a newer
-    /// revision.
+    /// Returns whether kubesup rolled back the latest revision.
     pub fn is_rolled_back(&self) -> bool {
         let mut failed_checks = self.failed_checks.iter();
-        failed_checks.any(|check| check.contains("until a newer revision arrives"))
+        failed_checks.any(|check| {
+            check.contains("; rolling back to") || check.contains("failed in a previous container")
+        })
     }
 }

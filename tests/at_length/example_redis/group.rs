@@ -18,6 +18,7 @@ use crate::support::api_server::ApiServer;
 use crate::support::kubesup::Kubesup;
 use crate::support::namespace::Namespace;
 use crate::support::network::path;
+use crate::support::package::TestDir;
 use crate::support::{block_on, repository, wait_for};
 
 pub const MEMBERS: u8 = 3;
@@ -59,6 +60,8 @@ enum Member {
 
 pub struct Group {
     pub namespace: Namespace<'static>,
+    /// A copy of the example.
+    package: TestDir,
     members: Vec<Option<Member>>,
 }
 
@@ -97,6 +100,15 @@ fn labels() -> String {
 impl Group {
     /// Starts all three members with a Lease duration of 5 s and a health check interval of 2 s.
     pub fn start() -> Group {
+        Group::start_with(&[])
+    }
+
+    /// Like `start`, but adds files to the package. Each file is a path and its content.
+    pub fn start_with(files: &[(&str, &str)]) -> Group {
+        let package = TestDir::copy_of(&example());
+        for (path, text) in files {
+            package.write(path, text);
+        }
         let namespace = Namespace::new(ApiServer::shared());
         // Grant exactly the permissions of the example.
         namespace.role(object("rbac.yaml", "Role")["rules"].clone());
@@ -110,6 +122,7 @@ impl Group {
         let volume = || Some(Member::Down(tempfile::tempdir().expect("a volume")));
         let mut group = Group {
             namespace,
+            package,
             members: (0..MEMBERS).map(|_| volume()).collect(),
         };
         for number in 0..MEMBERS {
@@ -205,14 +218,14 @@ impl Group {
             .env("PATH", &path())
             // All members share one host, so each member binds only its own address.
             .env("KUBESUP_CFG", &format!("bind = \"{}\"", address(number)))
-            .package(&example())
+            .package(self.package.path())
             .root(volume)
             .start();
         *member = Some(Member::Running(kubesup));
         self.ready(number, "True");
     }
 
-    fn kubesup(&self, number: u8) -> &Kubesup {
+    pub fn kubesup(&self, number: u8) -> &Kubesup {
         match &self.members[usize::from(number)] {
             Some(Member::Running(kubesup)) => kubesup,
             _ => panic!("redis-{number} is down"),
