@@ -126,7 +126,7 @@ impl Service {
             }
             // The program starts with a cached revision only if the latest revision is rejected.
             None => (
-                !self.revisions.has_held() && !self.revisions.has_new_candidate(None),
+                !self.revisions.has_held() && !self.revisions.has_new_candidate(),
                 false,
             ),
         };
@@ -142,7 +142,8 @@ impl Service {
             };
             self.render(purpose, None, selected, &state, clocks);
         } else {
-            self.applier.sleep(self.revisions.next_candidate_at(), now);
+            self.applier
+                .sleep(self.revisions.next_candidate_at(None), now);
         }
     }
 
@@ -170,8 +171,9 @@ impl Service {
             None => !job.cluster_state.has_same_cluster_state(state),
         };
         let is_edited = candidate.is_some_and(|it| !self.revisions.is_latest(it, &job.revision));
-        let is_waiting = is_stale || is_edited || self.revisions.has_new_candidate(candidate);
-        is_waiting.then(|| self.applier.check_slice_end(now))
+        let due = (is_stale || is_edited).then_some(now);
+        let due = due.or_else(|| self.revisions.next_candidate_at(candidate))?;
+        Some(due.max(self.applier.check_slice_end(now)))
     }
 
     /// Cancels the running render or check. Its job is repeated later.

@@ -351,19 +351,22 @@ impl Revisions {
     ) -> Option<(Duration, &'a Rejection)> {
         let rejections = plan.iter().filter_map(|(_, rejection)| *rejection);
         let retries = rejections.filter_map(|rejection| Some((rejection.retry_at?, rejection)));
-        retries.min_by_key(|(at, _)| *at)
+        retries.min_by_key(|(at, rejection)| (*at, rejection.candidate.checked_for))
     }
 
-    /// Returns when a rejected candidate is next due.
-    pub(crate) fn next_candidate_at(&self) -> Option<Duration> {
-        Self::next_retry(&self.plan()).map(|(at, _)| at)
+    /// Returns when a candidate other than `running` is next due.
+    pub(crate) fn next_candidate_at(&self, running: Option<&Candidate>) -> Option<Duration> {
+        let others = self.plan().into_iter();
+        let others =
+            others.filter(|(parts, _)| running.is_none_or(|running| running.parts != *parts));
+        let due = others
+            .filter_map(|(_, rejection)| rejection.map_or(Some(Duration::ZERO), |it| it.retry_at));
+        due.min()
     }
 
-    /// Returns whether a candidate other than `running` has never been validated.
-    pub(crate) fn has_new_candidate(&self, running: Option<&Candidate>) -> bool {
-        self.plan().iter().any(|(parts, rejection)| {
-            rejection.is_none() && running.is_none_or(|running| running.parts != *parts)
-        })
+    /// Returns whether a candidate has never been validated.
+    pub(crate) fn has_new_candidate(&self) -> bool {
+        self.plan().iter().any(|(_, rejection)| rejection.is_none())
     }
 
     /// Returns whether the latest revision still has the content that this candidate was rendered with.

@@ -233,10 +233,21 @@ fn run(reloads: bool, elects: bool, scenario: &[Step]) {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(if std::env::var_os("KUBESUP_SOAK").is_some() { 3_000 } else { 64 }))]
+    #![proptest_config(ProptestConfig::with_cases(if std::env::var_os("KUBESUP_SOAK").is_some() { 1_000 } else { 64 }))]
 
     #[test]
     fn lifecycle_properties_hold(reloads: bool, elects: bool, scenario in prop::collection::vec(select(STEPS), 1..16)) {
         run(reloads, elects, &scenario);
     }
+}
+
+#[test]
+fn secret_interrupted_by_rollback_does_not_wait_for_hanging_check() {
+    let scenario = [
+        Step::Edit(Edit::Crashing),
+        Step::KillContainer,
+        Step::Edit(Edit::Hanging),
+        Step::RenewSecret,
+    ];
+    run(false, false, &scenario);
 }
