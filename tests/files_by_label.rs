@@ -298,3 +298,89 @@ fn linked_folder_survives_deletion_of_last_config_map() {
         text.as_deref() == Some("a")
     });
 }
+
+/// The most memory that a ConfigMap may add, in bytes.
+const MEMORY_LIMIT: u64 = 64 << 20;
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn program_starts_with_config_maps_that_fit() {
+    let all = json!({"apiGroups": [""], "resources": ["configmaps"], "verbs": ["list", "watch"]});
+    let namespace = Namespace::granting(&[all]);
+    for number in 0..17 {
+        let name = format!("large-{number:02}");
+        let mut large = object(&name, "", &name);
+        large["data"][&name] = json!("x".repeat(1_000_000));
+        namespace.put::<ConfigMap>(large);
+    }
+    namespace.pod(json!({"kubesup.dev/files": "label:part=dashboard"}));
+    let package = demo_package();
+    let kubesup = namespace.kubesup().package(package.path()).start();
+    kubesup.wait_ready();
+    assert_eq!(files_under(&kubesup.file("files")).len(), 16);
+    let status = kubesup.get("/v1/status").1;
+    assert!(status.contains("/large-16: too much data"), "{status}");
+
+    namespace.put::<ConfigMap>(object("small", "", "small"));
+    wait_files(
+        &kubesup,
+        "a newer ConfigMap that fits is written",
+        |files| files.contains("small"),
+    );
+    namespace.delete::<ConfigMap>("large-00");
+    wait_files(&kubesup, "the skipped ConfigMap fits", |files| {
+        files.contains("large-16")
+    });
+}
+
+#[test]
+fn deeply_nested_directories_are_skipped() {
+    let (package, dir) = (demo_package(), TestDir::new());
+    manifests(&dir, &[]);
+    let kubesup = Kubesup::builder().manifests(dir.path());
+    let kubesup = kubesup.package(package.path()).start();
+    kubesup.wait_ready();
+    let before = kubesup.memory_peak();
+    let deep = |number| {
+        object(
+            &format!("d{number}"),
+            &format!("{number}{}", "/a".repeat(499)),
+            "k",
+        )
+    };
+    let objects: Vec<Value> = (0..150).map(deep).chain([object("z", "", "z")]).collect();
+    manifests(&dir, &objects);
+    wait_until(
+        "the valid ConfigMap is written",
+        || kubesup.read("files/z"),
+        |text| text == "z",
+    );
+    let added = kubesup.memory_peak() - before;
+    assert!(added < MEMORY_LIMIT, "{added} bytes");
+    assert!(!kubesup.file("files/0").exists());
+}
+
+#[test]
+fn config_map_with_80000_keys_uses_limited_memory() {
+    let dir = demo_package();
+    let write = |data: &str| {
+        let pod = "apiVersion: v1\nkind: Pod\nmetadata: {name: demo, annotations: {kubesup.dev/config: c}}\n\
+            spec: {containers: [{name: demo}]}";
+        let object = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: c}\ndata:";
+        dir.write("all.yaml", &format!("{pod}\n---\n{object}\n{data}"));
+    };
+    write("  greeting: first\n");
+    let kubesup = Kubesup::builder().manifests(dir.path());
+    let kubesup = kubesup.flag("--name", "demo").start();
+    kubesup.wait_ready();
+    let before = kubesup.memory_peak();
+    for suffix in ["..x", ".toml"] {
+        let keys = (0..80_000).map(|number| format!("  k{number}{suffix}: '='\n"));
+        write(&keys.collect::<Vec<_>>().concat());
+        kubesup.wait_readyz("[-]config failed");
+        write("  greeting: valid\n");
+        kubesup.wait_readyz("[+]config ok");
+    }
+    let added = kubesup.memory_peak() - before;
+    assert!(added < MEMORY_LIMIT, "{added} bytes");
+}

@@ -15,7 +15,7 @@ use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding, Role, RoleBind
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kubesup_common::names::SERVICE_LABEL;
 use kubesup_state::pod::is_marked_as_self;
-use kubesup_state::{Change, Delta, PodIdentity, WatchKey, WatchUpdate};
+use kubesup_state::{Change, Delta, MAX_KEYS, PodIdentity, WatchKey, WatchUpdate};
 use serde_json::Value;
 
 use super::deserialize::{self, FieldError};
@@ -103,11 +103,13 @@ impl Objects {
         match kind {
             "Pod" => self.pods.push(deserialize::read(&node, strict_errors)?),
             "ConfigMap" => {
+                drop_excess_keys(&mut node);
                 binary_data(&mut node, "binaryData", "use data for plain text")?;
                 self.config_maps
                     .push(deserialize::read(&node, strict_errors)?);
             }
             "Secret" => {
+                drop_excess_keys(&mut node);
                 binary_data(&mut node, "data", "use stringData for plain text")?;
                 self.secrets.push(deserialize::read(&node, strict_errors)?);
             }
@@ -320,6 +322,20 @@ impl Objects {
         object
             .map(|object| vec![empty_slice(service, object)])
             .unwrap_or_default()
+    }
+}
+
+/// Saves memory by keeping only enough keys of a ConfigMap or Secret for the store to detect that it has too many.
+fn drop_excess_keys(node: &mut Node) {
+    let Data::Map(fields) = &mut node.data else {
+        return;
+    };
+    for field in fields.values_mut() {
+        if let Data::Map(keys) = &mut field.value.data {
+            while keys.len() > MAX_KEYS + 1 {
+                keys.pop_last();
+            }
+        }
     }
 }
 

@@ -12,6 +12,13 @@ use super::{Blob, Edit};
 /// The entries of a Secret, or the combined `data` and `binaryData` of a ConfigMap.
 pub type Content = BTreeMap<String, Blob>;
 
+/// The maximum number of keys in one ConfigMap or Secret, and in all ConfigMaps that a label selects.
+///
+/// Rationale: each key takes about 700 bytes of memory. Allows four keys for each of 5,000 selected ConfigMaps.
+/// At the limit: kubesup skips a selected ConfigMap with a warning. For a named object, kubesup keeps the previous
+/// content and reports an error.
+pub const MAX_KEYS: usize = 20_000;
+
 /// A ConfigMap or Secret that is watched by name.
 #[derive(Clone, PartialEq, Eq, Default)]
 pub struct Watched {
@@ -19,6 +26,8 @@ pub struct Watched {
     pub content: Option<Content>,
     /// Whether the object exists, or `None` before the first read.
     pub present: Option<bool>,
+    /// Whether the latest version was ignored because it exceeds [`MAX_KEYS`].
+    pub has_too_many_keys: bool,
     /// The last known UID.
     pub uid: String,
     /// The last known `resourceVersion`.
@@ -32,8 +41,12 @@ pub struct Watched {
 impl Watched {
     /// Records that the object exists with this content.
     pub fn update(&mut self, content: Content, metadata: &ObjectMeta) {
-        self.content = Some(reuse_if_equal(self.content.as_ref(), content));
         self.present = Some(true);
+        self.has_too_many_keys = content.len() > MAX_KEYS;
+        if self.has_too_many_keys {
+            return;
+        }
+        self.content = Some(reuse_if_equal(self.content.as_ref(), content));
         self.uid = metadata.uid.clone().unwrap_or_default();
         self.version = metadata.resource_version.clone().unwrap_or_default();
         self.edit = Edit::last(metadata);
@@ -81,26 +94,30 @@ pub fn secret_content(secret: &Secret) -> Content {
         .data
         .iter()
         .flatten()
+        .take(MAX_KEYS + 1)
         .map(|(key, bytes)| (key.clone(), bytes.0.clone().into()));
     let text = secret
         .string_data
         .iter()
         .flatten()
+        .take(MAX_KEYS + 1)
         .map(|(key, text)| (key.clone(), text.as_str().into()));
     data.chain(text).collect()
 }
 
-/// Returns the entries of a ConfigMap.
+/// Returns the entries of a ConfigMap. Stops after enough entries to exceed [`MAX_KEYS`].
 pub fn content(config_map: &ConfigMap) -> Content {
     let text = config_map
         .data
         .iter()
         .flatten()
+        .take(MAX_KEYS + 1)
         .map(|(key, text)| (key.clone(), text.as_str().into()));
     let binary = config_map
         .binary_data
         .iter()
         .flatten()
+        .take(MAX_KEYS + 1)
         .map(|(key, bytes)| (key.clone(), bytes.0.clone().into()));
     text.chain(binary).collect()
 }

@@ -29,6 +29,7 @@ use std::sync::Arc;
 pub use binds::{BoundGroup, BoundLeader};
 pub use blob::Blob;
 pub use cache::CachedState;
+pub use config_map::MAX_KEYS;
 pub use edit::Edit;
 pub use inputs::{Inputs, RevisionId};
 use k8s_openapi::api::coordination::v1::Lease;

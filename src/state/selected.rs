@@ -1,10 +1,14 @@
-//! Tracks the ConfigMaps that a label selects, and keeps the last valid set while they exceed the limits.
+//! Tracks the ConfigMaps that a label selects, and skips those that exceed the limits.
+//!
+//! The limits apply in order of creation, so a new ConfigMap never displaces an existing ConfigMap.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::api::core::v1::ConfigMap;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use kubesup_common::settings::Label;
 
-use super::config_map::{Content, change_set, content, reuse_if_equal};
+use super::config_map::{Content, MAX_KEYS, change_set, content, reuse_if_equal};
 use super::validate::is_relative_directory;
 use super::{Delta, Edit};
 
@@ -14,26 +18,38 @@ pub const FOLDER_ANNOTATION: &str = "kubesup.dev/folder";
 /// The maximum number of ConfigMaps that a label can select.
 ///
 /// Rationale: allows thousands of dashboards, while each change requires a scan of all ConfigMaps.
-/// At the limit: kubesup keeps the last set that was within the limits and reports the error in `/readyz?verbose`.
+/// At the limit: kubesup skips the newest ConfigMaps and reports a warning.
 const MAX_OBJECTS: usize = 5_000;
 /// The maximum total size of the ConfigMaps that a label selects, in bytes.
 ///
 /// Rationale: allows 100 dashboards of 160 KB. The data stays in memory, and `kubectl apply` almost triples its size in
 /// a list response.
-/// At the limit: kubesup keeps the last set that was within the limits and reports the error in `/readyz?verbose`.
+/// At the limit: kubesup skips the newest ConfigMaps and reports a warning.
 const MAX_BYTES: usize = 16 << 20;
 
-/// The maximum total number of keys in the ConfigMaps that a label selects.
+/// The maximum number of directories for the ConfigMaps that a label selects, including parent directories.
 ///
-/// Rationale: allows four keys for each of 5,000 ConfigMaps. The supervisor thread computes the path of every key.
-/// At the limit: kubesup keeps the last set that was within the limits and reports the error in `/readyz?verbose`.
-const MAX_KEYS: usize = 20_000;
+/// Rationale: allows one directory for each of 5,000 ConfigMaps. kubesup creates and tracks each directory.
+/// At the limit: kubesup skips the newest ConfigMaps and reports a warning.
+const MAX_DIRECTORIES: usize = 5_000;
 
-/// The size of a ConfigMap.
-#[derive(Debug, Clone, Copy)]
-struct Size {
+/// The maximum number of skipped ConfigMaps that a warning names.
+///
+/// Rationale: a few names are enough to find the source.
+const MAX_LISTED_NAMES: usize = 5;
+
+/// The maximum number of characters shown for an invalid directory annotation.
+///
+/// Rationale: keeps the warning readable.
+const MAX_DIRECTORY_CHARS: usize = 60;
+
+/// The properties of a ConfigMap that determine whether it fits the limits.
+#[derive(Debug)]
+struct Footprint {
+    created: Option<Time>,
     keys: usize,
     bytes: usize,
+    directory: String,
 }
 
 /// A ConfigMap that is selected by label.
@@ -41,7 +57,8 @@ struct Size {
 pub struct SelectedConfigMap {
     /// The ConfigMap's entries.
     pub content: Content,
-    /// The target directory, which is empty for the top level. The error contains an invalid annotation value.
+    /// The target directory, which is empty for the top level. The error contains the start of an invalid annotation
+    /// value.
     pub directory: Result<String, String>,
     /// The `resourceVersion`.
     pub version: String,
@@ -57,144 +74,150 @@ pub type Objects = BTreeMap<String, SelectedConfigMap>;
 /// The ConfigMaps that match a label.
 #[derive(Debug, Default)]
 pub struct Selection {
-    /// The current set, or `None` until a list within the limits has been read.
+    /// The ConfigMaps that fit the limits, or `None` until the first list has been read.
     current: Option<Objects>,
-    /// The size of each ConfigMap, tracked only while the selection exceeds the limits.
-    sizes: Option<BTreeMap<String, Size>>,
+    /// The footprint of each matching ConfigMap. kubesup discards the content of a skipped ConfigMap.
+    footprints: BTreeMap<String, Footprint>,
+    /// The names of the ConfigMaps that exceed the limits.
+    skipped: BTreeSet<String>,
+    needs_relist: bool,
 }
 
 impl Selection {
     /// Applies a change from the watch.
     pub fn apply(&mut self, delta: Delta<ConfigMap>) {
-        match delta {
+        let name = |object: &ConfigMap| object.metadata.name.clone().unwrap_or_default();
+        let changed = match delta {
             Delta::Reset(all) => {
-                let before = self.current.take();
-                let objects = all.into_iter().map(|object| {
-                    let (name, mut selected) = selected(&object);
-                    let known = before.as_ref().and_then(|before| before.get(&name));
-                    selected.content =
-                        reuse_if_equal(known.map(|known| &known.content), selected.content);
-                    (name, selected)
-                });
-                let objects: Objects = objects.collect();
-                let sizes = sizes(&objects);
-                if within_limits(&sizes) {
-                    (self.current, self.sizes) = (Some(objects), None);
-                } else {
-                    (self.current, self.sizes) = (before, Some(sizes));
-                }
+                self.current.get_or_insert_default();
+                self.footprints.clear();
+                all
             }
-            Delta::Apply(object) => self.upsert(&object),
+            // Ignore individual changes until the initial list arrives.
+            _ if self.current.is_none() => return,
+            Delta::Apply(object) => vec![*object],
             Delta::Delete(object) => {
-                let name = object.metadata.name.unwrap_or_default();
-                if let Some(sizes) = &mut self.sizes {
-                    sizes.remove(&name);
-                } else if let Some(objects) = &mut self.current {
-                    objects.remove(&name);
-                }
+                self.footprints.remove(&name(&object));
+                Vec::new()
+            }
+        };
+        let footprints = changed
+            .iter()
+            .map(|object| (name(object), footprint(object)));
+        self.footprints.extend(footprints);
+        let was_skipped = std::mem::replace(&mut self.skipped, excess(&self.footprints));
+        let fits =
+            |name: &String| self.footprints.contains_key(name) && !self.skipped.contains(name);
+        let objects = self.current.get_or_insert_default();
+        objects.retain(|name, _| fits(name));
+        for object in changed {
+            let name = name(&object);
+            if fits(&name) {
+                let selected = selected(&object, objects.get(&name));
+                objects.insert(name, selected);
             }
         }
+        let mut discarded = was_skipped.iter();
+        self.needs_relist |= discarded.any(|name| fits(name) && !objects.contains_key(name));
     }
 
-    fn upsert(&mut self, object: &ConfigMap) {
-        let (name, mut selected) = selected(object);
-        if let Some(sizes) = &mut self.sizes {
-            sizes.insert(name, size(&selected));
-            return;
-        }
-        // Ignore individual changes until the initial list arrives.
-        let Some(objects) = &mut self.current else {
-            return;
-        };
-        let before = objects.get(&name);
-        selected.content = reuse_if_equal(before.map(|before| &before.content), selected.content);
-        let others = objects.iter().filter(|(other, _)| **other != name);
-        let others = others.map(|(_, selected)| size(selected));
-        if all_within_limits(others.chain([size(&selected)])) {
-            objects.insert(name, selected);
-        } else {
-            let mut sizes = sizes(objects);
-            sizes.insert(name, size(&selected));
-            self.sizes = Some(sizes);
-        }
-    }
-
-    /// Returns the current set, or `None` until a list within the limits has been read.
+    /// Returns the ConfigMaps that fit the limits, or `None` until the first list has been read.
     pub fn current(&self) -> Option<&Objects> {
         self.current.as_ref()
     }
 
-    /// Returns an error message if the selection exceeds the limits.
-    pub fn limit_error(&self) -> Option<String> {
-        self.sizes.as_ref()?;
-        // Omit the actual count, because each change to the message would be logged again.
+    /// Returns a warning if any ConfigMap is skipped.
+    pub fn warning(&self, label: &Label, namespace: &str) -> Option<String> {
+        self.skipped.first()?;
+        let names = self.skipped.iter().take(MAX_LISTED_NAMES);
+        let names: Vec<_> = names.map(|name| format!("{namespace}/{name}")).collect();
+        // Omit the count, because each change to the message would be logged again.
+        let more = if self.skipped.len() > names.len() {
+            " and others"
+        } else {
+            ""
+        };
         Some(format!(
-            "too much data: the limits are {MAX_OBJECTS} ConfigMaps, {MAX_KEYS} keys and {} MiB in total; use a more \
+            "label {label}: ignoring ConfigMap {}{more}: too much data: the limits are {MAX_OBJECTS} ConfigMaps, \
+             {MAX_KEYS} keys, {MAX_DIRECTORIES} directories and {} MiB in total; delete ConfigMaps or use a more \
              specific label",
+            names.join(", "),
             MAX_BYTES >> 20
         ))
     }
 
-    /// Returns `true` once when the selection is back within the limits. The caller must relist, because the content
+    /// Returns `true` once when a skipped ConfigMap fits the limits again. The caller must relist, because the content
     /// was discarded.
     pub fn take_relist_request(&mut self) -> bool {
-        let fits = self.sizes.as_ref().is_some_and(within_limits);
-        if fits {
-            self.sizes = None;
-        }
-        fits
+        std::mem::take(&mut self.needs_relist)
     }
 }
 
-fn selected(object: &ConfigMap) -> (String, SelectedConfigMap) {
-    let metadata = &object.metadata;
-    let directory = metadata.annotations.as_ref();
-    let directory = directory.and_then(|annotations| annotations.get(FOLDER_ANNOTATION));
-    let directory = directory.cloned().unwrap_or_default();
-    let selected = SelectedConfigMap {
-        content: content(object),
-        directory: if directory.is_empty() || is_relative_directory(&directory) {
-            Ok(directory)
+/// Returns the names of the ConfigMaps that do not fit the room that older ConfigMaps leave.
+fn excess(footprints: &BTreeMap<String, Footprint>) -> BTreeSet<String> {
+    let mut all: Vec<_> = footprints.iter().collect();
+    // The sort is stable, so names break ties.
+    all.sort_by_key(|(_, footprint)| footprint.created.as_ref());
+    let (mut objects, mut keys, mut bytes) = (0, 0, 0);
+    let (mut directories, mut skipped) = (BTreeSet::new(), BTreeSet::new());
+    for (name, footprint) in all {
+        let directory = Some(footprint.directory.as_str()).filter(|path| !path.is_empty());
+        let ancestors = std::iter::successors(directory, |path| Some(path.rsplit_once('/')?.0));
+        let new: Vec<_> = ancestors
+            .take_while(|path| !directories.contains(path))
+            .collect();
+        if objects < MAX_OBJECTS
+            && keys + footprint.keys <= MAX_KEYS
+            && bytes + footprint.bytes <= MAX_BYTES
+            && directories.len() + new.len() <= MAX_DIRECTORIES
+        {
+            objects += 1;
+            keys += footprint.keys;
+            bytes += footprint.bytes;
+            directories.extend(new);
         } else {
-            Err(directory)
-        },
+            skipped.insert(name.clone());
+        }
+    }
+    skipped
+}
+
+/// Converts a ConfigMap. `known` is its previous version.
+fn selected(object: &ConfigMap, known: Option<&SelectedConfigMap>) -> SelectedConfigMap {
+    let metadata = &object.metadata;
+    SelectedConfigMap {
+        content: reuse_if_equal(known.map(|known| &known.content), content(object)),
+        directory: directory(object),
         version: metadata.resource_version.clone().unwrap_or_default(),
         edit: Edit::last(metadata),
         change_set: change_set(metadata),
-    };
-    (metadata.name.clone().unwrap_or_default(), selected)
-}
-
-fn size(selected: &SelectedConfigMap) -> Size {
-    // Each file stores its directory twice: in the path and as a separate field.
-    let directory = selected
-        .directory
-        .as_ref()
-        .map_or(0, |directory| 2 * directory.len());
-    let keys = selected.content.iter();
-    Size {
-        keys: selected.content.len(),
-        bytes: keys
-            .map(|(key, content)| directory + key.len() + content.len())
-            .sum(),
     }
 }
 
-fn sizes(objects: &Objects) -> BTreeMap<String, Size> {
-    let each = objects.iter();
-    each.map(|(name, selected)| (name.clone(), size(selected)))
-        .collect()
+fn directory(object: &ConfigMap) -> Result<String, String> {
+    let annotations = object.metadata.annotations.as_ref();
+    let directory = annotations.and_then(|annotations| annotations.get(FOLDER_ANNOTATION));
+    let directory = directory.map_or("", String::as_str);
+    if directory.is_empty() || is_relative_directory(directory) {
+        Ok(directory.to_owned())
+    } else {
+        Err(directory.chars().take(MAX_DIRECTORY_CHARS).collect())
+    }
 }
 
-fn within_limits(sizes: &BTreeMap<String, Size>) -> bool {
-    all_within_limits(sizes.values().copied())
-}
-
-fn all_within_limits(sizes: impl Iterator<Item = Size>) -> bool {
-    let (count, keys, bytes) = sizes.fold((0, 0, 0), |(count, keys, bytes), size| {
-        (count + 1, keys + size.keys, bytes + size.bytes)
-    });
-    count <= MAX_OBJECTS && keys <= MAX_KEYS && bytes <= MAX_BYTES
+fn footprint(object: &ConfigMap) -> Footprint {
+    let directory = directory(object).unwrap_or_default();
+    let text = object.data.iter().flatten();
+    let text = text.map(|(key, text)| key.len() + text.len());
+    let binary = object.binary_data.iter().flatten();
+    let sizes = text.chain(binary.map(|(key, bytes)| key.len() + bytes.0.len()));
+    Footprint {
+        created: object.metadata.creation_timestamp.clone(),
+        keys: sizes.clone().count(),
+        // Each file stores its directory twice: in the path and as a separate field.
+        bytes: sizes.map(|size| size + 2 * directory.len()).sum(),
+        directory,
+    }
 }
 
 #[cfg(test)]
@@ -222,44 +245,38 @@ mod tests {
     }
 
     #[test]
-    fn over_limit_keeps_last_set_then_requests_relist() {
+    fn excess_is_skipped_until_it_fits() {
         let large = "x".repeat(MAX_BYTES / 2);
         let mut selection = Selection::default();
         selection.apply(Delta::Reset(vec![object("a", "1"), object("b", &large)]));
         selection.apply(put("c", &large));
-        assert_eq!(names(&selection), ["a", "b"]);
-        let limit_error = selection.limit_error().expect("too many");
-        assert!(limit_error.starts_with("too much data"), "{limit_error}");
         selection.apply(put("d", "1"));
         selection.apply(delete("a"));
+        assert_eq!(names(&selection), ["b", "d"]);
         assert!(!selection.take_relist_request());
-        assert_eq!(
-            names(&selection),
-            ["a", "b"],
-            "the last consistent set is unchanged"
-        );
         selection.apply(delete("b"));
         assert!(selection.take_relist_request());
-        assert!(
-            !selection.take_relist_request(),
-            "the relist is requested once"
-        );
-        assert_eq!(names(&selection), ["a", "b"]);
+        selection.apply(put("d", "2"));
+        assert!(!selection.take_relist_request(), "one relist is enough");
         selection.apply(Delta::Reset(vec![object("c", &large), object("d", "1")]));
-        assert_eq!(
-            (names(&selection), selection.limit_error()),
-            (vec!["c", "d"], None)
-        );
+        assert_eq!(names(&selection), ["c", "d"]);
+        assert!(selection.skipped.is_empty() && !selection.take_relist_request());
     }
 
     #[test]
-    fn initial_list_over_limit_yields_no_objects() {
-        let all = (0..=MAX_OBJECTS).map(|number| object(&number.to_string(), ""));
+    fn new_config_map_displaces_no_older_config_map() {
+        let created = |name: &str, time: &str| {
+            let mut object = object(name, "");
+            object.metadata.creation_timestamp = serde_json::from_value(json!(time)).ok();
+            object
+        };
+        let old =
+            (0..MAX_OBJECTS).map(|number| created(&format!("z{number}"), "2025-01-01T00:00:00Z"));
+        let all = old.chain([created("a", "2026-01-01T00:00:00Z")]);
         let mut selection = Selection::default();
         selection.apply(Delta::Reset(all.collect()));
-        assert!(selection.current().is_none() && selection.limit_error().is_some());
-        selection.apply(delete("7"));
-        assert!(selection.take_relist_request());
+        assert_eq!(names(&selection).len(), MAX_OBJECTS);
+        assert_eq!(selection.skipped, ["a".to_owned()].into());
     }
 
     #[test]

@@ -263,6 +263,9 @@ impl Store {
             warnings.extend(invalid.line(&object));
         }
         warnings.extend(self.bound.invalid_values());
+        for (label, selection) in &self.selected {
+            warnings.extend(selection.warning(label, &self.identity.namespace));
+        }
         warnings
     }
 

@@ -17,11 +17,18 @@ const MAX_DISPLAY_CHARS: usize = 60;
 /// Rationale: the full path, including the root and the file name, must stay below 4,096 bytes.
 /// At the limit: kubesup ignores the ConfigMap's files and reports a warning.
 const MAX_DIRECTORY_BYTES: usize = 1_024;
+/// The maximum number of levels in a ConfigMap's `kubesup.dev/folder` annotation.
+///
+/// Rationale: each level is a directory that kubesup creates and tracks. Grafana allows four levels of folders.
+/// At the limit: kubesup ignores the ConfigMap's files and reports a warning.
+pub(super) const MAX_DIRECTORY_DEPTH: usize = 10;
 
 /// Returns whether `text` is a relative path, such as `team/database`, that cannot escape its parent directory and is
-/// short enough to open.
+/// within the limits.
 pub fn is_relative_directory(text: &str) -> bool {
-    text.len() <= MAX_DIRECTORY_BYTES && kubesup_common::path::check(text).is_ok()
+    text.len() <= MAX_DIRECTORY_BYTES
+        && text.split('/').count() <= MAX_DIRECTORY_DEPTH
+        && kubesup_common::path::check(text).is_ok()
 }
 
 /// Returns whether `text` is a UID of letters, digits and `-`. The API server generates UUIDs, and the kubelet

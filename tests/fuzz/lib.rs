@@ -14,6 +14,7 @@ pub mod history;
 pub mod lease;
 pub mod manifests;
 pub mod requests;
+pub mod selected;
 pub mod settings;
 pub mod templates;
 

@@ -77,18 +77,29 @@ fn item(item: &str) -> Result<(String, u32), String> {
     }
 }
 
-/// Returns whether `path` matches `pattern`.
+/// Returns whether `path` matches `pattern`. `*` does not match a slash.
 fn glob_matches(pattern: &str, path: &str) -> bool {
-    let Some((before, after)) = pattern.split_once('*') else {
-        return pattern == path;
+    let mut names = path.split('/');
+    let mut patterns = pattern.split('/');
+    patterns.all(|pattern| names.next().is_some_and(|name| name_matches(pattern, name)))
+        && names.next().is_none()
+}
+
+/// Matches one path component without backtracking: the earliest match of each literal leaves the most room for the
+/// next literal.
+fn name_matches(pattern: &str, name: &str) -> bool {
+    let mut literals = pattern.split('*');
+    let (Some(first), Some(last)) = (literals.next(), literals.next_back()) else {
+        return pattern == name;
     };
-    let Some(rest) = path.strip_prefix(before) else {
-        return false;
-    };
-    // `*` does not match across a slash.
-    let end = rest.find('/').unwrap_or(rest.len());
-    let mut ends = (0..=end).filter_map(|at| rest.get(at..));
-    ends.any(|rest| glob_matches(after, rest))
+    let middle = name
+        .strip_prefix(first)
+        .and_then(|rest| rest.strip_suffix(last));
+    middle
+        .and_then(|middle| {
+            literals.try_fold(middle, |rest, literal| Some(rest.split_once(literal)?.1))
+        })
+        .is_some()
 }
 
 #[cfg(test)]
@@ -162,5 +173,15 @@ mod tests {
         ] {
             assert_eq!(FileModes::parse(text).unwrap_err(), reason);
         }
+    }
+
+    /// A backtracking matcher needs about 10^14 steps for the first name.
+    #[test]
+    fn many_wildcards_match_without_backtracking() {
+        let modes = FileModes::parse("*a*a*a*a*a*a*a*b=0600").unwrap();
+        assert_eq!(modes.mode_for(&"a".repeat(250)), None);
+        assert_eq!(modes.mode_for("aaaaaaab"), Some(0o600));
+        assert_eq!(modes.mode_for("aaaaaab"), None);
+        assert!(glob_matches("a**a", "aa") && !glob_matches("a*a", "a"));
     }
 }

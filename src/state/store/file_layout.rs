@@ -8,6 +8,7 @@ use kubesup_common::settings::Label;
 
 use crate::config_map::Content;
 use crate::selected::FOLDER_ANNOTATION;
+use crate::validate::MAX_DIRECTORY_DEPTH;
 
 /// The maximum number of warnings about files from ConfigMaps that are selected by label.
 ///
@@ -55,10 +56,9 @@ impl<'a, F> FileLayout<'a, F> {
             None => Some(""),
             Some((_, Ok(directory))) => Some(directory),
             Some((label, Err(text))) => {
-                let text: String = text.chars().take(MAX_DIRECTORY_CHARS).collect();
                 self.lines.push(format!(
                     "label {label}: {}: ignoring its files: invalid {FOLDER_ANNOTATION} annotation {text:?}: expected a \
-                     relative path without . or .., such as team/database",
+                     relative path of at most {MAX_DIRECTORY_DEPTH} levels without . or .., such as team/database",
                     object.display_name()
                 ));
                 None
@@ -93,7 +93,7 @@ impl<'a, F> FileLayout<'a, F> {
         }
     }
 
-    /// Returns the files and appends the warnings. Drops files of selected objects that would use another file as a
+    /// Returns the files and appends the warnings. Drops files of selected objects if a path would be both a file and a
     /// directory.
     pub(super) fn finish(mut self, warnings: &mut Vec<String>) -> BTreeMap<String, F> {
         for (path, line) in self.nested_under_files() {
@@ -112,8 +112,8 @@ impl<'a, F> FileLayout<'a, F> {
         files.map(|(path, (_, file))| (path, file)).collect()
     }
 
-    /// Returns a warning for each path of a selected object that is nested under a file. The top-down scan visits each
-    /// path once, regardless of depth.
+    /// Returns a warning for each path of a selected object that is nested under a file, or that is a directory of a
+    /// named object. The top-down scan visits each path once, regardless of depth.
     fn nested_under_files(&self) -> BTreeMap<String, String> {
         let (mut visited, mut lines) = (BTreeSet::new(), BTreeMap::new());
         for (other, (file, _)) in &self.files {
@@ -121,7 +121,25 @@ impl<'a, F> FileLayout<'a, F> {
                 continue;
             }
             // `0` is the character after `/` in ASCII.
-            for (path, (object, _)) in self.files.range(format!("{other}/")..format!("{other}0")) {
+            let nested = self.files.range(format!("{other}/")..format!("{other}0"));
+            let is_fixed = |object: &ObjectContent<'_>| {
+                object
+                    .selected
+                    .is_none_or(|(_, directory)| directory == Ok(""))
+            };
+            if let Some((label, _)) = file.selected
+                && let Some((_, (object, _))) =
+                    nested.clone().find(|(_, (object, _))| is_fixed(object))
+            {
+                let line = format!(
+                    "label {label}: {}: ignoring {other}, because it is a directory for {}; rename the file",
+                    file.display_name(),
+                    object.display_name()
+                );
+                lines.insert(other.clone(), line);
+                continue;
+            }
+            for (path, (object, _)) in nested {
                 visited.insert(path);
                 if let Some((label, Ok(directory))) = object.selected
                     && !directory.is_empty()
@@ -139,8 +157,3 @@ impl<'a, F> FileLayout<'a, F> {
         lines
     }
 }
-
-/// The maximum number of characters shown for an invalid directory annotation.
-///
-/// Rationale: keeps the warning readable.
-const MAX_DIRECTORY_CHARS: usize = 60;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use kubesup_common::settings::{Label, ObjectKind as Kind, ObjectRef, ObjectSelector};
 
 use super::Store;
-use crate::config_map::Watched;
+use crate::config_map::{MAX_KEYS, Watched};
 use crate::selected::{Objects, Selection};
 use crate::{Edit, Object, Part, References, Sources, WatchKey};
 
@@ -18,7 +18,7 @@ impl Store {
         }
     }
 
-    /// Returns the current ConfigMaps for a label, or `None` until a list within the limits has been read.
+    /// Returns the current ConfigMaps for a label, or `None` until the first list has been read.
     fn selected(&self, label: &Label) -> Option<&Objects> {
         self.selected.get(label)?.current()
     }
@@ -86,7 +86,7 @@ impl Store {
         })
     }
 
-    /// Returns a message if a named object is unread or does not exist.
+    /// Returns a message if a named object is unread, does not exist or has too many keys.
     fn missing_object(
         &self,
         setting: &str,
@@ -104,28 +104,27 @@ impl Store {
                 "{display_name} does not exist; create it, or write \"{name}?\" in the annotation \
                  kubesup.dev/{setting} to make it optional"
             )),
-            Some(true) => None,
+            Some(true) => self.watched(kind, name)?.has_too_many_keys.then(|| {
+                format!("{display_name} has more than {MAX_KEYS} keys; remove keys, or combine them into a document")
+            }),
         }
     }
 
-    /// Reports a label watch that is unsynced or over the limits. Reports each problem once, because several settings
+    /// Reports a label watch that is unsynced. Reports each problem once, because several settings
     /// can use the same label.
     fn check_selected(&self, label: &Label, problems: &mut Vec<String>) {
         let display_name = format!(
             "ConfigMaps in {} with the label {label}",
             self.identity.namespace
         );
-        let by_label = self.selected.get(label);
-        let problem = match by_label.and_then(Selection::limit_error) {
-            Some(excess) => format!("{display_name}: {excess}"),
-            None if self.selected(label).is_some() => return,
-            None => {
-                let watch = WatchKey::SelectedConfigMaps {
-                    label: label.clone(),
-                };
-                self.with_watch_error(&watch, format!("{display_name} have not been read yet"))
-            }
+        if self.selected(label).is_some() {
+            return;
+        }
+        let watch = WatchKey::SelectedConfigMaps {
+            label: label.clone(),
         };
+        let problem =
+            self.with_watch_error(&watch, format!("{display_name} have not been read yet"));
         if !problems.contains(&problem) {
             problems.push(problem);
         }

@@ -264,7 +264,7 @@ fn change_does_not_copy_other_config_maps() {
 }
 
 #[test]
-fn over_limit_keeps_last_state_and_relists_later() {
+fn excess_is_skipped_with_warning_and_relisted_later() {
     let mut store = files_store();
     let large = "x".repeat(10 << 20);
     let watch = WatchKey::SelectedConfigMaps { label: label() };
@@ -276,10 +276,12 @@ fn over_limit_keeps_last_state_and_relists_later() {
     assert_eq!(files(&mut store), ["a < ConfigMap shop/a, key a"]);
     let number = store.watches().get(&watch).copied();
     store.apply(put("b", "", json!({"b": large})));
-    let problems = store.observed_state().problems;
+    let observed = store.observed_state();
+    assert_eq!(observed.problems, Vec::<String>::new());
+    let warnings = observed.warnings.concat();
     assert!(
-        problems.len() == 1 && problems[0].contains("too much data"),
-        "{problems:#?}"
+        warnings.contains("ignoring ConfigMap shop/b: too much data"),
+        "{warnings}"
     );
     assert_eq!(files(&mut store), ["a < ConfigMap shop/a, key a"]);
     assert_eq!(store.watches().get(&watch).copied(), number);
@@ -298,17 +300,69 @@ fn over_limit_keeps_last_state_and_relists_later() {
 }
 
 #[test]
-fn many_keys_or_deep_paths_exceed_limits() {
-    let deep = ["a"; 512].join("/");
-    for (keys, directory) in [(80_000, ""), (9_000, &*deep)] {
+fn object_with_many_keys_or_long_paths_is_skipped() {
+    let deep = ["a"; 11].join("/");
+    let long = vec!["a".repeat(250); 4].join("/");
+    for (keys, directory, reason) in [
+        (80_000, "", "too much data"),
+        (9_000, &*long, "too much data"),
+        (1, &*deep, "at most 10 levels"),
+    ] {
         let mut store = files_store();
         let good = dashboard("good", "", json!({"a.json": "{}"}));
         store.apply(update(Delta::Reset(vec![good])));
         let before = files(&mut store);
         let data: Value = (0..keys).map(|key| (format!("k{key}"), "")).collect();
         store.apply(put("bad", directory, data));
-        let problems = store.observed_state().problems.concat();
-        assert!(problems.contains("too much data"), "{keys}: {problems}");
+        let observed = store.observed_state();
+        assert_eq!(observed.problems, Vec::<String>::new());
+        let warnings = observed.warnings.concat();
+        assert!(warnings.contains(reason), "{keys}: {warnings}");
         assert_eq!(files(&mut store), before);
     }
+}
+
+#[test]
+fn directories_beyond_limit_are_skipped() {
+    let mut store = files_store();
+    let object = |number| {
+        let directory = format!("{number}/1/2/3/4/5/6/7/8/9");
+        dashboard(&format!("d{number:03}"), &directory, json!({"k": ""}))
+    };
+    store.apply(update(Delta::Reset((0..501).map(object).collect())));
+    store.apply(put("shared", "7/1", json!({"k": ""})));
+    assert_eq!(files(&mut store).len(), 501);
+    let warnings = store.observed_state().warnings.concat();
+    assert!(warnings.contains("ConfigMap shop/d500: too"), "{warnings}");
+}
+
+#[test]
+fn selected_file_does_not_block_directory_of_named_object() {
+    let mut store = with(json!({"kubesup.dev/templates": format!("a=conf.d, label:{LABEL}")}));
+    store.apply(config("a", Some(json!({"k": "1"}))));
+    let selected = dashboard("m", "", json!({"conf.d": "1"}));
+    store.apply(update(Delta::Reset(vec![selected])));
+    let observed = store.observed_state();
+    let state = observed.state.expect("a cluster state");
+    assert!(state.inputs.overlay.keys().eq(["config/conf.d/k"]));
+    assert!(
+        observed
+            .warnings
+            .concat()
+            .contains("ignoring config/conf.d")
+    );
+}
+
+#[test]
+fn named_object_with_too_many_keys_keeps_previous_content() {
+    let mut store = with(json!({"kubesup.dev/files": "a"}));
+    store.apply(config("a", Some(json!({"k": "1"}))));
+    let before = files(&mut store);
+    let data: Value = (0..20_001).map(|key| (format!("k{key}"), "")).collect();
+    store.apply(config("a", Some(data)));
+    let problems = store.observed_state().problems.concat();
+    assert!(problems.contains("more than 20000 keys"), "{problems}");
+    assert_eq!(files(&mut store), before);
+    store.apply(config("a", Some(json!({"k": "2"}))));
+    assert_eq!(store.observed_state().problems, Vec::<String>::new());
 }
