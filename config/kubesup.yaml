@@ -193,7 +193,7 @@ on-exit: restart
 # rewrite-signal: TERM=QUIT
 
 # File for the termination message that kubectl describe pod shows, or "none" to disable [default:
-# /dev/termination-log]. The message contains the reason for the exit and the last lines of output. kubesup uses the
+# /dev/termination-log]. The message contains the reason for the exit, but no output of the program. kubesup uses the
 # default file only if it exists and is writable. Not available as an annotation.
 # termination-log: /dev/termination-log
 

@@ -8,6 +8,27 @@ pub mod table;
 
 use std::time::Duration;
 
+use kubesup_common::printable;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+/// Converts a supervisor's response for display. Escapes every string, because a Pod can send terminal controls.
+pub fn read<T: DeserializeOwned>(response: &Value) -> Result<T, serde_json::Error> {
+    serde_json::from_value(escaped(response))
+}
+
+fn escaped(value: &Value) -> Value {
+    match value {
+        Value::String(text) => printable::line(text).into(),
+        Value::Array(items) => items.iter().map(escaped).collect(),
+        Value::Object(map) => map
+            .iter()
+            .map(|(key, item)| (printable::line(key), escaped(item)))
+            .collect(),
+        other => other.clone(),
+    }
+}
+
 /// Formats the time between two Unix timestamps as `12s`, `5m`, `3h` or `2d`.
 pub fn ago(since: u64, now: u64) -> String {
     age(Duration::from_secs(now.saturating_sub(since)))

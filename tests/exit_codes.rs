@@ -112,7 +112,7 @@ fn once_does_not_restart_on_change() {
 }
 
 #[test]
-fn termination_log_has_reason_and_last_lines() {
+fn termination_log_has_reason_without_output() {
     let dir = TestDir::new();
     let log = dir.path().join("termination-log");
     std::fs::write(&log, "x".repeat(9000)).expect("a file");
@@ -133,12 +133,8 @@ fn termination_log_has_reason_and_last_lines() {
     );
     assert!(text.contains("exit status 3 was remapped to 5"), "{text}");
     assert!(
-        text.contains("line 99\n") && text.contains("cause\n"),
-        "{text}"
-    );
-    assert!(
-        !text.contains("line 79\n"),
-        "expected only the last 20 lines: {text}"
+        !text.contains("line 99") && !text.contains("cause"),
+        "other Pods can read the message: {text}"
     );
 }
 

@@ -63,6 +63,7 @@ mod output;
 mod page;
 mod peers;
 mod piped;
+mod private_output;
 mod process_tree;
 mod rbac;
 mod reaping;

@@ -4,7 +4,7 @@
 
 mod harness;
 
-use harness::Channel::{Event, Log, Readyz, TerminationLog};
+use harness::Channel::{Event, EventHint, Log, Readyz, TerminationLog};
 use harness::Scenario::{Called, InPod};
 use harness::{Call, Channel, Mistake, Setup, reproduce};
 
@@ -16,6 +16,8 @@ const WAITING: &[Channel] = &[Log, Event("WaitingForDependency"), Readyz("synced
 const REJECTED: &[Channel] = &[Log, Event("ConfigurationRejected"), Readyz("rendered")];
 /// The places that report a failed program.
 const DOWN: &[Channel] = &[Log, Event("ProgramFailed"), Readyz("running")];
+/// The places that report a failed program whose output has the cause.
+const CRASHED: &[Channel] = &[Log, EventHint("ProgramFailed"), Readyz("running")];
 
 /// Missing objects, missing permissions and invalid annotations.
 const CLUSTER: &[Mistake] = &[
@@ -301,7 +303,7 @@ const PROGRAMS: &[Mistake] = &[
         }),
         cause: "Address already in use",
         suggestion: "containers in a Pod share ports",
-        channels: DOWN,
+        channels: CRASHED,
         code: Some(1),
     },
     Mistake {
@@ -316,7 +318,7 @@ const PROGRAMS: &[Mistake] = &[
         }),
         cause: "Read-only file system",
         suggestion: "mount an emptyDir",
-        channels: DOWN,
+        channels: CRASHED,
         code: Some(1),
     },
     Mistake {
@@ -331,7 +333,7 @@ const PROGRAMS: &[Mistake] = &[
         }),
         cause: "permission denied",
         suggestion: "compare securityContext.runAsUser and fsGroup",
-        channels: DOWN,
+        channels: CRASHED,
         code: Some(13),
     },
     Mistake {

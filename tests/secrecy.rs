@@ -1,6 +1,8 @@
 //! Tests that kubesup protects secrets and does not trust files or input from other users.
 #![expect(clippy::disallowed_methods, reason = "kubesup is a child of the test")]
 
+use std::io::{Read as _, Write as _};
+use std::net::TcpListener;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown};
 use std::os::unix::process::CommandExt as _;
 use std::path::Path;
@@ -192,6 +194,75 @@ fn check_hook_rejection_redacts_old_and_new_secrets() {
     dir.write("pod.yaml", &SECRET.replace("hunter2", "other"));
     let report = kubesup.wait_readyz("the check hook exited with status 1");
     assert!(report.contains("from <redacted> to <redacted>"), "{report}");
+}
+
+#[test]
+fn secret_in_invalid_shebang_line_is_redacted() {
+    let dir = demo_package();
+    dir.write("pod.yaml", &SECRET.replace("hunter2", "hunter2 more"))
+        .write("hooks/init", "#!/no/{{cfg.password}}\n");
+    let kubesup = Kubesup::builder().manifests(dir.path());
+    let kubesup = kubesup.flag("--name", "demo").start();
+    let exposed = kubesup.wait_readyz("cannot start hook init") + &kubesup.log();
+    assert!(!exposed.contains("hunter2"), "{exposed}");
+    assert!(exposed.contains("#!/no/<redacted>"), "{exposed}");
+}
+
+#[test]
+fn secret_in_truncated_reload_response_is_redacted() {
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let url = format!("http://{}/", listener.local_addr().expect("an address"));
+    let token = "hunter2-".repeat(150);
+    let response = format!("HTTP/1.1 500 Oh\r\ncontent-length: 1208\r\n\r\ninvalid {token}");
+    std::thread::spawn(move || {
+        for mut stream in listener.incoming().flatten() {
+            let _ = stream.read(&mut [0; 1024]);
+            let _ = stream.write_all(response.as_bytes());
+        }
+    });
+    let dir = demo_package();
+    dir.write("pod.yaml", &SECRET.replace("hunter2", &token));
+    let kubesup = Kubesup::builder().manifests(dir.path());
+    let kubesup = kubesup
+        .flag("--name", "demo")
+        .flag("--reconfigure", &url)
+        .start();
+    kubesup.wait_ready();
+    dir.write("config/app.conf", "changed");
+    let exposed = kubesup.wait_readyz("status 500") + &kubesup.log();
+    assert!(!exposed.contains("hunter2"), "{exposed}");
+    assert!(exposed.contains("invalid <redacted>…"), "{exposed}");
+}
+
+#[test]
+fn password_in_invalid_url_is_hidden() {
+    let dir = TestDir::new();
+    let path = dir.path().display().to_string();
+    for flag in ["--reconfigure", "--health-check"] {
+        for url in ["http://app:hunter2@localhost/", "ftp://app:hunter2/x@db:1"] {
+            let outcome = command(&["run", "-f", &path, flag, url, "--", "true"], &[]);
+            assert_eq!(outcome.code, Some(64), "{outcome:?}");
+            assert!(!outcome.log.contains("hunter2"), "{outcome:?}");
+            assert!(outcome.log.contains("credentials"), "{outcome:?}");
+        }
+    }
+}
+
+#[test]
+fn configuration_from_secret_key_ref_is_redacted() {
+    let dir = demo_package();
+    let env = "env: [{name: HAB_DEMO, valueFrom: {secretKeyRef: {name: other, key: toml}}}]";
+    dir.write(
+        "pod.yaml",
+        &SECRET.replace("[{name: demo}]", &format!("[{{name: demo, {env}}}]")),
+    );
+    let kubesup = Kubesup::builder()
+        .manifests(dir.path())
+        .flag("--name", "demo");
+    let kubesup = kubesup.env("HAB_DEMO", "greeting = 'swordfish'").start();
+    kubesup.wait_ready();
+    assert!(kubesup.read("config/app.conf").contains("swordfish"));
+    assert_eq!(kubesup.config()["greeting"], "<redacted>");
 }
 
 #[test]

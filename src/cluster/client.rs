@@ -380,7 +380,9 @@ async fn tls_config(config: &Config) -> Result<ClientConfig, kube::Error> {
 
 fn authority(config: &Config) -> String {
     let authority = config.cluster_url.authority();
-    authority.map_or_else(|| config.cluster_url.to_string(), ToString::to_string)
+    // Omit any user and password.
+    let host = authority.and_then(|authority| authority.as_str().rsplit('@').next());
+    host.map_or_else(|| config.cluster_url.to_string(), str::to_owned)
 }
 
 impl Connection {

@@ -259,10 +259,28 @@ impl Cluster {
     }
 }
 
-/// Returns the port of the Pod's `/readyz` or `/livez` probe, or the default port.
+/// Returns the port of the `/readyz` or `/livez` probe of the container that runs kubesup, or the default port.
+///
+/// Never uses the probe of a container that may be another program, because the request contains the token.
 pub fn port(pod: &Pod) -> u16 {
-    let containers = pod.spec.iter().flat_map(|spec| &spec.containers);
-    containers.into_iter().find_map(port_of).unwrap_or(PORT)
+    let Some(spec) = &pod.spec else { return PORT };
+    let init = spec.init_containers.iter().flatten();
+    // Other init containers have exited.
+    let sidecars = init.filter(|container| container.restart_policy.is_some());
+    let all: Vec<&Container> = spec.containers.iter().chain(sidecars).collect();
+    let is_own = |container: &&Container| all.len() == 1 || runs_kubesup(container);
+    let own = all.iter().copied().find(is_own);
+    own.and_then(port_of).unwrap_or(PORT)
+}
+
+/// Returns whether the container's command or environment shows that it runs kubesup.
+fn runs_kubesup(container: &Container) -> bool {
+    let mut words = container.command.iter().chain(&container.args).flatten();
+    let mut variables = container.env.iter().flatten();
+    words.any(|word| word.rsplit('/').next() == Some("kubesup"))
+        || variables.any(|variable| {
+            variable.name.starts_with("KUBESUP_") || variable.name == "HAB_LISTEN_HTTP"
+        })
 }
 
 fn port_of(container: &Container) -> Option<u16> {
@@ -331,8 +349,8 @@ mod tests {
     fn port_comes_from_probe_number_or_name() {
         let with = |probe: Value| {
             port(&pod(json!({"spec": {"containers": [
-                {"name": "side", "readinessProbe": {"httpGet": {"path": "/health", "port": 1}}},
-                {"name": "demo", "ports": [{"name": "sup", "containerPort": 7}], "livenessProbe": probe},
+                {"name": "side", "readinessProbe": {"httpGet": {"path": "/readyz", "port": 1}}},
+                {"name": "demo", "command": ["/bin/kubesup", "run"], "ports": [{"name": "sup", "containerPort": 7}], "livenessProbe": probe},
             ]}})))
         };
         assert_eq!(
@@ -348,6 +366,21 @@ mod tests {
             9631
         );
         assert_eq!(with(json!({"tcpSocket": {"port": 1}})), 9631);
+    }
+
+    #[test]
+    fn probe_of_unidentified_container_is_ignored() {
+        let probed = |number: u16| json!({"name": "a", "readinessProbe": {"httpGet": {"path": "/readyz", "port": number}}});
+        let of = |spec: Value| port(&pod(json!({"spec": spec})));
+        assert_eq!(of(json!({"containers": [probed(1)]})), 1);
+        assert_eq!(of(json!({"containers": [probed(1), probed(2)]})), 9631);
+        let mut sidecar = probed(2);
+        sidecar["restartPolicy"] = json!("Always");
+        sidecar["env"] = json!([{"name": "KUBESUP_CONTAINER", "value": "a"}]);
+        assert_eq!(
+            of(json!({"containers": [probed(1)], "initContainers": [sidecar]})),
+            2
+        );
     }
 
     #[test]

@@ -159,6 +159,7 @@ impl Supervisor {
     async fn fetch_status(&self) -> Result<(String, Status), Failure> {
         let text = self.get("/v1/status").await?.text().await?;
         let status = serde_json::from_str(&text)
+            .and_then(|body| crate::display::read(&body))
             .map_err(|error| RequestError::InvalidResponse(error.to_string()))?;
         Ok((text, status))
     }

@@ -8,6 +8,7 @@ pub mod names;
 pub mod path;
 pub mod paths;
 pub mod printable;
+pub mod private;
 pub mod quantity;
 mod remaining;
 pub mod settings;

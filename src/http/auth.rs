@@ -1,13 +1,19 @@
 //! Authenticates requests with the bearer token in `HAB_SUP_GATEWAY_AUTH_TOKEN`. Probe paths need no token.
 //!
+//! Also decides which clients may read the output of the program and its hooks.
+//!
 //! Stores only an HMAC of the token and compares in constant time.
 
+use std::convert::Infallible;
 use std::fmt;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 
-use axum::extract::{Request, State};
+use axum::extract::{FromRequestParts, Request, State};
 use axum::middleware::Next;
+use http::request::Parts;
 use http::{HeaderMap, StatusCode, header};
+use kubesup_common::private::Audience;
 use ring::hmac;
 
 use super::reply::{self, HttpResponse};
@@ -101,14 +107,36 @@ impl fmt::Debug for Access {
     }
 }
 
+/// Returns whether a peer is in this Pod, as with `kubectl port-forward`. Other loopback addresses do not count,
+/// because Istio forwards requests from other Pods with the source address 127.0.0.6.
+pub(super) fn is_localhost(peer: IpAddr) -> bool {
+    let peer = peer.to_canonical();
+    peer == Ipv4Addr::LOCALHOST || peer == Ipv6Addr::LOCALHOST
+}
+
+/// Extracts the audience of a response, which is the public unless a request extension specifies otherwise.
+pub(super) struct Client(pub(super) Audience);
+
+impl<S: Sync> FromRequestParts<S> for Client {
+    type Rejection = Infallible;
+
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Client, Infallible> {
+        Ok(Client(parts.extensions.get().copied().unwrap_or_default()))
+    }
+}
+
 /// Rejects unauthorized requests with 401. Like Habitat, sends no challenge, and no body on Habitat-compatible paths.
 pub(super) async fn authenticate(
     State(access): State<Arc<Access>>,
-    request: Request,
+    mut request: Request,
     next: Next,
 ) -> HttpResponse {
+    let has_token = access.permits(request.headers());
+    if has_token {
+        request.extensions_mut().insert(Audience::Trusted);
+    }
     let path = request.uri().path();
-    if OPEN.contains(&path) || access.permits(request.headers()) {
+    if has_token || OPEN.contains(&path) {
         reply::no_store(next.run(request).await)
     } else if reply::is_native(path) {
         reply::error(
@@ -193,5 +221,20 @@ mod tests {
     fn debug_output_omits_token() {
         let access = Access::with_token(b"secret").expect("usable");
         assert!(!format!("{access:?}").contains("secret"));
+    }
+
+    #[test]
+    fn only_localhost_is_local() {
+        let is_local = |peer: &str| is_localhost(peer.parse().expect("an address"));
+        assert!(
+            ["127.0.0.1", "::1", "::ffff:127.0.0.1"]
+                .into_iter()
+                .all(is_local)
+        );
+        assert!(
+            !["127.0.0.6", "::6", "10.0.0.1", "::ffff:10.0.0.1"]
+                .into_iter()
+                .any(is_local)
+        );
     }
 }

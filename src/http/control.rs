@@ -11,6 +11,7 @@ use axum::extract::{RawQuery, State};
 use axum::routing::{get, post};
 use futures::stream;
 use http::{Method, StatusCode, header};
+use kubesup_common::private::Audience;
 use kubesup_common::signal;
 use kubesup_lifecycle::control::{ControlOutcome, ControlRequest, ControlResponse};
 use kubesup_os::stdio;
@@ -129,7 +130,11 @@ async fn act(state: &ControlState, request: ControlRequest) -> reply::HttpRespon
             StatusCode::CONFLICT
         }
     };
-    reply::native(status, JSON, reply::json(&response))
+    reply::native(
+        status,
+        JSON,
+        reply::json_for(Audience::Trusted, &response).into(),
+    )
 }
 
 /// Returns the program's recent output. With `follow`, also streams new output.

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use axum::body::Bytes;
 use http::StatusCode;
+use kubesup_common::private::{Audience, HIDDEN};
 use kubesup_lifecycle::status::Health;
 use kubesup_render::package::redaction::Secrets;
 use kubesup_service::snapshot::{CurrentConfig, Snapshot};
@@ -28,13 +29,29 @@ pub(super) struct HealthKey {
     output: Option<Arc<[String; 2]>>,
 }
 
-pub(super) fn response(snapshot: &Snapshot, cache: &mut CachedResponse<HealthKey>) -> HttpResponse {
+pub(super) fn response(
+    snapshot: &Snapshot,
+    audience: Audience,
+    cache: &mut CachedResponse<HealthKey>,
+) -> HttpResponse {
     let (status, code) = match snapshot.status.health {
         Health::Ok => ("OK", StatusCode::OK),
         Health::Warning => ("WARNING", StatusCode::OK),
         Health::Critical => ("CRITICAL", StatusCode::SERVICE_UNAVAILABLE),
         Health::Unknown => ("UNKNOWN", StatusCode::INTERNAL_SERVER_ERROR),
     };
+    if audience == Audience::Public {
+        let (stdout, stderr) = (HIDDEN.to_owned(), String::new());
+        return reply::with(
+            code,
+            reply::JSON,
+            json(&Body {
+                status,
+                stdout,
+                stderr,
+            }),
+        );
+    }
     let output = snapshot.health_output.clone();
     let key = HealthKey { status, output };
     let body = cache.get(

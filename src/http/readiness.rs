@@ -3,6 +3,7 @@
 use std::fmt::Write as _;
 
 use kubesup_common::printable;
+use kubesup_common::private::Audience;
 use kubesup_common::settings::Topology;
 use kubesup_common::truncate;
 use kubesup_lifecycle::status::{Health, Phase};
@@ -74,7 +75,7 @@ pub fn is_ready(checks: &[Check]) -> bool {
 }
 
 /// Formats one line per check, like the API server's `/readyz?verbose`.
-pub fn report(checks: &[Check]) -> String {
+pub fn report(checks: &[Check], audience: Audience) -> String {
     let mut report = String::new();
     for check in checks {
         // Writing to a String cannot fail.
@@ -86,12 +87,9 @@ pub fn report(checks: &[Check]) -> String {
             } else {
                 ""
             };
-            writeln!(
-                report,
-                "[-]{} failed{suffix}: {}",
-                check.name,
-                check.reasons.join("; ")
-            )
+            let reasons = check.reasons.iter().map(|reason| audience.view(reason));
+            let reasons = reasons.collect::<Vec<_>>().join("; ");
+            writeln!(report, "[-]{} failed{suffix}: {reasons}", check.name)
         };
     }
     report.push_str(&summary(checks));

@@ -2,7 +2,9 @@
 
 use axum::body::{Body, Bytes};
 use http::{HeaderValue, StatusCode, header};
+use kubesup_common::private::{self, Audience};
 use serde::Serialize;
+use serde_json::Value;
 
 pub(super) type HttpResponse = http::Response<Body>;
 
@@ -100,9 +102,28 @@ pub(super) fn is_native(path: &str) -> bool {
     path == "/v1" || path.starts_with("/v1/") || path == "/livez" || path == "/readyz"
 }
 
-/// Serializes to compact JSON. This cannot fail, because all map keys are strings.
+/// Serializes to compact JSON that any client may read.
 pub(super) fn json<T: Serialize>(value: &T) -> Bytes {
-    serde_json::to_vec(value).unwrap_or_default().into()
+    json_for(Audience::Public, value).into()
+}
+
+/// Serializes to compact JSON for this audience. This cannot fail, because all map keys are strings.
+pub(super) fn json_for<T: Serialize>(audience: Audience, value: &T) -> String {
+    fn view(audience: Audience, value: &mut Value) {
+        match value {
+            Value::String(text) => *text = audience.view(text).into_owned(),
+            Value::Array(items) => items.iter_mut().for_each(|item| view(audience, item)),
+            Value::Object(map) => map.values_mut().for_each(|item| view(audience, item)),
+            _ => {}
+        }
+    }
+    let text = serde_json::to_string(value).unwrap_or_default();
+    if !private::is_marked(&text) {
+        return text;
+    }
+    let mut value = serde_json::to_value(value).unwrap_or_default();
+    view(audience, &mut value);
+    value.to_string()
 }
 
 /// The body of an error response on kubesup's native (non-Habitat) paths.

@@ -4,6 +4,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use axum::body::Bytes;
 use http::HeaderMap;
+use kubesup_common::private::Audience;
 use kubesup_lifecycle::status::Status;
 use kubesup_os::clock;
 use kubesup_os::metrics::Metrics;
@@ -20,7 +21,7 @@ use super::connection_limit::ConnectionLimits;
 use super::health::{self, HealthKey};
 use super::history::{HistoryBody, HistoryQuery};
 use super::members::{self, MembersBody};
-use super::reply::{HttpResponse, json};
+use super::reply::{HttpResponse, json, json_for};
 use super::response_cache::CachedResponse;
 use super::services::Item;
 use super::status::{self, Watches};
@@ -57,11 +58,27 @@ pub(super) struct Responses {
 #[derive(Debug, Default)]
 struct ResponseCache {
     documents: [CachedResponse<DocumentKey>; Document::COUNT],
-    status: CachedResponse<()>,
-    history: CachedResponse<u64>,
+    public: MessageCache,
+    trusted: MessageCache,
     members: CachedResponse<members::MembersKey>,
     metrics: CachedResponse<()>,
     health: CachedResponse<HealthKey>,
+}
+
+/// The cached responses that depend on the audience.
+#[derive(Debug, Default)]
+struct MessageCache {
+    status: CachedResponse<()>,
+    history: CachedResponse<u64>,
+}
+
+impl ResponseCache {
+    fn of(&mut self, audience: Audience) -> &mut MessageCache {
+        match audience {
+            Audience::Public => &mut self.public,
+            Audience::Trusted => &mut self.trusted,
+        }
+    }
 }
 
 /// The cache key of a document: a weak reference to the current configuration, and the status if the document shows it.
@@ -157,25 +174,29 @@ impl Responses {
     }
 
     /// Returns `/v1/status`, which is rebuilt regardless of changes because watch ages keep increasing.
-    pub(super) fn status(&self) -> Bytes {
+    pub(super) fn status(&self, audience: Audience) -> Bytes {
         let build = || {
             let (snapshot, watches) = (self.snapshot(), self.watches.sample());
-            json(&status::body(&snapshot, watches, self.started_at))
+            json_for(audience, &status::body(&snapshot, watches, self.started_at)).into()
         };
-        self.cache().status.get(|()| false, || ((), build()))
+        self.cache()
+            .of(audience)
+            .status
+            .get(|()| false, || ((), build()))
     }
 
     /// Returns `/v1/history`.
-    pub(super) fn history(&self) -> Bytes {
+    pub(super) fn history(&self, audience: Audience) -> Bytes {
         let history = self.streams.history();
         let revision = history.sequence();
         let build = || {
-            (
-                revision,
-                json(&HistoryBody::new(&history, &HistoryQuery::default())),
-            )
+            let body = HistoryBody::new(&history, &HistoryQuery::default());
+            (revision, json_for(audience, &body).into())
         };
-        self.cache().history.get(|key| *key == revision, build)
+        self.cache()
+            .of(audience)
+            .history
+            .get(|key| *key == revision, build)
     }
 
     /// Returns `/v1/members`, or `null` if redacted.
@@ -200,8 +221,8 @@ impl Responses {
 
     /// Returns the filtered history. The result is not cached, because even the full history takes only 1 to 2 ms to
     /// build.
-    pub(super) fn filtered_history(&self, filter: &HistoryQuery) -> Bytes {
-        json(&HistoryBody::new(&self.streams.history(), filter))
+    pub(super) fn filtered_history(&self, filter: &HistoryQuery, audience: Audience) -> Bytes {
+        json_for(audience, &HistoryBody::new(&self.streams.history(), filter)).into()
     }
 
     /// Returns `/metrics`, which is rebuilt regardless of changes because each request updates counters.
@@ -220,9 +241,9 @@ impl Responses {
     }
 
     /// Returns `…/health`.
-    pub(super) fn health(&self) -> HttpResponse {
+    pub(super) fn health(&self, audience: Audience) -> HttpResponse {
         let snapshot = self.snapshots.borrow();
-        health::response(&snapshot, &mut self.cache().health)
+        health::response(&snapshot, audience, &mut self.cache().health)
     }
 
     fn build(&self, document: Document, service: &CurrentConfig, snapshot: &Snapshot) -> Bytes {

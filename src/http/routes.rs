@@ -11,10 +11,11 @@ use axum::handler::Handler;
 use axum::middleware;
 use axum::routing::{MethodRouter, any, get};
 use http::{HeaderMap, Method, StatusCode, Uri, header};
+use kubesup_common::private::Audience;
 use kubesup_os::clock;
 use kubesup_os::metrics::text::Format;
 
-use super::auth::{self, Access, Detail};
+use super::auth::{self, Access, Client, Detail};
 use super::history::HistoryQuery;
 use super::host::AllowedHosts;
 use super::reply::{self, HttpResponse, JSON, TEXT};
@@ -51,8 +52,11 @@ pub(super) fn router(
             ("/config", Part::Config),
             ("/health", Part::Health),
         ] {
-            let handler = move |State(responses): Shared, method: Method, path: GroupPath| async move {
-                service_resource(part, &responses, &method, path)
+            let handler = move |State(responses): Shared,
+                                Client(audience),
+                                method: Method,
+                                path: GroupPath| async move {
+                service_resource(part, &responses, audience, &method, path)
             };
             router = router.route(&format!("{group}{end}"), any(handler));
         }
@@ -129,6 +133,7 @@ async fn livez(RawQuery(query): RawQuery) -> HttpResponse {
 /// Omits the reasons without the token, because they name peers, objects and keys.
 async fn readyz(
     State(responses): Shared,
+    Client(audience): Client,
     RawQuery(query): RawQuery,
     headers: HeaderMap,
 ) -> HttpResponse {
@@ -142,7 +147,7 @@ async fn readyz(
     let body = if ready && !is_verbose(query.as_deref()) {
         "ok".to_owned()
     } else if responses.detail_for(&headers) == Detail::All {
-        readiness::report(&checks)
+        readiness::report(&checks, audience)
     } else {
         readiness::summary(&checks)
     };
@@ -196,21 +201,29 @@ async fn openapi() -> HttpResponse {
     reply::native(StatusCode::OK, JSON, Bytes::from_static(OPENAPI))
 }
 
-async fn status(State(responses): Shared) -> HttpResponse {
-    reply::native(StatusCode::OK, JSON, responses.status())
+async fn status(State(responses): Shared, Client(audience): Client) -> HttpResponse {
+    reply::native(StatusCode::OK, JSON, responses.status(audience))
 }
 
-async fn history(State(responses): Shared, query: QueryPairs) -> HttpResponse {
+async fn history(
+    State(responses): Shared,
+    Client(audience): Client,
+    query: QueryPairs,
+) -> HttpResponse {
     let now = u64::try_from(clock::wall().as_second()).unwrap_or_default();
     let filter = match &query {
         Ok(Query(pairs)) if pairs.is_empty() => {
-            return reply::native(StatusCode::OK, JSON, responses.history());
+            return reply::native(StatusCode::OK, JSON, responses.history(audience));
         }
         Ok(Query(pairs)) => HistoryQuery::parse(pairs, now),
         Err(error) => Err(error.to_string()),
     };
     match filter {
-        Ok(filter) => reply::native(StatusCode::OK, JSON, responses.filtered_history(&filter)),
+        Ok(filter) => reply::native(
+            StatusCode::OK,
+            JSON,
+            responses.filtered_history(&filter, audience),
+        ),
         Err(problem) => reply::error(StatusCode::BAD_REQUEST, &problem),
     }
 }
@@ -223,8 +236,12 @@ async fn values(State(responses): Shared) -> HttpResponse {
     reply::native(StatusCode::OK, JSON, responses.values())
 }
 
-async fn follow(State(responses): Shared, headers: HeaderMap) -> HttpResponse {
-    responses.streams.open(&headers)
+async fn follow(
+    State(responses): Shared,
+    Client(audience): Client,
+    headers: HeaderMap,
+) -> HttpResponse {
+    responses.streams.open(&headers, audience)
 }
 
 /// Serves group-wide data. Like Habitat, returns 404 if redaction is enabled.
@@ -251,6 +268,7 @@ enum Part {
 fn service_resource(
     part: Part,
     responses: &Responses,
+    audience: Audience,
     method: &Method,
     path: GroupPath,
 ) -> HttpResponse {
@@ -280,6 +298,6 @@ fn service_resource(
     match part {
         Part::Item => reply::document(responses.document(Document::Item)),
         Part::Config => reply::document(responses.document(Document::Config)),
-        Part::Health => responses.health(),
+        Part::Health => responses.health(audience),
     }
 }

@@ -18,6 +18,7 @@ use http::{Method, Request, StatusCode, Uri};
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
+use kubesup_common::private::Audience;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until, timeout};
@@ -34,7 +35,7 @@ use super::reply::HttpResponse;
 use super::telemetry::{MeteredFuture, MeteredRouter};
 use super::tls::Tls;
 use super::write_timeout::{Stream, WRITE_TIMEOUT, WriteTimeout};
-use super::{Gateway, stream};
+use super::{Gateway, auth, stream};
 
 /// Timeout for a client's TLS handshake, for its request headers, and for an idle keep-alive connection.
 ///
@@ -200,6 +201,7 @@ impl Acceptor<'_> {
         }
         let service = ConnectionService {
             counted: self.service.clone(),
+            is_local: auth::is_localhost(peer.ip()),
             slot,
             queue: Arc::clone(&self.queue),
         };
@@ -312,6 +314,8 @@ impl<F: Future> Future for Iterations<F> {
 /// The HTTP service for one connection.
 struct ConnectionService {
     counted: MeteredRouter,
+    /// Whether the client is on localhost or the control socket.
+    is_local: bool,
     slot: Arc<Slot>,
     queue: Arc<FairQueue>,
 }
@@ -321,7 +325,10 @@ impl hyper::service::Service<Request<Incoming>> for ConnectionService {
     type Error = std::convert::Infallible;
     type Future = ResponseFuture;
 
-    fn call(&self, request: Request<Incoming>) -> ResponseFuture {
+    fn call(&self, mut request: Request<Incoming>) -> ResponseFuture {
+        if self.is_local {
+            request.extensions_mut().insert(Audience::Trusted);
+        }
         self.slot.request_received(Instant::now());
         // A HEAD response has no stream and does not count against the stream limit, so it must stay evictable.
         let streaming = request.method() == Method::GET && is_streaming(request.uri());

@@ -11,6 +11,7 @@ use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse as _, Response};
 use futures::Stream;
 use http::{HeaderMap, StatusCode};
+use kubesup_common::private::Audience;
 use kubesup_os::metrics::{Metrics, StreamClient};
 use kubesup_service::history::{Change, History};
 use kubesup_service::snapshot::Snapshot;
@@ -63,7 +64,7 @@ impl Streams {
     }
 
     /// Opens a stream that starts now, or after the client's `Last-Event-ID`.
-    pub(super) fn open(&self, headers: &HeaderMap) -> Response {
+    pub(super) fn open(&self, headers: &HeaderMap, audience: Audience) -> Response {
         let Ok(slot) = Arc::clone(&self.slots).try_acquire_owned() else {
             let problem = format!(
                 "too many watch clients (limit {}); retry later",
@@ -87,7 +88,7 @@ impl Streams {
             _slot: slot,
             _client: self.metrics.stream_client(),
         };
-        Sse::new(follower.events())
+        Sse::new(follower.events(audience))
             .keep_alive(KeepAlive::new().interval(KEEP_ALIVE))
             .into_response()
     }
@@ -104,11 +105,10 @@ struct Follower {
 }
 
 impl Follower {
-    fn events(self) -> impl Stream<Item = Result<Event, Infallible>> {
-        futures::stream::unfold(self, |mut follower| async move {
+    fn events(self, audience: Audience) -> impl Stream<Item = Result<Event, Infallible>> {
+        futures::stream::unfold(self, move |mut follower| async move {
             let change = follower.next().await?;
-            // Serialization cannot fail, because all map keys are strings.
-            let data = serde_json::to_string(&*change).unwrap_or_default();
+            let data = reply::json_for(audience, &*change);
             let event = Event::default()
                 .event("change")
                 .id(change.sequence.to_string())

@@ -16,6 +16,7 @@ use std::time::Duration;
 use axum::body::{Body, Bytes};
 use http::{Method, Request, StatusCode, header};
 use http_body_util::BodyExt as _;
+use kubesup_common::private::Audience;
 use kubesup_os::metrics::Metrics;
 use kubesup_service::snapshot::Snapshot;
 use serde_json::Value;
@@ -113,7 +114,9 @@ impl TestRouter {
         }
     }
 
-    async fn send(&self, request: Request<Body>) -> TestResponse {
+    /// Sends a request as a client on localhost.
+    async fn send(&self, mut request: Request<Body>) -> TestResponse {
+        request.extensions_mut().insert(Audience::Trusted);
         let response = self
             .router
             .clone()

@@ -41,7 +41,7 @@ pub struct Package {
     /// The content of `config.schema.json`, which the merged configuration must match.
     pub schema: Option<Source>,
     /// The TOML or JSON layers from environment variables, in order of increasing precedence.
-    pub variables: Vec<Source>,
+    pub variables: Vec<(Source, kubesup_state::Sensitivity)>,
     /// The content of `user.toml`, which overrides the environment variable layers.
     pub user_toml: Option<Source>,
     /// Hook templates.

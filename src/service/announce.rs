@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use kubesup_common::printable;
+use kubesup_common::private::Audience;
 use kubesup_lifecycle::EXITED_CLEANLY;
 use kubesup_lifecycle::status::{Health, last_line};
 pub use warnings::WarningTracker;
@@ -217,9 +218,9 @@ fn describe_difference(difference: &Difference) -> String {
     format!("{}{}", difference.object, key.unwrap_or_default())
 }
 
-/// Creates an Event. `text` is sanitized, because it may contain hook output or object names.
+/// Creates an Event. Hides the output of the program and its hooks in `text`, and escapes the rest.
 fn reported(warning: bool, reason: &'static str, text: String) -> PodEvent {
-    let mut text = printable::line(&text).into_owned();
+    let mut text = printable::line(&Audience::Public.view(&text)).into_owned();
     if text.len() > MAX_MESSAGE_BYTES {
         text.truncate(text.floor_char_boundary(MAX_MESSAGE_BYTES));
         text.push('…');

@@ -61,6 +61,7 @@ impl Service {
             }
         }
         let before = std::mem::replace(&mut self.observed, Arc::new(observed));
+        self.record_secret_variables();
         // Only a change to the cluster state requires a render.
         let is_same = match (&before.state, &self.observed.state) {
             (Some(before), Some(now)) => Arc::ptr_eq(before, now),

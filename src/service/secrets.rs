@@ -17,18 +17,14 @@ use super::{Service, Write};
 /// At the limit: the oldest version is no longer redacted, unless the main process started with it.
 const MAX_VERSIONS: usize = 4;
 
-/// The maximum number of characters in each captured line of a process's final output.
-///
-/// Rationale: people read these lines in status messages.
-/// At the limit: the line is truncated.
-const MAX_LINE_CHARS: usize = 1000;
-
 /// The Secrets of the most recently written configurations.
 #[derive(Debug, Default)]
 pub(super) struct RecentSecrets {
     /// The revision of the most recent write.
     of: RevisionId,
     each: VecDeque<Secrets>,
+    /// The values of the container's `secretKeyRef` variables.
+    variables: Secrets,
     all: Arc<Secrets>,
 }
 
@@ -59,7 +55,11 @@ impl RecentSecrets {
         }
         self.each.push_front(secrets);
         self.each.truncate(MAX_VERSIONS);
-        let mut all = Secrets::default();
+        self.join();
+    }
+
+    fn join(&mut self) {
+        let mut all = self.variables.clone();
         self.each.iter().for_each(|secrets| all.join(secrets));
         self.all = Arc::new(all);
     }
@@ -70,6 +70,20 @@ impl RecentSecrets {
 }
 
 impl Service {
+    /// Records which variables of kubesup's environment come from a `secretKeyRef`.
+    pub(super) fn record_secret_variables(&mut self) {
+        let restored = self.observed.state.as_ref().map(|state| &state.pod);
+        let Some(pod) = self.observed.pod.as_deref().or(restored) else {
+            return;
+        };
+        let names = &pod.container.secret_variables;
+        if self.local_layers.secret_variables != *names {
+            self.local_layers.secret_variables.clone_from(names);
+            self.recent_secrets.variables = self.local_layers.secrets();
+            self.recent_secrets.join();
+        }
+    }
+
     /// Returns the Secret values that a process could print: current, recent, and those that the main process started
     /// with.
     pub(super) fn secrets(&self) -> Secrets {
@@ -84,7 +98,7 @@ impl Service {
         secrets
     }
 
-    /// Redacts Secret values from the output of an exit event, then truncates the lines.
+    /// Sanitizes the output of an exit event, or discards the output if no message shows it.
     pub(super) fn without_secrets(&self, mut event: Event) -> Event {
         let Event::Ended {
             job, code, output, ..
@@ -94,12 +108,11 @@ impl Service {
         };
         // The program's last line is shown for any exit status.
         let is_shown = *code != 0 || matches!(job, Hook::Init | Hook::Run);
-        if is_shown && !output.is_empty() {
-            *output = self.secrets().scrub(output.iter().map(String::as_str));
-        }
-        for line in output {
-            *line = line.chars().take(MAX_LINE_CHARS).collect();
-        }
+        *output = if is_shown && !output.is_empty() {
+            self.secrets().sanitize(output.iter().map(String::as_str))
+        } else {
+            Vec::new()
+        };
         event
     }
 }

@@ -3,7 +3,6 @@
 use std::fmt::Write as _;
 
 use kubesup_common::Hook;
-use kubesup_common::printable;
 use kubesup_lifecycle::ExitCause;
 use kubesup_lifecycle::exit::advice;
 use kubesup_lifecycle::status::{Ended, Status};
@@ -11,10 +10,11 @@ use kubesup_lifecycle::status::{Ended, Status};
 /// The maximum size of the termination message, in bytes.
 ///
 /// Rationale: the kubelet reads no more (`MaxContainerTerminationMessageLength`).
-/// At the limit: kubesup omits the oldest lines of output.
+/// At the limit: kubesup truncates the message.
 const MAX_BYTES: usize = 4096;
 
-/// Returns why kubesup exits and the last lines of output, or `None` after a clean stop.
+/// Returns why kubesup exits, or `None` after a clean stop. Omits the program's output, because other Pods can read the
+/// message in this Pod's status.
 ///
 /// `own_code` is the program's exit status before remapping.
 pub fn report(status: &Status, own_code: i32, code: i32) -> Option<String> {
@@ -49,33 +49,12 @@ pub fn report(status: &Status, own_code: i32, code: i32) -> Option<String> {
         let _ = write!(text, "; exit status {own_code} was remapped to {code}");
     }
     text.push('\n');
-    let shown = ended
-        .output
-        .iter()
-        .map(|line| printable::line(line).into_owned());
-    let shown: Vec<String> = shown.collect();
-    Some(with_last_lines(text, &shown))
+    Some(text)
 }
 
 /// Returns whether the process stopped on request or exited with status 0 as expected.
 fn is_clean_exit(ended: &Ended) -> bool {
     !ended.killed && (ended.requested || (ended.code == 0 && ended.hint.is_none()))
-}
-
-/// Appends as many trailing lines as fit.
-fn with_last_lines(mut text: String, lines: &[String]) -> String {
-    let mut remaining = MAX_BYTES.saturating_sub(text.len());
-    let fits = |line: &&String| {
-        let enough = line.len() < remaining;
-        remaining = remaining.saturating_sub(line.len() + 1);
-        enough
-    };
-    let last: Vec<&String> = lines.iter().rev().take_while(fits).collect();
-    for line in last.into_iter().rev() {
-        text.push_str(line);
-        text.push('\n');
-    }
-    text
 }
 
 /// Truncates the text to the size that the kubelet reads.
@@ -117,28 +96,14 @@ mod tests {
     }
 
     #[test]
-    fn control_characters_in_output_are_escaped() {
-        let output = vec!["\u{1b}[2J\rforged".into()];
-        let text = reported(Ended {
-            output,
-            ..ended(Hook::Run, 7)
-        })
-        .expect("a report");
-        assert!(
-            text.contains("forged") && !text.contains(['\u{1b}', '\r']),
-            "{text:?}"
-        );
-    }
-
-    #[test]
-    fn reason_precedes_last_lines() {
+    fn message_has_reason_without_output() {
         assert_eq!(
             reported(ended(Hook::Run, 7)).as_deref(),
-            Some("the main process exited with status 7\none\ntwo\n")
+            Some("the main process exited with status 7\n")
         );
         assert_eq!(
             reported(ended(Hook::Init, 1)).as_deref(),
-            Some("the init hook exited with status 1\none\ntwo\n")
+            Some("the init hook exited with status 1\n")
         );
         let killed = Ended {
             killed: true,
@@ -169,7 +134,7 @@ mod tests {
             reported(killed).as_deref(),
             Some(
                 "the main process was killed by an external SIGKILL: out of memory (limit \
-                 64Mi)\none\ntwo\n"
+                 64Mi)\n"
             )
         );
     }
@@ -182,9 +147,7 @@ mod tests {
         };
         assert_eq!(
             reported(task).as_deref(),
-            Some(
-                "the main process exited with status 0 and will be restarted: set once\none\ntwo\n"
-            )
+            Some("the main process exited with status 0 and will be restarted: set once\n")
         );
         let output = vec!["bind: address already in use".to_owned()];
         let refused = reported(Ended {
@@ -212,23 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn long_message_keeps_last_lines_within_limit() {
-        let output: Vec<String> = (0..20)
-            .map(|n| format!("{n:02}{}", "é".repeat(500)))
-            .collect();
-        let text = reported(Ended {
-            output,
-            ..ended(Hook::Run, 7)
-        })
-        .expect("a report");
-        assert!(
-            text.len() <= MAX_BYTES
-                && text.contains("\n19")
-                && text.contains("\n17")
-                && !text.contains("\n15"),
-            "{}",
-            text.len()
-        );
+    fn long_message_is_truncated_at_char_boundary() {
         assert_eq!(truncate(&"é".repeat(4000)).len(), MAX_BYTES);
         assert_eq!(
             truncate(&format!("x{}", "é".repeat(4000))).len(),

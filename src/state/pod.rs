@@ -63,6 +63,9 @@ pub struct Container {
     pub variables: BTreeSet<String>,
     /// Whether the container runs to completion, as in a Job or an ordinary init container.
     pub is_task: bool,
+    /// The names of the variables that come from a `secretKeyRef`.
+    #[serde(skip)]
+    pub secret_variables: BTreeSet<String>,
 }
 
 /// Limits and requests as numbers.
@@ -197,7 +200,12 @@ fn container(pod: &Pod, identity: &PodIdentity) -> Result<Container, String> {
         let mut statuses = statuses.into_iter().flatten().flatten();
         statuses.find(|status| status.name == found.name)
     });
+    let from_secrets = found.env.iter().flatten().filter(|variable| {
+        let source = variable.value_from.as_ref();
+        source.is_some_and(|source| source.secret_key_ref.is_some())
+    });
     Ok(Container {
+        secret_variables: from_secrets.map(|variable| variable.name.clone()).collect(),
         name: found.name.clone(),
         ports: ports(found),
         resources: resources(found, status),

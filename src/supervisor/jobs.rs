@@ -19,6 +19,7 @@ use futures::StreamExt as _;
 use futures::future::{AbortHandle, abortable};
 use futures::stream::FuturesUnordered;
 use kubesup_common::Hook;
+use kubesup_common::private;
 use kubesup_common::settings::SignalTarget;
 use kubesup_common::signal::KILL;
 use kubesup_lifecycle::exit::OutOfMemory;
@@ -239,7 +240,8 @@ impl Jobs {
             terminal::take_back();
         }
         debug!(hook = job.name(), code = exit.code(), "ended");
-        let (code, output) = (exit.code(), exit.last_lines());
+        let (code, lines) = (exit.code(), exit.last_lines());
+        let output = lines.iter().map(|line| private::mark(line)).collect();
         let cause = self.cause(job, &exit);
         self.forward_late_output(exit.rest);
         Event::Ended {

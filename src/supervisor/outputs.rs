@@ -1,6 +1,7 @@
 //! Dispatches each output of the service to the responsible component, without blocking.
 
 use kubesup_common::Hook;
+use kubesup_common::private::Audience;
 use kubesup_common::signal::KILL;
 use kubesup_election::WriteOutcome;
 use kubesup_lifecycle::Command;
@@ -44,7 +45,10 @@ impl Supervisor {
             }
             Output::Metric(update) => self.channels.publisher.measure(update),
             Output::Log(line) => log_record(&line),
-            Output::TerminationMessage(log, text) => self.termination.submit(log, text),
+            Output::TerminationMessage(log, text) => {
+                self.termination
+                    .submit(log, Audience::Public.view(&text).into_owned());
+            }
             Output::Exit(code) => self.exit_code = Some(code),
         }
     }
@@ -123,8 +127,9 @@ impl Supervisor {
 }
 
 fn log_record(line: &LogRecord) {
-    let text = &line.text;
-    let fields = (!line.fields.is_empty()).then(|| tracing::field::display(line.joined()));
+    let (text, fields) = (Audience::Trusted.view(&line.text), line.joined());
+    let fields = Audience::Trusted.view(&fields);
+    let fields = (!fields.is_empty()).then(|| tracing::field::display(fields));
     match line.level {
         Level::Debug => debug!(fields, "{text}"),
         Level::Info => info!(fields, "{text}"),

@@ -87,6 +87,8 @@ pub enum Channel {
     Log,
     /// A Warning Event on the Pod with this reason.
     Event(&'static str),
+    /// Like `Event`, if the cause is in the program's output. The Event hides the cause and has only the suggestion.
+    EventHint(&'static str),
     /// A failed check of `/readyz?verbose`.
     Readyz(&'static str),
     /// The termination message that `kubectl describe pod` shows.
@@ -182,8 +184,7 @@ fn wait_report(
     let text = || match place {
         Channel::Log => kubesup.log(),
         Channel::Readyz(_) => kubesup.readyz(),
-        Channel::Event(_) => events(namespace),
-        // The first line is the reason, and the remaining lines are program output.
+        Channel::Event(_) | Channel::EventHint(_) => events(namespace),
         Channel::TerminationLog => {
             let text = std::fs::read_to_string(log);
             text.unwrap_or_default().replace('\n', " ")
@@ -192,13 +193,24 @@ fn wait_report(
     let prefix = match place {
         Channel::Log | Channel::TerminationLog => String::new(),
         Channel::Readyz(check) => format!("[-]{check} failed"),
-        Channel::Event(reason) => format!("Warning {reason}: "),
+        Channel::Event(reason) | Channel::EventHint(reason) => format!("Warning {reason}: "),
     };
     let (description, cause, suggestion) = (mistake.description, mistake.cause, mistake.suggestion);
+    // Other Pods can read these two places, so they omit a cause that is in the program's output.
+    let is_public = matches!(place, Channel::EventHint(_) | Channel::TerminationLog);
+    let is_hint = |channel: &Channel| matches!(channel, Channel::EventHint(_));
+    let omits_cause = is_public && mistake.channels.iter().any(is_hint);
     wait_until(
         &format!("{description}: {place:?} contains {cause:?} and {suggestion:?}"),
         text,
-        |text| mistake.is_reported(text.lines().filter(|line| line.starts_with(&prefix))),
+        |text| {
+            let mut lines = text.lines().filter(|line| line.starts_with(&prefix));
+            if omits_cause {
+                lines.any(|line| line.contains(suggestion) && !line.contains(cause))
+            } else {
+                mistake.is_reported(lines)
+            }
+        },
     );
 }
 

@@ -9,7 +9,6 @@ use futures::{FutureExt as _, StreamExt as _, stream};
 use http::Method;
 use kubesup_cluster::client::ClientError;
 use kubesup_cluster::port_forward::{self, Cluster, Forwarded, SelectedPod};
-use serde::Deserialize as _;
 use serde_json::{Value, json};
 use tokio::time::{Instant, interval_at, timeout};
 
@@ -17,6 +16,7 @@ use super::arguments::{HistoryFilter, Output, RemoteTarget};
 use super::client::{RESPONSE_TIMEOUT, RequestError, RequestHeaders, send};
 use super::{EXIT_FAILURE, EXIT_QUERY_FAILED, Failure, color_mode, document, now, print_escaped};
 use crate::app::ProcessEnv;
+use crate::display;
 use crate::display::changes::Change;
 use crate::display::status::{self, Status, Width};
 use crate::display::table::ColorMode;
@@ -284,8 +284,10 @@ async fn forward_request(
 
 fn read(pod_result: &Reported) -> Status {
     let status = pod_result.response.as_ref().map_err(Clone::clone);
-    let status = status
-        .and_then(|text| serde_json::from_str::<Status>(text).map_err(|error| error.to_string()));
+    let status = status.and_then(|text| {
+        let status = serde_json::from_str(text).and_then(|body| display::read::<Status>(&body));
+        status.map_err(|error| error.to_string())
+    });
     match status {
         Ok(status) => Status {
             pod: Some(pod_result.pod.clone()),
@@ -309,7 +311,7 @@ fn changes_of(text: &str) -> Result<Vec<(Change, Value)>, serde_json::Error> {
     let changes = body.get("changes").and_then(Value::as_array);
     let changes = changes.into_iter().flatten();
     changes
-        .map(|value| Ok((Change::deserialize(value)?, value.clone())))
+        .map(|value| Ok((display::read(value)?, value.clone())))
         .collect()
 }
 
@@ -335,5 +337,21 @@ impl Drop for Progress {
         if self.is_shown {
             let _ = write!(std::io::stderr(), "\r\u{1b}[K");
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn terminal_controls_from_pod_are_escaped() {
+        let text = "\u{1b}]0;title\u{7}";
+        let objects = json!([{"object": text, "key": text, "change": text}]);
+        let body = json!({"changes": [{"cause": text, "action": text, "changed": objects}]});
+        let changes = changes_of(&body.to_string()).expect("a history");
+        let lines = changes[0].0.lines(None, ColorMode::None);
+        assert!(!lines.contains(['\u{1b}', '\u{7}']), "{lines:?}");
+        assert_eq!(lines.matches("title").count(), 5, "{lines:?}");
     }
 }

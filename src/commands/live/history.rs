@@ -63,7 +63,7 @@ pub(super) async fn show(
 }
 
 fn read(value: &Value) -> Result<Change, RequestError> {
-    Change::deserialize(value).map_err(|error| RequestError::InvalidResponse(error.to_string()))
+    crate::display::read(value).map_err(|error| RequestError::InvalidResponse(error.to_string()))
 }
 
 fn print_change(

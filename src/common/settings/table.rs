@@ -222,7 +222,7 @@ macro_rules! table {
             TerminationLog ["termination-log" "FILE" Local Unset("/dev/termination-log")]
                 "File for the termination message that kubectl describe pod shows, or \"none\" to disable \
                  [default: /dev/termination-log]"
-                + "The message contains the reason for the exit and the last lines of output. kubesup uses the \
+                + "The message contains the reason for the exit, but no output of the program. kubesup uses the \
                  default file only if it exists and is writable."
                 { termination_log: TerminationLog = termination_log() };
             Once ["once" "BOOL" Local Is("false")]

@@ -37,8 +37,8 @@ pub fn merge(package: &Package, documents: &[Document]) -> Result<Layers, Vec<La
     if let Some(source) = &package.default_toml {
         errors.extend(layers.push_toml(source).err());
     }
-    for source in &package.variables {
-        errors.extend(layers.push_variable(source).err());
+    for (source, sensitivity) in &package.variables {
+        errors.extend(layers.push_variable(source, *sensitivity).err());
     }
     if let Some(source) = &package.user_toml {
         errors.extend(layers.push_toml(source).err());
@@ -90,22 +90,32 @@ impl Layers {
     }
 
     /// Adds an environment variable as the top layer. Tries TOML and then JSON, as Habitat does.
-    pub fn push_variable(&mut self, source: &Source) -> Result<(), LayerError> {
+    pub fn push_variable(
+        &mut self,
+        source: &Source,
+        sensitivity: Sensitivity,
+    ) -> Result<(), LayerError> {
         let table = parse(Format::Toml, &source.text).or_else(|as_toml| {
             parse(Format::Json, &source.text).map_err(|as_json| LayerError {
                 object: source.origin.clone(),
                 key: None,
                 position: None,
-                reason: format!(
-                    "the value is neither TOML ({}) nor JSON ({})",
-                    with_position(&as_toml),
-                    with_position(&as_json)
-                ),
+                reason: match sensitivity {
+                    Sensitivity::Public => format!(
+                        "the value is neither TOML ({}) nor JSON ({})",
+                        with_position(&as_toml),
+                        with_position(&as_json)
+                    ),
+                    Sensitivity::Secret => {
+                        "the value is neither TOML nor JSON (details are hidden for Secrets)"
+                            .to_owned()
+                    }
+                },
             })
         })?;
         self.push(Layer {
             origin: Origin::Named(source.origin.clone()),
-            sensitivity: Sensitivity::Public,
+            sensitivity,
             table,
         })
     }

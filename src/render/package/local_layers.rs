@@ -1,8 +1,9 @@
 //! Adds the container's local configuration layers to a package: environment variables and `user.toml`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use super::redaction::Secrets;
 use super::{Package, Source, variables};
 
 /// The package as read from its directory, or the errors from reading it.
@@ -15,6 +16,8 @@ pub type UserToml = Result<Option<Source>, String>;
 #[derive(Debug)]
 pub struct LocalLayers {
     environment: BTreeMap<String, String>,
+    /// The names of the environment variables that come from Secrets.
+    pub secret_variables: BTreeSet<String>,
     /// The `user.toml` layer, or `None` until the file has been read.
     pub user: Option<UserToml>,
 }
@@ -24,8 +27,19 @@ impl LocalLayers {
     pub fn new(environment: BTreeMap<String, String>) -> Self {
         LocalLayers {
             environment,
+            secret_variables: BTreeSet::new(),
             user: None,
         }
+    }
+
+    /// Returns the values of the environment variables that come from Secrets.
+    pub fn secrets(&self) -> Secrets {
+        let mut secrets = Secrets::default();
+        let names = self.secret_variables.iter();
+        for value in names.filter_map(|name| self.environment.get(name)) {
+            secrets.add(value);
+        }
+        secrets
     }
 
     /// Returns the package with these layers added. `name` is the service name.
@@ -44,7 +58,7 @@ impl LocalLayers {
         } else {
             name
         };
-        let variables = variables::layers(name, &self.environment);
+        let variables = variables::layers(name, &self.environment, &self.secret_variables);
         if variables.is_empty() && user.is_none() {
             return base.clone();
         }
@@ -78,7 +92,7 @@ mod tests {
             let applied = local
                 .apply(&Ok(package(metadata)), "demo")
                 .expect("a package");
-            applied.variables[0].origin.clone()
+            applied.variables[0].0.origin.clone()
         };
         assert_eq!(
             origin(PackageMetadata::default()),

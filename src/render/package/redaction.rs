@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use kubesup_common::truncate::ELLIPSIS;
+use kubesup_common::printable;
+use kubesup_common::private::{END, START};
+use kubesup_common::truncate::{self, ELLIPSIS};
 use kubesup_state::Inputs;
 use serde_json::Value;
 
@@ -132,7 +134,7 @@ impl Secrets {
     }
 
     /// Adds the environment variable values that come from Secrets.
-    pub(super) fn add_environment(&mut self, environment: &Environment) {
+    pub fn add_environment(&mut self, environment: &Environment) {
         for value in environment.secrets() {
             self.add(&String::from_utf8_lossy(value));
         }
@@ -160,8 +162,17 @@ impl Secrets {
         self.lines.is_empty() && !self.exceeds_limit()
     }
 
-    /// Replaces each secret in these lines with [`REDACTED`]. In a line that starts with [`ELLIPSIS`], also redacts the
-    /// prefix that could be the end of a secret.
+    /// Prepares untrusted lines for use in messages: redacts, escapes and truncates them. Redaction comes first,
+    /// because it does not recognize an escaped or truncated secret.
+    pub fn sanitize<'a>(&self, lines: impl IntoIterator<Item = &'a str>) -> Vec<String> {
+        let lines = self.scrub(lines).into_iter();
+        lines
+            .map(|line| truncate::line(&printable::line(&line)))
+            .collect()
+    }
+
+    /// Replaces each secret in these lines with [`REDACTED`]. In a line that starts or ends with [`ELLIPSIS`], also
+    /// redacts the adjacent text that could be part of a secret.
     pub fn scrub<'a>(&self, printed: impl IntoIterator<Item = &'a str>) -> Vec<String> {
         let printed = printed.into_iter();
         if self.is_empty() {
@@ -178,19 +189,32 @@ impl Secrets {
 }
 
 fn scrubbed(secrets: &[&str], line: &str) -> String {
-    // Mark matches with NUL first. Otherwise, later passes could match inside the placeholder and keep growing the
+    let (start, text) = line.split_at(line.len() - line.trim_start_matches(START).len());
+    let (text, end) = text.split_at(text.trim_end_matches(END).len());
+    // Replace matches with NUL first. Otherwise, later passes could match inside the placeholder and keep growing the
     // line.
-    let mut marked = line.to_owned();
-    for secret in secrets {
-        if marked.contains(secret) {
-            marked = marked.replace(secret, "\0");
+    let mut text = text.to_owned();
+    if let Some(rest) = text.strip_suffix(ELLIPSIS) {
+        // The cut can be inside a character.
+        let rest = rest.trim_end_matches(char::REPLACEMENT_CHARACTER);
+        let prefixes = secrets
+            .iter()
+            .flat_map(|secret| (1..=secret.len()).filter_map(|length| secret.get(..length)));
+        let without = prefixes.filter_map(|prefix| rest.strip_suffix(prefix));
+        if let Some(rest) = without.min_by_key(|rest| rest.len()) {
+            text = format!("{rest}\0{ELLIPSIS}");
         }
     }
-    if let (Some(rest), Some(longest)) = (marked.strip_prefix(ELLIPSIS), secrets.first()) {
-        let rest: String = rest.chars().skip(longest.len()).collect();
-        marked = format!("{ELLIPSIS}\0{rest}");
+    for secret in secrets {
+        if text.contains(secret) {
+            text = text.replace(secret, "\0");
+        }
     }
-    marked.replace('\0', REDACTED)
+    if let (Some(rest), Some(longest)) = (text.strip_prefix(ELLIPSIS), secrets.first()) {
+        let rest: String = rest.chars().skip(longest.len()).collect();
+        text = format!("{ELLIPSIS}\0{rest}");
+    }
+    [start, &text, end].concat().replace('\0', REDACTED)
 }
 
 /// Escapes a key as a JSON pointer token (RFC 6901).
@@ -259,5 +283,16 @@ mod tests {
         assert!(!secrets.is_empty());
         assert_eq!(secrets.scrub(["b a", "x"]), [REDACTED, REDACTED]);
         assert_eq!(secrets.superseded().scrub(["b a"]), ["b <redacted>"]);
+    }
+
+    #[test]
+    fn sanitize_redacts_before_escaping_and_truncating() {
+        let mut secrets = Secrets::default();
+        secrets.add("hun\u{1b}ter2");
+        let long = format!("{}hun\u{1b}ter2{}", "-".repeat(980), "-".repeat(100));
+        let lines = secrets.sanitize(["\u{7} hun\u{1b}ter2", &long, "cut at hun\u{1b}t…"]);
+        assert_eq!(lines[0], "\\u{7} <redacted>");
+        assert!(lines[1].ends_with("-<red… (106 bytes more)"), "{lines:?}");
+        assert_eq!(lines[2], "cut at <redacted>…");
     }
 }

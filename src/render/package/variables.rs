@@ -1,6 +1,8 @@
 //! Selects the environment variables that are configuration layers: `HAB_<PACKAGE>`, as in Habitat, and `KUBESUP_CFG`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+
+use kubesup_state::Sensitivity;
 
 use super::Source;
 
@@ -12,16 +14,24 @@ pub fn name(package: &str) -> String {
     format!("HAB_{}", package.to_ascii_uppercase().replace('-', "_"))
 }
 
-/// Returns the layers that are set, in order of increasing precedence.
-pub fn layers(package: &str, environment: &BTreeMap<String, String>) -> Vec<Source> {
+/// Returns the layers that are set, in order of increasing precedence. `secret` names the variables that come from
+/// Secrets.
+pub fn layers(
+    package: &str,
+    environment: &BTreeMap<String, String>,
+    secret: &BTreeSet<String>,
+) -> Vec<(Source, Sensitivity)> {
     [name(package), CFG_VARIABLE.to_owned()]
         .into_iter()
         .filter_map(|name| {
             let text = environment.get(&name)?.clone();
-            Some(Source {
-                origin: format!("environment variable {name}"),
-                text,
-            })
+            let origin = format!("environment variable {name}");
+            let sensitivity = if secret.contains(&name) {
+                Sensitivity::Secret
+            } else {
+                Sensitivity::Public
+            };
+            Some((Source { origin, text }, sensitivity))
         })
         .collect()
 }
@@ -36,9 +46,9 @@ mod tests {
         let environment = ["HAB_MY_APP", "HAB_OTHER", "KUBESUP_CFG"]
             .map(|name| (name.to_owned(), name.to_owned()))
             .into();
-        let origins: Vec<_> = layers("my-app", &environment)
+        let origins: Vec<_> = layers("my-app", &environment, &BTreeSet::new())
             .into_iter()
-            .map(|source| source.origin)
+            .map(|(source, _)| source.origin)
             .collect();
         assert_eq!(
             origins,

@@ -1,6 +1,5 @@
 //! Describes the failure of the `check` hook.
 
-use kubesup_common::printable;
 use kubesup_lifecycle::Event;
 use kubesup_render::package::redaction::Secrets;
 
@@ -44,14 +43,13 @@ fn shown_output(write: &Write, output: &[String], known: &Secrets) -> String {
     let staged = format!("{}/", write.paths.staged().svc.display());
     let mut secrets = write.secrets();
     secrets.join(known);
-    let lines = output.iter().rev().map(String::as_str);
-    let lines = secrets.scrub(lines.filter(|line| !line.trim().is_empty()));
+    let lines = output.iter().rev().map(|line| line.trim());
+    let lines = secrets.sanitize(lines.filter(|line| !line.is_empty()));
     let mut message = String::new();
     for line in lines {
         let line = line.replace(&staged, "");
-        let line = printable::line(line.trim());
         if message.is_empty() {
-            message = line.into_owned();
+            message = line;
         } else if message.len() + line.len() > MAX_OUTPUT_BYTES {
             break;
         } else {

@@ -6,6 +6,7 @@ use std::path::Path;
 
 use kubesup_os::process::{self, Ids, interpreter};
 use kubesup_render::package::Run;
+use kubesup_render::package::redaction::Secrets;
 use kubesup_render::package::shebang::shebang;
 use kubesup_render::revision::RenderedConfig;
 
@@ -29,11 +30,27 @@ impl Disk {
             (self.on_disk.get(file) != Some(text)).then_some((name, text))
         });
         let hooks = hooks.filter_map(|(name, text)| {
-            let error = lookup.error(text)?;
+            let error = sanitize(&lookup.error(text)?, text, revision);
             Some(format!("cannot start hook {name}: {error}"))
         });
         hooks.chain(no_room(revision)).collect()
     }
+}
+
+/// Removes Secret values from the error for a hook.
+fn sanitize(error: &str, hook: &str, revision: &RenderedConfig) -> String {
+    let mut secrets = Secrets::default();
+    secrets.add_config(&revision.secret_paths, &revision.cfg);
+    secrets.add_environment(&revision.environment);
+    let line = hook.lines().next().unwrap_or_default();
+    // The error quotes single words of the line, and redaction does not recognize part of a value.
+    if line.starts_with("#!") && secrets.scrub([line]) != [line] {
+        let line = secrets.sanitize([line]).concat();
+        return format!(
+            "cannot execute the interpreter in {line}; install it in the image, or change the #! line"
+        );
+    }
+    secrets.sanitize([error]).concat()
 }
 
 /// Returns an error if the variables from ConfigMaps and Secrets push a process over the kernel's size limit.

@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use http::Method;
 use kubesup_common::Hook;
-use kubesup_common::printable;
+use kubesup_common::private;
 use kubesup_common::settings::supervision::Host;
 use kubesup_common::settings::{Reconfigure, Settings, SignalTarget};
 use kubesup_common::signal;
+use kubesup_common::truncate::ELLIPSIS;
 use kubesup_os::http_client::Response;
 use kubesup_os::process::Processes;
 use tokio::time::timeout;
@@ -100,26 +101,26 @@ async fn post(host: Host, port: u16, path: &str) -> Result<(), String> {
         },
         Err(error) => error.to_string(),
     };
-    let reason = format!("POST {path} on port {port}: {reason}");
-    Err(printable::line(&reason).into_owned())
+    Err(format!("POST {path} on port {port}: {reason}"))
 }
 
-/// Returns the first non-empty line of a body.
+/// Returns the first non-empty line of a body, marked as private. An incomplete line ends with [`ELLIPSIS`].
 async fn first_line(mut response: Response) -> String {
     let mut bytes = Vec::new();
     let reading = async {
-        while bytes.len() < MAX_BODY_BYTES
-            && let Ok(Some(data)) = response.chunk().await
-        {
-            bytes.extend(data.iter().take(MAX_BODY_BYTES - bytes.len()));
+        while bytes.len() < MAX_BODY_BYTES {
+            match response.chunk().await {
+                Ok(Some(data)) => bytes.extend(data.iter().take(MAX_BODY_BYTES - bytes.len())),
+                end => return end.is_ok(),
+            }
         }
+        false
     };
-    // After a timeout, use the partial body.
-    let _ = timeout(BODY_TIMEOUT, reading).await;
+    if timeout(BODY_TIMEOUT, reading).await != Ok(true) && !bytes.is_empty() {
+        bytes.extend(ELLIPSIS.bytes());
+    }
     let text = String::from_utf8_lossy(&bytes);
-    let mut lines = text.lines().map(str::trim);
-    let line = lines.find(|line| !line.is_empty());
-    line.unwrap_or_default().to_owned()
+    private::mark(text.trim_start().lines().next().unwrap_or_default())
 }
 
 #[cfg(test)]

@@ -14,8 +14,18 @@ pub(super) struct Reader<'a> {
     pub(super) problems: Vec<Problem>,
 }
 
+/// Returns whether the text may contain a URL with a user or a password. A password can contain an unescaped slash.
+fn has_credentials(text: &str) -> bool {
+    text.split_once("://")
+        .is_some_and(|(_, rest)| rest.contains('@'))
+}
+
 impl Reader<'_> {
     pub(super) fn problem(&mut self, key: Key, mut reason: String) {
+        // The reason can quote any part of the value.
+        if self.text(key).is_some_and(has_credentials) {
+            "invalid value (hidden because it contains credentials); remove USER:PASSWORD@ from the URL".clone_into(&mut reason);
+        }
         let container_suffix = |value: &Value| {
             let field = value.field.as_ref();
             field

@@ -115,7 +115,9 @@ fn variable_is_parsed_as_toml_then_json() {
             origin: "environment variable HAB_DEMO".into(),
             text: text.into(),
         };
-        layers.push_variable(&source).map(|()| layers.cfg)
+        layers
+            .push_variable(&source, Sensitivity::Public)
+            .map(|()| layers.cfg)
     };
     assert_eq!(push("port = 1234").unwrap(), json!({"port": 1234}));
     assert_eq!(push(r#"{"port": 1234}"#).unwrap(), json!({"port": 1234}));

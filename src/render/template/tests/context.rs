@@ -76,6 +76,7 @@ pub(super) fn context_with(binds: std::collections::BTreeMap<String, BoundGroup>
                 stop_signal: None,
                 probe_grace: None,
                 variables: std::collections::BTreeSet::new(),
+                secret_variables: std::collections::BTreeSet::new(),
             },
             ..LocalPod::default()
         },

@@ -50,7 +50,7 @@ async fn post_requires_2xx_and_reports_first_line() {
         ),
         (
             "HTTP/1.1 500 Oh\r\ncontent-length: 24\r\n\r\n\nline 3: no\u{1b}\nmore\nmore",
-            Some("status 500 Internal Server Error: line 3: no\\u{1b}"),
+            Some("status 500 Internal Server Error: \u{2e04}line 3: no\u{1b}\u{2e05}"),
         ),
     ] {
         let result = posted(response, "").await;
@@ -66,13 +66,13 @@ async fn endless_or_stalled_body_is_truncated() {
     let result = posted("HTTP/1.1 500 Oh\r\n\r\n", "no ").await;
     let reason = result.reason.expect("a reason");
     assert!(
-        reason.len() < MAX_BODY_BYTES + 100 && reason.contains(": no no no"),
+        reason.len() < MAX_BODY_BYTES + 100 && reason.contains(": \u{2e04}no no no"),
         "{reason}"
     );
     let silent = posted("HTTP/1.1 503 Busy\r\ncontent-length: 9\r\n\r\nwait", "").await;
     let reason = silent.reason.expect("a reason");
     assert!(
-        reason.ends_with("503 Service Unavailable: wait"),
+        reason.ends_with("503 Service Unavailable: \u{2e04}wait…\u{2e05}"),
         "{reason}"
     );
     assert!(begin.elapsed() < 10 * BODY_TIMEOUT);

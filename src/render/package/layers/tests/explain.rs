@@ -53,7 +53,7 @@ fn precedence_is_default_environment_user_config_map_secret() {
         text: text.into(),
     };
     let package = Package {
-        variables: vec![
+        variables: [
             named(
                 "environment variable HAB_DEMO",
                 "a = 'env'\nb = 'env'\nc = 'env'\nd = 'env'",
@@ -62,7 +62,9 @@ fn precedence_is_default_environment_user_config_map_secret() {
                 "environment variable KUBESUP_CFG",
                 r#"{"b": "cfg", "z": "cfg"}"#,
             ),
-        ],
+        ]
+        .map(|source| (source, Sensitivity::Public))
+        .into(),
         user_toml: Some(named("/user/user.toml", "c = 'user'\nd = 'user'")),
         ..package(all)
     };
@@ -130,7 +132,7 @@ fn special_keys_are_quoted_and_empty_tables_are_leaves() {
 fn recreated_table_is_not_attributed_to_replaced_layer() {
     // Habitat's own layers can change the type of a value.
     let package = Package {
-        variables: vec![source("a = 5")],
+        variables: vec![(source("a = 5"), Sensitivity::Public)],
         user_toml: Some(Source {
             origin: "user.toml".into(),
             text: "[a]\nc = 1".into(),

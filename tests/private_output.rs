@@ -1,0 +1,256 @@
+//! Tests that other Pods cannot read the output of the program and its hooks.
+
+use std::time::Duration;
+
+use k8s_openapi::api::core::v1::{Pod, Secret};
+use k8s_openapi::api::events::v1::Event;
+use kube::api::ListParams;
+use serde_json::{Value, json};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpSocket;
+use tokio::time::timeout;
+
+use crate::support::kubesup::Kubesup;
+use crate::support::namespace::{Namespace, POD};
+use crate::support::package::{TestDir, demo_package};
+use crate::support::pair::released_lease;
+use crate::support::{WAIT_TIMEOUT, block_on, wait_until};
+
+/// The start of every secret value.
+const MARKER: &str = "s3cr3t";
+const HIDDEN: &str = "<hidden, see the log>";
+/// The mark that kubesup puts before private text internally.
+const START_MARK: char = '\u{2e04}';
+
+const HOOKS: [&str; 11] = [
+    "install",
+    "init",
+    "run",
+    "post-run",
+    "health-check",
+    "reconfigure",
+    "file-updated",
+    "pre-stop",
+    "post-stop",
+    "suitability",
+    "check",
+];
+
+const HEALTH: &str = "/services/demo/default/health";
+const WATCH: &str = "/v1/watch";
+/// The routes that quote output.
+const QUOTING: [&str; 6] = [
+    "/readyz?verbose",
+    "/v1/status",
+    "/v1/history",
+    "/v1/history?limit=100",
+    WATCH,
+    HEALTH,
+];
+const OTHERS: [&str; 11] = [
+    "/",
+    "/livez",
+    "/readyz",
+    "/metrics",
+    "/census",
+    "/butterfly",
+    "/services",
+    "/services/demo/default",
+    "/services/demo/default/config",
+    "/v1/members",
+    "/v1/config",
+];
+
+/// Returns the complete response to a client at another address. A stream ends when it is idle.
+fn get_as_neighbor(kubesup: &Kubesup, path: &str, headers: &str) -> String {
+    block_on(async {
+        let socket = TcpSocket::new_v4().expect("a socket");
+        // Requests from other Pods have this address behind an Istio sidecar.
+        socket.bind(([127, 0, 0, 6], 0).into()).expect("an address");
+        let address = kubesup.address().parse().expect("an address");
+        let mut stream = socket.connect(address).await.expect("a connection");
+        let request = format!(
+            "GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nLast-Event-ID: 0\r\n{headers}\r\n"
+        );
+        stream
+            .write_all(request.as_bytes())
+            .await
+            .expect("a request");
+        let (mut bytes, mut idle) = (Vec::new(), WAIT_TIMEOUT);
+        while let Ok(Ok(1..)) = timeout(idle, stream.read_buf(&mut bytes)).await {
+            if path == WATCH && String::from_utf8_lossy(&bytes).contains("data: ") {
+                idle = Duration::from_millis(500);
+            }
+        }
+        let response = String::from_utf8_lossy(&bytes).into_owned();
+        assert!(response.starts_with("HTTP/1.1 "), "{path}: {response}");
+        response
+    })
+}
+
+/// Returns a package whose hooks all print the secrets and fail: once, always, or depending on the configuration.
+fn leaking_package() -> TestDir {
+    let package = demo_package();
+    for name in HOOKS {
+        let end = match name {
+            "install" | "init" | "file-updated" | "reconfigure" => "[ \"$runs\" -gt 1 ]",
+            "run" => "{{#if cfg.crash}}exit 1{{/if}}\nexec sleep 1000",
+            "check" => "[ {{cfg.greeting}} != reject ]",
+            "health-check" => "[ ! -e $RUNS/sick ] || exit 2",
+            _ => "exit 2",
+        };
+        let script = format!(
+            "#!/bin/sh\nline=\"{name}:{{{{cfg.password}}}}:$KEY_REF:$ENV_FROM\"\n\
+             echo \"$line\"; echo \"$line $(cat {{{{pkg.svc_files_path}}}}/password)\" >&2\necho >> $RUNS/{name}; runs=$(wc -l < $RUNS/{name})\n{end}\n"
+        );
+        package.write(&format!("hooks/{name}"), &script);
+    }
+    package
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn secrets_in_output_reach_no_event_and_no_neighbor() {
+    let namespace = Namespace::granting(&[
+        json!({"apiGroups": [""], "resources": ["configmaps", "secrets"], "verbs": ["list", "watch"]}),
+        json!({"apiGroups": [""], "resources": ["pods/status"], "verbs": ["patch"]}),
+        json!({"apiGroups": ["events.k8s.io"], "resources": ["events"], "verbs": ["create", "patch"]}),
+        json!({"apiGroups": ["coordination.k8s.io"], "resources": ["leases"], "verbs": ["get", "list", "watch", "update"]}),
+    ]);
+    released_lease(&namespace);
+    let secret = |name: &str, key: &str, value: &str| {
+        let data = json!({key: format!("{MARKER}-{value}")});
+        namespace.put::<Secret>(json!({"metadata": {"name": name}, "stringData": data}));
+    };
+    secret("values", "password", "value");
+    secret("files", "password", "file");
+    namespace.config_map("demo", json!({"greeting": "hi"}));
+    let annotations = json!({
+        "kubesup.dev/config": "demo", "kubesup.dev/secrets": "values", "kubesup.dev/files": "secret/files",
+        "kubesup.dev/topology": "leader",
+    });
+    namespace.put::<Pod>(json!({
+        "metadata": {"name": POD, "labels": {"app.kubernetes.io/name": "demo"}, "annotations": annotations},
+        "spec": {"hostname": POD, "subdomain": "demo", "readinessGates": [{"conditionType": "kubesup.dev/healthy"}], "containers": [{
+            "name": "demo", "image": "demo", "envFrom": [{"secretRef": {"name": "env"}}],
+            "env": [{"name": "KEY_REF", "valueFrom": {"secretKeyRef": {"name": "env", "key": "key"}}}],
+        }]},
+    }));
+    namespace.address(POD, "10.1.0.1");
+    let (package, runs) = (leaking_package(), TestDir::new());
+    // The test sets the variables in place of the kubelet.
+    let kubesup = namespace
+        .kubesup()
+        .package(package.path())
+        .env("KEY_REF", &format!("{MARKER}-key-ref"))
+        .env("ENV_FROM", &format!("{MARKER}-env-from"))
+        .env("RUNS", &runs.path().display().to_string())
+        .flag("--restart-budget", "unlimited")
+        .flag("--stability-window", "3s")
+        .flag("--health-check-interval", "1s")
+        .start();
+
+    kubesup.wait_readyz("[+]running ok");
+
+    // Waits until localhost and an Event report the hook, then checks everything that a neighbor can read.
+    let assert_private = |hook: &str, path: &str, reason: &str| {
+        let is_quoted = |text: &String| text.contains(&format!("{hook}:<redacted>:"));
+        let local = wait_until(hook, || kubesup.get(path).1, is_quoted);
+        let events = || {
+            block_on(namespace.api::<Event>().list(&ListParams::default()))
+                .expect("Events")
+                .items
+        };
+        let events = wait_until(reason, events, |events| {
+            events
+                .iter()
+                .any(|event| event.reason.as_deref() == Some(reason))
+        });
+        let pod = block_on(namespace.api::<Pod>().get(POD)).expect("the Pod");
+        let responses = QUOTING
+            .iter()
+            .chain(&OTHERS)
+            .map(|path| get_as_neighbor(&kubesup, path, ""));
+        for text in responses.chain([format!("{events:?}"), format!("{pod:?}")]) {
+            assert!(!text.contains(MARKER), "{hook}: {text}");
+        }
+        assert!(
+            get_as_neighbor(&kubesup, path, "").contains(HIDDEN),
+            "{path}"
+        );
+        // kubesup cannot identify the value from `envFrom`.
+        let line = format!("{hook}:<redacted>:<redacted>:{MARKER}-env-from");
+        assert!(local.contains(&line), "{local}");
+    };
+    assert_private("install", "/v1/history", "ProgramFailed");
+    assert_private("init", "/v1/history", "ProgramFailed");
+    let status = || serde_json::from_str::<Value>(&kubesup.get("/v1/status").1).expect("JSON");
+    wait_until("a rollback has a target", status, |status| {
+        status["revisions"]["last_known_good"].is_object()
+    });
+    namespace.config_map("demo", json!({"greeting": "reject"}));
+    assert_private("check", "/v1/history", "ConfigurationRejected");
+    namespace.config_map("demo", json!({"greeting": "reload"}));
+    assert_private("reconfigure", "/v1/history", "ReconfigureFailed");
+    secret("files", "password", "renewed");
+    let has_run = |hook: &str| runs.path().join(hook).exists();
+    wait_until(
+        "file-updated has run",
+        || has_run("file-updated"),
+        |done| *done,
+    );
+    namespace.config_map("demo", json!({"greeting": "reload", "crash": "yes"}));
+    wait_until(
+        "kubesup rolls back",
+        || kubesup.log(),
+        |log| log.contains("rolling back"),
+    );
+    wait_until(
+        "every hook has run",
+        || HOOKS.into_iter().find(|hook| !has_run(hook)),
+        Option::is_none,
+    );
+    assert_private("\"run", "/v1/history", "ProgramFailed");
+    runs.write("sick", "");
+    assert_private("health-check", "/readyz?verbose", "HealthCritical");
+    assert_private("health-check", HEALTH, "HealthCritical");
+    assert!(get_as_neighbor(&kubesup, HEALTH, "").starts_with("HTTP/1.1 503"));
+    let log = kubesup.log();
+    assert!(
+        log.contains("check:<redacted>:<redacted>:s3cr3t-env-from"),
+        "{log}"
+    );
+    assert!(!log.contains(START_MARK), "{log}");
+}
+
+#[test]
+fn token_and_control_socket_give_access_to_output() {
+    let package = demo_package();
+    package
+        .write(
+            "hooks/health-check",
+            &format!("#!/bin/sh\necho {MARKER}\nexit 2\n"),
+        )
+        .write(
+            "hooks/post-run",
+            &format!("#!/bin/sh\necho {MARKER}\nexit 2\n"),
+        );
+    let kubesup = Kubesup::builder()
+        .manifests(package.path())
+        .flag("--name", "demo");
+    let kubesup = kubesup.env("HAB_SUP_GATEWAY_AUTH_TOKEN", "token").start();
+    for path in QUOTING {
+        let with_token = || get_as_neighbor(&kubesup, path, "Authorization: Bearer token\r\n");
+        let response = wait_until(path, with_token, |text| text.contains(MARKER));
+        assert!(!response.contains(START_MARK), "{response}");
+        assert!(
+            !get_as_neighbor(&kubesup, path, "").contains(MARKER),
+            "{path}"
+        );
+    }
+    let health = kubesup.run_subcommand(&["health"]).stdout;
+    assert!(
+        health.contains(&format!("CRITICAL: {MARKER} (")),
+        "{health}"
+    );
+}
