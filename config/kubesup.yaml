@@ -290,6 +290,18 @@ debounce-max: 500ms
 # value.
 change-set-timeout: 60s
 
+# How the members of a group apply a ConfigMap edit: "parallel" (all together) or "rolling" (one canary first, with
+# automatic rollback). "rolling" requires a Service and the ConfigMap kubesup.SERVICE.GROUP.rollout (see
+# manifests/rollout). It behaves as "parallel" without a cluster, and in Jobs and init containers.
+rollout: parallel
+
+# Maximum number or percentage of members that can be updating or unready during a rollout. A percentage is rounded
+# down, to a minimum of one member. Use the same rollout settings for all members of a group.
+rollout-max-unavailable: 25%
+
+# Time that a member can take to become healthy with a new revision before the rollout fails.
+rollout-timeout: 5m
+
 # Treat undefined values in templates as errors. By default, an undefined value renders as an empty string, as in
 # Habitat.
 strict: false

@@ -3,6 +3,7 @@
 pub mod check;
 pub mod config;
 mod container;
+mod group_target;
 mod habitat;
 mod inspect;
 pub mod install;
@@ -12,6 +13,7 @@ mod local_inputs;
 mod manifest_findings;
 pub mod rbac;
 pub mod render;
+pub mod rollout;
 mod run;
 mod settings;
 mod suggest;
@@ -39,6 +41,8 @@ pub enum Invocation {
     Check(Box<check::arguments::Arguments>),
     /// Show the leader or transfer leadership.
     Leader(Box<leader::arguments::Arguments>),
+    /// Show or control a rollout.
+    Rollout(Box<rollout::arguments::Arguments>),
     /// Query or control a running supervisor.
     Live(Box<live::arguments::Arguments>),
     /// Render templates into a directory.
@@ -76,6 +80,9 @@ enum Cli {
     /// Show the leader of a service group, or transfer leadership
     #[command(subcommand)]
     Leader(leader::arguments::LeaderCommand),
+    /// Show or control the rollout of a ConfigMap edit
+    #[command(subcommand)]
+    Rollout(rollout::arguments::RolloutCommand),
     #[command(flatten)]
     Live(live::arguments::LiveCommand),
 }
@@ -105,6 +112,7 @@ impl Cli {
             Cli::Check(flags) => Invocation::Check(Box::new(flags.into_arguments(matches))),
             Cli::Rbac(flags) => Invocation::Rbac(Box::new(flags.into_arguments(matches))),
             Cli::Leader(command) => Invocation::Leader(Box::new(command.into_arguments())),
+            Cli::Rollout(command) => Invocation::Rollout(Box::new(command.into_arguments())),
             Cli::Live(command) => {
                 let arguments = command.into_arguments()?;
                 if is_plugin && arguments.remote.is_none() {

@@ -48,6 +48,9 @@ fn main() -> ExitCode {
         Ok(Invocation::Leader(arguments)) => {
             ("leader", run_async(commands::leader::leader, *arguments))
         }
+        Ok(Invocation::Rollout(arguments)) => {
+            ("rollout", run_async(commands::rollout::rollout, *arguments))
+        }
         Ok(Invocation::Live(live_arguments)) => (
             commands::subcommand_name(&arguments).unwrap_or_default(),
             run_async(commands::live::live, *live_arguments),

@@ -14,7 +14,7 @@ use kubesup_election::{
 use kubesup_service::snapshot::Snapshot;
 use kubesup_service::{LeaseEvent, LeaseRequest, LeaseSnapshot};
 use kubesup_state::rbac::{LEASE_WRITES, Need, Rule};
-use kubesup_state::{Change, Delta, PodIdentity, WatchUpdate};
+use kubesup_state::{Change, Delta, PodIdentity, WatchKey, WatchUpdate};
 use tokio::sync::{mpsc, watch};
 use tracing::{debug, info, warn};
 
@@ -24,7 +24,7 @@ use super::client::Connection;
 use super::freshness::Freshness;
 use super::lease::{self, LeaseWriteResult};
 use super::other_groups;
-use super::watch::watch_lease;
+use super::watch::watch_one;
 
 /// Number of recent Lease objects that are cached as the base for a write.
 ///
@@ -93,7 +93,7 @@ async fn serve(
         config: config.clone(),
     };
     tokio::select! {
-        () = watch_lease(connection, identity, config.lease, sender, freshness) => {}
+        () = watch_one(connection, identity, WatchKey::Lease { name: config.lease }, sender, freshness) => {}
         () = task.run(requests, updates) => {}
     }
 }

@@ -30,6 +30,7 @@ mod ping_timer;
 pub mod port_forward;
 mod resolver;
 mod response;
+pub mod rollout;
 mod sanitize;
 mod small_file;
 mod streaming;

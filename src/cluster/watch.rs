@@ -13,7 +13,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use futures::StreamExt as _;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
+use k8s_openapi::api::core::v1::ConfigMap;
 use kube::Api;
+use kube::core::PartialObjectMeta;
 use kube::runtime::watcher::Config;
 use kubesup_state::{Change, Delta, DesiredWatches, PodIdentity, Selector, WatchKey, WatchUpdate};
 use tokio::sync::{mpsc, watch};
@@ -84,11 +86,12 @@ pub async fn run(
     }
 }
 
-/// Watches the group's Lease and sends the updates on a separate channel until that channel closes.
-pub(super) async fn watch_lease(
+/// Runs one watch, such as that of the group's Lease, and sends the updates on a separate channel until that channel
+/// closes.
+pub(super) async fn watch_one(
     connection: Connection,
     identity: PodIdentity,
-    name: String,
+    key: WatchKey,
     updates: mpsc::Sender<WatchUpdate>,
     freshness: watch::Sender<Freshness>,
 ) {
@@ -99,7 +102,7 @@ pub(super) async fn watch_lease(
         freshness,
     };
     let stop = CancellationToken::new();
-    source.watch(&WatchKey::Lease { name }, stop).await;
+    source.watch(&key, stop).await;
 }
 
 /// State that all watches share.
@@ -137,6 +140,10 @@ impl Watches {
     /// The group's Lease:
     ///
     /// rbac, leader: "coordination.k8s.io" leases list,watch
+    ///
+    /// The group's rollout state:
+    ///
+    /// rbac, rollout: "" configmaps list,watch
     fn watch(&self, key: &WatchKey, stop: CancellationToken) -> BoxFuture<'static, ()> {
         let watch = key.clone();
         match key {
@@ -152,6 +159,7 @@ impl Watches {
             WatchKey::Lease { .. } | WatchKey::BoundLease { .. } => {
                 self.run_watcher(watch, Change::Leases, stop)
             }
+            WatchKey::RolloutState { .. } => self.run_watcher(watch, without_data, stop),
         }
     }
 
@@ -181,4 +189,17 @@ impl Watches {
         );
         Box::pin(run_watcher.run(stop).instrument(span))
     }
+}
+
+/// Converts a change from a metadata-only watch to ConfigMaps without data.
+fn without_data(delta: Delta<PartialObjectMeta<ConfigMap>>) -> Change {
+    let convert = |object: PartialObjectMeta<ConfigMap>| ConfigMap {
+        metadata: object.metadata,
+        ..ConfigMap::default()
+    };
+    Change::ConfigMaps(match delta {
+        Delta::Reset(all) => Delta::Reset(all.into_iter().map(convert).collect()),
+        Delta::Apply(object) => Delta::Apply(Box::new(convert(*object))),
+        Delta::Delete(object) => Delta::Delete(Box::new(convert(*object))),
+    })
 }

@@ -67,6 +67,7 @@ impl Target {
             WatchKey::BoundService { .. } => rbac::BOUND_SERVICES,
             WatchKey::Lease { .. } => rbac::LEASES,
             WatchKey::BoundLease { .. } => rbac::BOUND_LEASES,
+            WatchKey::RolloutState { .. } => rbac::ROLLOUT_STATE,
         }
     }
 
@@ -115,6 +116,7 @@ mod tests {
                 name: "l".into(),
             },
             WatchKey::Lease { name: "l".into() },
+            WatchKey::RolloutState { name: "r".into() },
         ];
         let target = |key| Target::new(key, &PodIdentity::default(), "api:443".into());
         keys.into_iter().map(target).collect()

@@ -6,18 +6,18 @@ use std::io::Write as _;
 use std::time::Duration;
 
 use k8s_openapi::api::coordination::v1::Lease;
-use kubesup_cluster::port_forward::{self, ClusterTarget, KubeconfigOptions};
 use kubesup_cluster::transfer::{GroupLease, TransferError};
-use kubesup_cluster::{access, client, lease, timeouts::Timeouts};
+use kubesup_cluster::{access, lease};
 use kubesup_common::printable;
-use kubesup_common::settings::{Key, Layer, Origin, Topology, lease_name};
+use kubesup_common::settings::lease_name;
 use kubesup_election::HolderIdentity;
 use serde_json::{Value, json};
 
-use super::inspect::{LivePod, in_cluster, print};
+use super::group_target;
+use super::inspect::print;
 use super::live::arguments::Output;
 use super::live::{EXIT_FAILURE, Failure, document, exit_code};
-use crate::app::{self, ProcessEnv, StartError};
+use crate::app::{ProcessEnv, StartError};
 use crate::commands::leader::arguments::{Action, Arguments};
 
 /// Shows the leader or transfers leadership.
@@ -101,6 +101,8 @@ async fn find(
     arguments: &Arguments,
     process_env: &ProcessEnv,
 ) -> Result<(GroupLease, String), Failure> {
+    const ALTERNATIVE: &str =
+        "or specify the group with --service SERVICE [--group GROUP] or --lease NAME";
     let name = match (&arguments.lease, &arguments.service) {
         (Some(lease), _) => Some(lease.clone()),
         (None, Some(service)) => {
@@ -109,90 +111,28 @@ async fn find(
         }
         (None, None) => None,
     };
-    match name {
-        Some(lease) => find_by_name(arguments, process_env, lease).await,
-        None => find_for_pod(arguments, process_env).await,
-    }
-}
-
-async fn find_by_name(
-    arguments: &Arguments,
-    process_env: &ProcessEnv,
-    lease: String,
-) -> Result<(GroupLease, String), Failure> {
-    let environment = &process_env.environment;
-    let namespace = arguments.cluster_options.namespace.as_ref();
-    let kubeconfig_options = KubeconfigOptions {
-        namespace: namespace.or(environment.get("POD_NAMESPACE")).cloned(),
-        ..arguments.cluster_options.clone()
+    let options = &arguments.cluster_options;
+    let (target, lease) = if let Some(lease) = name {
+        (group_target::connect(options, process_env).await?, lease)
+    } else {
+        let group = arguments.group.as_deref();
+        let (target, settings) =
+            group_target::this_pod(options, group, process_env, ALTERNATIVE).await?;
+        let lease = settings.lease_name().ok_or_else(|| {
+            Failure::Unsuccessful(format!(
+                "this Pod in namespace {} has no leader because the topology is standalone; set topology to \
+                 leader, {ALTERNATIVE}",
+                target.namespace
+            ))
+        })?;
+        (target, lease)
     };
-    let query_error = |error: client::ClientError| Failure::Query(error.to_string());
-    let ClusterTarget { access, namespace } =
-        port_forward::local_target(&kubeconfig_options, environment).map_err(query_error)?;
-    let server = access.to_string();
-    let connection = client::connect(access, Timeouts::default()).await;
-    let client = connection.map_err(query_error)?.client();
     let group_lease = GroupLease {
-        client,
-        namespace,
+        client: target.client,
+        namespace: target.namespace,
         lease,
     };
-    Ok((group_lease, server))
-}
-
-/// Finds this Pod's Lease as `kubesup run` would.
-async fn find_for_pod(
-    arguments: &Arguments,
-    process_env: &ProcessEnv,
-) -> Result<(GroupLease, String), Failure> {
-    const ALTERNATIVE: &str =
-        "or specify the group with --service SERVICE [--group GROUP] or --lease NAME";
-    let mut flags = Layer::new(Origin::Flag);
-    if let Some(group) = &arguments.group {
-        flags = flags.with(Key::Group, group.clone());
-    }
-    let KubeconfigOptions {
-        kubeconfig,
-        context,
-        namespace,
-    } = arguments.cluster_options.clone();
-    let run = app::Arguments {
-        namespace,
-        kubeconfig,
-        context,
-        flags,
-        ..app::Arguments::default()
-    };
-    let response = in_cluster(&run, process_env).await;
-    let response = response.map_err(|error| match error {
-        StartError::Usage(lines) | StartError::Problems(lines) => {
-            Failure::Query(format!("{}; {ALTERNATIVE}", lines.join("; ")))
-        }
-        other @ StartError::Unavailable(_) => Failure::Print(other),
-    });
-    let LivePod {
-        client,
-        server,
-        inspected,
-    } = response?;
-    let pod = format!("this Pod in namespace {}", inspected.namespace);
-    let Some(settings) = &inspected.resolved.settings else {
-        let problems = inspected.problems().join("; ");
-        return Err(Failure::Query(format!("{pod}: {problems}")));
-    };
-    match (settings.topology, &settings.service) {
-        (Topology::Leader, Some(service)) => {
-            let group_lease = GroupLease {
-                client,
-                namespace: inspected.namespace,
-                lease: lease_name(service, &settings.group),
-            };
-            Ok((group_lease, server))
-        }
-        _ => Err(Failure::Unsuccessful(format!(
-            "{pod} has no leader because the topology is standalone; set topology to leader, {ALTERNATIVE}"
-        ))),
-    }
+    Ok((group_lease, target.server))
 }
 
 /// Checks that the target Pod exists, because a transfer to a missing Pod only delays the election.

@@ -85,6 +85,7 @@ pub(super) fn heading(key: Key) -> &'static str {
             => "Leader election",
         Key::CheckTimeout | Key::Reconfigure | Key::ReconfigureTimeout | Key::FileUpdatedTimeout | Key::Debounce
         | Key::DebounceMax | Key::ChangeSetTimeout | Key::RestartInterval | Key::StabilityWindow | Key::Rollback
+        | Key::Rollout | Key::RolloutMaxUnavailable | Key::RolloutTimeout
             => "Configuration changes",
         Key::HealthCheck | Key::HealthCheckInterval | Key::HealthCheckTimeout | Key::HealthCheckThreshold
         | Key::HealthCheckStartDelay | Key::OnHealthFailure

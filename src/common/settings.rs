@@ -17,6 +17,7 @@ mod live;
 pub mod load;
 mod reconfigure;
 pub mod resolve;
+mod rollout;
 pub mod supervision;
 mod table;
 
@@ -32,12 +33,14 @@ pub use env::{EnvRef, Keys};
 pub use file_modes::FileModes;
 pub use keys::Key;
 pub use kubesup_election::{LeaseTimes, OnLost};
+pub use kubesup_rollout::MaxUnavailable;
 pub use label::Label;
 pub use layers::{Layer, Layers, Origin, Problem};
 pub use lease::{RoleLabel, is_of_other_group, lease_name};
 pub use link::{Link, OnConflict};
 pub use reconfigure::Reconfigure;
 pub use resolve::resolve;
+pub use rollout::Rollout;
 pub use supervision::{
     HealthCheck, LogFormat, OnHealthFailure, Output, POST_STOP_SHARE, RemapExit, RewriteSignals,
     RunAs, SignalTarget, Stdin, TerminationLog,
@@ -83,6 +86,13 @@ impl Settings {
     pub fn lease_name(&self) -> Option<String> {
         let service = self.service.as_ref()?;
         (self.topology == Topology::Leader).then(|| lease_name(service, &self.group))
+    }
+
+    /// Returns the name of the ConfigMap with the group's rollout state, or `None` unless `rollout` is `rolling`.
+    pub fn rollout_state_name(&self) -> Option<String> {
+        let service = self.service.as_ref()?;
+        (self.rollout == Rollout::Rolling)
+            .then(|| kubesup_rollout::object_name(service, &self.group))
     }
 
     /// Returns the labels that select ConfigMaps.

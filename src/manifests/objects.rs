@@ -270,7 +270,8 @@ impl Objects {
                 });
                 Change::Leases(Delta::Reset(named.cloned().collect()))
             }
-            // Local mode has no leader election.
+            // Local mode has no rollouts and no leader election.
+            WatchKey::RolloutState { .. } => Change::ConfigMaps(Delta::Reset(Vec::new())),
             WatchKey::Lease { .. } => Change::Leases(Delta::Reset(Vec::new())),
             WatchKey::EndpointSlices { service } => {
                 Change::EndpointSlices(Delta::Reset(self.slices_of(service)))

@@ -36,7 +36,7 @@ use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{ConfigMap, Pod, Secret, Service};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kubesup_common::settings::{Label, Settings};
-pub use members::{Member, Members, Names, stable_id};
+pub use members::{Member, Members, Names, peers, stable_id};
 pub use pod::Container;
 pub use pod::{DEFAULT_GRACE_SECONDS, LocalPod};
 use serde::{Deserialize, Serialize};
@@ -144,6 +144,11 @@ pub enum WatchKey {
     /// One Lease by name.
     Lease {
         /// The Lease's name.
+        name: String,
+    },
+    /// The ConfigMap with the group's rollout state. The watch delivers only the metadata.
+    RolloutState {
+        /// The ConfigMap's name.
         name: String,
     },
 }

@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use k8s_openapi::api::core::v1::ObjectReference;
 use k8s_openapi::api::discovery::v1::{Endpoint, EndpointSlice};
+use kubesup_rollout::{Peer, PodId};
 pub use names::Names;
 use names::PackedNames;
 use serde::Deserialize;
@@ -208,7 +209,28 @@ pub fn join_slices<'a>(slices: impl Iterator<Item = &'a Slice>, own: &LocalPod) 
     members
 }
 
+/// Returns the rollout's view of the members in a Service's EndpointSlices.
+pub fn peers(slices: &[EndpointSlice], service: &str) -> Vec<Peer> {
+    let slices: Vec<_> = slices
+        .iter()
+        .map(|slice| Slice::from_api(slice, service))
+        .collect();
+    let members = join_slices(slices.iter(), &LocalPod::default());
+    members.values().map(|member| member.peer()).collect()
+}
+
 impl Member {
+    /// Returns the rollout's view of this member.
+    pub fn peer(&self) -> Peer {
+        let names = self.names.unpack();
+        Peer {
+            name: names.pod_name.unwrap_or(names.ip).to_owned(),
+            id: PodId::of(&self.member_id),
+            serving: self.serving,
+            terminating: self.terminating,
+        }
+    }
+
     /// Merges the conditions and ports from another copy of the same endpoint.
     fn add(&mut self, listed: &Member) {
         self.ready |= listed.ready;

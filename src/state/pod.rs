@@ -322,6 +322,10 @@ pub fn layer(pod: &Pod, own: &LocalPod, lower: &[Layer]) -> (Layer, Vec<String>)
             }
         }
     }
+    // A task has no peers to coordinate with, even if it shares its annotations with a container that does.
+    if is_task(pod, &own.container.name) && layer.values.contains_key(&Key::Rollout) {
+        layer = layer.with_field(Key::Rollout, "parallel", "restartPolicy".to_owned());
+    }
     (layer, warnings)
 }
 
@@ -405,6 +409,21 @@ mod tests {
         assert_eq!(name(json!({}), &[]).as_deref(), Some("owner"));
         assert_eq!(name(json!({}), &package), None);
         assert_eq!(name(label, &package).as_deref(), Some("label"));
+    }
+
+    #[test]
+    fn task_ignores_rolling_annotation() {
+        for (policy, expected) in [("Always", "rolling"), ("Never", "parallel")] {
+            let pod = pod(json!({
+                "metadata": {"name": "demo-0", "annotations": {"kubesup.dev/rollout": "rolling"}},
+                "spec": {"restartPolicy": policy, "containers": [{"name": "demo"}]},
+            }));
+            let own = LocalPod::from_api(&pod, &identity()).expect("a valid Pod");
+            assert_eq!(
+                layer(&pod, &own, &[]).0.values[&Key::Rollout].text,
+                expected
+            );
+        }
     }
 
     #[test]

@@ -30,6 +30,8 @@ pub enum Feature {
     Leader,
     /// Binds to other services.
     Bind,
+    /// Rolling rollouts.
+    Rollout,
 }
 
 const fn permission(
@@ -87,6 +89,10 @@ pub const BOUND_SERVICES: Permission = permission(Feature::Bind, "", "services",
 /// Watch the leaders of bound Services.
 pub const BOUND_LEASES: Permission =
     permission(Feature::Bind, "coordination.k8s.io", "leases", WATCH);
+/// Watch the group's rollout state, and read its snapshots.
+pub const ROLLOUT_STATE: Permission = permission(Feature::Rollout, "", "configmaps", WATCH);
+/// Update the group's rollout state.
+pub const ROLLOUT_WRITES: Permission = permission(Feature::Rollout, "", "configmaps", &["patch"]);
 
 /// All permissions that kubesup can require.
 pub const ALL: &[Permission] = &[
@@ -103,6 +109,8 @@ pub const ALL: &[Permission] = &[
     BOUND_SLICES,
     BOUND_SERVICES,
     BOUND_LEASES,
+    ROLLOUT_STATE,
+    ROLLOUT_WRITES,
 ];
 
 impl Permission {
@@ -147,6 +155,7 @@ impl fmt::Display for Permission {
             Feature::OptIn => ", opt-in",
             Feature::Leader => ", leader",
             Feature::Bind => ", bind",
+            Feature::Rollout => ", rollout",
         };
         let (group, resource, verbs) = (self.group, self.resource, self.verbs.join(","));
         write!(f, "rbac{feature}: {group:?} {resource} {verbs}")
@@ -245,6 +254,18 @@ pub fn rules(settings: &Settings, features: PodFeatures) -> Vec<Rule> {
             LEASE_WRITES,
             lease,
             "acquiring, renewing and releasing the Lease",
+        ));
+    }
+    if let Some(state) = settings.rollout_state_name() {
+        rules.push(rule(
+            ROLLOUT_STATE,
+            vec![state.clone()],
+            "watching the rollout state",
+        ));
+        rules.push(rule(
+            ROLLOUT_WRITES,
+            vec![state],
+            "coordinating rollouts with the other members",
         ));
     }
     rules.extend(binds(settings));

@@ -70,7 +70,9 @@ impl WatchKey {
                     by_label(selector, format!("Service {service}")),
                 )
             }
-            WatchKey::ConfigMap { name } => (("ConfigMap", "configmaps"), None, named(name)),
+            WatchKey::ConfigMap { name } | WatchKey::RolloutState { name } => {
+                (("ConfigMap", "configmaps"), None, named(name))
+            }
             WatchKey::SelectedConfigMaps { label } => {
                 let selector = by_label(label.to_string(), format!("label {label}"));
                 (("ConfigMaps", "configmaps"), None, selector)
@@ -133,6 +135,7 @@ impl fmt::Display for WatchKey {
                 )
             }
             WatchKey::Lease { name } => write!(f, "Lease {name}"),
+            WatchKey::RolloutState { name } => write!(f, "rollout state {name}"),
         }
     }
 }

@@ -28,4 +28,7 @@ fn help_matches_snapshot() {
         help(&["kubesup", "leader", "transfer", "--help"]),
     ];
     insta::assert_snapshot!("leader_help", whole.join("\n"));
+    let whole =
+        ["status", "retry", "promote"].map(|name| help(&["kubesup", "rollout", name, "--help"]));
+    insta::assert_snapshot!("rollout_help", whole.join("\n"));
 }

@@ -8,5 +8,6 @@ mod help;
 mod kubectl;
 mod lease;
 mod rbac;
+mod rollout;
 
 use kubesup_e2e as support;

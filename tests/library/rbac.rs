@@ -16,6 +16,7 @@ fn rbac_command_covers_all_documented_rules() {
         ("rbac, opt-in:", "/// rbac, opt-in:"),
         ("rbac, leader:", "/// rbac, leader:"),
         ("rbac, bind:", "/// rbac, bind:"),
+        ("rbac, rollout:", "/// rbac, rollout:"),
     ];
     for (part, mark) in marks {
         for rule in documented(mark) {

@@ -144,16 +144,30 @@ impl Builder {
         }
     }
 
-    /// Returns the command for the given HTTP address and root, for callers that manage the process directly.
-    pub fn at(self, address: &str, root: &Path) -> Command {
-        let mut command = match self.under.split_first() {
+    /// Returns a command for any subcommand, with only this builder's wrapper and environment variables.
+    pub fn subcommand(self) -> Command {
+        let mut command = self.executable();
+        command
+            .env_clear()
+            .env("PATH", "/usr/bin:/bin")
+            .envs(self.environment);
+        command
+    }
+
+    fn executable(&self) -> Command {
+        match self.under.split_first() {
             None => Command::new(binary()),
             Some((first, rest)) => {
                 let mut command = Command::new(first);
                 command.args(rest).arg(binary());
                 command
             }
-        };
+        }
+    }
+
+    /// Returns the command for the given HTTP address and root, for callers that manage the process directly.
+    pub fn at(self, address: &str, root: &Path) -> Command {
+        let mut command = self.executable();
         command
             .arg("run")
             .args(["--root", &root.display().to_string()]);

@@ -72,6 +72,8 @@ mod tests {
             Key::HealthCheckThreshold => "9",
             Key::OnHealthFailure => "restart",
             Key::OnLostLease => "kill",
+            Key::Rollout => "rolling",
+            Key::RolloutMaxUnavailable => "2",
             _ if key.value_name() == "BOOL"
                 && key.default_or_example() == KeyDefault::Is("true") =>
             {

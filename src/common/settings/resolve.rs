@@ -17,13 +17,14 @@ use reader::Reader;
 use references::AcceptedReferences;
 
 use super::layers::{Layer, Layers, Origin, Problem, Value};
+use super::rollout::max_unavailable;
 use super::supervision::{
     HealthCheck, OnHealthFailure, Output, RemapExit, RewriteSignals, RunAs, SignalTarget, Stdin,
 };
 use super::table::table;
 use super::{
-    BindingMode, FileModes, Key, LogFormat, OnConflict, OnExit, OnLost, Reconfigure, RoleLabel,
-    Settings, Topology,
+    BindingMode, FileModes, Key, LogFormat, MaxUnavailable, OnConflict, OnExit, OnLost,
+    Reconfigure, RoleLabel, Rollout, Settings, Topology,
 };
 
 /// Resolves the layers, with the Pod's layer between `below_pod` and `above_pod`.
@@ -38,17 +39,21 @@ pub fn resolve(layers: &Layers, pod: Option<&Layer>) -> Result<Settings, Vec<Pro
         }
     }
     let settings = read(&mut reader);
-    if let Some(pod) = pod
-        && settings.topology == Topology::Leader
-        && settings.service.is_none()
-    {
-        // This check requires the Pod's layer, because the Pod can specify the Service.
-        reader.problems.push(Problem {
-            place: pod.origin.to_string(),
-            reason: "the leader topology requires a Service; set serviceName in the StatefulSet, or add the annotation \
-             kubesup.dev/service: NAME"
-                .to_owned(),
-        });
+    // This check requires the Pod's layer, because the Pod can specify the Service.
+    if let (Some(pod), None) = (pod, &settings.service) {
+        let features = [
+            ("the leader topology", settings.topology == Topology::Leader),
+            ("rollout: rolling", settings.rollout == Rollout::Rolling),
+        ];
+        for (feature, _) in features.into_iter().filter(|(_, is_used)| *is_used) {
+            reader.problems.push(Problem {
+                place: pod.origin.to_string(),
+                reason: format!(
+                    "{feature} requires a Service; set serviceName in the StatefulSet, or add the annotation \
+                     kubesup.dev/service: NAME"
+                ),
+            });
+        }
     }
     if reader.problems.is_empty() {
         Ok(settings)
@@ -99,6 +104,7 @@ fn read(from: &mut Reader<'_>) -> Settings {
     let mut settings = fields(from);
     if settings.once {
         settings.on_exit = OnExit::Exit;
+        settings.rollout = Rollout::Parallel;
     }
     for problem in settings.lease.problems() {
         from.problem(Key::LeaseDuration, problem);

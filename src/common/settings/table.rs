@@ -325,6 +325,21 @@ macro_rules! table {
                 "Maximum time to wait until the kubesup.dev/change-set annotations of the Pod's ConfigMaps and \
                  Secrets have the same value"
                 { change_set_timeout: Duration = duration_or_zero() };
+            Rollout ["rollout" "STRATEGY" Pod Is("parallel")]
+                "How the members of a group apply a ConfigMap edit: \"parallel\" (all together) or \"rolling\" \
+                 (one canary first, with automatic rollback)"
+                + "\"rolling\" requires a Service and the ConfigMap kubesup.SERVICE.GROUP.rollout (see \
+                 manifests/rollout). It behaves as \"parallel\" without a cluster, and in Jobs and init containers."
+                { rollout: Rollout =
+                    one_of(&[("parallel", Rollout::Parallel), ("rolling", Rollout::Rolling)]).unwrap_or_default() };
+            RolloutMaxUnavailable ["rollout-max-unavailable" "N" Pod Is("25%")]
+                "Maximum number or percentage of members that can be updating or unready during a rollout"
+                + "A percentage is rounded down, to a minimum of one member. Use the same rollout settings for all \
+                 members of a group."
+                { rollout_max_unavailable: MaxUnavailable = parsed(max_unavailable).unwrap_or(MaxUnavailable::Count(1)) };
+            RolloutTimeout ["rollout-timeout" "DURATION" Pod Is("5m")]
+                "Time that a member can take to become healthy with a new revision before the rollout fails"
+                { rollout_timeout: Duration = positive() };
             Strict ["strict" "BOOL" Pod Is("false")]
                 "Treat undefined values in templates as errors"
                 + "By default, an undefined value renders as an empty string, as in Habitat."

@@ -40,8 +40,8 @@ impl Store {
             (watch @ WatchKey::BoundLease { .. }, Change::Leases(delta)) => {
                 self.bound.apply_lease(watch, &delta);
             }
-            // The elector handles this watch.
-            (WatchKey::Lease { .. }, _) => {}
+            // The elector and the rollout protocol handle these watches.
+            (WatchKey::Lease { .. } | WatchKey::RolloutState { .. }, _) => {}
             (watch, _) => debug_assert!(false, "unexpected change type for watch {watch}"),
         }
     }

@@ -1,0 +1,387 @@
+//! Watches, reads and patches a group's rollout state, and makes the consistent reads that the rollout protocol needs.
+//!
+//! Each read lists by name or label without a `resourceVersion`. The result is therefore never older than the request,
+//! and needs the same permission as the watch.
+
+use std::sync::Arc;
+
+use futures::{Stream, StreamExt as _, stream};
+use k8s_openapi::api::core::v1::ConfigMap;
+use k8s_openapi::api::discovery::v1::EndpointSlice;
+use kube::api::{ListParams, PatchParams};
+use kube::core::{ObjectMeta, PartialObjectMeta};
+use kube::{Api, Client};
+use kubesup_common::names::SERVICE_LABEL;
+use kubesup_rollout::{
+    Contents, Patch, Peer, Revision, STATE_ANNOTATION, Snapshot, SnapshotError, State, StateError,
+    object_name, snapshot_key,
+};
+use kubesup_state::rbac::{
+    CONFIG_MAPS, ENDPOINT_SLICES, Permission, ROLLOUT_STATE, ROLLOUT_WRITES,
+};
+use kubesup_state::{Change, Delta, PodIdentity, WatchKey, WatchUpdate};
+use tokio::sync::{mpsc, watch};
+
+use super::access::{AccessError, Object, classify_error};
+use super::client::Connection;
+use super::freshness::Freshness;
+use super::sanitize::sanitize;
+use super::timeouts::CALL;
+use super::watch::watch_one;
+
+/// The owner of the fields that kubesup writes. Flux removes fields whose owner starts with `kubectl`, so the name must
+/// not depend on the executable, which can be a kubectl plugin.
+const FIELD_MANAGER: &str = "kubesup";
+
+/// The rollout state at one version of the state object.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct StoredState {
+    /// The `resourceVersion`, which is the precondition for the next patch.
+    pub version: String,
+    /// The parsed state annotation.
+    pub state: Result<State, StateError>,
+}
+
+impl StoredState {
+    fn new(metadata: &ObjectMeta) -> StoredState {
+        StoredState {
+            version: metadata.resource_version.clone().unwrap_or_default(),
+            state: State::parse(annotation(metadata)),
+        }
+    }
+}
+
+fn annotation(metadata: &ObjectMeta) -> Option<&str> {
+    metadata
+        .annotations
+        .as_ref()?
+        .get(STATE_ANNOTATION)
+        .map(String::as_str)
+}
+
+/// An update from [`GroupRollout::watch`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum StateUpdate {
+    /// The current state, or an error of the kind [`ErrorKind::Missing`].
+    Seen(Result<StoredState, RolloutError>),
+    /// The watch failed with this message, or recovered. The watch retries by itself.
+    WatchError(Option<String>),
+}
+
+/// A failed request.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{message}")]
+pub struct RolloutError {
+    /// The kind of the failure.
+    pub kind: ErrorKind,
+    /// One printable line with the operation, the object, the cause and the fix.
+    pub message: String,
+}
+
+/// The kind of a [`RolloutError`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ErrorKind {
+    /// The state object does not exist.
+    Missing,
+    /// The state changed after it was read, so the patch had no effect.
+    Conflict,
+    /// The request had no effect, and fails until an operator changes a permission, a policy or the credentials.
+    Rejected,
+    /// The request failed or timed out. A patch may have taken effect.
+    Unknown,
+}
+
+/// A handle to the objects of a group's rollout.
+#[derive(Clone)]
+pub struct GroupRollout {
+    client: Client,
+    namespace: String,
+    service: String,
+    name: String,
+}
+
+impl GroupRollout {
+    /// Creates a handle for the group of a peer Service.
+    pub fn new(client: Client, namespace: &str, service: &str, group: &str) -> GroupRollout {
+        GroupRollout {
+            client,
+            namespace: namespace.to_owned(),
+            service: service.to_owned(),
+            name: object_name(service, group),
+        }
+    }
+
+    /// Describes the state object, as in `ConfigMap shop/kubesup.demo.default.rollout`.
+    pub fn object(&self) -> String {
+        format!("ConfigMap {}/{}", self.namespace, self.name)
+    }
+
+    /// Watches the metadata of the state object until the stream is dropped. Snapshots are not transferred.
+    pub fn watch(
+        &self,
+        connection: Connection,
+        freshness: watch::Sender<Freshness>,
+    ) -> impl Stream<Item = StateUpdate> + Send + use<> {
+        let identity = PodIdentity {
+            namespace: self.namespace.clone(),
+            ..PodIdentity::default()
+        };
+        let key = WatchKey::RolloutState {
+            name: self.name.clone(),
+        };
+        let (sender, mut receiver) = mpsc::channel(1);
+        let watching = stream::once(watch_one(connection, identity, key, sender, freshness));
+        let this = self.clone();
+        let updates = stream::poll_fn(move |context| receiver.poll_recv(context));
+        let updates = updates.map(move |update| this.convert(update));
+        stream::select(watching.map(|()| None), updates).filter_map(std::future::ready)
+    }
+
+    fn convert(&self, update: WatchUpdate) -> Option<StateUpdate> {
+        let object = match update {
+            WatchUpdate::Changed {
+                change: Change::ConfigMaps(delta),
+                ..
+            } => match delta {
+                Delta::Reset(all) => all.into_iter().next(),
+                Delta::Apply(object) => Some(*object),
+                Delta::Delete(_) => None,
+            },
+            WatchUpdate::Error { error, .. } => return Some(StateUpdate::WatchError(error)),
+            _ => return None,
+        };
+        let stored = object.map(|object| StoredState::new(&object.metadata));
+        Some(StateUpdate::Seen(stored.ok_or_else(|| self.missing())))
+    }
+
+    /// Reads the state without the snapshots.
+    ///
+    /// # RBAC
+    ///
+    /// rbac, rollout: "" configmaps list,watch
+    pub async fn read(&self) -> Result<StoredState, RolloutError> {
+        let object: PartialObjectMeta<ConfigMap> = self.read_object().await?;
+        Ok(StoredState::new(&object.metadata))
+    }
+
+    /// Reads the snapshot of a stable revision, and verifies its hash.
+    pub async fn read_snapshot(
+        &self,
+        revision: Revision,
+    ) -> Result<Result<Snapshot, SnapshotError>, RolloutError> {
+        let object: ConfigMap = self.read_object().await?;
+        let bytes = object
+            .binary_data
+            .unwrap_or_default()
+            .remove(&snapshot_key(revision));
+        Ok(bytes
+            .ok_or(SnapshotError::Missing)
+            .and_then(|bytes| Snapshot::decode(&bytes.0, revision)))
+    }
+
+    /// Reads the named ConfigMaps. The result omits those that do not exist.
+    pub async fn read_config_maps(&self, names: &[String]) -> Result<Snapshot, RolloutError> {
+        let mut contents = Contents::new();
+        for name in names {
+            if let Some(object) = self.read_named::<ConfigMap>(name, &CONFIG_MAPS).await? {
+                let text = object
+                    .data
+                    .into_iter()
+                    .flatten()
+                    .map(|(key, text)| (key, text.into_bytes()));
+                let binary = object
+                    .binary_data
+                    .into_iter()
+                    .flatten()
+                    .map(|(key, bytes)| (key, bytes.0));
+                let data = text
+                    .chain(binary)
+                    .map(|(key, bytes)| (key, Arc::from(bytes)));
+                contents.insert(name.clone(), data.collect());
+            }
+        }
+        Ok(Snapshot::new(contents))
+    }
+
+    /// Reads the members from the EndpointSlices of the peer Service.
+    pub async fn read_peers(&self) -> Result<Vec<Peer>, RolloutError> {
+        let (api, service) = (self.api::<EndpointSlice>(), &self.service);
+        let selected = ListParams::default().labels(&format!("{SERVICE_LABEL}={service}"));
+        let operation = format!(
+            "read the EndpointSlices of Service {}/{service}",
+            self.namespace
+        );
+        let list = call(&operation, ENDPOINT_SLICES.grant(&[]), api.list(&selected)).await?;
+        Ok(kubesup_state::peers(&list.items, service))
+    }
+
+    /// Sends the patch, and returns the state that it produced.
+    ///
+    /// # RBAC
+    ///
+    /// rbac, rollout: "" configmaps patch
+    pub async fn patch(&self, patch: &Patch) -> Result<StoredState, RolloutError> {
+        let parameters = PatchParams {
+            field_manager: Some(FIELD_MANAGER.to_owned()),
+            ..PatchParams::default()
+        };
+        let body = &patch.to_json();
+        let api = self.api::<PartialObjectMeta<ConfigMap>>();
+        let operation = format!("update {}", self.object());
+        let grant = ROLLOUT_WRITES.grant(std::slice::from_ref(&self.name));
+        let merge = kube::api::Patch::Merge(body);
+        let response = match call(
+            &operation,
+            grant,
+            api.patch(&self.name, &parameters, &merge),
+        )
+        .await
+        {
+            Err(error) if error.kind == ErrorKind::Missing => return Err(self.missing()),
+            other => other?.metadata,
+        };
+        let sent = body
+            .pointer("/metadata/annotations")
+            .and_then(|all| all.get(STATE_ANNOTATION)?.as_str());
+        if annotation(&response) != sent || response.resource_version.is_none() {
+            return Err(RolloutError {
+                kind: ErrorKind::Unknown,
+                message: format!(
+                    "cannot {operation}: the response does not match the request; check the API server, its \
+                     admission webhooks and any proxies in front of it"
+                ),
+            });
+        }
+        Ok(StoredState::new(&response))
+    }
+
+    fn api<K: Object>(&self) -> Api<K> {
+        Api::namespaced(self.client.clone(), &self.namespace)
+    }
+
+    async fn read_object<K: Object>(&self) -> Result<K, RolloutError> {
+        let object = self.read_named(&self.name, &ROLLOUT_STATE).await?;
+        object.ok_or_else(|| self.missing())
+    }
+
+    async fn read_named<K: Object>(
+        &self,
+        name: &str,
+        permission: &Permission,
+    ) -> Result<Option<K>, RolloutError> {
+        let api = self.api::<K>();
+        let named = ListParams::default().fields(&format!("metadata.name={name}"));
+        // The name can come from the state, which other Pods write.
+        let printable = sanitize(name);
+        let operation = format!("read ConfigMap {}/{printable}", self.namespace);
+        let list = call(&operation, permission.grant(&[printable]), api.list(&named)).await?;
+        Ok(list
+            .into_iter()
+            .find(|object| object.meta().name.as_deref() == Some(name)))
+    }
+
+    fn missing(&self) -> RolloutError {
+        let GroupRollout {
+            namespace, name, ..
+        } = self;
+        RolloutError {
+            kind: ErrorKind::Missing,
+            message: format!(
+                "cannot find the rollout state: {} does not exist; create it with kubectl create configmap -n \
+                 {namespace} {name}",
+                self.object()
+            ),
+        }
+    }
+}
+
+/// Sends a request with a timeout. `grant` is the fix for a missing permission.
+async fn call<T>(
+    operation: &str,
+    grant: String,
+    request: impl Future<Output = Result<T, kube::Error>>,
+) -> Result<T, RolloutError> {
+    let (code, error) = match tokio::time::timeout(CALL, request).await {
+        Ok(Ok(response)) => return Ok(response),
+        Ok(Err(kube::Error::Api(status))) => {
+            (Some(status.code), classify_error(&kube::Error::Api(status)))
+        }
+        Ok(Err(error)) => (None, classify_error(&error)),
+        Err(_elapsed) => (
+            None,
+            AccessError::Unreachable(format!("no response within {CALL:?}")),
+        ),
+    };
+    let kind = match (code, &error) {
+        (Some(404), _) => ErrorKind::Missing,
+        (Some(409), _) => ErrorKind::Conflict,
+        (Some(400 | 401 | 403 | 405 | 413 | 422), _)
+        | (_, AccessError::Credentials(_) | AccessError::Untrusted(_)) => ErrorKind::Rejected,
+        _ => ErrorKind::Unknown,
+    };
+    let cause = match &error {
+        // An admission policy also responds with 403, but a permission does not help then.
+        AccessError::Forbidden(message) if !message.contains("denied") => {
+            format!("403 forbidden; {grant}")
+        }
+        other => sanitize(&other.to_string()),
+    };
+    Err(RolloutError {
+        kind,
+        message: format!("cannot {operation}: {cause}"),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::mock_server::{Server, short_timeouts};
+
+    #[tokio::test]
+    async fn unconfirmed_patch_has_unknown_outcome() {
+        let server = Server::start().await;
+        let client = server.connect(short_timeouts()).await.client();
+        let rollout = GroupRollout::new(client, "shop", "demo", "default");
+        let patch = Patch::new("7", &State::default(), State::new(Vec::new()));
+        let other =
+            json!({"metadata": {"resourceVersion": "8", "annotations": {STATE_ANNOTATION: "{}"}}});
+        let (written, ()) = tokio::join!(rollout.patch(&patch), async {
+            server.call().await.object(&other).await;
+        });
+        assert_eq!(written.unwrap_err().kind, ErrorKind::Unknown);
+        let (written, ()) = tokio::join!(rollout.patch(&patch), async {
+            server.call().await.reject(504).await;
+        });
+        assert_eq!(written.unwrap_err().kind, ErrorKind::Unknown);
+    }
+
+    #[tokio::test]
+    async fn state_requests_transfer_only_metadata() {
+        let server = Server::start().await;
+        let connection = server.connect(short_timeouts()).await;
+        let rollout = GroupRollout::new(connection.client(), "shop", "demo", "default");
+        let updates = rollout.watch(connection, watch::channel(Freshness::default()).0);
+        let requests = async {
+            let list = server.list("configmaps").await;
+            assert!(
+                list.head.contains("as=partialobjectmetadatalist"),
+                "{}",
+                list.head
+            );
+            let empty = json!({"kind": "PartialObjectMetadataList", "metadata": {"resourceVersion": "7"}, "items": []});
+            list.object(&empty).await;
+            let watch = server.watch("configmaps").await;
+            assert!(
+                watch.head.contains("as=partialobjectmetadata;"),
+                "{}",
+                watch.head
+            );
+        };
+        tokio::select! {
+            _ = updates.count() => panic!("the watch ended"),
+            () = requests => {}
+        }
+    }
+}

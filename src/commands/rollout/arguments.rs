@@ -1,0 +1,132 @@
+//! Defines the subcommands and flags of `kubesup rollout`.
+
+use std::time::Duration;
+
+use clap::Args;
+use kubesup_cluster::port_forward::KubeconfigOptions;
+
+use crate::commands::live::arguments::{Output, parse_duration};
+use crate::commands::run::ClusterFlags;
+
+/// The arguments of `kubesup rollout`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Arguments {
+    /// The subcommand.
+    pub action: Action,
+    /// The options that select the cluster.
+    pub cluster_options: KubeconfigOptions,
+    /// `--service`: the peer Service of the group.
+    pub service: Option<String>,
+    /// `--group`: the group name.
+    pub group: Option<String>,
+}
+
+/// A subcommand of `kubesup rollout`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Action {
+    /// Show the rollout.
+    Status(Output),
+    /// Wait for the result of the rollout, with an optional timeout.
+    Wait(Option<Duration>),
+    /// Clear a failure.
+    Retry,
+    /// Make all members apply the target revision.
+    Promote,
+}
+
+const HELP: &str = "\
+Examples:
+  kubesup rollout status --service web --wait
+  kubesup rollout retry --service web";
+
+const STATUS: &str = "\
+Exit status: 1 if the rollout failed or --timeout expired, 2 if the rollout state cannot be read,
+otherwise 0. With --wait, 0 means that the current content of the ConfigMaps is the stable revision.
+
+Examples:
+  # Show the revision of each Pod of the Service web in the namespace shop
+  kubesup rollout status -n shop --service web
+
+  # Wait in a pipeline until all Pods have verified an edit
+  kubesup rollout status --service web --wait --timeout 15m";
+
+const RETRY: &str = "\
+Exit status: 0 on success or if the rollout has not failed, 1 if no member has joined,
+2 if the rollout state cannot be updated.
+
+Examples:
+  # Try the edit again after a database outage
+  kubesup rollout retry --service web";
+
+const PROMOTE: &str = "\
+All Pods can become unavailable together, and kubesup does not roll back the revision.
+
+Exit status: 0 on success, 1 if no member has joined, 2 if the rollout state cannot be updated.
+
+Examples:
+  # Apply an edit that works only when all Pods have it
+  kubesup rollout promote --service web";
+
+#[derive(clap::Subcommand)]
+#[command(after_help = HELP)]
+pub(in crate::commands) enum RolloutCommand {
+    /// Show the revision of each member and the progress of the rollout
+    #[command(after_help = STATUS)]
+    Status {
+        /// Output format
+        #[arg(short, long, value_name = "FORMAT", default_value = "table")]
+        output: Output,
+        /// Print the progress until the current content of the ConfigMaps is stable or has failed
+        #[arg(short, long, conflicts_with = "output")]
+        wait: bool,
+        /// Maximum time for --wait [default: no timeout]
+        #[arg(long, value_name = "DURATION", requires = "wait", value_parser = parse_duration)]
+        timeout: Option<Duration>,
+        #[command(flatten)]
+        flags: GroupFlags,
+    },
+    /// Try a failed revision on a canary again
+    #[command(after_help = RETRY)]
+    Retry(GroupFlags),
+    /// Make all members apply the target revision now, even if it has failed
+    #[command(after_help = PROMOTE)]
+    Promote(GroupFlags),
+}
+
+/// The flags that select a service group.
+#[derive(Args)]
+pub(in crate::commands) struct GroupFlags {
+    #[command(flatten)]
+    cluster: ClusterFlags,
+    /// Namespace of the group [default: the namespace of this Pod or of the context]
+    #[arg(short, long)]
+    namespace: Option<String>,
+    /// Peer Service of the group [default: the Service of the Pod in which this command runs]
+    #[arg(long)]
+    service: Option<String>,
+    /// Group name [default: "default" with --service, otherwise the group of this Pod]
+    #[arg(long)]
+    group: Option<String>,
+}
+
+impl RolloutCommand {
+    pub(in crate::commands) fn into_arguments(self) -> Arguments {
+        let (action, flags) = match self {
+            Self::Status {
+                wait: true,
+                timeout,
+                flags,
+                ..
+            } => (Action::Wait(timeout), flags),
+            Self::Status { output, flags, .. } => (Action::Status(output), flags),
+            Self::Retry(flags) => (Action::Retry, flags),
+            Self::Promote(flags) => (Action::Promote, flags),
+        };
+        Arguments {
+            action,
+            cluster_options: flags.cluster.with_namespace(flags.namespace),
+            service: flags.service,
+            group: flags.group,
+        }
+    }
+}

@@ -1,0 +1,140 @@
+//! Formats the progress of a rollout. Other Pods write the state, so all text from it is escaped.
+
+use kubesup_common::printable;
+use kubesup_rollout::{Entry, MemberSummary, Phase, RowState, Snapshot, Summary, Wait};
+use serde_json::{Value, json};
+
+use crate::display::table::{ColorMode, plain, table};
+
+/// A group's rollout, compared with the live ConfigMaps.
+pub(super) struct Report {
+    pub(super) summary: Summary,
+    /// The current content of the entry's ConfigMaps.
+    pub(super) latest: Snapshot,
+}
+
+impl Report {
+    /// Returns the phase of the latest revision.
+    pub(super) fn phase(&self) -> Phase {
+        let entry = self.summary.entry.as_ref();
+        entry.map_or(Phase::Progressing, |entry| {
+            entry.phase_of(self.latest.revision())
+        })
+    }
+
+    /// Returns one line with the result of the latest revision, or with the next step.
+    pub(super) fn progress(&self) -> String {
+        let Some(entry) = &self.summary.entry else {
+            return Wait::Join.to_string();
+        };
+        let (latest, stable) = (self.latest.revision(), entry.stable);
+        let waiting = self.summary.waiting.as_ref();
+        let waiting = waiting.map(|wait| format!("; {wait}")).unwrap_or_default();
+        let line = if latest != entry.target {
+            let names = entry.config_maps.iter();
+            let absent = names.filter(|name| !self.latest.contents().contains_key(*name));
+            let absent = absent.map(|name| format!("; ConfigMap {name} does not exist"));
+            let line = format!("revision {latest}: waiting for a member to start the rollout");
+            std::iter::once(line).chain(absent).collect()
+        } else if let Some(failure) = &entry.failure {
+            format!(
+                "revision {latest} failed on {}: {}; the stable revision is {stable}{waiting}; fix or revert the \
+                 edit, or run kubesup rollout retry",
+                failure.pod, failure.reason
+            )
+        } else if latest == stable {
+            format!("revision {latest} successfully rolled out{waiting}")
+        } else {
+            let rows = entry.rows.values();
+            let updated =
+                rows.filter(|row| row.revision == latest && row.state != RowState::Updating);
+            let (updated, members) = (updated.count(), entry.rows.len());
+            format!("revision {latest}: {updated} of {members} members updated{waiting}")
+        };
+        printable::line(&line).into_owned()
+    }
+
+    /// Returns one line for each problem.
+    pub(super) fn warnings(&self) -> impl Iterator<Item = String> {
+        let problems = self.summary.problems.iter();
+        problems.map(|problem| format!("warning: {problem}"))
+    }
+
+    /// Returns the revisions, the progress, the problems and a table of the members.
+    pub(super) fn text(&self, object: &str) -> String {
+        let entry = self.summary.entry.as_ref();
+        let mut lines = vec![
+            format!("state     {object}"),
+            format!("phase     {}", self.phase()),
+        ];
+        if let Some(entry) = entry {
+            let promoted = if entry.promoted { " (promoted)" } else { "" };
+            lines.push(format!("stable    {}", entry.stable));
+            lines.push(format!("target    {}{promoted}", entry.target));
+        }
+        lines.push(format!("status    {}", self.progress()));
+        lines.extend(self.warnings());
+        let row = |member: &MemberSummary| {
+            let revision = member.row.map(|row| row.revision.to_string());
+            let is_older = member.variant.is_some() && !is_newest(member, entry);
+            let older = if is_older {
+                " (older Pod template)"
+            } else {
+                ""
+            };
+            vec![
+                plain(&member.name),
+                plain(if member.available { "yes" } else { "no" }),
+                plain(&revision.unwrap_or_default()),
+                plain(&format!(
+                    "{}{older}",
+                    member_state(member).unwrap_or("not joined")
+                )),
+            ]
+        };
+        let rows: Vec<_> = self.summary.members.iter().map(row).collect();
+        let table = table(
+            &["POD", "AVAILABLE", "REVISION", "STATE"],
+            &rows,
+            ColorMode::None,
+        );
+        format!("{}\n\n{table}", lines.join("\n"))
+    }
+
+    pub(super) fn to_json(&self) -> Value {
+        let entry = self.summary.entry.as_ref();
+        let members = self.summary.members.iter().map(|member| {
+            json!({
+                "pod": member.name,
+                "available": member.available,
+                "revision": member.row.map(|row| row.revision),
+                "state": member_state(member),
+                "variant": member.variant,
+            })
+        });
+        json!({
+            "phase": self.phase().to_string(),
+            "message": self.progress(),
+            "variant": entry.map(|entry| entry.variant),
+            "latest": entry.map(|_| self.latest.revision()),
+            "target": entry.map(|entry| entry.target),
+            "stable": entry.map(|entry| entry.stable),
+            "promoted": entry.is_some_and(|entry| entry.promoted),
+            "failure": entry.and_then(|entry| entry.failure.as_ref()),
+            "members": members.collect::<Vec<_>>(),
+            "errors": self.summary.problems.iter().map(ToString::to_string).collect::<Vec<_>>(),
+        })
+    }
+}
+
+fn is_newest(member: &MemberSummary, newest: Option<&Entry>) -> bool {
+    member.variant == newest.map(|entry| entry.variant)
+}
+
+fn member_state(member: &MemberSummary) -> Option<&'static str> {
+    member.row.map(|row| match row.state {
+        RowState::Verified => "verified",
+        RowState::Updating => "updating",
+        RowState::Restarting => "restarting",
+    })
+}

@@ -1,0 +1,71 @@
+//! Defines the values of the rollout settings.
+
+use kubesup_rollout::MaxUnavailable;
+
+/// How the members of a group apply a ConfigMap edit.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum Rollout {
+    /// All members apply the edit immediately.
+    #[default]
+    Parallel,
+    /// One member applies the edit first, and the others follow if it stays healthy.
+    Rolling,
+}
+
+/// Parses `rollout-max-unavailable`: a positive number, or a percentage from `1%` to `100%`.
+pub(super) fn max_unavailable(text: &str) -> Result<MaxUnavailable, String> {
+    let parsed = match text.strip_suffix('%') {
+        Some(percent) => percent.parse().map(MaxUnavailable::Percent),
+        None => text.parse().map(MaxUnavailable::Count),
+    };
+    match parsed {
+        Ok(valid @ (MaxUnavailable::Count(1..) | MaxUnavailable::Percent(1..=100))) => Ok(valid),
+        _ => Err(format!(
+            "invalid limit {text:?}: expected a number from 1 to 65535, or a percentage from 1% to 100%"
+        )),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::settings::{Key, Layer, Layers, Origin, Problem, load, resolve};
+
+    #[test]
+    fn percentage_rounds_down_to_at_least_one() {
+        let limits = |text| [0, 3, 7, 8, 200].map(|size| max_unavailable(text).unwrap().of(size));
+        assert_eq!(limits("25%"), [1, 1, 1, 2, 50]);
+        assert_eq!(limits("100%"), [1, 3, 7, 8, 200]);
+        assert_eq!(limits("2"), [2; 5]);
+        for text in ["0", "0%", "101%", "-1", "1.5", "%", "half"] {
+            assert!(max_unavailable(text).is_err(), "{text}");
+        }
+    }
+
+    fn state_name(values: &[(Key, &str)]) -> Result<Option<String>, Vec<Problem>> {
+        let layers = Layers {
+            below_pod: vec![load::defaults()],
+            above_pod: vec![],
+        };
+        let pod = Layer::new(Origin::Pod("shop/demo-0".into()));
+        let pod = values
+            .iter()
+            .fold(pod, |layer, (key, text)| layer.with(*key, *text));
+        resolve(&layers, Some(&pod)).map(|settings| settings.rollout_state_name())
+    }
+
+    #[test]
+    fn only_rolling_services_have_rollout_state() {
+        let (rolling, service) = ((Key::Rollout, "rolling"), (Key::Service, "web"));
+        let name = state_name(&[rolling, service, (Key::Group, "blue")]).unwrap();
+        assert_eq!(name.as_deref(), Some("kubesup.web.blue.rollout"));
+        assert_eq!(state_name(&[service]).unwrap(), None);
+        assert_eq!(state_name(&[rolling, (Key::Once, "true")]).unwrap(), None);
+        let problems = state_name(&[rolling]).unwrap_err();
+        assert!(
+            problems[0]
+                .reason
+                .starts_with("rollout: rolling requires a Service")
+        );
+    }
+}

@@ -1,0 +1,289 @@
+//! Tests the rollout requests and `kubesup rollout` against a real API server, with prepared states.
+
+mod commands;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures::StreamExt as _;
+use k8s_openapi::api::core::v1::ConfigMap;
+use k8s_openapi::api::discovery::v1::EndpointSlice;
+use kube::api::PatchParams;
+use kubesup_cluster::client;
+use kubesup_cluster::freshness::Freshness;
+use kubesup_cluster::rollout::{ErrorKind, GroupRollout, StateUpdate};
+use kubesup_cluster::timeouts::Timeouts;
+use kubesup_rollout::{
+    Entry, MaxUnavailable, Patch, PodId, Revision, Row, RowState, Settings, Snapshot,
+    SnapshotError, State, Variant, snapshot_key,
+};
+use serde_json::{Value, json};
+
+use crate::support::api_server::{ApiServer, User, client_of};
+use crate::support::namespace::{Namespace, minimal_rules};
+use crate::support::{WAIT_TIMEOUT, block_on, wait_until};
+
+const STATE: &str = "kubesup.demo.default.rollout";
+const CONFIG: &str = "demo-config";
+
+/// A namespace with a ConfigMap, three members and an empty state.
+struct Group {
+    namespace: Namespace<'static>,
+}
+
+fn uid(member: usize) -> String {
+    format!("0000000{member}-aaaa-bbbb-cccc-dddddddddddd")
+}
+
+/// Returns the snapshot of the ConfigMap with this greeting.
+fn snapshot(greeting: &str) -> Snapshot {
+    let data = [("greeting".to_owned(), greeting.as_bytes().into())];
+    Snapshot::new([(CONFIG.to_owned(), data.into())].into())
+}
+
+fn revision(greeting: &str) -> Revision {
+    snapshot(greeting).revision()
+}
+
+/// Returns an entry with a row for each member. Revisions are given by their greetings.
+fn entry(stable: &str, target: &str, rows: &[(&str, RowState)]) -> Entry {
+    let settings = Settings {
+        max_unavailable: MaxUnavailable::Count(1),
+        stability_window: Duration::from_secs(30),
+        timeout: Duration::from_secs(300),
+    };
+    let rows = rows.iter().enumerate().map(|(member, (greeting, state))| {
+        let row = Row {
+            revision: revision(greeting),
+            state: *state,
+            settings,
+        };
+        (PodId::of(&uid(member)), row)
+    });
+    Entry {
+        variant: Variant::of(["image"]),
+        config_maps: vec![CONFIG.to_owned()],
+        stable: revision(stable),
+        snapshot_size: Some(snapshot(stable).size()),
+        target: revision(target),
+        failure: None,
+        promoted: false,
+        rows: rows.collect(),
+    }
+}
+
+impl Group {
+    fn new() -> Group {
+        let group = Group {
+            namespace: Namespace::new(ApiServer::shared()),
+        };
+        group
+            .namespace
+            .put::<ConfigMap>(json!({"metadata": {"name": STATE, "labels": {"app": "demo"}}}));
+        group.edit("old");
+        group.serving([true; 3]);
+        group.grant(&["list", "watch", "patch"]);
+        group
+    }
+
+    /// Grants a member's permissions, with these verbs on the state, and waits until they are in effect.
+    fn grant(&self, verbs: &[&str]) {
+        let rule = |name: &str, verbs: &[&str]| json!({"apiGroups": [""], "resources": ["configmaps"], "resourceNames": [name], "verbs": verbs});
+        self.namespace.role(minimal_rules(&[
+            rule(CONFIG, &["list", "watch"]),
+            rule(STATE, verbs),
+        ]));
+        let (member, stale) = (
+            self.member(),
+            Patch::new("1", &State::default(), State::default()),
+        );
+        let is_rejected = |kind: Option<ErrorKind>| kind == Some(ErrorKind::Rejected);
+        let denied = || {
+            let read = block_on(member.read()).err().map(|error| error.kind);
+            let written = block_on(member.patch(&stale)).err().map(|error| error.kind);
+            [is_rejected(read), is_rejected(written)]
+        };
+        let expected = ["list", "patch"].map(|verb| !verbs.contains(&verb));
+        wait_until("the Role is in effect", denied, |denied| {
+            *denied == expected
+        });
+    }
+
+    /// Returns a handle with a member's permissions.
+    fn member(&self) -> GroupRollout {
+        let client = client_of(&self.namespace.server.kubeconfig(User::Kubesup));
+        GroupRollout::new(client, &self.namespace.name, "demo", "default")
+    }
+
+    fn edit(&self, greeting: &str) {
+        self.namespace
+            .config_map(CONFIG, json!({"greeting": greeting}));
+    }
+
+    fn serving(&self, serving: [bool; 3]) {
+        let endpoints = serving.iter().enumerate().map(|(member, serving)| {
+            json!({
+                "addresses": [format!("10.1.0.{}", member + 1)], "conditions": {"ready": true, "serving": serving},
+                "targetRef": {"kind": "Pod", "name": format!("demo-{member}"), "uid": uid(member)},
+            })
+        });
+        self.namespace.put::<EndpointSlice>(json!({
+            "metadata": {"name": "demo-1", "labels": {"kubernetes.io/service-name": "demo"}},
+            "addressType": "IPv4", "endpoints": endpoints.collect::<Vec<_>>(),
+        }));
+    }
+
+    /// Patches the state object as the administrator.
+    fn merge(&self, patch: Value) {
+        let (api, patch) = (
+            self.namespace.api::<ConfigMap>(),
+            kube::api::Patch::Merge(patch),
+        );
+        block_on(api.patch(STATE, &PatchParams::default(), &patch)).expect("patched");
+    }
+
+    /// Stores a state with one entry, and the snapshots of both greetings that the tests use.
+    fn store(&self, entry: Entry) {
+        let snapshots = ["old", "new"].map(|greeting| {
+            let bytes = k8s_openapi::ByteString(snapshot(greeting).encode());
+            (snapshot_key(revision(greeting)), bytes)
+        });
+        let annotations = json!({"kubesup.dev/rollout-state": State::new(vec![entry]).to_json()});
+        self.merge(json!({"metadata": {"annotations": annotations}, "binaryData": BTreeMap::from(snapshots)}));
+    }
+
+    fn object(&self) -> ConfigMap {
+        block_on(self.namespace.api::<ConfigMap>().get(STATE)).expect("the state")
+    }
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn only_one_patch_per_resource_version_succeeds() {
+    let group = Group::new();
+    let member = group.member();
+    let empty = block_on(member.read()).expect("the state");
+    let patch = |target| {
+        let next = State::new(vec![entry("old", target, &[])]);
+        (
+            Patch::new(&empty.version, &State::default(), next.clone()),
+            next,
+        )
+    };
+    let (first, state) = patch("new");
+    let written = block_on(member.patch(&first)).expect("written");
+    assert_eq!(written.state, Ok(state));
+    let conflict = block_on(member.patch(&patch("other").0)).expect_err("a stale version");
+    assert_eq!(conflict.kind, ErrorKind::Conflict);
+    assert_eq!(block_on(member.read()), Ok(written));
+    let managers = group.object().metadata.managed_fields.expect("managers");
+    assert!(
+        managers
+            .iter()
+            .any(|fields| fields.manager.as_deref() == Some("kubesup"))
+    );
+
+    group.namespace.delete::<ConfigMap>(STATE);
+    let missing = block_on(member.patch(&first)).expect_err("no object");
+    assert_eq!(missing.kind, ErrorKind::Missing);
+    assert_eq!(block_on(member.read()), Err(missing));
+    // A patch for the deleted object must not apply to its replacement.
+    group
+        .namespace
+        .put::<ConfigMap>(json!({"metadata": {"name": STATE}}));
+    assert_eq!(
+        block_on(member.patch(&first)).expect_err("replaced").kind,
+        ErrorKind::Conflict
+    );
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn member_reads_snapshots_config_maps_and_peers() {
+    let group = Group::new();
+    let member = group.member();
+    let read = |greeting| block_on(member.read_snapshot(revision(greeting))).expect("the object");
+    assert_eq!(read("old"), Err(SnapshotError::Missing));
+    group.store(entry("old", "old", &[]));
+    assert_eq!(
+        read("old").expect("a snapshot").contents(),
+        snapshot("old").contents()
+    );
+
+    let names = [CONFIG.to_owned()];
+    let contents = || {
+        block_on(member.read_config_maps(&names))
+            .expect("read")
+            .contents()
+            .clone()
+    };
+    group.namespace.put::<ConfigMap>(
+        json!({"metadata": {"name": CONFIG}, "data": {"a": "b"}, "binaryData": {"c": "AP8="}}),
+    );
+    let data = [
+        ("a".to_owned(), b"b"[..].into()),
+        ("c".to_owned(), [0, 255][..].into()),
+    ];
+    assert_eq!(contents(), [(CONFIG.to_owned(), data.into())].into());
+    group.namespace.delete::<ConfigMap>(CONFIG);
+    assert!(contents().is_empty());
+    let denied =
+        block_on(member.read_config_maps(&["other".to_owned()])).expect_err("not in the Role");
+    assert!(
+        denied.message.contains("other: 403 forbidden; grant {"),
+        "{denied}"
+    );
+
+    group.serving([true, false, true]);
+    let peers = block_on(member.read_peers()).expect("the slices");
+    let peers: Vec<_> = peers
+        .iter()
+        .map(|peer| (&*peer.name, peer.id, peer.serving))
+        .collect();
+    let id = |member| PodId::of(&uid(member));
+    assert_eq!(
+        peers,
+        [
+            ("demo-0", id(0), true),
+            ("demo-1", id(1), false),
+            ("demo-2", id(2), true)
+        ]
+    );
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn watch_reports_permission_changes_and_deletion() {
+    let group = Group::new();
+    group.grant(&["patch"]);
+    let access = client::kubeconfig(&group.namespace.server.kubeconfig(User::Kubesup))
+        .expect("a kubeconfig");
+    let connection = block_on(client::connect(access, Timeouts::default())).expect("a connection");
+    let freshness = tokio::sync::watch::channel(Freshness::default()).0;
+    let mut updates = Box::pin(group.member().watch(connection, freshness));
+    let mut next = |is_wanted: &dyn Fn(&StateUpdate) -> bool| {
+        let mut wanted = updates
+            .by_ref()
+            .filter(|update| std::future::ready(is_wanted(update)));
+        let update = block_on(async { tokio::time::timeout(WAIT_TIMEOUT, wanted.next()).await });
+        update
+            .expect("an update in time")
+            .expect("the watch continues")
+    };
+    let denied = format!("{:?}", next(&|_| true));
+    assert!(
+        denied.contains("403 forbidden; grant") && denied.contains(STATE),
+        "{denied}"
+    );
+
+    group.grant(&["list", "watch", "patch"]);
+    let is_seen = |update: &StateUpdate| matches!(update, StateUpdate::Seen(_));
+    let current = || StateUpdate::Seen(block_on(group.member().read()));
+    assert_eq!(next(&is_seen), current());
+    group.store(entry("old", "new", &[]));
+    assert_eq!(next(&is_seen), current());
+    group.namespace.delete::<ConfigMap>(STATE);
+    assert!(
+        matches!(next(&is_seen), StateUpdate::Seen(Err(error)) if error.kind == ErrorKind::Missing)
+    );
+}
