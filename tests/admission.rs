@@ -1,4 +1,5 @@
-//! Tests the `role-label`, `readiness-gate` and `leader` admission policies on a real API server with a real Pod token.
+//! Tests the `role-label`, `readiness-gate`, `leader` and `rollout` admission policies on a real API server with a real
+//! Pod token.
 //!
 //! A Pod may change only the intended field of its own object, and only its own entries in the Lease.
 
@@ -8,7 +9,7 @@ use std::time::Duration;
 
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::coordination::v1::Lease;
-use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::api::core::v1::{ConfigMap, Pod};
 use k8s_openapi::api::rbac::v1::{Role, RoleBinding};
 use kube::api::{Patch, PatchParams, PostParams};
 use kube::{Api, Client, Resource};
@@ -443,4 +444,75 @@ fn pod_cannot_change_foreign_entries_or_request_transfer() {
     election
         .patch_by(&administrator, &transfer)
         .expect("the administrator");
+}
+
+#[test]
+#[ignore = "needs an API server and kubectl: run make test"]
+fn pod_may_change_only_rollout_annotations_and_snapshots() {
+    const STATE: &str = "kubesup.shop-peers.default.rollout";
+    let shop = Shop::new();
+    let patch_as = |client: &Client, name: &str, patch: &Value| {
+        let patch = Patch::Merge(patch.clone());
+        dry_run_patch::<ConfigMap>(
+            client,
+            &shop.namespace.name,
+            name,
+            PatchTarget::Whole,
+            &patch,
+        )
+    };
+    let label = json!({"metadata": {"labels": {"grafana_dashboard": "1"}}});
+    wait_for("the policy is in effect", Duration::from_secs(30), || {
+        patch_as(&shop.web, STATE, &label)
+            .err()
+            .filter(|error| error.contains("kubesup cannot"))
+            .ok_or("accepted")
+    });
+    let annotations =
+        json!({"kubesup.dev/rollout-state": "{}", "kubesup.dev/rollout-phase": "Complete"});
+    let allowed =
+        json!({"metadata": {"annotations": annotations}, "binaryData": {"snapshot": "AAEC"}});
+    patch_as(&shop.web, STATE, &allowed).expect("the fields that kubesup writes");
+    let owner = json!({"apiVersion": "v1", "kind": "Pod", "name": "web-0", "uid": shop.uid});
+    let applied = "kubectl.kubernetes.io/last-applied-configuration";
+    for (patch, reason) in [
+        (label.clone(), "labels, finalizers or owners"),
+        (
+            json!({"metadata": {"labels": null}}),
+            "labels, finalizers or owners",
+        ),
+        (
+            json!({"metadata": {"finalizers": ["example.com/stay"]}}),
+            "labels, finalizers or owners",
+        ),
+        (
+            json!({"metadata": {"ownerReferences": [owner]}}),
+            "labels, finalizers or owners",
+        ),
+        (
+            json!({"metadata": {"annotations": {"kubesup.dev/folder": "x"}}}),
+            "only the annotations",
+        ),
+        (
+            json!({"metadata": {"annotations": {applied: null}}}),
+            "only the annotations",
+        ),
+        (json!({"data": {"run": "x"}}), "data or immutable"),
+        (json!({"immutable": true}), "data or immutable"),
+    ] {
+        let rejection = patch_as(&shop.web, STATE, &patch).expect_err(reason);
+        assert!(rejection.contains(reason), "{patch}: {rejection}");
+    }
+    let rejection = patch_as(&shop.web, "shop-config", &allowed).expect_err("not the state");
+    assert!(rejection.contains("cannot patch resource"), "{rejection}");
+    patch_as(&shop.namespace.client(), STATE, &label).expect("the policy does not restrict users");
+
+    // The program can have its own permission to patch other ConfigMaps.
+    shop.namespace
+        .put::<Role>(json!({"metadata": {"name": "edit"}, "rules": [
+            {"apiGroups": [""], "resources": ["configmaps"], "verbs": ["patch"]},
+        ]}));
+    wait_for("the Role is in effect", Duration::from_secs(30), || {
+        patch_as(&shop.web, "shop-config", &label)
+    });
 }

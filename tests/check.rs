@@ -2,6 +2,7 @@
 
 mod formats;
 mod package;
+mod rollout;
 mod workloads;
 
 use serde_json::{Value, json};

@@ -6,15 +6,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
 
-use k8s_openapi::api::core::v1::{Namespace as ApiNamespace, Pod};
-use kube::Api;
+use k8s_openapi::api::core::v1::{ConfigMap, Namespace as ApiNamespace, Pod};
 use kube::api::{Patch, PatchParams, PostParams};
+use kube::{Api, ResourceExt as _};
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 
 use crate::admission::lock_policies;
-use crate::support::api_server::ApiServer;
+use crate::support::api_server::{ApiServer, User};
 use crate::support::kubectl::{helm, in_namespace, kubectl};
+use crate::support::kubesup::command_with_stdin;
 use crate::support::namespace::Namespace;
 use crate::support::{block_on, repository};
 
@@ -113,6 +114,11 @@ fn name_prefix_updates_every_object_reference() {
         find_object(objects, "Role", "shop-kubesup-leader")["rules"][0]["resourceNames"],
         json!(["kubesup.shop-peers.default"])
     );
+    let state = "kubesup.shop-peers.default.rollout";
+    find_object(objects, "ConfigMap", state);
+    let rule = &find_object(objects, "Role", "shop-kubesup-rollout")["rules"][0];
+    assert_eq!(rule["resourceNames"], json!([state]));
+    assert_eq!(annotations["kubesup.dev/rollout"], "rolling");
     for object in objects {
         if object["kind"] == "RoleBinding" {
             assert_eq!(object["roleRef"]["name"], object["metadata"]["name"]);
@@ -250,6 +256,7 @@ fn chart_and_kustomize_render_same_objects() {
 #[ignore = "needs helm: run make test"]
 fn chart_without_components_leaves_workload_unmodified() {
     let off = [
+        "components.rollout",
         "components.leader",
         "components.roleLabel",
         "components.readinessGate",
@@ -321,6 +328,86 @@ fn release_name_is_reusable_across_namespaces() {
     assert!(
         !prod.is_empty() && staging.is_disjoint(&prod),
         "{staging:?} {prod:?}"
+    );
+}
+
+#[test]
+#[ignore = "needs helm: run make test"]
+fn chart_rolls_out_every_workload_kind() {
+    for kind in ["StatefulSet", "Deployment", "DaemonSet"] {
+        let set = format!(
+            "--set=workload.kind={kind},workload.spec.podManagementPolicy=null,config.greeting=hello"
+        );
+        let objects = render_chart(&[&set]).expect("the chart renders");
+        let state = find_object(&objects, "ConfigMap", "kubesup.shop-peers.default.rollout");
+        assert_eq!(state["data"], Value::Null);
+        let list = json!({"apiVersion": "v1", "kind": "List", "items": objects});
+        let checked = command_with_stdin(&["check", "--strict", "-f", "-"], &[], &list.to_string());
+        assert_eq!(checked.code, Some(0), "{checked:?}");
+        assert!(
+            checked.stdout.contains(".default.rollout: found"),
+            "{checked:?}"
+        );
+    }
+}
+
+#[test]
+#[ignore = "needs an API server, kubectl and helm: run make test"]
+fn rollout_state_survives_apply_and_helm_upgrade() {
+    let survives = |name: &str, deploy: &dyn Fn(&Namespace<'_>, u32)| {
+        let namespace = Namespace::new(ApiServer::shared());
+        deploy(&namespace, 1);
+        let api = namespace.api::<ConfigMap>();
+        let patch = json!({
+            "metadata": {"annotations": {"kubesup.dev/rollout-state": "state"}},
+            "binaryData": {"snapshot": "AAEC"},
+        });
+        let parameters = PatchParams {
+            field_manager: Some("kubesup".to_owned()),
+            ..PatchParams::default()
+        };
+        let written =
+            block_on(api.patch(name, &parameters, &Patch::Merge(patch))).expect("patched");
+        deploy(&namespace, 2);
+        let state = block_on(api.get(name)).expect("the state");
+        assert_eq!(state.binary_data, written.binary_data);
+        assert_eq!(state.annotations()["kubesup.dev/rollout-state"], "state");
+    };
+    for mode in ["--server-side=false", "--server-side=true"] {
+        survives("kubesup.peers.default.rollout", &|namespace, _| {
+            let apply = [
+                "apply",
+                mode,
+                "--validate=false",
+                "-f",
+                "manifests/rollout/state.yaml",
+            ];
+            in_namespace(namespace, &apply, "").expect("applied");
+        });
+    }
+    survives(
+        "kubesup.shop-peers.default.rollout",
+        &|namespace, release| {
+            let kubeconfig = namespace.server.kubeconfig(User::Admin);
+            helm(&[
+                "upgrade",
+                "--install",
+                "shop",
+                "manifests/helm",
+                &format!("--kubeconfig={}", kubeconfig.display()),
+                &format!("--namespace={}", namespace.name),
+                &format!("--set-string=workload.image=web,config.release={release}"),
+            ])
+            .expect("upgraded");
+            // The release's policy would otherwise also apply to the other tests.
+            let policy = format!("{}-shop-kubesup-rollout", namespace.name);
+            in_namespace(
+                namespace,
+                &["delete", "validatingadmissionpolicybinding", &policy],
+                "",
+            )
+            .expect("deleted");
+        },
     );
 }
 

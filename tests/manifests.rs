@@ -75,7 +75,31 @@ fn base_and_demo_grant_exactly_documented_rules() {
         "cannot find the documented rules: {documented:?}"
     );
     assert_eq!(granted("manifests/base"), documented);
-    assert_eq!(granted("examples/demo"), documented);
+    let with_rollout = &documented | &granted("manifests/rollout");
+    assert_eq!(granted("examples/demo"), with_rollout);
+}
+
+#[test]
+fn rollout_component_grants_only_its_state() {
+    let rules = ["\"\" configmaps list,watch", "\"\" configmaps patch"];
+    assert_eq!(
+        documented("/// rbac, rollout:"),
+        rules.map(str::to_owned).into()
+    );
+    let rule = "\"\" configmaps list,watch,patch".to_owned();
+    assert_eq!(granted("manifests/rollout"), [rule].into());
+    let objects = documents("manifests/rollout");
+    let find = |kind: &str| {
+        objects
+            .iter()
+            .find(|object| object["kind"] == kind)
+            .expect(kind)
+    };
+    assert_eq!(
+        find("Role")["rules"][0]["resourceNames"],
+        serde_json::json!([find("ConfigMap")["metadata"]["name"]]),
+        "the patch permission must be restricted by name"
+    );
 }
 
 #[test]
@@ -149,6 +173,7 @@ fn each_component_grants_only_its_rules() {
 fn redis_example_grants_base_leader_and_label_rules() {
     let mut used = documented("/// rbac:");
     used.extend(granted("manifests/leader"));
+    used.extend(granted("manifests/rollout"));
     used.extend(granted("manifests/role-label"));
     assert_eq!(granted("examples/redis"), used);
 }
@@ -193,6 +218,7 @@ fn api_server_accepts_base_and_examples() {
         "manifests/files-by-label",
         "manifests/binds",
         "manifests/leader",
+        "manifests/rollout",
         "manifests/events",
         "manifests/network-policy",
         // The documentation tests apply the demo, whose `NodePort` can be allocated only once in a cluster.

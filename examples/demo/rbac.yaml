@@ -1,9 +1,10 @@
 # The minimum permissions for the demo. The rules for Pods and EndpointSlices cover the whole namespace, because the
-# object names are not known in advance. The ConfigMap rule covers only demo-config.
+# object names are not known in advance. The ConfigMap rules cover only demo-config and the rollout state.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: demo
+  labels: {kubesup.dev/account: self-only}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -20,6 +21,11 @@ rules:
     resources: [configmaps]
     resourceNames: [demo-config]
     verbs: [list, watch]
+  # manifests/rollout/policy.yaml limits the fields that a Pod can patch.
+  - apiGroups: [""]
+    resources: [configmaps]
+    resourceNames: [kubesup.demo.default.rollout]
+    verbs: [list, watch, patch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

@@ -15,6 +15,8 @@ spec:
       labels: {app.kubernetes.io/name: demo}
       annotations:
         kubesup.dev/config: demo-config
+        # Try each edit on one Pod first, and roll back if it fails.
+        kubesup.dev/rollout: rolling
     spec:
       serviceAccountName: demo
       enableServiceLinks: false

@@ -10,6 +10,7 @@ resources:
   - ../../manifests/base
   - stateful-set.yaml
 components:
+  - ../../manifests/rollout
   - ../../manifests/leader
   - ../../manifests/role-label
   - ../../manifests/readiness-gate
@@ -30,7 +31,7 @@ patches:
     patch: |-
       - {op: add, path: /rules/2/resourceNames/-, value: templates}
       - {op: add, path: /rules/2/resourceNames/-, value: hooks}
-# kustomize adds the name prefix to Roles and references, but not to annotations or the middle of the Lease name.
+# kustomize adds the name prefix to Roles and references, but not to annotations or the middle of a name.
 replacements:
   - source: {kind: ConfigMap, name: config, fieldPath: metadata.name}
     targets:
@@ -44,15 +45,21 @@ replacements:
     targets:
       - select: {kind: StatefulSet}
         fieldPaths: ["spec.template.metadata.annotations.[kubesup.dev/hooks]"]
-  # The Lease name is kubesup.<peer Service>.<group>.
+  # The Lease is named kubesup.<peer Service>.<group>, and the rollout state has the same name with a suffix.
   - source: {kind: Lease, fieldPath: "metadata.labels.[app.kubernetes.io/managed-by]"}
     targets:
       - select: {kind: Lease}
         fieldPaths: [metadata.name]
         options: {delimiter: ".", index: 0}
+      - select: {kind: ConfigMap, name: kubesup.peers.default.rollout}
+        fieldPaths: [metadata.name]
+        options: {delimiter: ".", index: 0}
   - source: {kind: Service, name: peers, fieldPath: metadata.name}
     targets:
       - select: {kind: Lease}
+        fieldPaths: [metadata.name]
+        options: {delimiter: ".", index: 1}
+      - select: {kind: ConfigMap, name: kubesup.peers.default.rollout}
         fieldPaths: [metadata.name]
         options: {delimiter: ".", index: 1}
       - select: {kind: Role, name: kubesup-leader}

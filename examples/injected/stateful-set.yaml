@@ -15,6 +15,8 @@ spec:
         kubesup.dev/config: config
         kubesup.dev/templates: templates
         kubesup.dev/hooks: hooks
+        # A rollout uses the health check to verify each edit.
+        kubesup.dev/health-check: http://:8080/
     spec:
       serviceAccountName: kubesup
       containers:

@@ -9,6 +9,8 @@ workload:
   replicas: 3
   image: nginx
   args: [nginx, -c, /kubesup/svc/shop/config/nginx.conf, -g, "daemon off;"]
+  annotations:
+    kubesup.dev/health-check: http://:8080/
   container:
     ports:
       - {name: http, containerPort: 8080}

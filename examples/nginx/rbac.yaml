@@ -1,8 +1,9 @@
-# Allows kubesup to watch Pods, EndpointSlices, one ConfigMap and the bound Service.
+# Allows kubesup to watch Pods, EndpointSlices, one ConfigMap and the bound Service, and to update the rollout state.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: nginx
+  labels: {kubesup.dev/account: self-only}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -19,6 +20,11 @@ rules:
     resources: [configmaps]
     resourceNames: [nginx-config]
     verbs: [list, watch]
+  # manifests/rollout/policy.yaml limits the fields that a Pod can patch.
+  - apiGroups: [""]
+    resources: [configmaps]
+    resourceNames: [kubesup.nginx-peers.default.rollout]
+    verbs: [list, watch, patch]
   - apiGroups: [""]
     resources: [services]
     resourceNames: [web]

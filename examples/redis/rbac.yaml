@@ -1,5 +1,6 @@
-# Allows kubesup to watch Pods, EndpointSlices and one ConfigMap, to update the group's Lease, and to patch Pods. For an
-# account with the label below, manifests/role-label/policy.yaml restricts each Pod to patching its own role label.
+# Allows kubesup to watch Pods, EndpointSlices and one ConfigMap, to update the group's Lease and rollout state, and to
+# patch Pods. For an account with the label below, manifests/role-label/policy.yaml restricts each Pod to patching its
+# own role label.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -25,6 +26,11 @@ rules:
     resources: [configmaps]
     resourceNames: [redis-config]
     verbs: [list, watch]
+  # manifests/rollout/policy.yaml limits the fields that a Pod can patch.
+  - apiGroups: [""]
+    resources: [configmaps]
+    resourceNames: [kubesup.redis.default.rollout]
+    verbs: [list, watch, patch]
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
     resourceNames: [kubesup.redis.default]

@@ -2,9 +2,11 @@
 # PodDisruptionBudget. See examples/injected for a complete overlay.
 #
 #   resources: [<this directory>, stateful-set.yaml]
-#   components: [<any component in manifests/>]
+#   components: [<manifests/rollout>, <any other component in manifests/>]
 #   namePrefix: shop-
 #   labels: [{pairs: {app.kubernetes.io/name: shop}, includeSelectors: true}]
+#
+# The rollout component sets `rollout: rolling`. Without it, all replicas apply a ConfigMap edit together.
 #
 # You provide the workload:
 # - Set serviceAccountName: kubesup and serviceName: peers. kustomize adds the name prefix to both.

@@ -4,7 +4,7 @@ apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: kubesup
-  # The admission policies of the leader, role-label and readiness-gate components select accounts by this label.
+  # The admission policies of the components select accounts by this label.
   labels: {kubesup.dev/account: self-only}
 ---
 apiVersion: rbac.authorization.k8s.io/v1

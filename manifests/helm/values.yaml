@@ -4,6 +4,8 @@
 
 # Each switch enables the kustomize component of the same name.
 components:
+  # Try each ConfigMap edit on one Pod first, and roll back if it fails. Includes a cluster-scoped admission policy.
+  rollout: true
   leader: false
   roleLabel: false
   readinessGate: false

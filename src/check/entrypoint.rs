@@ -16,8 +16,8 @@ pub enum Entrypoint {
 }
 
 /// The subcommands that identify a kubesup command line.
-const COMMANDS: [&str; 7] = [
-    "run", "render", "config", "install", "check", "rbac", "leader",
+const COMMANDS: [&str; 8] = [
+    "run", "render", "config", "install", "check", "rbac", "leader", "rollout",
 ];
 
 impl Entrypoint {

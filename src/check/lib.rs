@@ -13,6 +13,7 @@ mod pod;
 mod probes;
 pub mod rbac;
 mod report;
+mod rollout;
 mod rule;
 mod sarif;
 mod services;
@@ -279,6 +280,7 @@ pub fn resolve_pod(input: &CheckInput<'_>) -> ResolvedPod {
                 Ok(settings) => {
                     findings.extend(pod::findings(pod, &settings));
                     findings.extend(probes::findings(subject, &settings));
+                    findings.extend(rollout::unset(subject, &settings, &resolved.effective));
                     findings.extend(grace::check_probes(subject, &settings));
                     findings.extend(volumes::root(subject, &settings));
                     findings.extend(volumes::cache(subject, &settings));

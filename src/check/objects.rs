@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use kubesup_common::settings::{Key, Label, ObjectKind, ObjectRef, Settings, Topology};
 
-use super::{Finding, Inventory, Rule, Subject, network, services};
-use crate::rbac::{self, ACCOUNT, Admission, LEASE_WRITES, Policy, Verdict, lease_name};
+use super::{Finding, Inventory, Rule, Subject, network, rollout, services};
+use crate::rbac::{self, ACCOUNT, Admission, Policy, Verdict, lease_name};
 
 pub(super) fn findings(
     subject: &Subject,
@@ -33,6 +33,11 @@ pub(super) fn findings(
     if settings.topology == Topology::Leader {
         findings.extend(lease(settings, namespace, inventory.leases.as_ref()));
     }
+    findings.extend(rollout::state(
+        settings,
+        namespace,
+        inventory.config_maps.as_ref(),
+    ));
     findings.extend(other_groups(settings, namespace, &inventory.other_groups));
     let rules = rbac::rules(settings, super::pod::features(pod));
     let account = super::pod::service_account(pod);
@@ -163,7 +168,7 @@ fn policy(
     };
     let Some(inventory) = inventory else {
         // If the policies cannot be read, warn only about permissions on Pods.
-        return (policy.permission.resource != LEASE_WRITES.resource).then(|| {
+        return policy.permission.resource.starts_with("pods").then(|| {
             let text = format!(
                 "cannot determine whether a ValidatingAdmissionPolicy restricts {permission}"
             );

@@ -15,7 +15,7 @@ use kubesup_render::template::{self, Strictness, TemplateError, unknown};
 use kubesup_state::ClusterState;
 
 use super::source_map::segment;
-use super::{Finding, Location, Rule, Severity, Subject};
+use super::{Finding, Location, Rule, Severity, Subject, rollout};
 
 /// The inputs for checking a package.
 #[derive(Debug, Clone, Copy)]
@@ -90,6 +90,7 @@ fn check_contents(subject: &Subject, package: &Package, input: &PackageInput<'_>
     }
     if input.completeness == Completeness::Complete && has_all_hooks {
         findings.extend(files_not_reloaded(package, input.settings));
+        findings.extend(rollout::verification(subject, package, input.settings));
     }
     let sources = package.hooks.values().chain(&package.install);
     let sources = sources.chain(package.config.values());

@@ -79,6 +79,23 @@ pub(super) fn findings(subject: &Subject, settings: &Settings) -> Vec<Finding> {
     findings
 }
 
+/// Returns whether the container's readiness probe tests the program instead of kubesup's port.
+pub(super) fn readiness_tests_program(container: &Container, settings: &Settings) -> bool {
+    let own = settings.listen_http.map(|listen| match listen {
+        Listen::Any(port) => port,
+        Listen::At(address) => address.port(),
+    });
+    container.readiness_probe.as_ref().is_some_and(|probe| {
+        let port = port_of(probe).and_then(|port| number(port, container));
+        port.is_none() || port != own.map(Into::into)
+    })
+}
+
+fn port_of(probe: &Probe) -> Option<&IntOrString> {
+    let http = probe.http_get.as_ref().map(|get| &get.port);
+    http.or(probe.tcp_socket.as_ref().map(|socket| &socket.port))
+}
+
 fn check_probe(
     kind: Kind,
     probe: &Probe,
@@ -86,10 +103,7 @@ fn check_probe(
     settings: &Settings,
 ) -> Vec<Finding> {
     let http = probe.http_get.as_ref();
-    let port = http
-        .map(|get| &get.port)
-        .or(probe.tcp_socket.as_ref().map(|socket| &socket.port));
-    let Some(port) = port else {
+    let Some(port) = port_of(probe) else {
         return Vec::new();
     };
     let name = kind.name();

@@ -74,6 +74,10 @@ rules! {
     ServiceNotHeadless "service-not-headless" Warning "The Pod's Service is not headless, so the DNS names of its Pods do not resolve";
     Bind "bind" Warning "A bound Service does not exist, has no endpoints, or lacks an export that the package requires";
     LeaseMissing "lease-missing" Error "The group's Lease does not exist, and kubesup does not create Leases";
+    RolloutStateMissing "rollout-state-missing" Error "The ConfigMap for the group's rollout state does not exist, and kubesup does not create ConfigMaps";
+    RolloutUnset "rollout-unset" Warning "A workload has several replicas but does not set rollout, so a bad edit reaches all replicas together";
+    RolloutNoHealthCheck "rollout-no-health-check" Warning "A rolling rollout has no health check, so it detects a bad edit only if the program exits or rejects the edit";
+    RolloutUncheckedReload "rollout-unchecked-reload" Warning "A rolling rollout reloads by signal without a check hook, so it can complete with an edit that the program ignored";
     SharedService "shared-service" Warning "Another group has a Lease for the same Service";
     PortBlocked "port-blocked" Warning "Network policies block kubesup's HTTP port for all clients except the kubelet";
     AdmissionPolicy "admission-policy" Warning "kubesup's admission policy is not enforced for a permission that RBAC cannot restrict";

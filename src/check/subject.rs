@@ -5,7 +5,7 @@ use kubesup_common::names::DEFAULT_CONTAINER;
 use kubesup_common::settings::keys::{ANNOTATION_PREFIX, ENVIRONMENT_PREFIX};
 
 use super::annotations::{has_setting_annotation, setting, template};
-use super::{Entrypoint, Finding, Manifests, Rule};
+use super::{Entrypoint, Finding, Manifests, Rule, SourceObject};
 
 /// A container to check, with its Pod.
 #[derive(Debug, Clone, Default)]
@@ -18,6 +18,8 @@ pub struct Subject {
     pub pod: Pod,
     /// The container name, or `None` if the container cannot be determined.
     pub container: Option<String>,
+    /// Whether the Pod's workload is known to run several Pods.
+    pub is_replicated: bool,
 }
 
 impl Subject {
@@ -29,6 +31,7 @@ impl Subject {
             template_pointer: "",
             pod,
             container,
+            is_replicated: false,
         }
     }
 
@@ -94,6 +97,7 @@ pub fn subjects(
             template_pointer,
             pod: pod.clone(),
             container,
+            is_replicated: manifests.find(&object).is_some_and(is_replicated),
         };
         let running: Vec<String> = containers(&pod)
             .filter(|container| {
@@ -146,6 +150,12 @@ fn owning_workload(pod: &Pod, manifests: &Manifests) -> (String, &'static str) {
             Some((object, template(&kind)?))
         });
     workload.unwrap_or_else(|| (format!("Pod {}", name_of(pod)), ""))
+}
+
+fn is_replicated(workload: &SourceObject) -> bool {
+    let replicas = workload.at("/spec/replicas");
+    let replicas = replicas.and_then(|node| serde_json::Value::from(node.clone()).as_u64());
+    workload.kind() == "DaemonSet" || replicas > Some(1)
 }
 
 fn name_of(pod: &Pod) -> String {

@@ -53,7 +53,7 @@ fn manifests_pass_api_server_and_kubesup_check() {
         let dir = TestDir::new();
         dir.write("shown.yaml", &block.text);
         // Add the objects that the surrounding text assumes.
-        for file in ["config-map", "rbac", "services"] {
+        for file in ["config-map", "rbac", "rollout-state", "services"] {
             let path = format!("examples/demo/{file}.yaml");
             let text = std::fs::read_to_string(repository().join(path));
             dir.write(&format!("{file}.yaml"), &text.expect("a file"));

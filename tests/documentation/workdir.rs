@@ -30,7 +30,7 @@ ln -s "$1"/{Makefile,Cargo.toml,image,src} .
 cp -r "$1"/examples/{injected,nginx,redis,grafana} examples
 # The reader's manifests are the demo's, without the Service whose port there is once in a cluster.
 ln -s "$1"/manifests/* manifests
-cp "$1"/examples/demo/{config-map,rbac,stateful-set}.yaml manifests
+cp "$1"/examples/demo/{config-map,rbac,rollout-state,stateful-set}.yaml manifests
 sed '/^---$/,$d' "$1/examples/demo/services.yaml" >manifests/services.yaml
 printf 'greeting = {{cfg.greeting}}\n' >config/app.conf
 printf 'greeting = "from the user"\n' >user.toml

@@ -66,7 +66,8 @@ OUTER
 }
 if [ -n "${DEMO_RESTRICTED:-}" ]; then k label namespace default pod-security.kubernetes.io/enforce=restricted >/dev/null; fi
 
-k apply -f "$root/examples/demo/rbac.yaml" -f "$root/examples/demo/config-map.yaml" -f "$root/examples/demo/services.yaml" >/dev/null
+k apply -f "$root/examples/demo/rbac.yaml" -f "$root/examples/demo/config-map.yaml" -f "$root/examples/demo/services.yaml" \
+  -f "$root/examples/demo/rollout-state.yaml" >/dev/null
 for policy in OrderedReady Parallel; do
   k delete statefulset demo --ignore-not-found --wait >/dev/null
   await "the previous Pods are deleted" 60 '[ -z "$(k get pods -l app.kubernetes.io/name=demo -o name)" ]'

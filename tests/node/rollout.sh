@@ -29,7 +29,7 @@ await() { # DESCRIPTION SECONDS CONDITION
   done
 }
 if [ -n "${ROLLOUT_ALONE:-}" ]; then
-  for file in rbac config-map services stateful-set; do k apply -f "$root/examples/demo/$file.yaml" >/dev/null; done
+  for file in rbac config-map rollout-state services stateful-set; do k apply -f "$root/examples/demo/$file.yaml" >/dev/null; done
 fi
 await "three replicas are ready" 90 '[ "$(k get statefulset demo -o "jsonpath={.status.readyReplicas}/{.status.replicas}")" = 3/3 ]'
 k create service clusterip demo-web --tcp=80:8080 --dry-run=client -o yaml | sed 's/app: demo-web/app.kubernetes.io\/name: demo/' | k apply -f - >/dev/null

@@ -2,6 +2,7 @@
 {{- define "kubesup.directories" -}}
 {{- $enabled := list "base" -}}
 {{- with .Values.components -}}
+{{- if .rollout }}{{ $enabled = append $enabled "rollout" }}{{ end -}}
 {{- if .leader }}{{ $enabled = append $enabled "leader" }}{{ end -}}
 {{- if .roleLabel }}{{ $enabled = append $enabled "role-label" }}{{ end -}}
 {{- if .readinessGate }}{{ $enabled = append $enabled "readiness-gate" }}{{ end -}}

@@ -13,6 +13,7 @@
 {{- range $text := regexSplit "(?m)^---$" ($.Files.Get $path) -1 }}
 {{- $object := fromYaml $text }}
 {{- $lease := printf "kubesup.%s-peers.default" $release }}
+{{- $rolloutState := printf "%s.rollout" $lease }}
 {{- /* Cluster-scoped objects also include the namespace in their names, to avoid collisions. */}}
 {{- $release := ternary (printf "%s-%s" $.Release.Namespace $release) $release (hasPrefix "ValidatingAdmission" $object.kind) }}
 {{- $name := printf "%s-%s" $release $object.metadata.name }}
@@ -23,7 +24,7 @@
 {{- range $object.subjects }}{{ $_ := set . "name" (printf "%s-%s" $release .name) }}{{ end }}
 {{- else if eq $object.kind "Role" }}
 {{- range $object.rules }}
-{{- if has "configmaps" .resources }}{{ $_ := set . "resourceNames" $configMaps }}{{ end }}
+{{- if has "configmaps" .resources }}{{ $_ := set . "resourceNames" (ternary (list $rolloutState) $configMaps (eq $directory "rollout")) }}{{ end }}
 {{- if has "leases" .resources }}{{ $_ := set . "resourceNames" (ternary $boundLeases (list $lease) (eq $directory "binds")) }}{{ end }}
 {{- if has "services" .resources }}{{ $_ := set . "resourceNames" $.Values.binds }}{{ end }}
 {{- if has "secrets" .resources }}{{ $_ := set . "resourceNames" $.Values.secrets }}{{ end }}
@@ -56,6 +57,8 @@
 {{- $_ := merge $object.spec.selector.matchLabels $label }}
 {{- else if eq $object.kind "ValidatingAdmissionPolicyBinding" }}
 {{- $_ := set $object.spec "policyName" (printf "%s-%s" $release $object.spec.policyName) }}
+{{- else if and (eq $object.kind "ConfigMap") (eq $directory "rollout") }}
+{{- $_ := set $object.metadata "name" $rolloutState }}
 {{- else if and (eq $object.kind "ConfigMap") $.Values.config }}
 {{- $_ := set $object "data" $.Values.config }}
 {{- end }}

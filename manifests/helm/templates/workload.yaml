@@ -4,6 +4,11 @@
 {{- $annotations := dict "kubesup.dev/config" (printf "%s-config" $release) }}
 {{- if .Values.templates }}{{ $_ := set $annotations "kubesup.dev/templates" (printf "%s-templates" $release) }}{{ end }}
 {{- if .Values.hooks }}{{ $_ := set $annotations "kubesup.dev/hooks" (printf "%s-hooks" $release) }}{{ end }}
+{{- $defaults := dict }}
+{{- if .Values.components.rollout }}
+{{- $_ := set $defaults "kubesup.dev/rollout" "rolling" }}
+{{- if ne $w.kind "StatefulSet" }}{{ $_ := set $defaults "kubesup.dev/service" (printf "%s-peers" $release) }}{{ end }}
+{{- end }}
 {{- $container := mergeOverwrite (dict "name" "main" "image" (required "workload.image is required: set it to the image of your program" $w.image)) (deepCopy $w.container) }}
 {{- with $w.args }}{{ $_ := set $container "args" . }}{{ end }}
 {{- $pod := mergeOverwrite (dict "serviceAccountName" (printf "%s-kubesup" $release) "enableServiceLinks" false) (deepCopy $w.pod) }}
@@ -23,7 +28,7 @@
 {{- range $pod.initContainers }}
 {{- if eq .name "kubesup-install" }}{{ $_ := set . "image" $.Values.kubesup.image }}{{ end }}
 {{- end }}
-{{- $spec := dict "selector" (dict "matchLabels" $labels) "template" (dict "metadata" (dict "labels" $labels "annotations" (merge $annotations $w.annotations)) "spec" $pod) }}
+{{- $spec := dict "selector" (dict "matchLabels" $labels) "template" (dict "metadata" (dict "labels" $labels "annotations" (merge $annotations $w.annotations $defaults)) "spec" $pod) }}
 {{- if ne $w.kind "DaemonSet" }}{{ $_ := set $spec "replicas" $w.replicas }}{{ end }}
 {{- if eq $w.kind "StatefulSet" }}{{ $_ := set $spec "serviceName" (printf "%s-peers" $release) }}{{ end }}
 apiVersion: apps/v1

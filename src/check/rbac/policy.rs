@@ -6,7 +6,7 @@ mod tests;
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 
-use super::{LEASE_WRITES, POD_ROLE, POD_STATUS, Permission, Rule};
+use super::{LEASE_WRITES, POD_ROLE, POD_STATUS, Permission, ROLLOUT_WRITES, Rule};
 
 /// The label by which the policies select a `ServiceAccount`.
 pub const ACCOUNT: (&str, &str) = ("kubesup.dev/account", "self-only");
@@ -38,6 +38,11 @@ pub const POLICIES: &[Policy] = &[
         permission: POD_ROLE,
         risk: "can modify every Pod in the namespace",
         text: include_str!("../../../manifests/role-label/policy.yaml"),
+    },
+    Policy {
+        permission: ROLLOUT_WRITES,
+        risk: "can give the rollout state a label that another workload selects",
+        text: include_str!("../../../manifests/rollout/policy.yaml"),
     },
 ];
 

@@ -73,7 +73,8 @@ async fn reviews(client: &kube::Client, namespace: &str, rules: Vec<Rule>) -> Ve
 async fn inventory(client: &kube::Client, user: &Inspected, settings: &Settings) -> Inventory {
     let namespace = user.namespace.as_str();
     let mut config_maps = Some(BTreeSet::new());
-    for name in rbac::names(settings, ObjectKind::ConfigMap) {
+    let names = rbac::names(settings, ObjectKind::ConfigMap).into_iter();
+    for name in names.chain(settings.rollout_state_name()) {
         let there = access::exists::<ConfigMap>(client.clone(), namespace, &name).await;
         record_existence(&mut config_maps, name, there);
     }

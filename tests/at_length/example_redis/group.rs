@@ -117,6 +117,10 @@ impl Group {
         let mut lease = object("lease.yaml", "Lease");
         lease["metadata"]["annotations"] = json!({"kubesup.dev/released-term": "0"});
         namespace.put::<Lease>(lease);
+        namespace.put::<k8s_openapi::api::core::v1::ConfigMap>(object(
+            "rollout-state.yaml",
+            "ConfigMap",
+        ));
         let config = object("config-map.yaml", "ConfigMap");
         namespace.config_map("redis-config", config["data"].clone());
         let volume = || Some(Member::Down(tempfile::tempdir().expect("a volume")));

@@ -1,0 +1,28 @@
+# Rolls out ConfigMap edits with a canary and automatic rollback. Sets kubesup.dev/rollout: rolling on the Pods of your
+# workload, creates the group's state ConfigMap, and allows the Pods to watch and patch only that ConfigMap. An
+# admission policy limits the fields that they can patch. You need cluster administrator permissions to install the
+# policy, which is cluster-scoped.
+#
+#   resources: [<base>, <your workload>]
+#   components: [<this directory>]
+#
+# A Deployment or DaemonSet must name its peer Service in the kubesup.dev/service annotation.
+# The ConfigMap must be named kubesup.<peer Service>.<group>.rollout. If your overlay has a namePrefix, set the name
+# with `replacements`, as in examples/injected.
+apiVersion: kustomize.config.k8s.io/v1alpha1
+kind: Component
+resources:
+  - state.yaml
+  - role.yaml
+  - policy.yaml
+patches:
+  - target: {kind: StatefulSet|Deployment|DaemonSet}
+    patch: |-
+      apiVersion: apps/v1
+      kind: StatefulSet
+      metadata: {name: any}
+      spec:
+        template:
+          metadata:
+            annotations:
+              kubesup.dev/rollout: rolling
