@@ -90,6 +90,13 @@ impl Fixture {
                 fixture.namespace.endpoints(&[]);
                 (fixture, None)
             }
+            "docs/how-to/roll-out-an-edit.md" => {
+                let fixture = Fixture::new(Namespace::new(server));
+                fixture
+                    .namespace
+                    .config_map("demo-config", json!({"greeting": "hello"}));
+                (fixture, None)
+            }
             "examples/nginx/README.md" => {
                 let fixture = Fixture::new(Namespace::new(server));
                 let web = "kubectl create deployment web --image=web && kubectl expose deployment web --port=80";

@@ -325,6 +325,10 @@ fn documented_images_contain_required_files() {
                 );
             }
             let arguments = container["args"].as_array().expect("arguments");
+            if arguments[0] == "rollout" {
+                assert!(files.contains("/bin/kubesup"), "{place}: {files:?}");
+                continue;
+            }
             let package = arguments.iter().position(|word| word == "--package");
             let package = package.and_then(|at| arguments.get(at + 1)?.as_str());
             let package = package.expect("a package");

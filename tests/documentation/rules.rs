@@ -55,6 +55,10 @@ const COMMANDS: &[(&str, Mode)] = &[
     ("kubesup run -- ", Mode::Entrypoint),
     ("kubesup rbac ", Mode::Cluster),
     ("kubesup leader transfer ", Mode::Cluster),
+    (
+        "kubesup rollout ",
+        Mode::Skip("requires a group that rolls out edits; the rollout tests use prepared states"),
+    ),
     ("kubesup status -l ", Mode::Skip(NEEDS_PORT_FORWARD)),
     ("kubesup history --service ", Mode::Skip(NEEDS_PORT_FORWARD)),
     ("helm install ", Mode::ClusterDry),
