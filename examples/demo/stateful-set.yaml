@@ -17,6 +17,8 @@ spec:
         kubesup.dev/config: demo-config
         # Try each edit on one Pod first, and roll back if it fails.
         kubesup.dev/rollout: rolling
+        # A short window keeps the demo quick. The default is 30s.
+        kubesup.dev/stability-window: 5s
     spec:
       serviceAccountName: demo
       enableServiceLinks: false
