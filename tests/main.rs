@@ -73,6 +73,7 @@ mod render;
 mod restart;
 mod role_label;
 mod rollback;
+mod rollout;
 mod secrecy;
 mod self_configuration;
 mod service_files;

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use kubesup_cluster::client::{self, Connection};
 use kubesup_cluster::freshness::Freshness;
 use kubesup_cluster::timeouts::Timeouts;
-use kubesup_cluster::{announce, identity, lease_task};
+use kubesup_cluster::{announce, identity, lease_task, rollout_task};
 use kubesup_common::settings::{Key, Layer, Origin, Settings};
 use kubesup_manifests::{Depth, Files, LoadOptions, Piped, PodFilter, Reader};
 use kubesup_os::files::watcher::DirWatcher;
@@ -262,6 +262,14 @@ fn watch_cluster(
         freshness_tx.clone(),
     );
     tasks.spawn("requests", lease_future);
+    let rollout_future = rollout_task::run(
+        connection.clone(),
+        identity.namespace.clone(),
+        supervisor.rollout_requests_rx,
+        supervisor.rollout_tx,
+        freshness_tx.clone(),
+    );
+    tasks.spawn_until("rollout", rollout_future);
     let watching = kubesup_cluster::watch::run(
         connection,
         identity,

@@ -81,14 +81,8 @@ pub(super) fn findings(subject: &Subject, settings: &Settings) -> Vec<Finding> {
 
 /// Returns whether the container's readiness probe tests the program instead of kubesup's port.
 pub(super) fn readiness_tests_program(container: &Container, settings: &Settings) -> bool {
-    let own = settings.listen_http.map(|listen| match listen {
-        Listen::Any(port) => port,
-        Listen::At(address) => address.port(),
-    });
-    container.readiness_probe.as_ref().is_some_and(|probe| {
-        let port = port_of(probe).and_then(|port| number(port, container));
-        port.is_none() || port != own.map(Into::into)
-    })
+    let probe = kubesup_state::pod::ReadinessProbe::of(container);
+    probe.is_some_and(|probe| probe.tests_program(settings.listen_http))
 }
 
 fn port_of(probe: &Probe) -> Option<&IntOrString> {

@@ -31,6 +31,7 @@ pub mod port_forward;
 mod resolver;
 mod response;
 pub mod rollout;
+pub mod rollout_task;
 mod sanitize;
 mod small_file;
 mod streaming;

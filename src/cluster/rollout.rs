@@ -12,6 +12,7 @@ use kube::api::{ListParams, PatchParams};
 use kube::core::{ObjectMeta, PartialObjectMeta};
 use kube::{Api, Client};
 use kubesup_common::names::SERVICE_LABEL;
+use kubesup_os::blocking::Blocking;
 use kubesup_rollout::{
     Contents, Patch, Peer, Revision, STATE_ANNOTATION, Snapshot, SnapshotError, State, StateError,
     object_name, snapshot_key,
@@ -164,19 +165,19 @@ impl GroupRollout {
         Ok(StoredState::new(&object.metadata))
     }
 
-    /// Reads the snapshot of a stable revision, and verifies its hash.
+    /// Reads the snapshot of a stable revision, and verifies its hash. Also returns the `resourceVersion`.
     pub async fn read_snapshot(
         &self,
         revision: Revision,
-    ) -> Result<Result<Snapshot, SnapshotError>, RolloutError> {
+    ) -> Result<(String, Result<Snapshot, SnapshotError>), RolloutError> {
         let object: ConfigMap = self.read_object().await?;
         let bytes = object
             .binary_data
             .unwrap_or_default()
             .remove(&snapshot_key(revision));
-        Ok(bytes
-            .ok_or(SnapshotError::Missing)
-            .and_then(|bytes| Snapshot::decode(&bytes.0, revision)))
+        let decode = move || Snapshot::decode(&bytes.ok_or(SnapshotError::Missing)?.0, revision);
+        let version = object.metadata.resource_version.unwrap_or_default();
+        Ok((version, compute(decode).await?))
     }
 
     /// Reads the named ConfigMaps. The result omits those that do not exist.
@@ -200,7 +201,7 @@ impl GroupRollout {
                 contents.insert(name.clone(), data.collect());
             }
         }
-        Ok(Snapshot::new(contents))
+        compute(|| Snapshot::new(contents)).await
     }
 
     /// Reads the members from the EndpointSlices of the peer Service.
@@ -225,7 +226,8 @@ impl GroupRollout {
             field_manager: Some(FIELD_MANAGER.to_owned()),
             ..PatchParams::default()
         };
-        let body = &patch.to_json();
+        let patch = patch.clone();
+        let body = &compute(move || patch.to_json()).await?;
         let api = self.api::<PartialObjectMeta<ConfigMap>>();
         let operation = format!("update {}", self.object());
         let grant = ROLLOUT_WRITES.grant(std::slice::from_ref(&self.name));
@@ -293,6 +295,18 @@ impl GroupRollout {
             ),
         }
     }
+}
+
+/// Hashes or encodes ConfigMaps on another thread, because the duration depends on their size.
+async fn compute<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, RolloutError> {
+    let result = Blocking::spawn_or_run("rollout", work).wait().await;
+    result.and_then(Result::ok).ok_or_else(|| RolloutError {
+        kind: ErrorKind::Unknown,
+        message: "internal error: processing a snapshot panicked; please report this bug"
+            .to_owned(),
+    })
 }
 
 /// Sends a request with a timeout. `grant` is the fix for a missing permission.

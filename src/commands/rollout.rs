@@ -119,7 +119,7 @@ async fn status(
         .as_ref()
         .filter(|entry| entry.snapshot_size.is_some());
     if let Some(stable) = stored.map(|entry| entry.stable)
-        && let Err(error) = rollout.read_snapshot(stable).await?
+        && let (_, Err(error)) = rollout.read_snapshot(stable).await?
         // A rollout that completes between the reads removes the snapshot.
         && read(rollout).await?.0.newest().is_some_and(|entry| entry.stable == stable)
     {

@@ -219,7 +219,7 @@ fn describe_difference(difference: &Difference) -> String {
 }
 
 /// Creates an Event. Hides the output of the program and its hooks in `text`, and escapes the rest.
-fn reported(warning: bool, reason: &'static str, text: String) -> PodEvent {
+pub(crate) fn reported(warning: bool, reason: &'static str, text: String) -> PodEvent {
     let mut text = printable::line(&Audience::Public.view(&text)).into_owned();
     if text.len() > MAX_MESSAGE_BYTES {
         text.truncate(text.floor_char_boundary(MAX_MESSAGE_BYTES));

@@ -55,6 +55,7 @@ impl Service {
             }
             StartGate::WaitsForState | StartGate::Open => {}
         }
+        reasons.extend(self.rollout.iter().flat_map(|it| it.blockers(START)));
         reasons.extend(self.pending_write());
         reasons.extend(self.not_ready());
         reasons

@@ -75,6 +75,13 @@ impl Service {
             inputs: Arc::clone(&state.inputs),
             base,
         };
+        self.load_with_rollout(latest, &state, clocks);
+        self.debounced = Some(state);
+        self.applier.wake();
+    }
+
+    /// Passes the newest revision that this member may apply to the revisions.
+    pub(super) fn observe_revision(&mut self, latest: Revision) {
         self.restore_revisions(&latest);
         self.revisions.observe(latest);
         self.revisions.revalidate();
@@ -82,7 +89,6 @@ impl Service {
             // The history records a reverted edit through this render.
             self.applier.invalidate();
         }
-        self.debounced = Some(state);
         self.applier.wake();
     }
 

@@ -16,7 +16,8 @@
 //! ```
 //!
 //! `Revisions` selects the inputs, `Applier` renders, checks and writes them, and `Verifier` decides whether the
-//! program works with them. Each has private fields, and [`Service`] routes values between them.
+//! program works with them. Each has private fields, and [`Service`] routes values between them. With
+//! `rollout: rolling`, `Rollout` stands before `Revisions` and replaces the ConfigMaps that the group has not permitted.
 
 pub mod announce;
 mod applier;
@@ -39,6 +40,7 @@ mod recorder;
 mod request;
 mod revisions;
 mod rollback;
+mod rollout;
 mod secrets;
 mod shutdown;
 pub mod snapshot;
@@ -92,6 +94,8 @@ pub use recorder::MetricUpdate;
 use recorder::Recorder;
 pub use request::{RenderResult, Request};
 use revisions::Revisions;
+use rollout::Rollout;
+pub use rollout::{RolloutEvent, RolloutRequest, RolloutStatus};
 use secrets::RecentSecrets;
 use shutdown::ShutdownState;
 pub use start_gate::StartGate;
@@ -117,6 +121,8 @@ pub enum Input {
     Observed(Vec<WatchUpdate>),
     /// An event that concerns the group's Lease.
     Lease(LeaseEvent),
+    /// An event that concerns the group's rollout state.
+    Rollout(RolloutEvent),
     /// The cache of a previous start was loaded. See [`Service::await_cache`].
     CacheLoaded(Box<LoadedCache>),
     /// The contents of the package directory, or the errors from reading it.
@@ -222,6 +228,8 @@ pub enum Output {
     SetStopSignals(Vec<i32>),
     /// Perform an operation on the group's Lease.
     Lease(LeaseRequest),
+    /// Perform an operation on the group's rollout state.
+    Rollout(RolloutRequest),
     /// Update a metric.
     Metric(MetricUpdate),
     /// Write a log record.
@@ -311,6 +319,8 @@ pub struct Service {
     revisions: Revisions,
     applier: Applier,
     verifier: Verifier,
+    /// `None` unless the members of the group take turns to apply an edit.
+    rollout: Option<Box<Rollout>>,
     demotion: Demotion,
     current: CurrentState,
     /// When each revision reached its stage, for the status.
@@ -373,6 +383,7 @@ impl Service {
             first_check: FirstCheck::default(),
             applier: Applier::default(),
             verifier: Verifier::default(),
+            rollout: None,
             demotion: Demotion::default(),
             stages: snapshot::Revisions::default(),
             applied: None,
@@ -417,6 +428,7 @@ impl Service {
         match input {
             Input::Observed(updates) => self.observe(updates, clocks),
             Input::Lease(lease_event) => self.on_lease_event(lease_event, clocks),
+            Input::Rollout(event) => self.on_rollout_event(event, clocks),
             Input::CacheLoaded(cache) => self.on_cache_loaded(*cache),
             Input::Package(base) => {
                 self.base = base;
@@ -490,7 +502,13 @@ impl Service {
     /// Returns the reasons why the latest revision is not current, one line each.
     fn rejections(&self) -> Vec<String> {
         let mut lines = Vec::new();
-        for line in self.revisions.errors().chain(self.applier.errors()) {
+        let rollout = self.rollout.as_ref().and_then(|it| it.rejection());
+        for line in self
+            .revisions
+            .errors()
+            .chain(self.applier.errors())
+            .chain(rollout)
+        {
             if !lines.contains(line) {
                 lines.push(line.clone());
             }
@@ -512,6 +530,7 @@ impl Service {
             status: self.lifecycle.status(),
             history: self.recorder.published(),
             role: self.role(),
+            rollout: self.rollout.as_ref().map(|it| Arc::clone(it.status())),
             revisions: self.stages.clone(),
             binds: self.current.binds().to_vec(),
             waiting_for_binds: self.gate == StartGate::WaitsForBinds,

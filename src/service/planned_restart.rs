@@ -1,6 +1,7 @@
 //! Decides when a planned restart may begin, so that the members of a group do not restart together.
 //!
-//! The members do not communicate. Each member derives the same order from the EndpointSlices, and counts the waves
+//! With `rollout: rolling`, a member needs a slot. Otherwise, the members do not communicate.
+//! Each member derives the same order from the EndpointSlices, and counts the waves
 //! from the time at which it first needed the restart. A wave begins when `restart-interval` has passed since the
 //! previous wave and less than a full wave of other members is unavailable. A slow start therefore delays all later
 //! waves and does not merge them.
@@ -133,6 +134,8 @@ pub(super) struct RestartGate {
     leader_changed: bool,
     /// Whether an edit has been kept off the disk for this restart.
     holds_edit: bool,
+    /// Whether the restart has asked the rollout for a slot.
+    wants_slot: bool,
     waves: Option<Waves>,
     /// The group, cached with its inputs because its cost depends on the number of members.
     group: Option<(Arc<ClusterState>, Option<Leader>, Group)>,
@@ -144,6 +147,10 @@ pub(super) struct RestartGate {
 impl RestartGate {
     pub(super) fn next_deadline(&self) -> Option<Duration> {
         self.due
+    }
+
+    pub(super) fn wants_slot(&self) -> bool {
+        self.wants_slot
     }
 
     /// Records the files on disk. A new leader that changes no file does not affect a follower's program.
@@ -201,7 +208,7 @@ impl Service {
         gate.holds_edit = gate.holds_edit && (!is_settled || self.revisions.has_held());
         let wants_restart = self.lifecycle.wants_restart();
         if !wants_restart && !gate.holds_edit {
-            let is_active = gate.leader_changed || gate.waves.is_some();
+            let is_active = gate.leader_changed || gate.wants_slot || gate.waves.is_some();
             if is_active && is_settled && self.lifecycle.has_applied() {
                 gate.reset();
             }
@@ -228,6 +235,9 @@ impl Service {
             RestartPermit::AfterDrain
         };
         self.restart_gate.reset();
+        if let Some(rollout) = &mut self.rollout {
+            rollout.restart_permitted();
+        }
         self.feed(Event::RestartPermitted(permit), clocks);
     }
 
@@ -258,8 +268,16 @@ impl Service {
         group.is_some_and(|group| !self.is_restart_due(group, now))
     }
 
-    /// Returns whether this member's wave has begun. Otherwise, sets the timer and logs the reason for the wait.
+    /// Returns whether this member has a slot or its wave has begun. Otherwise, sets the timer and logs the reason.
     fn is_restart_due(&mut self, group: Group, now: Duration) -> bool {
+        if let Some(has_slot) = self.request_slot(now) {
+            const WAITING: &str = "restart is waiting for a rollout slot";
+            self.restart_gate.wants_slot = true;
+            if !has_slot && self.restart_gate.logged.replace(WAITING) != Some(WAITING) {
+                self.log(LogRecord::info(WAITING));
+            }
+            return has_slot;
+        }
         let gate = &mut self.restart_gate;
         let interval = self.current.settings().restart_interval;
         let decision = gate

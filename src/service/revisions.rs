@@ -264,6 +264,40 @@ impl Revisions {
         object.change_set.as_deref().filter(|_| is_new)
     }
 
+    /// Returns the other objects that a change set joins to the changed, named ConfigMaps of `latest`.
+    pub(crate) fn joined_to_config_maps(&self, latest: &Revision) -> Parts {
+        let Some(selected) = &self.selected else {
+            return Parts::new();
+        };
+        let change_set = |part: &Part| Self::change_set(selected, latest, part);
+        let changes = selected.changes(latest).into_iter();
+        let (named, mut others): (Parts, Parts) = changes.partition(Part::is_named_config_map);
+        let sets: Vec<&str> = named.iter().filter_map(change_set).collect();
+        others.retain(|part| change_set(part).is_some_and(|it| sets.contains(&it)));
+        others
+    }
+
+    /// Returns why the named ConfigMaps are not selected, if they have failed or were rejected on their own.
+    pub(crate) fn config_map_error(&self) -> Option<String> {
+        let is_named = |parts: &Parts| {
+            parts.contains(&Part::References) || parts.iter().any(Part::is_named_config_map)
+        };
+        let mut failures = self.failures.iter();
+        if let Some(failure) = failures.find(|it| it.retry.is_none() && is_named(&it.parts)) {
+            return Some(failure.message.clone());
+        }
+        let group = self.groups().into_iter().find(is_named)?;
+        let mut current = self.rejections.iter().filter(|it| !it.is_outdated);
+        let errors = &current.find(|it| it.candidate.parts == group)?.errors;
+        (!errors.is_empty()).then(|| errors.join("; "))
+    }
+
+    /// Forgets the failures of the named ConfigMaps, because a rollout has started a new attempt.
+    pub(crate) fn retry_config_maps(&mut self) {
+        self.failures
+            .retain(|failure| !failure.parts.iter().any(Part::is_named_config_map));
+    }
+
     /// Returns the changes that have not failed, grouped by source. A change set joins sources. Secrets come first.
     fn groups(&self) -> Vec<Parts> {
         let mut changes = self.changes();

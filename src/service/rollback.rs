@@ -35,6 +35,9 @@ impl Service {
             } => self.verifier.reloading(),
             Command::Notify(Notice::ReconfigureFailed { .. }) => {
                 let error = self.lifecycle.reconfigure_error().unwrap_or_default();
+                if let Some(rollout) = &mut self.rollout {
+                    rollout.reload_failed(error);
+                }
                 self.verifier
                     .reload_failed(error, self.has_blocked_updates());
             }
@@ -51,6 +54,12 @@ impl Service {
                             && ended.cause.out_of_memory.is_none()
                             && !ended.killed
                     });
+                if let Some(rollout) = &mut self.rollout {
+                    rollout.exited(
+                        &notice.to_string(),
+                        matches!(notice, Notice::Unhealthy { .. }),
+                    );
+                }
                 self.revisions.exited();
                 self.verifier.exited(Cause {
                     message: notice.to_string(),
@@ -73,7 +82,7 @@ impl Service {
     }
 
     /// Returns whether the selected revision can change now. A write of a candidate is about to replace it.
-    fn may_verify(&self) -> bool {
+    pub(super) fn may_verify(&self) -> bool {
         let is_selecting = self
             .applier
             .writing()
@@ -85,6 +94,9 @@ impl Service {
     fn program_state(&self) -> ProgramState {
         let written = self.applier.written().zip(self.revisions.selected());
         match written {
+            _ if self.rollout.as_ref().is_some_and(|it| !it.allows_retries()) => {
+                ProgramState::Undecided
+            }
             Some((written, selected)) if written.revision.has_same_content(selected) => {
                 self.verifier.state()
             }
@@ -114,8 +126,11 @@ impl Service {
         }
         if self.may_verify() {
             let both = loaded.zip(self.revisions.selected());
+            let (window, timeout) = self.verification_times();
             let observed = Observation {
-                condition: self.lifecycle.condition(),
+                window,
+                timeout,
+                condition: self.program_condition(),
                 has_applied: both
                     .is_some_and(|(job, selected)| job.revision.has_same_content(selected)),
             };
@@ -124,14 +139,24 @@ impl Service {
                 .verifier
                 .step(observed, || status.health_line(), settings, now)
             {
-                Some(Verdict::Verified) => self.revisions.verified(),
-                Some(Verdict::Failed(cause)) if self.can_roll_back() => {
+                Some(Verdict::Verified) => match &mut self.rollout {
+                    Some(rollout) => rollout.verified(),
+                    None => self.revisions.verified(),
+                },
+                Some(Verdict::Failed(cause))
+                    if self.can_roll_back() && self.handles_failure(clocks) =>
+                {
                     self.roll_back(&cause, clocks);
                 }
                 _ if self.verifier.state() == ProgramState::Healthy => {
                     self.revisions.became_healthy();
                 }
                 _ => {}
+            }
+            if self.verifier.is_verified()
+                && self.rollout.as_mut().is_some_and(|it| it.take_stable())
+            {
+                self.revisions.verified();
             }
         }
         let program = self.program_state();
@@ -164,10 +189,11 @@ impl Service {
     }
 
     pub(super) fn can_roll_back(&self) -> bool {
-        self.revisions.can_roll_back() && self.current.settings().rollback
+        let is_promoted = self.rollout.as_ref().is_some_and(|it| it.is_promoted());
+        self.revisions.can_roll_back() && self.current.settings().rollback && !is_promoted
     }
 
-    fn roll_back(&mut self, cause: &Cause, clocks: Clocks) {
+    pub(super) fn roll_back(&mut self, cause: &Cause, clocks: Clocks) {
         let (Some(failed), Some(target)) = (self.revisions.selected(), self.revisions.target())
         else {
             return;

@@ -15,6 +15,7 @@ use kubesup_render::package::values::Values;
 use kubesup_render::package::{Environment, Package, binds};
 use kubesup_state::{ClusterState, ObservedState, RevisionId};
 
+use crate::RolloutStatus;
 use crate::history::History;
 
 /// The state of the service at one point in time. Cloning is cheap.
@@ -36,6 +37,8 @@ pub struct Snapshot {
     pub role: Option<Role>,
     /// The revision at each stage.
     pub revisions: Revisions,
+    /// The rollout, or `None` if this Pod applies edits on its own.
+    pub rollout: Option<Arc<RolloutStatus>>,
     /// The status of each bind.
     pub binds: Vec<binds::Status>,
     /// Whether unsatisfied strict binds are delaying startup.
@@ -68,6 +71,7 @@ impl Snapshot {
             && self.health_output == other.health_output
             && self.status == other.status
             && self.role == other.role
+            && self.rollout.as_ref().map(Arc::as_ptr) == other.rollout.as_ref().map(Arc::as_ptr)
             && self.rejections == other.rejections
             && self.drifted == other.drifted
             && self.binds == other.binds

@@ -43,6 +43,7 @@ impl Service {
         self.local_layers.user = None;
         self.recorder.await_record();
         let settings = Arc::clone(self.current.settings());
+        self.start_rollout(&settings);
         let outputs = &mut self.outputs;
         outputs.push(Output::WatchUserToml(user_toml(&settings)));
         outputs.push(Output::PersistHistory(self.current.paths().svc));

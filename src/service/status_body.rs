@@ -100,6 +100,49 @@ pub struct RevisionsBody {
     pub last_known_good: Option<RevisionBody>,
 }
 
+/// The group's rollout, as this member last observed it. Each revision is a hash of only the named ConfigMaps.
+#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(!default))]
+#[serde(default)]
+pub struct RolloutBody {
+    /// `Progressing`, `Complete` or `Failed`, or `null` until a member with this Pod's template has joined.
+    pub phase: Option<String>,
+    /// The revision that this member is applying or running.
+    pub revision: Option<String>,
+    /// The latest revision that this member has observed.
+    pub latest: Option<String>,
+    /// The revision that the group is rolling out, or rolled out last.
+    pub target: Option<String>,
+    /// The last revision that the group verified.
+    pub stable: Option<String>,
+    /// The Pod on which the target failed, and the reason.
+    pub failure: Option<String>,
+    /// The next step of the rollout or rollback.
+    pub waiting: Option<String>,
+    /// The conditions that stop the rollout or weaken its guarantees.
+    pub errors: Vec<String>,
+    /// The members, sorted by name.
+    pub members: Vec<RolloutMemberBody>,
+    /// The number of omitted members.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub omitted_members: usize,
+}
+
+/// The progress of one member in a rollout.
+#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(!default))]
+#[serde(default)]
+pub struct RolloutMemberBody {
+    /// The name of the Pod, or the start of its UID if the Pod is not in the EndpointSlices.
+    pub pod: String,
+    /// The revision that `state` refers to, or `null` if the member has not joined.
+    pub revision: Option<String>,
+    /// `joining`, `verified`, `updating` or `restarting`.
+    pub state: String,
+    /// Whether the Pod is serving and not terminating.
+    pub available: bool,
+}
+
 /// One revision.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(!default))]

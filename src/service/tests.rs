@@ -9,6 +9,7 @@ mod pod;
 mod properties;
 mod rejected_edit;
 mod rollback;
+mod rollout;
 mod slow_disk;
 mod tables;
 

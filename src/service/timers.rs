@@ -29,7 +29,7 @@ type Act = fn(&mut Service, Clocks);
 
 /// The timers in execution order. Each timer sees the effects of the earlier timers.
 #[rustfmt::skip]
-const TIMERS: [(Due, When, Act); 16] = [
+const TIMERS: [(Due, When, Act); 18] = [
     (|it, _| it.input_gate.until(),          When::Due,      Service::refresh_state),
     (|it, _| it.offline_deadline(),          When::Due,      Service::continue_offline),
     (|it, _| it.debounce_deadline(),         When::Due,      Service::load_changes),
@@ -38,9 +38,11 @@ const TIMERS: [(Due, When, Act); 16] = [
     (|it, _| it.lifecycle.next_deadline(),   When::Due,      |it, clocks| it.feed(Event::Tick, clocks)),
     (|it, _| it.shutdown_state.until(),      When::EachStep, Service::advance_shutdown),
     (|it, _| it.suitability.next_deadline(), When::EachStep, Service::run_suitability_hook),
+    (|it, _| it.rollout.as_ref()?.next_deadline(), When::Due, Service::on_rollout_timer),
     (|it, _| it.restart_gate.next_deadline(), When::EachStep, Service::gate_restart),
     (Service::leadership_deadline,           When::EachStep, Service::apply_election),
     (|it, _| it.verification_deadline(),     When::EachStep, Service::verify),
+    (|it, _| it.rollout.as_ref()?.attempt_deadline(), When::EachStep, |it, clocks| _ = it.advance_rollout(clocks)),
     (|_, _| None,                            When::EachStep, Service::resume_first_check),
     (|it, _| it.applier.due(),               When::Due,      Service::next_job),
     (|it, _| it.start_deadline(),            When::Due,      Service::on_start_timeout),

@@ -11,11 +11,12 @@ use kubesup_lifecycle::status::Condition;
 /// At the limit: kubesup rolls back to the last known good revision, and retries the change later.
 pub(crate) const MAX_EXITS: u32 = 2;
 
-/// How long a restarted program can take to become healthy with an unverified revision.
+/// How long a restarted program can take to become healthy with an unverified revision, unless `rollout-timeout`
+/// applies.
 ///
 /// Rationale: a database can need minutes to replay its log.
 /// At the limit: kubesup rolls back to the last known good revision, and retries the change later.
-const STARTUP_TIMEOUT: Duration = Duration::from_secs(300);
+pub(crate) const STARTUP_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The state of the program with the selected revision.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -52,6 +53,10 @@ pub(crate) struct Observation {
     pub(crate) condition: Condition,
     /// Whether the running program has loaded the selected revision.
     pub(crate) has_applied: bool,
+    /// How long the program must stay healthy.
+    pub(crate) window: Duration,
+    /// How long the program can take to become healthy.
+    pub(crate) timeout: Duration,
 }
 
 /// Follows the program from one change of the selected revision to the next.
@@ -107,6 +112,11 @@ impl Verifier {
         self.is_verified
     }
 
+    /// Returns whether the program is failing, and was not failing before the change.
+    pub(crate) fn has_failed(&self) -> bool {
+        self.state == ProgramState::Failing && !self.was_failing
+    }
+
     /// Returns the number of exits so far, plus the weight of one more exit if `is_running`.
     pub(crate) fn exits(&self, is_running: bool) -> u32 {
         // A program that cannot reload a revision is unlikely to start with it.
@@ -156,7 +166,7 @@ impl Verifier {
         }
         let is_starting = observed.condition == Condition::Starting;
         self.startup_deadline =
-            is_starting.then(|| self.startup_deadline.unwrap_or(now + STARTUP_TIMEOUT));
+            is_starting.then(|| self.startup_deadline.unwrap_or(now + observed.timeout));
         let is_healthy =
             observed.condition == Condition::Healthy && self.earlier_failures.is_some();
         let is_unhealthy = self
@@ -176,7 +186,10 @@ impl Verifier {
                 _ if self.was_failing || self.is_verified => return None,
                 (true, _) => health(),
                 (_, true) => {
-                    format!("the program did not become healthy within {STARTUP_TIMEOUT:?}")
+                    format!(
+                        "the program did not become healthy within {:?}",
+                        observed.timeout
+                    )
                 }
                 _ => return None,
             };
@@ -192,11 +205,7 @@ impl Verifier {
         if !is_healthy || (self.is_verified && self.exits == 0) {
             return None;
         }
-        if now
-            < *self
-                .window_end
-                .get_or_insert(now + settings.stability_window)
-        {
+        if now < *self.window_end.get_or_insert(now + observed.window) {
             return None;
         }
         (self.is_verified, self.exits, self.window_end) = (true, 0, None);

@@ -47,6 +47,11 @@ pub struct Slice {
 }
 
 impl Slice {
+    /// Returns whether the slice lists the member with this ID.
+    pub fn contains(&self, member_id: &str) -> bool {
+        self.members.iter().any(|it| *it.member_id == *member_id)
+    }
+
     /// Converts an untrusted API object. Skips endpoints with an invalid address, and drops other invalid values.
     /// Slices with `addressType: FQDN` have no members.
     pub fn from_api(slice: &EndpointSlice, service: &str) -> Slice {

@@ -1,15 +1,18 @@
 //! Extracts this Pod's metadata, container and settings layer from the API object.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use k8s_openapi::api::core::v1::{
     Container as ApiContainer, ContainerStatus, Pod, ResourceRequirements,
 };
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
+use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kubesup_common::names::ROLE_LABEL;
 use kubesup_common::quantity;
 use kubesup_common::settings::keys::{self, ANNOTATION_PREFIX, Key, KeyScope};
-use kubesup_common::settings::{Layer, Origin};
+use kubesup_common::settings::{Layer, Listen, Origin};
+use kubesup_rollout::Variant;
 use serde::{Deserialize, Serialize};
 
 use super::{PodIdentity, validate};
@@ -66,6 +69,68 @@ pub struct Container {
     /// The names of the variables that come from a `secretKeyRef`.
     #[serde(skip)]
     pub secret_variables: BTreeSet<String>,
+    /// The readiness probe.
+    #[serde(skip)]
+    pub readiness_probe: Option<ReadinessProbe>,
+    /// The hash of the image, command, arguments, `env` and mounts.
+    #[serde(skip)]
+    pub variant: Option<Variant>,
+}
+
+/// The readiness probe of a container.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ReadinessProbe {
+    /// The port of an HTTP or TCP probe.
+    port: Option<i32>,
+    /// The longest time between a failure of the program and the kubelet's verdict.
+    pub time_to_fail: Duration,
+}
+
+impl ReadinessProbe {
+    /// Returns the probe of this container. Omitted fields have the defaults of the Kubernetes API.
+    pub fn of(container: &ApiContainer) -> Option<ReadinessProbe> {
+        let probe = container.readiness_probe.as_ref()?;
+        let http = probe.http_get.as_ref().map(|get| &get.port);
+        let port = match http.or(probe.tcp_socket.as_ref().map(|socket| &socket.port)) {
+            Some(IntOrString::Int(number)) => Some(*number),
+            Some(IntOrString::String(name)) => ports(container).get(name).copied(),
+            None => None,
+        };
+        let value = |field: Option<i32>, default| field.map_or(default, i32::unsigned_abs);
+        let period = Duration::from_secs(value(probe.period_seconds, 10).into());
+        let timeout = Duration::from_secs(value(probe.timeout_seconds, 1).into());
+        let attempts = period
+            .max(timeout)
+            .saturating_mul(value(probe.failure_threshold, 3));
+        Some(ReadinessProbe {
+            port,
+            time_to_fail: attempts + timeout,
+        })
+    }
+
+    /// Returns whether the probe tests the program instead of kubesup, which listens at `listen`.
+    pub fn tests_program(self, listen: Option<Listen>) -> bool {
+        let own = listen.map(|listen| match listen {
+            Listen::Any(port) => port,
+            Listen::At(address) => address.port(),
+        });
+        self.port.is_none() || self.port != own.map(Into::into)
+    }
+}
+
+/// Hashes the fields that define a rollout variant. Omits the names of volumes, because the service account's volume
+/// has a random name.
+fn variant(container: &ApiContainer) -> Variant {
+    let mounts = container.volume_mounts.iter().flatten();
+    let mounts: Vec<_> = mounts.map(|it| (&it.mount_path, &it.sub_path)).collect();
+    let ApiContainer {
+        image,
+        command,
+        args,
+        env,
+        ..
+    } = container;
+    Variant::of(serde_json::to_vec(&(image, command, args, env, mounts)))
 }
 
 /// Limits and requests as numbers.
@@ -211,6 +276,8 @@ fn container(pod: &Pod, identity: &PodIdentity) -> Result<Container, String> {
         resources: resources(found, status),
         stop_signal: status.and_then(|status| status.stop_signal.clone()),
         probe_grace: probe_grace(found),
+        readiness_probe: ReadinessProbe::of(found),
+        variant: Some(variant(found)),
         is_task: is_task(pod, &found.name),
         variables: found
             .env

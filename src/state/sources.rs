@@ -34,6 +34,11 @@ impl Part {
         }
     }
 
+    /// Returns whether the part is a ConfigMap that a setting names.
+    pub fn is_named_config_map(&self) -> bool {
+        matches!(self, Part::ConfigMap(_))
+    }
+
     /// Returns whether the part is a Secret.
     pub fn is_secret(&self) -> bool {
         matches!(self, Part::Secret(_))

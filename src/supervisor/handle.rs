@@ -3,7 +3,7 @@
 use kubesup_lifecycle::Drained;
 use kubesup_os::metrics::Metrics;
 use kubesup_service::snapshot::Snapshot;
-use kubesup_service::{LeaseEvent, LeaseRequest};
+use kubesup_service::{LeaseEvent, LeaseRequest, RolloutEvent, RolloutRequest};
 use kubesup_state::{DesiredWatches, WatchUpdate};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
@@ -44,6 +44,10 @@ pub struct Handle {
     pub requests_rx: mpsc::Receiver<ClusterRequest>,
     /// The sender for Lease events. The channel is separate, so that a burst of watch updates cannot delay a renewal.
     pub lease_tx: mpsc::Sender<LeaseEvent>,
+    /// The requests for the rollout state.
+    pub rollout_requests_rx: mpsc::Receiver<RolloutRequest>,
+    /// The sender for rollout events.
+    pub rollout_tx: mpsc::Sender<RolloutEvent>,
     /// The sender for control requests.
     pub control_tx: mpsc::Sender<ControlMessage>,
     /// Canceled when file changes are no longer needed.
@@ -56,6 +60,8 @@ pub struct SupervisorChannels {
     pub(super) updates_rx: mpsc::Receiver<WatchUpdate>,
     pub(super) requests_tx: mpsc::Sender<ClusterRequest>,
     pub(super) lease_rx: mpsc::Receiver<LeaseEvent>,
+    pub(super) rollout_requests_tx: mpsc::Sender<RolloutRequest>,
+    pub(super) rollout_rx: mpsc::Receiver<RolloutEvent>,
     pub(super) control: ControlRequests,
     pub(super) stop_watching: CancellationToken,
 }
@@ -68,6 +74,8 @@ impl Handle {
         let (snapshots_tx, snapshots_rx) = watch::channel(Snapshot::default());
         let (requests_tx, requests_rx) = mpsc::channel(REQUEST_CAPACITY);
         let (lease_tx, lease_rx) = mpsc::channel(REQUEST_CAPACITY);
+        let (rollout_requests_tx, rollout_requests_rx) = mpsc::channel(REQUEST_CAPACITY);
+        let (rollout_tx, rollout_rx) = mpsc::channel(REQUEST_CAPACITY);
         let (control_tx, control_rx) = mpsc::channel(MAX_CONTROL_REQUESTS);
         let stop_watching = CancellationToken::new();
         let handle = Handle {
@@ -76,6 +84,8 @@ impl Handle {
             snapshots_rx,
             requests_rx,
             lease_tx,
+            rollout_requests_rx,
+            rollout_tx,
             control_tx,
             stop_watching: stop_watching.clone(),
         };
@@ -88,6 +98,8 @@ impl Handle {
             updates_rx,
             requests_tx,
             lease_rx,
+            rollout_requests_tx,
+            rollout_rx,
             control: ControlRequests::new(control_rx),
             stop_watching,
         };

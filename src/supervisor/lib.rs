@@ -231,6 +231,7 @@ impl Supervisor {
             done = self.writer.done() => Wake::Disk(done),
             input = self.channels.control.next() => Wake::Input(input),
             Some(lease_event) = self.channels.lease_rx.recv() => Wake::Input(Input::Lease(lease_event)),
+            Some(event) = self.channels.rollout_rx.recv() => Wake::Input(Input::Rollout(event)),
             first = self.channels.updates_rx.recv(), if !self.watches_closed => match first {
                 Some(first) => Wake::Input(Input::Observed(self.collect_batch(first))),
                 None => Wake::WatchesClosed,

@@ -6,7 +6,9 @@ use kubesup_common::signal::KILL;
 use kubesup_election::WriteOutcome;
 use kubesup_lifecycle::Command;
 use kubesup_os::files::watched_file::WatchedFile;
-use kubesup_service::{Input, LeaseEvent, LeaseRequest, Level, LogRecord, Output};
+use kubesup_service::{
+    Input, LeaseEvent, LeaseRequest, Level, LogRecord, Output, RolloutEvent, RolloutRequest,
+};
 use tokio::sync::oneshot;
 use tracing::{debug, error, info, warn};
 
@@ -40,6 +42,7 @@ impl Supervisor {
             }
             Output::SetStopSignals(signals) => self.signals.set_extra_stop_signals(signals),
             Output::Lease(request) => self.send_lease_request(request),
+            Output::Rollout(request) => self.send_rollout_request(request),
             Output::ControlResponse(number, response) => {
                 self.channels.control.reply(number, response);
             }
@@ -108,6 +111,17 @@ impl Supervisor {
         let request = ClusterRequest::Drain { uid, response };
         let _dropped_on_error = self.channels.requests_tx.try_send(request);
         self.draining = Some(draining);
+    }
+
+    /// Sends a rollout request. If the channel is full or closed, reports an error, after which the member retries.
+    fn send_rollout_request(&mut self, request: RolloutRequest) {
+        if let Err(error) = self.channels.rollout_requests_tx.try_send(request)
+            && let RolloutRequest::Send { number, .. } = error.into_inner()
+        {
+            let error = "cannot access the rollout state: too many requests are pending".to_owned();
+            let event = RolloutEvent::Response(number, Err(error));
+            self.inputs.push_back(Input::Rollout(event));
+        }
     }
 
     /// Sends a Lease request. If the channel is full or closed, reports a failed read or an unknown write outcome.

@@ -202,7 +202,11 @@ fn only_one_patch_per_resource_version_succeeds() {
 fn member_reads_snapshots_config_maps_and_peers() {
     let group = Group::new();
     let member = group.member();
-    let read = |greeting| block_on(member.read_snapshot(revision(greeting))).expect("the object");
+    let read = |greeting| {
+        block_on(member.read_snapshot(revision(greeting)))
+            .expect("the object")
+            .1
+    };
     assert_eq!(read("old"), Err(SnapshotError::Missing));
     group.store(entry("old", "old", &[]));
     assert_eq!(

@@ -18,7 +18,7 @@ use super::clocks;
 use super::program::Program;
 use crate::{
     DrainMode, ElectionMode, Input, LeaseEvent, LeaseRequest, LeaseSnapshot, MetricUpdate, Output,
-    Request, Service, ServiceParams, Write, WriteError, WriteReport,
+    Request, RolloutRequest, Service, ServiceParams, Write, WriteError, WriteReport,
 };
 
 pub const CONFIG: &str =
@@ -59,6 +59,8 @@ pub struct Simulator {
     pub acks_lease_writes: bool,
     /// The Lease requests.
     pub lease: Vec<LeaseRequest>,
+    /// The rollout requests that the test has not handled yet.
+    pub rollout: Vec<RolloutRequest>,
     version: u64,
     pub exit: Option<i32>,
     /// The control responses.
@@ -116,6 +118,11 @@ impl Simulator {
 
     /// Creates a service named `db` that has received no updates.
     pub fn of(package: Package, given: &[(Key, &str)]) -> Simulator {
+        Simulator::in_pod("db-0", package, given)
+    }
+
+    /// Like [`Simulator::of`], in the Pod with this name.
+    pub fn in_pod(pod: &str, package: Package, given: &[(Key, &str)]) -> Simulator {
         let name = Layer::new(Origin::Flag).with(Key::Name, "db");
         let flags = given
             .iter()
@@ -126,7 +133,7 @@ impl Simulator {
         };
         let identity = PodIdentity {
             namespace: "shop".into(),
-            pod_name: "db-0".into(),
+            pod_name: pod.into(),
             ..PodIdentity::default()
         };
         let settings = resolve(&layers, None).expect("settings");
@@ -163,6 +170,7 @@ impl Simulator {
             checks: Vec::new(),
             acks_lease_writes: true,
             lease: Vec::new(),
+            rollout: Vec::new(),
             version: 10,
             exit: None,
             responses: Vec::new(),
@@ -382,6 +390,7 @@ impl Simulator {
                 }
                 self.lease.push(request);
             }
+            Output::Rollout(request) => self.rollout.push(request),
             Output::Exit(code) => self.exit = Some(code),
             Output::ControlResponse(number, response) => self.responses.push((number, response)),
             Output::Metric(MetricUpdate::Action(action)) => self.actions.push(action),

@@ -79,6 +79,14 @@ impl Content {
 )]
 pub struct Pod {
     pub shell: Simulator,
+    pub name: String,
+    pub uid: String,
+    /// The endpoints of a group whose members coordinate. They replace `peers`.
+    pub endpoints: Option<Vec<Value>>,
+    /// The change set of the Secret and the greeting.
+    pub change_set: Option<u32>,
+    /// The container's readiness probe, and the kubelet's verdict.
+    pub probe: (Value, bool),
     reloads: bool,
     flags: Vec<(Key, &'static str)>,
     /// The objects in the cluster.
@@ -105,15 +113,20 @@ pub struct Pod {
 }
 
 impl Pod {
-    /// Returns a Pod whose first revision has passed the stability window. `reloads` adds a `reconfigure` hook.
-    pub fn verified(reloads: bool, flags: &[(Key, &'static str)]) -> Pod {
+    /// Returns a Pod whose container has not started. `reloads` adds a `reconfigure` hook.
+    pub fn new(reloads: bool, flags: &[(Key, &'static str)]) -> Pod {
         let method: &[_] = if reloads {
             &[]
         } else {
             &[(Key::Reconfigure, "restart")]
         };
-        let mut pod = Pod {
+        Pod {
             shell: Simulator::new(&[]),
+            name: "db-0".into(),
+            uid: "u-0".into(),
+            endpoints: None,
+            change_set: None,
+            probe: (Value::Null, true),
             reloads,
             flags: [&[(Key::Service, "db")], method, flags].concat(),
             greeting: "Good-0".into(),
@@ -131,7 +144,12 @@ impl Pod {
             cache: None,
             handled: [0; 3],
             is_checking: false,
-        };
+        }
+    }
+
+    /// Returns a Pod whose first revision has passed the stability window.
+    pub fn verified(reloads: bool, flags: &[(Key, &'static str)]) -> Pod {
+        let mut pod = Pod::new(reloads, flags);
         pod.shell.program.lease = held("db-1/db/u-1/x", 4);
         pod.start_container();
         pod.run(40);
@@ -151,7 +169,7 @@ impl Pod {
         self.start_container();
     }
 
-    fn start_container(&mut self) {
+    pub fn start_container(&mut self) {
         let source = |text: &str| Source {
             origin: "a test".into(),
             text: text.into(),
@@ -165,7 +183,11 @@ impl Pod {
         package
             .hooks
             .retain(|hook, _| self.reloads || *hook != Hook::Reconfigure);
-        let before = std::mem::replace(&mut self.shell, Simulator::of(package, &self.flags));
+        let shell = Simulator::in_pod(&self.name, package, &self.flags);
+        let before = std::mem::replace(&mut self.shell, shell);
+        if self.endpoints.is_some() {
+            self.shell.service.drains = DrainMode::Yes;
+        }
         self.shell.program.lease = held("db-1/db/u-1/x", before.program.lease.term + 1);
         (self.loaded, self.handled, self.is_checking) = (None, [0; 3], false);
         self.containers += 1;
@@ -196,13 +218,19 @@ impl Pod {
             json!({"kubesup.dev/config": "c, other", "kubesup.dev/files": "secret/tls"});
         let last = json!({"terminated": {"exitCode": if self.was_killed { 137 } else { 1 }}});
         let pod = json!({
-            "metadata": {"name": "db-0", "namespace": "shop", "uid": "u-0", "annotations": annotations},
-            "spec": {"containers": [{"name": "db", "image": self.image}]},
-            "status": {"podIP": "10.0.0.1", "containerStatuses": [{"name": "db", "lastState": last}]},
+            "metadata": {"name": self.name, "namespace": "shop", "uid": self.uid, "annotations": annotations},
+            "spec": {"containers": [{"name": "db", "image": self.image, "readinessProbe": self.probe.0}]},
+            "status": {"podIP": "10.0.0.1", "containerStatuses": [{"name": "db", "lastState": last, "ready": self.probe.1}]},
         });
         let endpoints: Vec<Value> = (1..=self.peers)
             .map(|peer| json!({"addresses": [format!("10.0.1.{peer}")]}))
             .collect();
+        let endpoints = self.endpoints.clone().unwrap_or(endpoints);
+        let metadata = |name: &str| {
+            let set = self.change_set.filter(|_| name != "other");
+            let set = set.map(|set| json!({"kubesup.dev/change-set": set.to_string()}));
+            json!({"name": name, "annotations": set})
+        };
         let slice =
             json!({"metadata": {"name": "db-x"}, "addressType": "IPv4", "endpoints": endpoints});
         let quote = if self.greeting.starts_with("Invalid") {
@@ -211,10 +239,10 @@ impl Pod {
             "\""
         };
         let config_map = |name: &str, text: String| {
-            let object = json!({"metadata": {"name": name}, "data": {"a.toml": text}});
+            let object = json!({"metadata": metadata(name), "data": {"a.toml": text}});
             WatchKey::ConfigMap { name: name.into() }.update(Change::ConfigMaps(parse(object)))
         };
-        let secret = json!({"metadata": {"name": "tls"}, "stringData": {"tls.crt": self.secret.to_string()}});
+        let secret = json!({"metadata": metadata("tls"), "stringData": {"tls.crt": self.secret.to_string()}});
         self.shell.send(Input::Observed(vec![
             WatchKey::Pod.update(Change::Pods(parse(pod))),
             WatchKey::EndpointSlices {

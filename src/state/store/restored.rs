@@ -63,6 +63,27 @@ impl Store {
         }
     }
 
+    /// Returns whether the kubelet reports that this container is ready.
+    pub fn is_container_ready(&self) -> bool {
+        let PodState::Present(present) = &self.pod else {
+            return false;
+        };
+        let lists = present.source.status.iter();
+        let lists = lists.flat_map(|it| [&it.container_statuses, &it.init_container_statuses]);
+        let mut statuses = lists.flatten().flatten();
+        statuses.any(|status| status.name == present.own.container.name && status.ready)
+    }
+
+    /// Returns whether the EndpointSlices of the peer Service contain this Pod.
+    pub fn is_listed(&self) -> bool {
+        let PodState::Present(present) = &self.pod else {
+            return false;
+        };
+        let id = present.own.member_id();
+        let mut slices = self.slices.values().flat_map(|slices| slices.values());
+        slices.any(|slice| slice.contains(&id))
+    }
+
     /// Restores the cached state, unless this Pod is deleted, is invalid or has no IP address, or a cached Secret was
     /// deleted. Live data replaces the cached state when all watches have synced.
     pub fn restore(&mut self, cached: &CachedState) {

@@ -75,6 +75,8 @@ pub(super) fn context_with(binds: std::collections::BTreeMap<String, BoundGroup>
                 },
                 stop_signal: None,
                 probe_grace: None,
+                readiness_probe: None,
+                variant: None,
                 variables: std::collections::BTreeSet::new(),
                 secret_variables: std::collections::BTreeSet::new(),
             },

@@ -1,0 +1,180 @@
+//! Follows one version of the named ConfigMaps from its selection until the next selection.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use kubesup_common::private::Audience;
+use kubesup_rollout::{self as protocol, Progress, Snapshot};
+use kubesup_state::{Inputs, Part, Sources};
+
+use super::sources;
+use crate::revisions::{Revision, Revisions};
+
+/// The number of failed reloads that fails a revision in a rollout.
+///
+/// Rationale: a single failure can have another cause, such as a program that is busy.
+/// At the limit: the rollout fails, and the member returns to the stable revision.
+const MAX_RELOAD_FAILURES: u32 = 2;
+
+/// The attempt to run the program with one version of the named ConfigMaps.
+#[derive(Debug)]
+pub(super) struct Attempt {
+    snapshot: Snapshot,
+    /// The inputs that `Revisions` last received.
+    inputs: Option<Arc<Inputs>>,
+    changes_secret: bool,
+    is_written: bool,
+    run: Run,
+}
+
+/// The results since the attempt began, or since the service last rolled it back by its own rules.
+#[derive(Debug, Default)]
+struct Run {
+    is_verified: bool,
+    reload_failures: u32,
+    /// An exit or a repeated reload failure. It counts until the program passes the stability window.
+    incident: Option<String>,
+    /// A rejection, bad health or a timeout. It counts only while it lasts.
+    error: Option<String>,
+    /// When the program must be healthy, and whether that time has passed.
+    deadline: Option<(Duration, bool)>,
+}
+
+impl Attempt {
+    pub(super) fn new(snapshot: Snapshot) -> Attempt {
+        Attempt {
+            snapshot,
+            inputs: None,
+            changes_secret: false,
+            is_written: false,
+            run: Run::default(),
+        }
+    }
+
+    pub(super) fn revision(&self) -> protocol::Revision {
+        self.snapshot.revision()
+    }
+
+    pub(super) fn is_written(&self) -> bool {
+        self.is_written
+    }
+
+    /// Returns whether a change set joins a changed Secret to the ConfigMaps.
+    pub(super) fn changes_secret(&self) -> bool {
+        self.changes_secret
+    }
+
+    pub(super) fn has_references(&self, sources: &Sources) -> bool {
+        let inputs = self.inputs.as_ref();
+        inputs.is_some_and(|inputs| inputs.sources.references == sources.references)
+    }
+
+    pub(super) fn failure(&self) -> Option<&str> {
+        self.run.incident.as_deref().or(self.run.error.as_deref())
+    }
+
+    pub(super) fn report(&self) -> (Snapshot, Progress) {
+        let progress = match self.failure() {
+            // Other Pods read the reason, so it must not quote the output of a hook.
+            Some(reason) => Progress::Failed(Audience::Public.view(reason).into_owned()),
+            None if self.run.is_verified => Progress::Verified,
+            None => Progress::Verifying,
+        };
+        (self.snapshot.clone(), progress)
+    }
+
+    pub(super) fn next_deadline(&self) -> Option<Duration> {
+        let (at, has_passed) = self.run.deadline?;
+        (!has_passed).then_some(at)
+    }
+
+    /// Returns the latest revision with this attempt's ConfigMaps. `snapshot` has the ConfigMaps of `latest`.
+    ///
+    /// The other objects of a change set wait for its ConfigMaps.
+    pub(super) fn permit(
+        &mut self,
+        latest: &Revision,
+        snapshot: &Snapshot,
+        revisions: &Revisions,
+    ) -> Revision {
+        let joined = revisions.joined_to_config_maps(latest);
+        let mut permitted = latest.clone();
+        if *snapshot == self.snapshot {
+            self.changes_secret |= joined.iter().any(Part::is_secret);
+        } else {
+            let known = [revisions.selected(), revisions.target(), Some(latest)];
+            let known = known.map(|it| it.map(|it| &it.inputs.sources));
+            let mut sources = latest.inputs.sources.clone();
+            if let [Some(selected), ..] = known {
+                sources = sources.with(selected, &joined);
+            }
+            sources::replace(&mut sources, &self.snapshot, &known);
+            let same = self.inputs.take().filter(|it| it.sources == sources);
+            permitted.inputs = same.unwrap_or_else(|| Arc::new(sources.into()));
+        }
+        self.inputs = Some(Arc::clone(&permitted.inputs));
+        permitted
+    }
+
+    /// Records whether the selected revision has this attempt's ConfigMaps. Returns the result if it has changed.
+    pub(super) fn track_disk(&mut self, selected: Option<&Revision>) -> Option<bool> {
+        let both = selected.zip(self.inputs.as_ref());
+        let is_written =
+            both.is_some_and(|(it, own)| sources::is_same(&it.inputs.sources, &own.sources));
+        if std::mem::replace(&mut self.is_written, is_written) == is_written {
+            return None;
+        }
+        if !is_written {
+            self.run = Run::default();
+        }
+        Some(is_written)
+    }
+
+    /// Records the current error, if any. `timeout` is `None` while the program is not supposed to run.
+    pub(super) fn update(
+        &mut self,
+        error: Option<String>,
+        is_healthy: bool,
+        timeout: Option<Duration>,
+        now: Duration,
+    ) {
+        let run = &mut self.run;
+        let is_timed = !run.is_verified && (self.is_written || error.is_none());
+        run.deadline = timeout.filter(|_| is_timed).map(|timeout| {
+            let at = run.deadline.map_or(now + timeout, |(at, _)| at);
+            (at, at <= now)
+        });
+        let is_overdue =
+            matches!(run.deadline, Some((_, true))) && !(is_healthy && self.is_written);
+        run.error = error.or_else(|| {
+            let timeout = timeout.filter(|_| is_overdue)?;
+            Some(format!(
+                "the program did not become healthy within {timeout:?}"
+            ))
+        });
+    }
+
+    pub(super) fn exited(&mut self, message: &str) {
+        if self.is_written {
+            self.run.incident = Some(message.to_owned());
+        }
+    }
+
+    pub(super) fn reload_failed(&mut self, error: &str) {
+        if self.is_written && !self.run.is_verified {
+            self.run.reload_failures += 1;
+            if self.run.reload_failures >= MAX_RELOAD_FAILURES {
+                self.run.incident = Some(error.to_owned());
+            }
+        }
+    }
+
+    pub(super) fn verified(&mut self) {
+        if self.is_written {
+            self.run = Run {
+                is_verified: true,
+                ..Run::default()
+            };
+        }
+    }
+}

@@ -1,0 +1,137 @@
+//! Describes the rollout for the status, the log and Events.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use kubesup_common::{printable, truncate};
+use kubesup_rollout::{Event, Member, MemberSummary, RowState, Snapshot};
+
+use super::Rollout;
+use crate::LogRecord;
+use crate::announce::{PodEvent, reported};
+use crate::blocker_log::{Blocker, Reporting};
+use crate::status_body::{RolloutBody, RolloutMemberBody};
+
+/// The number of rollout Events that wait for the task that writes them.
+///
+/// Rationale: a rollout causes two Events, and takes at least one stability window.
+const MAX_EVENTS: usize = 8;
+
+/// The rollout as this member last observed it.
+#[derive(Debug, Clone, PartialEq, Default)]
+pub struct RolloutStatus {
+    /// The part of `/v1/status`.
+    pub body: RolloutBody,
+    /// The most recent Events of this member, each with a sequence number that starts at 1.
+    pub events: VecDeque<(u64, PodEvent)>,
+    /// Why the latest revision is not current, if it has failed.
+    rejection: Option<String>,
+}
+
+/// Escapes and truncates text that another Pod wrote.
+fn line(text: &impl ToString) -> String {
+    truncate::line(&printable::line(&text.to_string()))
+}
+
+impl RolloutStatus {
+    /// Queues an Event, and returns its log record.
+    pub(super) fn record(&mut self, event: &Event) -> LogRecord {
+        let sequence = self.events.back().map_or(1, |(last, _)| last + 1);
+        let pod_event = reported(event.is_warning(), event.reason(), event.to_string());
+        self.events.push_back((sequence, pod_event));
+        if self.events.len() > MAX_EVENTS {
+            self.events.pop_front();
+        }
+        if event.is_warning() {
+            LogRecord::warn(line(event))
+        } else {
+            LogRecord::info(line(event))
+        }
+    }
+}
+
+fn member_body(member: MemberSummary) -> RolloutMemberBody {
+    let state = match member.row.map(|row| row.state) {
+        None => "joining",
+        Some(RowState::Verified) => "verified",
+        Some(RowState::Updating) => "updating",
+        Some(RowState::Restarting) => "restarting",
+    };
+    RolloutMemberBody {
+        pod: line(&member.name),
+        revision: member.row.map(|row| row.revision.to_string()),
+        state: state.to_owned(),
+        available: member.available,
+    }
+}
+
+impl Rollout {
+    pub(crate) fn status(&self) -> &Arc<RolloutStatus> {
+        &self.status
+    }
+
+    /// Returns why the latest revision is not current, if it has failed on any member.
+    pub(crate) fn rejection(&self) -> Option<&String> {
+        self.status.rejection.as_ref()
+    }
+
+    pub(super) fn refresh_status(&mut self) {
+        let Some((config, member)) = &self.member else {
+            return;
+        };
+        let (summary, entry) = (member.summary(), member.entry());
+        let latest = self.latest.as_ref().map(|(_, it)| it.revision());
+        let selected = member.selected().map(Snapshot::revision);
+        let recorded = entry.and_then(|entry| Some((entry.target, entry.failure.as_ref()?)));
+        self.failure.take_if(|(failed, _)| {
+            Some(*failed) != latest || recorded.is_some_and(|(target, _)| target == *failed)
+        });
+        let recorded = recorded.map(|(target, it)| (target, &it.pod, &it.reason));
+        let own = self.failure.as_ref();
+        let failure = own.map(|(failed, reason)| (*failed, &config.name, reason));
+        let failure = failure.or(recorded).map(|(revision, pod, reason)| {
+            let text = format!("the rollout of revision {revision} failed on Pod {pod}: {reason}");
+            (revision, line(&text))
+        });
+        let status = Arc::make_mut(&mut self.status);
+        let rejection = failure.clone().filter(|it| Some(it.0) == latest);
+        status.rejection = rejection.filter(|_| selected != latest).map(|it| it.1);
+        let is_newest = summary.entry.as_ref().map(|it| it.variant) == entry.map(|it| it.variant);
+        let waiting = summary.waiting.filter(|_| is_newest);
+        status.body = RolloutBody {
+            phase: entry.map(|entry| entry.phase().to_string()),
+            revision: selected.map(|it| it.to_string()),
+            latest: latest.map(|it| it.to_string()),
+            target: entry.map(|entry| entry.target.to_string()),
+            stable: entry.map(|entry| entry.stable.to_string()),
+            failure: failure.map(|(_, text)| text),
+            waiting: waiting.as_ref().map(line),
+            errors: summary.problems.iter().map(line).collect(),
+            omitted_members: (summary.members.len()).saturating_sub(kubesup_rollout::MAX_MEMBERS),
+            members: (summary.members.into_iter())
+                .take(kubesup_rollout::MAX_MEMBERS)
+                .map(member_body)
+                .collect(),
+        };
+    }
+
+    /// Returns the conditions that stop the rollout, or that keep the program from starting.
+    pub(crate) fn blockers(&self, start: &'static str) -> Vec<Blocker> {
+        let blocker = |impact, text: String| Blocker {
+            name: text.clone(),
+            impact,
+            text,
+            reporting: Reporting::Here,
+        };
+        let errors = self.status.body.errors.iter().cloned();
+        let mut blockers: Vec<_> = errors.map(|it| blocker("rollout error", it)).collect();
+        if self.member.is_some() && self.attempt.is_none() {
+            let text = match self.member().and_then(Member::entry) {
+                Some(entry) => format!("stable revision {} is not available", entry.stable),
+                None => "the rollout state has not been read yet".to_owned(),
+            };
+            blockers.push(blocker(start, text));
+        }
+        blockers
+    }
+}
