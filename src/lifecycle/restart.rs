@@ -71,6 +71,10 @@ impl Restarts {
         let cooldown = settings.service_restart_cooldown_period;
         let min = settings.service_min_backoff_period;
         let max = settings.service_max_backoff_period;
+        if verification.can_roll_back {
+            // A rollback ends these failures, so a growing backoff would only extend the outage.
+            self.previous = None;
+        }
         let budget = settings
             .restart_budget
             .filter(|_| !verification.can_roll_back);

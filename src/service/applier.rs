@@ -157,6 +157,12 @@ impl Applier {
         self.failed.as_ref().map_or(&[], |failed| &failed.errors)
     }
 
+    /// Returns whether the selected revision failed in a way that a retry cannot fix.
+    pub(crate) fn cannot_render(&self) -> bool {
+        let failed = self.failed.as_ref();
+        failed.is_some_and(|failed| failed.retry_at.is_none() && !failed.errors.is_empty())
+    }
+
     /// Returns how often this job has failed before.
     pub(crate) fn failures(&self, job: &Job) -> u32 {
         match &job.candidate {

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use kubesup_common::backoff::exponential;
 use kubesup_common::settings::Label;
-use kubesup_render::package::BasePackage;
+use kubesup_render::package::{BasePackage, Package};
 use kubesup_state::{Inputs, Part, Parts, RevisionId};
 
 use crate::verification::ProgramState;
@@ -56,6 +56,15 @@ impl Revision {
     /// Returns whether both revisions render the same files.
     pub(crate) fn has_same_content(&self, other: &Revision) -> bool {
         self.id() == other.id() && self.base == other.base
+    }
+
+    /// Returns the package without `user.toml`.
+    fn package(&self) -> Option<Package> {
+        let package = self.base.as_deref().ok()?;
+        Some(Package {
+            user_toml: None,
+            ..package.clone()
+        })
     }
 
     fn changes(&self, newer: &Revision) -> Parts {
@@ -211,6 +220,11 @@ impl Revisions {
         self.failures.iter().any(|failure| failure.retry.is_none())
     }
 
+    /// Returns whether this line of [`Revisions::errors`] reports a rollback.
+    pub(crate) fn is_failure(&self, line: &str) -> bool {
+        self.failures.iter().any(|failure| failure.message == line)
+    }
+
     /// Returns whether a failed change is being tried again.
     pub(crate) fn is_retrying(&self) -> bool {
         self.failures.iter().any(|failure| failure.retry.is_some())
@@ -226,13 +240,15 @@ impl Revisions {
     /// Records the latest revision.
     pub(crate) fn observe(&mut self, latest: Revision) {
         let before = self.latest.replace(latest.clone());
-        let edited = before.map(|before| before.changes(&latest));
-        let Some(edited) = edited.filter(|edited| !edited.is_empty()) else {
+        let Some(before) = before else { return };
+        let edited = before.changes(&latest);
+        if edited.is_empty() {
             return;
-        };
+        }
+        let is_new_package = edited.contains(&Part::Local) && before.package() != latest.package();
         // An edit to another object does not retry a failed change. A new package does.
         self.failures
-            .retain(|failure| failure.parts.is_disjoint(&edited) && !edited.contains(&Part::Local));
+            .retain(|failure| failure.parts.is_disjoint(&edited) && !is_new_package);
         let changes = self.changes();
         self.rejections.retain_mut(|rejection| {
             let parts = &rejection.candidate.parts;
@@ -483,22 +499,30 @@ impl Revisions {
     /// must not restore a revoked credential.
     fn with_secrets(target: &Revision, before: &Revision, after: &Revision) -> Revision {
         let mut parts = before.changes(after);
-        let references = &after.inputs.sources.references;
-        let mut known = target.inputs.sources.objects.keys();
-        if known.any(|part| part.is_secret() && !references.covers(part)) {
-            // The target names a Secret that kubesup no longer watches.
-            return after.clone();
+        if !parts
+            .iter()
+            .any(|part| part.is_secret() || *part == Part::References)
+        {
+            return target.clone();
         }
         let change_set = |part: &Part| Self::change_set(before, after, part);
         let secrets = parts.iter().filter(|part| part.is_secret());
         let sets: Vec<&str> = secrets.filter_map(change_set).collect();
-        parts.retain(|part| {
-            part.is_secret() || change_set(part).is_some_and(|it| sets.contains(&it))
-        });
-        if parts.is_empty() {
-            return target.clone();
+        parts.retain(|part| change_set(part).is_some_and(|it| sets.contains(&it)));
+        let newer = &after.inputs.sources;
+        let sources = target
+            .inputs
+            .sources
+            .with_secrets_of(newer)
+            .with(newer, &parts);
+        Revision {
+            inputs: if sources == *newer {
+                Arc::clone(&after.inputs)
+            } else {
+                Arc::new(sources.into())
+            },
+            base: target.base.clone(),
         }
-        target.with(after, &parts)
     }
 
     fn select(&mut self, revision: Revision) {
@@ -662,9 +686,8 @@ impl Revisions {
             self.failures.extend((!parts.is_empty()).then(|| Failure {
                 parts,
                 message: format!(
-                    "revision {} failed in a previous container; running with revision {}",
-                    latest.id(),
-                    selected.id()
+                    "revision {} failed in a previous container and stays rolled back",
+                    latest.id()
                 ),
                 at: Duration::ZERO,
                 attempts: attempts.count,

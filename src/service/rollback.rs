@@ -90,7 +90,7 @@ impl Service {
         self.gate == StartGate::Open && !is_selecting && !self.is_frozen()
     }
 
-    /// Returns the state of the program for retries. A revision that cannot be written does not work either.
+    /// Returns the state of the program for retries. A revision that cannot be rendered does not work either.
     fn program_state(&self) -> ProgramState {
         let written = self.applier.written().zip(self.revisions.selected());
         match written {
@@ -101,8 +101,8 @@ impl Service {
                 self.verifier.state()
             }
             _ if self.is_rolling_back() => ProgramState::Undecided,
-            _ if self.applier.errors().is_empty() => ProgramState::Undecided,
-            _ => ProgramState::Failing,
+            _ if self.applier.cannot_render() => ProgramState::Failing,
+            _ => ProgramState::Undecided,
         }
     }
 
@@ -173,7 +173,12 @@ impl Service {
         if let Some(good) = self
             .revisions
             .last_known_good()
-            .filter(|good| known != Some(good.id()))
+            // After a Secret update, the program has not run with the rollback target yet.
+            .filter(|good| {
+                self.verifier.is_verified()
+                    && !self.revisions.can_roll_back()
+                    && known != Some(good.id())
+            })
         {
             self.info(good)
                 .advance_to(&mut self.stages.last_known_good, wall);
@@ -222,7 +227,12 @@ impl Service {
         let rejections = self.rejections();
         for error in &rejections {
             if !self.logged_rejections.contains(error) {
-                self.log(LogRecord::warn(format!("configuration rejected: {error}")));
+                let prefix = if self.revisions.is_failure(error) {
+                    ""
+                } else {
+                    "configuration rejected: "
+                };
+                self.log(LogRecord::warn(format!("{prefix}{error}")));
             }
         }
         // A failed revision that is retried is not known to work yet.

@@ -387,8 +387,12 @@ proptest! {
             TerminationReason::PostRunHookUpdated,
         ] {
             let done = changes.iter().filter(|change| {
+                // The entry of a completed restart becomes failed if the new process exits within a second.
+                let runs = change.hooks.iter().filter(|run| run.hook == "run" && run.pid.is_some());
+                // The first run in the entry for an exit is the previous process.
+                let has_started = runs.count() > usize::from(change.cause.starts_with("run hook"));
                 change.action == Decision::Restart
-                    && change.result.state == State::Applied
+                    && (change.result.state == State::Applied || (change.result.state == State::Failed && has_started))
                     && change.reason == Some(reason)
             });
             let restarted = MetricUpdate::Restarted(reason.as_str());

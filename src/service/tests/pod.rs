@@ -94,6 +94,8 @@ pub struct Pod {
     pub other: u32,
     pub secret: u32,
     pub peers: u8,
+    /// The name of the Secret that the annotation refers to.
+    pub secret_name: &'static str,
     pub image: &'static str,
     edits: u32,
     /// Whether the kubelet killed the previous container with SIGKILL.
@@ -133,6 +135,7 @@ impl Pod {
             other: 0,
             secret: 0,
             peers: 0,
+            secret_name: "tls",
             image: "db:1",
             edits: 0,
             was_killed: false,
@@ -214,8 +217,7 @@ impl Pod {
         if self.is_api_down {
             return;
         }
-        let annotations =
-            json!({"kubesup.dev/config": "c, other", "kubesup.dev/files": "secret/tls"});
+        let annotations = json!({"kubesup.dev/config": "c, other", "kubesup.dev/files": format!("secret/{}", self.secret_name)});
         let last = json!({"terminated": {"exitCode": if self.was_killed { 137 } else { 1 }}});
         let pod = json!({
             "metadata": {"name": self.name, "namespace": "shop", "uid": self.uid, "annotations": annotations},
@@ -242,7 +244,7 @@ impl Pod {
             let object = json!({"metadata": metadata(name), "data": {"a.toml": text}});
             WatchKey::ConfigMap { name: name.into() }.update(Change::ConfigMaps(parse(object)))
         };
-        let secret = json!({"metadata": metadata("tls"), "stringData": {"tls.crt": self.secret.to_string()}});
+        let secret = json!({"metadata": metadata(self.secret_name), "stringData": {"tls.crt": self.secret.to_string()}});
         self.shell.send(Input::Observed(vec![
             WatchKey::Pod.update(Change::Pods(parse(pod))),
             WatchKey::EndpointSlices {
@@ -251,7 +253,10 @@ impl Pod {
             .update(Change::EndpointSlices(parse(slice))),
             config_map("c", format!("greeting = \"{}{quote}", self.greeting)),
             config_map("other", format!("other = {}", self.other)),
-            WatchKey::Secret { name: "tls".into() }.update(Change::Secrets(parse(secret))),
+            WatchKey::Secret {
+                name: self.secret_name.into(),
+            }
+            .update(Change::Secrets(parse(secret))),
         ]));
     }
 

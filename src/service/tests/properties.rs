@@ -11,6 +11,8 @@ use super::*;
 enum Step {
     Edit(Edit),
     RenewSecret,
+    /// The annotation switches to another Secret.
+    ReplaceSecret,
     Peers(u8),
     /// The other member releases the Lease, or takes it from this member.
     ChangeLeader,
@@ -32,6 +34,7 @@ const STEPS: &[Step] = &[
     Step::Edit(Edit::Unloadable),
     Step::RenewSecret,
     Step::RenewSecret,
+    Step::ReplaceSecret,
     Step::Peers(0),
     Step::Peers(1),
     Step::Peers(2),
@@ -70,6 +73,17 @@ impl Observer {
         match step {
             Step::Edit(edit) => pod.edit(edit),
             Step::RenewSecret => pod.renew_secret(),
+            // The annotations and the named ConfigMaps are one source, so a bad edit would block the switch.
+            Step::ReplaceSecret if pod.is_api_down || pod.running() != pod.greeting => {}
+            Step::ReplaceSecret => {
+                pod.secret_name = if pod.secret_name == "tls" {
+                    "tls2"
+                } else {
+                    "tls"
+                };
+                pod.renew_secret();
+                self.step(Step::Seconds(1));
+            }
             Step::Peers(peers) => {
                 pod.peers = peers;
                 pod.sync();

@@ -342,3 +342,71 @@ fn failing_check_makes_program_unready_within_ten_seconds() {
     pod.run(11);
     assert_eq!(health(&pod), "CRITICAL");
 }
+
+#[test]
+fn rollback_keeps_new_secret_reference() {
+    for seconds in [0, 2] {
+        let mut pod = Pod::verified(true, &[]);
+        pod.secret_name = "tls2";
+        pod.renew_secret();
+        pod.run(seconds);
+        pod.edit(Edit::Unhealthy);
+        pod.run(15);
+        let loaded = pod.loaded.expect("a running program");
+        assert_eq!((&*loaded.greeting, loaded.secret), ("Good-0", 1));
+    }
+}
+
+#[test]
+fn user_toml_edit_does_not_retry_failed_revision() {
+    let mut pod = rolled_back(&[]);
+    pod.shell
+        .send(Input::UserToml(Ok(Some(kubesup_render::package::Source {
+            origin: "user.toml".into(),
+            text: "unused = 1".into(),
+        }))));
+    pod.run(10);
+    assert_eq!(starts(&pod, "Crashing-1"), 2);
+}
+
+#[test]
+fn secret_update_is_not_last_known_good_before_window_ends() {
+    let mut pod = Pod::verified(true, &[]);
+    let is_good = |pod: &Pod| {
+        let revisions = pod.shell.service.snapshot().revisions;
+        revisions.last_known_good.map(|it| it.id) == revisions.current.map(|it| it.id)
+    };
+    pod.renew_secret();
+    pod.run(20);
+    assert!(!is_good(&pod));
+    pod.run(15);
+    assert!(is_good(&pod));
+}
+
+#[test]
+fn successive_crashing_edits_roll_back_equally_fast() {
+    let mut pod = Pod::verified(true, &[]);
+    for _ in 0..6 {
+        pod.edit(Edit::Crashing);
+        pod.run(4);
+        assert_eq!(pod.running(), "Good-0");
+    }
+}
+
+#[test]
+fn rollback_that_full_disk_blocks_stays_visible() {
+    let mut pod = Pod::verified(true, &[]);
+    pod.edit(Edit::Unhealthy);
+    pod.run(1);
+    pod.shell.fails_writes = true;
+    pod.run(7);
+    for _ in 0..30 {
+        pod.run(1);
+        let errors = rejections(&pod);
+        assert!(
+            errors.contains(" failed: ") && errors.contains("the disk is full"),
+            "{errors}"
+        );
+    }
+    assert_eq!(pod.shell.logged("retrying the failed"), [""; 0]);
+}
