@@ -473,8 +473,8 @@ fn both_injection_components_set_kubesup_command() {
                     "template": {
                         "metadata": {"labels": {"a": "b"}},
                         "spec": {"containers": [
-                            {"name": "other", "image": "other"},
                             {"name": "main", "image": "nginx", "args": ["nginx", "-g", "daemon off;"]},
+                            {"name": "other", "image": "other"},
                         ]},
                     },
                 },
@@ -507,6 +507,56 @@ fn both_injection_components_set_kubesup_command() {
     let arguments = ["apply", "--dry-run=server", "-f", "-"];
     let all = json!({"apiVersion": "v1", "kind": "List", "items": injected});
     in_namespace(&namespace, &arguments, &all.to_string()).expect("accepted");
+}
+
+#[test]
+#[ignore = "needs kubectl and helm: run make test"]
+fn injection_keeps_command_of_any_container() {
+    let expected = json!(["/kubesup/kubesup", "run", "--", "/entrypoint.sh", "nginx"]);
+    let assert_injected = |container: &Value| {
+        assert_eq!(container["name"], "nginx", "{container}");
+        assert_eq!(container["command"], expected, "{container}");
+        assert_eq!(container["volumeMounts"][0]["name"], "kubesup");
+        assert_eq!(container["securityContext"]["readOnlyRootFilesystem"], true);
+    };
+    let nginx = json!({"name": "nginx", "image": "nginx", "command": ["/entrypoint.sh", "nginx"]});
+    let charted = render_chart(&[&format!("--set-json=workload.container={nginx}")]);
+    let charted = charted.expect("the chart renders");
+    let pod = &find_object(&charted, "StatefulSet", "shop-web")["spec"]["template"]["spec"];
+    assert_injected(&pod["containers"][0]);
+    assert_eq!(pod["containers"][1], Value::Null);
+
+    let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("a directory");
+    let write = |path: &str, value: Value| {
+        std::fs::write(dir.path().join(path), value.to_string()).expect("a file");
+    };
+    let deployment = |containers: Value| {
+        json!({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "web"},
+            "spec": {"template": {"spec": {"containers": containers}}}})
+    };
+    let other = json!({"name": "main", "image": "other"});
+    write("web.yaml", deployment(json!([other, nginx])));
+    std::fs::create_dir(dir.path().join("select")).expect("a directory");
+    let patch = deployment(json!([{"name": "nginx"}])).to_string();
+    write(
+        "select/kustomization.yaml",
+        json!({"apiVersion": "kustomize.config.k8s.io/v1alpha1", "kind": "Component", "patches": [{"patch": patch}]}),
+    );
+    let manifests = pathdiff(dir.path(), &format!("{}/manifests", repository().display()));
+    let components = [
+        "select".to_owned(),
+        format!("{manifests}/inject"),
+        format!("{manifests}/restricted"),
+    ];
+    write(
+        "kustomization.yaml",
+        json!({"resources": ["web.yaml"], "components": components}),
+    );
+    let objects = rendered(dir.path().to_str().expect("a path"));
+    assert_eq!(objects.len(), 1, "{objects:#?}");
+    let containers = &objects[0]["spec"]["template"]["spec"]["containers"];
+    assert_injected(&containers[0]);
+    assert_eq!(containers[1], other);
 }
 
 /// Returns a relative path from `from` to `to`, because kustomize requires relative paths for components.

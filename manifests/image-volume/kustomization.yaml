@@ -7,7 +7,13 @@
 #   components: [<this directory>]
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
+components: [../inject/command]
 patches:
+  # A strategic merge patch selects a container by name, so rename the first container temporarily.
+  - target: {kind: StatefulSet|Deployment|DaemonSet}
+    patch: |-
+      - {op: copy, from: /spec/template/spec/containers/0/name, path: /kubesup-container}
+      - {op: replace, path: /spec/template/spec/containers/0/name, value: kubesup-target}
   - target: {kind: StatefulSet}
     patch: |-
       apiVersion: apps/v1
@@ -18,8 +24,7 @@ patches:
           spec:
             enableServiceLinks: false
             containers:
-              - name: main
-                command: [/kubesup-image/bin/kubesup, run, "--"]
+              - name: kubesup-target
                 volumeMounts:
                   - {name: kubesup, mountPath: /kubesup}
                   - {name: kubesup-image, mountPath: /kubesup-image, readOnly: true}
@@ -36,8 +41,7 @@ patches:
           spec:
             enableServiceLinks: false
             containers:
-              - name: main
-                command: [/kubesup-image/bin/kubesup, run, "--"]
+              - name: kubesup-target
                 volumeMounts:
                   - {name: kubesup, mountPath: /kubesup}
                   - {name: kubesup-image, mountPath: /kubesup-image, readOnly: true}
@@ -54,11 +58,20 @@ patches:
           spec:
             enableServiceLinks: false
             containers:
-              - name: main
-                command: [/kubesup-image/bin/kubesup, run, "--"]
+              - name: kubesup-target
                 volumeMounts:
                   - {name: kubesup, mountPath: /kubesup}
                   - {name: kubesup-image, mountPath: /kubesup-image, readOnly: true}
             volumes:
               - {name: kubesup, emptyDir: {}}
               - {name: kubesup-image, image: {reference: 'kubesup:0.1.0', pullPolicy: IfNotPresent}}
+  - target: {kind: StatefulSet|Deployment|DaemonSet}
+    patch: |-
+      - {op: move, from: /kubesup-container, path: /spec/template/spec/containers/0/name}
+      - {op: remove, path: /spec/template/spec/containers/0/command/-1}
+      - {op: add, path: /spec/template/spec/containers/0/command/0, value: "--"}
+      - {op: add, path: /spec/template/spec/containers/0/command/0, value: run}
+      - {op: add, path: /spec/template/spec/containers/0/command/0, value: /kubesup-image/bin/kubesup}
+  - target: {kind: ConfigMap, name: kubesup-placeholder}
+    patch: |-
+      {$patch: delete, apiVersion: v1, kind: ConfigMap, metadata: {name: kubesup-placeholder}}

@@ -1,6 +1,7 @@
 # Runs an unmodified image under kubesup. An init container copies the kubesup binary into an emptyDir. This component
-# replaces the `command` of the container named `main`, so put the program's full command line in `args`, for example
-# args: [nginx, -g, "daemon off;"].
+# puts kubesup before the `command` of each workload's first container. If the container has no `command`, `args` must
+# contain the program's full command line, for example args: [nginx, -g, "daemon off;"]. To select another container by
+# name, see docs/how-to/supervise-an-image.md.
 #
 # The container mounts the binary read-only, so that the program cannot replace it.
 #
@@ -9,7 +10,13 @@
 #   images: [{name: kubesup, newName: <your kubesup image>, newTag: <version>}]
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
+components: [command]
 patches:
+  # A strategic merge patch selects a container by name, so rename the first container temporarily.
+  - target: {kind: StatefulSet|Deployment|DaemonSet}
+    patch: |-
+      - {op: copy, from: /spec/template/spec/containers/0/name, path: /kubesup-container}
+      - {op: replace, path: /spec/template/spec/containers/0/name, value: kubesup-target}
   - target: {kind: StatefulSet}
     patch: |-
       apiVersion: apps/v1
@@ -30,8 +37,7 @@ patches:
                 volumeMounts:
                   - {name: kubesup-binary, mountPath: /kubesup}
             containers:
-              - name: main
-                command: [/kubesup/kubesup, run, "--"]
+              - name: kubesup-target
                 volumeMounts:
                   - {name: kubesup, mountPath: /kubesup}
                   - {name: kubesup-binary, mountPath: /kubesup/kubesup, subPath: kubesup, readOnly: true}
@@ -58,8 +64,7 @@ patches:
                 volumeMounts:
                   - {name: kubesup-binary, mountPath: /kubesup}
             containers:
-              - name: main
-                command: [/kubesup/kubesup, run, "--"]
+              - name: kubesup-target
                 volumeMounts:
                   - {name: kubesup, mountPath: /kubesup}
                   - {name: kubesup-binary, mountPath: /kubesup/kubesup, subPath: kubesup, readOnly: true}
@@ -86,11 +91,20 @@ patches:
                 volumeMounts:
                   - {name: kubesup-binary, mountPath: /kubesup}
             containers:
-              - name: main
-                command: [/kubesup/kubesup, run, "--"]
+              - name: kubesup-target
                 volumeMounts:
                   - {name: kubesup, mountPath: /kubesup}
                   - {name: kubesup-binary, mountPath: /kubesup/kubesup, subPath: kubesup, readOnly: true}
             volumes:
               - {name: kubesup, emptyDir: {}}
               - {name: kubesup-binary, emptyDir: {}}
+  - target: {kind: StatefulSet|Deployment|DaemonSet}
+    patch: |-
+      - {op: move, from: /kubesup-container, path: /spec/template/spec/containers/0/name}
+      - {op: remove, path: /spec/template/spec/containers/0/command/-1}
+      - {op: add, path: /spec/template/spec/containers/0/command/0, value: "--"}
+      - {op: add, path: /spec/template/spec/containers/0/command/0, value: run}
+      - {op: add, path: /spec/template/spec/containers/0/command/0, value: /kubesup/kubesup}
+  - target: {kind: ConfigMap, name: kubesup-placeholder}
+    patch: |-
+      {$patch: delete, apiVersion: v1, kind: ConfigMap, metadata: {name: kubesup-placeholder}}

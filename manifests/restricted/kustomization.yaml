@@ -1,10 +1,15 @@
-# Applies the "restricted" Pod Security Standard and a read-only root filesystem to the container named `main`. The init
+# Applies the "restricted" Pod Security Standard and a read-only root filesystem to the first container. The init
 # container of the inject component already complies. kubesup works with these restrictions.
 #
 #   components: [<inject or image-volume>, <this directory>]
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 patches:
+  # A strategic merge patch selects a container by name, so rename the first container temporarily.
+  - target: {kind: StatefulSet|Deployment|DaemonSet}
+    patch: |-
+      - {op: copy, from: /spec/template/spec/containers/0/name, path: /kubesup-container}
+      - {op: replace, path: /spec/template/spec/containers/0/name, value: kubesup-target}
   - target: {kind: StatefulSet}
     patch: |-
       apiVersion: apps/v1
@@ -21,7 +26,7 @@ patches:
               fsGroup: 65534
               seccompProfile: {type: RuntimeDefault}
             containers:
-              - name: main
+              - name: kubesup-target
                 securityContext:
                   allowPrivilegeEscalation: false
                   readOnlyRootFilesystem: true
@@ -42,7 +47,7 @@ patches:
               fsGroup: 65534
               seccompProfile: {type: RuntimeDefault}
             containers:
-              - name: main
+              - name: kubesup-target
                 securityContext:
                   allowPrivilegeEscalation: false
                   readOnlyRootFilesystem: true
@@ -63,8 +68,11 @@ patches:
               fsGroup: 65534
               seccompProfile: {type: RuntimeDefault}
             containers:
-              - name: main
+              - name: kubesup-target
                 securityContext:
                   allowPrivilegeEscalation: false
                   readOnlyRootFilesystem: true
                   capabilities: {drop: [ALL]}
+  - target: {kind: StatefulSet|Deployment|DaemonSet}
+    patch: |-
+      - {op: move, from: /kubesup-container, path: /spec/template/spec/containers/0/name}

@@ -14,20 +14,22 @@
 {{- join "," $enabled -}}
 {{- end -}}
 
-{{/* Applies a component's patch to a Pod spec, as kustomize does. Merges containers by name, and puts the patch's list
-     entries first. Takes a dict with `pod` and `patch`, and modifies `pod` in place. */}}
+{{/* Applies a component's patch to a Pod spec, as kustomize does. Merges containers by name, where `kubesup-target`
+     is the first container, and puts the patch's list entries first.
+     Takes a dict with `pod` and `patch`, and modifies `pod` in place. */}}
 {{- define "kubesup.patchPod" -}}
 {{- $pod := .pod -}}
 {{- range $key, $value := .patch -}}
 {{- if has $key (list "containers" "initContainers") -}}
 {{- $existing := dict -}}
 {{- range default list (get $pod $key) }}{{ $_ := set $existing .name . }}{{ end -}}
+{{- if eq $key "containers" }}{{ $_ := set $existing "kubesup-target" (first $pod.containers) }}{{ end -}}
 {{- range $value -}}
 {{- if hasKey $existing .name -}}
 {{- $container := get $existing .name -}}
 {{- $_ := set $container "volumeMounts" (concat (default list .volumeMounts) (default list $container.volumeMounts)) -}}
 {{- if not $container.volumeMounts }}{{ $_ := unset $container "volumeMounts" }}{{ end -}}
-{{- $_ := mergeOverwrite $container (omit . "volumeMounts") -}}
+{{- $_ := mergeOverwrite $container (omit . "name" "volumeMounts") -}}
 {{- else -}}
 {{- $_ := set $pod $key (prepend (default list (get $pod $key)) .) -}}
 {{- end -}}

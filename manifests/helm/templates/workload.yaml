@@ -11,6 +11,7 @@
 {{- end }}
 {{- $container := mergeOverwrite (dict "name" "main" "image" (required "workload.image is required: set it to the image of your program" $w.image)) (deepCopy $w.container) }}
 {{- with $w.args }}{{ $_ := set $container "args" . }}{{ end }}
+{{- if .Values.components.inject }}{{ $_ := set $container "command" (concat (list "/kubesup/kubesup" "run" "--") (default list $container.command)) }}{{ end }}
 {{- $pod := mergeOverwrite (dict "serviceAccountName" (printf "%s-kubesup" $release) "enableServiceLinks" false) (deepCopy $w.pod) }}
 {{- $_ := set $pod "containers" (prepend (default list $pod.containers) $container) }}
 {{- /* Apply the kustomize patches of the components that modify the workload. */}}
