@@ -345,6 +345,46 @@ fn pod_may_acquire_renew_release_and_bid() {
 
 #[test]
 #[ignore = "needs an API server and kubectl: run make test"]
+fn pod_may_create_only_group_lease_for_itself() {
+    let election = Election::new();
+    let shop = &election.shop;
+    shop.namespace.delete::<Lease>(LEASE);
+    let create = |metadata: Value, spec: Value| {
+        let lease: Lease =
+            serde_json::from_value(json!({"metadata": metadata, "spec": spec})).expect("a Lease");
+        let api: Api<Lease> = Api::namespaced(shop.web.clone(), &shop.namespace.name);
+        let dry_run = PostParams {
+            dry_run: true,
+            ..PostParams::default()
+        };
+        let name = lease.metadata.name.as_deref().expect("a name");
+        let created = block_on(api.replace(name, &dry_run, &lease));
+        created.map(drop).map_err(|error| error.to_string())
+    };
+    let held = |holder: &str| json!({"holderIdentity": holder, "leaseTransitions": 1});
+    let own = held(&election.identity());
+    assert_eq!(create(json!({"name": LEASE}), own.clone()), Ok(()));
+    let bids = json!({"kubesup.dev/bids": format!("1 7@{}", election.identity())});
+    assert_eq!(
+        create(json!({"name": LEASE, "annotations": bids}), json!({})),
+        Ok(())
+    );
+    for (metadata, spec, reason) in [
+        (json!({"name": "other"}), own.clone(), "is forbidden"),
+        (json!({"name": LEASE}), held(OTHER), "only its own Pod"),
+        (
+            json!({"name": LEASE, "finalizers": ["a.b/c"]}),
+            own,
+            "finalizers or owners",
+        ),
+    ] {
+        let rejection = create(metadata, spec).expect_err(reason);
+        assert!(rejection.contains(reason), "{rejection}");
+    }
+}
+
+#[test]
+#[ignore = "needs an API server and kubectl: run make test"]
 fn pod_cannot_change_foreign_entries_or_request_transfer() {
     let election = Election::new();
     let identity = election.identity();

@@ -47,13 +47,13 @@ fn missing_lease_rule_is_reported_until_granted() {
 
     grant(&namespace, &["list", "watch"]);
     let update_rule = "grant {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [kubesup.demo.default], verbs: \
-     [update]} (kubesup rbac prints the complete Role)";
+     [create, update]} (kubesup rbac prints the complete Role)";
     kubesup.wait_readyz(update_rule);
     wait_until("the watch recovers", watch_error, |text| {
         !text.contains(watch_rule)
     });
 
-    grant(&namespace, &["list", "watch", "update"]);
+    grant(&namespace, &["list", "watch", "create", "update"]);
     wait_for_log_text(&kubesup, "acquired leadership in term");
     kubesup.wait_readyz("[+]leader ok");
     kubesup.wait_readyz("[+]watches ok");

@@ -141,7 +141,7 @@ fn each_component_grants_only_its_rules() {
     for (component, granted_rules) in [
         (
             "leader",
-            &["\"coordination.k8s.io\" leases list,watch,update"][..],
+            &["\"coordination.k8s.io\" leases list,watch,create,update"][..],
         ),
         ("role-label", &["\"\" pods patch"]),
         ("readiness-gate", &["\"\" pods/status patch"]),
@@ -179,20 +179,14 @@ fn redis_example_grants_base_leader_and_label_rules() {
 }
 
 #[test]
-fn leader_component_grants_lease_writes_except_create() {
+fn leader_component_grants_lease_writes_by_name() {
     let mut verbs = BTreeSet::new();
     for rule in documented("/// rbac, leader:") {
         let words: Vec<&str> = rule.split(' ').collect();
         assert_eq!(words[..2], ["\"coordination.k8s.io\"", "leases"], "{rule}");
         verbs.extend(words[2].split(',').map(str::to_owned));
     }
-    assert!(verbs.remove("create"), "{verbs:?}");
-    assert!(verbs.contains("update"), "{verbs:?}");
-    let allowed = ["list", "watch", "update"];
-    assert!(
-        verbs.iter().all(|verb| allowed.contains(&verb.as_str())),
-        "{verbs:?}"
-    );
+    assert_eq!(Vec::from_iter(verbs), ["create", "list", "update", "watch"]);
     let objects = documents("manifests/leader");
     let find = |kind: &str| {
         objects

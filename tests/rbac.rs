@@ -7,6 +7,7 @@ use crate::support::api_server::ApiServer;
 use crate::support::kubesup::command;
 use crate::support::namespace::Namespace;
 use crate::support::package::{TestDir, demo_package};
+use crate::support::{pair, wait_until};
 
 const CONFIG: &str = "demo-config";
 
@@ -115,6 +116,42 @@ fn check_reports_each_rule_removed_from_role() {
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
+fn printed_role_starts_leader_group_without_lease() {
+    let dir = TestDir::new();
+    let pod = json!({
+        "apiVersion": "v1", "kind": "Pod",
+        "metadata": {"name": "demo-0", "annotations": pair::fast_election_annotations()},
+        "spec": {"serviceAccountName": "demo", "subdomain": "demo", "containers": [{"name": "demo"}]},
+    });
+    dir.write("pod.json", &pod.to_string());
+    let outcome = command(&["rbac", "-f", &dir.path().display().to_string()], &[]);
+    let role = serde_yaml::Deserializer::from_str(&outcome.stdout).next();
+    let role = Value::deserialize(role.expect("a Role")).expect("YAML");
+    let namespace = Namespace::new(ApiServer::shared());
+    namespace.role(role["rules"].clone());
+    namespace.endpoints(&[]);
+    let package = pair::package();
+    let members = [0, 1].map(|number| {
+        namespace.member(number, pair::fast_election_annotations());
+        pair::member(&namespace, &package, number)
+    });
+    for member in &members {
+        member.wait_ready();
+        assert!(
+            !member.log().contains("Lease write failed"),
+            "{}",
+            member.log()
+        );
+    }
+    wait_until(
+        "exactly one member is the leader",
+        || members.each_ref().map(|member| member.read("config/role")),
+        |roles| roles.iter().filter(|role| *role == "true").count() == 1,
+    );
+}
+
+#[test]
 fn invalid_settings_produce_no_role() {
     let dir = TestDir::new();
     dir.write(
@@ -172,7 +209,7 @@ spec:
     let check = || command(&["check", "-f", &path], &[]).stdout;
     let missing = check();
     for permission in [
-        "update on coordination.k8s.io/leases",
+        "create, update on coordination.k8s.io/leases",
         "patch on pods/status",
         "patch on pods",
     ] {

@@ -1,6 +1,6 @@
 # Enables leader election for Pods with kubesup.dev/topology: leader. Creates the group's Lease, and allows the Pods to
-# watch and update only that Lease. An admission policy prevents a Pod from making another Pod the holder. You need
-# cluster administrator permissions to install the policy, which is cluster-scoped.
+# watch, create and update only that Lease. An admission policy prevents a Pod from making another Pod the holder. You
+# need cluster administrator permissions to install the policy, which is cluster-scoped.
 #
 #   resources: [<base>]
 #   components: [<this directory>]

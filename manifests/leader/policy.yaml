@@ -26,12 +26,13 @@ spec:
       expression: "request.userInfo.?extra[?'authentication.kubernetes.io/pod-name'].orValue([''])[0]"
     - name: podUid
       expression: "request.userInfo.?extra[?'authentication.kubernetes.io/pod-uid'].orValue([''])[0]"
+    # Creating a Lease counts as a change to an empty Lease.
     - name: old
-      expression: "request.operation == 'CREATE' ? object : oldObject"
+      expression: "request.operation == 'CREATE' ? dyn({'metadata': {}, 'spec': {}}) : oldObject"
     - name: holder
       expression: "object.?spec.?holderIdentity.orValue('')"
     - name: oldHolder
-      expression: "request.operation == 'CREATE' ? '' : oldObject.?spec.?holderIdentity.orValue('')"
+      expression: "variables.old.?spec.?holderIdentity.orValue('')"
     # An identity is <pod>/<container>/<uid>/<nonce>. An earlier container of the same Pod counts as that Pod.
     - name: held
       expression: >-

@@ -116,6 +116,10 @@ fn object(name: &str, base: Option<&Lease>, write: &Write) -> Lease {
     let mut lease = base.cloned().unwrap_or_default();
     lease.metadata.name = Some(name.to_owned());
     lease.metadata.resource_version = (!record.version.is_empty()).then(|| record.version.clone());
+    // Without the UID as a precondition, an update of a deleted Lease would create the Lease again.
+    if !record.version.is_empty() && !record.uid.is_empty() {
+        lease.metadata.uid.get_or_insert_with(|| record.uid.clone());
+    }
     let annotations = lease.metadata.annotations.get_or_insert_default();
     let mut set = |name: &str, value: Option<String>| match value {
         Some(value) => drop(annotations.insert(name.to_owned(), value)),
@@ -168,11 +172,9 @@ pub struct LeaseWriteResult {
 ///
 /// # RBAC
 ///
-/// rbac, leader: "coordination.k8s.io" leases update
+/// rbac, leader: "coordination.k8s.io" leases create,update
 ///
-/// rbac, leader: "coordination.k8s.io" leases create
-///
-/// `create` is needed only if the manifests do not create the Lease. `resourceNames` cannot restrict this verb.
+/// kubesup creates the Lease with PUT, because `resourceNames` cannot restrict a POST.
 pub async fn write(
     client: Client,
     namespace: &str,
@@ -184,13 +186,7 @@ pub async fn write(
     let api: Api<Lease> = Api::namespaced(client, namespace);
     let lease = object(name, base, write);
     let parameters = PostParams::default();
-    let call = async {
-        if write.record.version.is_empty() {
-            api.create(&parameters, &lease).await
-        } else {
-            api.replace(name, &parameters, &lease).await
-        }
-    };
+    let call = api.replace(name, &parameters, &lease);
     match tokio::time::timeout(time_limit, call).await {
         Ok(Ok(response)) => match confirmed_version(&lease, &response) {
             Some(version) => LeaseWriteResult {
@@ -311,6 +307,12 @@ pub fn is_forbidden(error: &kube::Error) -> bool {
 fn outcome(error: &kube::Error) -> WriteOutcome {
     match error {
         kube::Error::Api(status) if matches!(status.code, 404 | 409) => WriteOutcome::Conflict,
+        // A PUT without a version is invalid if the Lease exists.
+        kube::Error::Api(status)
+            if status.code == 422 && status.message.contains("metadata.resourceVersion") =>
+        {
+            WriteOutcome::Conflict
+        }
         kube::Error::Api(status) if matches!(status.code, 400 | 401 | 403 | 405 | 422) => {
             WriteOutcome::Forbidden
         }

@@ -42,7 +42,7 @@ const MAX_ATTEMPTS: usize = 10;
 pub enum TransferError {
     /// The Lease does not exist.
     #[error(
-        "cannot find Lease {0}: the name has the format kubesup.SERVICE.GROUP, and manifests/leader creates the \
+        "cannot find Lease {0}: the name has the format kubesup.SERVICE.GROUP, and the first leader creates the \
          Lease; check with kubectl get leases"
     )]
     Absent(String),
@@ -181,7 +181,11 @@ impl GroupLease {
             match self.write(lease, &pending.transfer).await {
                 Err(kube::Error::Api(status)) if status.code == 409 && remaining > 0 => {}
                 Err(error) => {
-                    return Err(self.failed("write", &LEASE_WRITES, classify_error(&error)));
+                    let update = Permission {
+                        verbs: &["update"],
+                        ..LEASE_WRITES
+                    };
+                    return Err(self.failed("write", &update, classify_error(&error)));
                 }
                 Ok(()) => return Ok(Ok(pending)),
             }

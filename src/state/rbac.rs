@@ -74,12 +74,12 @@ pub const EVENTS: Permission = permission(
 pub const POD_ROLE: Permission = permission(Feature::OptIn, "", "pods", &["patch"]);
 /// Watch the group's Lease.
 pub const LEASES: Permission = permission(Feature::Leader, "coordination.k8s.io", "leases", WATCH);
-/// Update the group's Lease.
+/// Create and update the group's Lease.
 pub const LEASE_WRITES: Permission = permission(
     Feature::Leader,
     "coordination.k8s.io",
     "leases",
-    &["update"],
+    &["create", "update"],
 );
 /// Watch the endpoints of bound Services.
 pub const BOUND_SLICES: Permission =
@@ -245,7 +245,7 @@ pub fn rules(settings: &Settings, features: PodFeatures) -> Vec<Rule> {
     }
     let secrets = names(settings, ObjectKind::Secret);
     if !secrets.is_empty() {
-        rules.push(rule(SECRETS, secrets, "reading the referenced ConfigMaps"));
+        rules.push(rule(SECRETS, secrets, "reading the referenced Secrets"));
     }
     if let (Topology::Leader, Some(service)) = (settings.topology, &settings.service) {
         let lease = vec![lease_name(service, &settings.group)];
@@ -253,7 +253,7 @@ pub fn rules(settings: &Settings, features: PodFeatures) -> Vec<Rule> {
         rules.push(rule(
             LEASE_WRITES,
             lease,
-            "acquiring, renewing and releasing the Lease",
+            "creating, acquiring, renewing and releasing the Lease",
         ));
     }
     if let Some(state) = settings.rollout_state_name() {

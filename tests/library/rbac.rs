@@ -20,14 +20,8 @@ fn rbac_command_covers_all_documented_rules() {
     ];
     for (part, mark) in marks {
         for rule in documented(mark) {
-            if rule == CREATE_LEASE {
-                continue;
-            }
             let right = format!("{part} {rule}");
             assert!(printed.contains(&right), "{right} is not in {printed:#?}");
         }
     }
 }
-
-/// The manifests create the Lease, so kubesup does not need this permission.
-const CREATE_LEASE: &str = "\"coordination.k8s.io\" leases create";

@@ -82,7 +82,7 @@ fn leader_topology_needs_only_group_lease() {
         descriptions(&settings, PodFeatures::default())[2..4],
         [
             "list, watch on coordination.k8s.io/leases kubesup.db.blue",
-            "update on coordination.k8s.io/leases kubesup.db.blue"
+            "create, update on coordination.k8s.io/leases kubesup.db.blue"
         ]
     );
 }
