@@ -1,6 +1,7 @@
 //! Assembles the components of `kubesup run` and spawns their tasks. If a task exits unexpectedly, kubesup shuts down.
 
 mod arguments;
+mod cluster_domain;
 mod directory;
 mod gateway;
 mod pkg_ident;
@@ -42,6 +43,8 @@ pub const EXIT_USAGE: i32 = 64;
 pub const EXIT_UNAVAILABLE: i32 = 69;
 /// Exit status after an internal task exits unexpectedly (`EX_SOFTWARE`).
 pub const EXIT_INTERNAL: i32 = 70;
+/// Exit status if the reader of stdout closed the pipe. A shell reports the same status after `SIGPIPE`.
+pub const EXIT_CLOSED_PIPE: i32 = 141;
 
 /// The environment in which the process started.
 #[derive(Debug, Clone)]
@@ -74,6 +77,9 @@ pub enum StartError {
     /// A required resource is unavailable.
     #[error("{0}")]
     Unavailable(String),
+    /// The reader of stdout closed the pipe, as `head` does. kubesup prints no message.
+    #[error("stdout is closed")]
+    ClosedPipe,
 }
 
 impl StartError {
@@ -83,6 +89,7 @@ impl StartError {
             StartError::Usage(_) => EXIT_USAGE,
             StartError::Problems(_) => EXIT_PROBLEMS,
             StartError::Unavailable(_) => EXIT_UNAVAILABLE,
+            StartError::ClosedPipe => EXIT_CLOSED_PIPE,
         }
     }
 }
@@ -104,6 +111,10 @@ pub async fn run(
     let variables = source.environment(&process_env.environment);
     let local = source.local_layer(&process_env.environment);
     let mut layers = layers(&arguments, &process_env, local, &variables)?;
+    if source.is_cluster() {
+        // The detected domain overrides only the built-in default.
+        layers.below_pod.splice(1..1, cluster_domain::layer());
+    }
     directory::resolve_paths(&mut layers, directory);
     let settings = resolve(&layers, None).map_err(usage)?;
     let directory = directory::change_to_root(directory);

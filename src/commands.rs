@@ -73,7 +73,7 @@ enum Cli {
     Config(config::arguments::ConfigFlags),
     /// Copy the kubesup binary into a directory
     Install(install::arguments::InstallFlags),
-    /// Check manifests or a Pod for errors, and show the effective settings
+    /// Check manifests or a Pod for errors
     Check(check::arguments::CheckFlags),
     /// Print the minimal RBAC manifests that each Pod needs
     Rbac(rbac::arguments::RbacFlags),

@@ -148,6 +148,9 @@ fn run_async<A, F: Future<Output = Result<i32, StartError>>>(
 }
 
 fn report_error(program: &str, command: &str, error: &StartError) -> i32 {
+    if matches!(error, StartError::ClosedPipe) {
+        return error.exit_code();
+    }
     let mut text = error.to_string();
     if error.exit_code() == app::EXIT_USAGE {
         let words: Vec<&str> = ["see", program, command, "--help"]

@@ -94,9 +94,18 @@ fn assert_findings(manifests: &str, expected: &[(&str, u64)]) {
 
 #[test]
 fn valid_manifests_pass_and_show_setting_sources() {
-    let outcome = check(&format!("{GOOD}{ROLE}"), &["--group", "blue"]);
+    let outcome = check(
+        &format!("{GOOD}{ROLE}"),
+        &["--group", "blue", "--show-settings"],
+    );
     assert_eq!(outcome.code, Some(0), "{outcome:?}");
     insta::assert_snapshot!(outcome.stdout);
+}
+
+#[test]
+fn default_output_has_only_findings() {
+    let outcome = check(&format!("{GOOD}{ROLE}"), &[]);
+    assert!(outcome.stdout.starts_with("ok "), "{outcome:?}");
 }
 
 #[test]

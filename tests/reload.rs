@@ -109,14 +109,82 @@ fn reply(listener: &TcpListener, status: &str, body: &str) -> String {
 
 /// Reads all request headers and returns the request line.
 fn read_request_line(stream: &mut TcpStream) -> String {
+    let text = read_headers(stream);
+    text.lines().next().unwrap_or_default().to_owned()
+}
+
+fn read_headers(stream: &mut impl std::io::Read) -> String {
     let mut text = Vec::new();
     while !text.ends_with(b"\r\n\r\n") {
         let mut byte = [0];
         stream.read_exact(&mut byte).expect("request headers");
         text.extend(byte);
     }
-    let text = String::from_utf8(text).expect("valid UTF-8");
-    text.lines().next().unwrap_or_default().to_owned()
+    String::from_utf8(text).expect("valid UTF-8")
+}
+
+/// Responds to the next HTTPS request with a self-signed certificate, and returns the request headers.
+fn reply_with_tls(listener: &TcpListener) -> String {
+    let rcgen::CertifiedKey { cert, signing_key } =
+        rcgen::generate_simple_self_signed(["web.example".to_owned()]).expect("a certificate");
+    let key = rustls::pki_types::PrivateKeyDer::Pkcs8(signing_key.serialize_der().into());
+    let provider = rustls::crypto::ring::default_provider();
+    let config = rustls::ServerConfig::builder_with_provider(provider.into())
+        .with_safe_default_protocol_versions()
+        .expect("TLS versions")
+        .with_no_client_auth()
+        .with_single_cert(vec![cert.der().clone()], key)
+        .expect("a configuration");
+    let connection = rustls::ServerConnection::new(config.into()).expect("a connection");
+    let (stream, _) = listener.accept().expect("a request");
+    let mut stream = rustls::StreamOwned::new(connection, stream);
+    let headers = read_headers(&mut stream);
+    write!(stream, "HTTP/1.1 204 No Content\r\n\r\n").expect("a response");
+    headers
+}
+
+#[test]
+fn https_request_has_credentials_from_secret_or_file() {
+    let dir = demo_package();
+    dir.write("token", "abc.def\n").write(
+        "secret.yaml",
+        "apiVersion: v1\nkind: Secret\nmetadata: {name: s}\nstringData: {login: 'admin:hunter2'}\n",
+    );
+    let token = dir.path().join("token").display().to_string();
+    for (credentials, expected) in [
+        ("files/login", "Basic YWRtaW46aHVudGVyMg=="),
+        (token.as_str(), "Bearer abc.def"),
+    ] {
+        let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
+        let port = listener.local_addr().expect("an address").port();
+        let kubesup = local(&dir)
+            .env("KUBESUP_FILES", "secret/s")
+            .env("KUBESUP_RECONFIGURE_CREDENTIALS", credentials)
+            .flag("--reconfigure", &format!("https://:{port}/-/reload"))
+            .start();
+        kubesup.wait_ready();
+        let server = std::thread::spawn(move || reply_with_tls(&listener));
+        let outcome = kubesup.run_subcommand(&["reconfigure"]);
+        assert_eq!(outcome.code, Some(0), "{outcome:?}");
+        let headers = server.join().expect("a request");
+        assert!(headers.starts_with("POST /-/reload "), "{headers}");
+        assert!(
+            headers.contains(&format!("authorization: {expected}\r\n")),
+            "{headers}"
+        );
+    }
+}
+
+#[test]
+fn missing_credentials_fail_reload() {
+    let dir = demo_package();
+    let kubesup = local(&dir)
+        .flag("--reconfigure", "http://:1/")
+        .flag("--reconfigure-credentials", "files/gone")
+        .start();
+    kubesup.wait_ready();
+    configure(&dir, "two");
+    kubesup.wait_readyz("cannot read credentials from files/gone: the file does not exist");
 }
 
 #[test]

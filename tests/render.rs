@@ -5,6 +5,7 @@
     reason = "the test spawns kubesup and has no reaper"
 )]
 
+mod context;
 mod plans;
 
 use std::os::unix::fs::PermissionsExt as _;

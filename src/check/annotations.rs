@@ -10,22 +10,21 @@ use serde_json::Value;
 use super::source_map::segment;
 use super::{Finding, Manifests, Rule, SourceObject};
 
-/// Each Pod or workload kind, with the JSON pointer to its Pod template.
-const TEMPLATES: &[(&str, &str)] = &[
-    ("Pod", ""),
-    ("StatefulSet", "/spec/template"),
-    ("Deployment", "/spec/template"),
-    ("DaemonSet", "/spec/template"),
-    ("ReplicaSet", "/spec/template"),
-    ("ReplicationController", "/spec/template"),
-    ("Job", "/spec/template"),
-    ("CronJob", "/spec/jobTemplate/spec/template"),
-];
-
-/// Returns the JSON pointer to the Pod template for this kind.
-pub(super) fn template(kind: &str) -> Option<&'static str> {
-    let known = TEMPLATES.iter().find(|(name, _)| *name == kind);
-    known.map(|(_, template)| *template)
+/// Returns the JSON pointer to the object's Pod template, or `None` if the object is not a Pod or workload.
+pub(super) fn template(object: &SourceObject) -> Option<&'static str> {
+    match object.kind() {
+        "Pod" => Some(""),
+        "CronJob" => Some("/spec/jobTemplate/spec/template"),
+        "StatefulSet"
+        | "Deployment"
+        | "DaemonSet"
+        | "ReplicaSet"
+        | "ReplicationController"
+        | "Job" => Some("/spec/template"),
+        _ => object
+            .at("/spec/template/spec/containers")
+            .map(|_| "/spec/template"),
+    }
 }
 
 pub(super) fn findings(manifests: &Manifests) -> Vec<Finding> {
@@ -33,8 +32,8 @@ pub(super) fn findings(manifests: &Manifests) -> Vec<Finding> {
         let name = manifests.name(object);
         let found = match object.kind() {
             "Service" => check_service(object),
-            kind => {
-                template(kind).map_or_else(Vec::new, |template| check_workload(object, template))
+            _ => {
+                template(object).map_or_else(Vec::new, |template| check_workload(object, template))
             }
         };
         found

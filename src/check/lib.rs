@@ -183,8 +183,6 @@ pub struct Inventory {
     pub has_slices: Option<bool>,
     /// The exports that the package requires, by bind name.
     pub required_exports: BTreeMap<String, Vec<String>>,
-    /// The names of existing Leases.
-    pub leases: Option<BTreeSet<String>>,
     /// The Leases of other groups that use the Pod's Service.
     pub other_groups: BTreeSet<String>,
     /// The admission policies and the service accounts to which they may apply.

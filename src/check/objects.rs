@@ -1,11 +1,11 @@
-//! Checks the objects that the settings require: ConfigMaps, Secrets, the Lease and admission policies.
+//! Checks the objects that the settings require: ConfigMaps, Secrets and admission policies.
 
 use std::collections::BTreeSet;
 
-use kubesup_common::settings::{Key, Label, ObjectKind, ObjectRef, Settings, Topology};
+use kubesup_common::settings::{Key, Label, ObjectKind, ObjectRef, Settings};
 
-use super::{Finding, Inventory, Rule, Subject, network, rollout, services};
-use crate::rbac::{self, ACCOUNT, Admission, Policy, Verdict, lease_name};
+use super::{Finding, Inventory, Rule, Subject, network, rollout, services, volumes};
+use crate::rbac::{self, ACCOUNT, Admission, Policy, Verdict};
 
 pub(super) fn findings(
     subject: &Subject,
@@ -27,12 +27,10 @@ pub(super) fn findings(
         let field = format!("/metadata/annotations/kubesup.dev~1{}", key.name());
         findings.extend(found.map(|found| found.with_field(field)));
     }
+    findings.extend(also_mounted(subject, settings));
     findings.extend(services::findings(subject, settings, namespace, inventory));
     let network = network::finding(pod, settings, namespace, &inventory.network_policies);
     findings.extend(network);
-    if settings.topology == Topology::Leader {
-        findings.extend(lease(settings, namespace, inventory.leases.as_ref()));
-    }
     findings.extend(rollout::state(
         settings,
         namespace,
@@ -82,13 +80,37 @@ fn references(settings: &Settings) -> Vec<(Key, ObjectKind, &ObjectRef)> {
     all
 }
 
+/// Warns about each watched object that the container also mounts. The kubelet updates a volume later than kubesup
+/// reloads the program.
+fn also_mounted(subject: &Subject, settings: &Settings) -> Vec<Finding> {
+    let references = references(settings).into_iter();
+    let reloading = references.filter(|(key, ..)| !matches!(key, Key::Hooks | Key::Env));
+    let finding = |(key, kind, object): (Key, ObjectKind, &ObjectRef)| {
+        let name = object.name()?;
+        let path = volumes::mount_path(subject, kind, name)?;
+        let (kind, key) = (kind.name(), key.name());
+        let text = format!(
+            "{kind} {name} is in kubesup.dev/{key} and is also mounted at {path}: kubesup reloads the program \
+             before the kubelet updates the volume"
+        );
+        let finding = Finding::violation(Rule::AlsoMounted, text)
+            .with_field(format!("/metadata/annotations/kubesup.dev~1{key}"));
+        Some(finding.with_suggestion(&[
+            format!("if the program reads the volume, use this annotation instead: kubesup.dev/watch: {path}"),
+            "otherwise, remove the volume mount".to_owned(),
+        ]))
+    };
+    reloading.filter_map(finding).collect()
+}
+
 /// Checks whether the label selects a ConfigMap. An empty result is valid but often indicates a typo.
 fn check_label(label: &Label, namespace: &str, found: Option<&bool>) -> Option<Finding> {
     let text = |tail: &str| format!("label {label}: {tail} ConfigMap in namespace {namespace}");
     Some(if *found? {
         Finding::ok(Rule::LabelUnmatched, text("selects a"))
     } else {
-        let suggestion = format!("kubectl label configmap NAME {label} -n {namespace}");
+        let labels = label.to_string().replace(',', " ");
+        let suggestion = format!("kubectl label configmap NAME {labels} -n {namespace}");
         Finding::violation(Rule::LabelUnmatched, text("selects no")).with_suggestion(&[suggestion])
     })
 }
@@ -124,27 +146,6 @@ fn reference(
             let text = text("not found, which blocks startup");
             Finding::violation(Rule::ObjectMissing, text).with_suggestion(&[create, optional])
         }
-    })
-}
-
-fn lease(
-    settings: &Settings,
-    namespace: &str,
-    known: Option<&BTreeSet<String>>,
-) -> Option<Finding> {
-    let name = lease_name(settings.service.as_ref()?, &settings.group);
-    let object = format!("Lease {namespace}/{name}");
-    Some(if known?.contains(&name) {
-        Finding::ok(Rule::LeaseMissing, format!("{object}: found"))
-    } else {
-        let text = format!("{object}: not found, and kubesup does not create Leases");
-        Finding::violation(Rule::LeaseMissing, text)
-            .with_field("/metadata/annotations/kubesup.dev~1topology")
-            .with_suggestion(&[
-                "apiVersion: coordination.k8s.io/v1",
-                "kind: Lease",
-                &format!("metadata: {{name: {name}, namespace: {namespace}}}"),
-            ])
     })
 }
 

@@ -50,6 +50,8 @@ pub(super) fn findings(subject: &Subject, settings: &Settings) -> Vec<Finding> {
         (Kind::Readiness, &container.readiness_probe),
         (Kind::Startup, &container.startup_probe),
     ];
+    let is_sidecar = container.restart_policy.as_deref() == Some("Always")
+        && subject.field().starts_with("/spec/initContainers");
     let configured = probes
         .into_iter()
         .filter_map(|(kind, probe)| Some((kind, probe.as_ref()?)));
@@ -58,6 +60,10 @@ pub(super) fn findings(subject: &Subject, settings: &Settings) -> Vec<Finding> {
         .flat_map(|(kind, probe)| {
             let field = format!("{own}/{}", kind.field());
             let found = check_probe(kind, probe, container, settings).into_iter();
+            // The startup probe of a sidecar delays the other containers until the program is ready.
+            let may_block = is_sidecar && kind == Kind::Startup;
+            let found =
+                found.filter(move |finding| !may_block || finding.rule != Rule::ProbeDeadlock);
             found.map(move |finding| finding.with_field(field.clone()))
         })
         .collect();

@@ -67,13 +67,13 @@ rules! {
     FileModes "file-modes" Warning "A file-modes path matches no file, so the mode is not applied";
     FilesNotReloaded "files-not-reloaded" Warning "No hook or setting notifies the program when a service file, such as a certificate, changes";
     ObjectMissing "object-missing" Error "A required ConfigMap or Secret does not exist";
+    AlsoMounted "also-mounted" Warning "The container also mounts a watched ConfigMap or Secret, so the program can reload before the volume is updated";
     LabelUnmatched "label-unmatched" Warning "A label selects no ConfigMap";
     FileConflict "file-conflict" Warning "A label-selected ConfigMap specifies an invalid directory, or its files conflict with other files";
     ServiceMissing "service-missing" Error "The Pod's Service does not exist or has no EndpointSlices";
     ServiceSelector "service-selector" Error "The Pod's Service does not select the Pod, or has the type `ExternalName`";
     ServiceNotHeadless "service-not-headless" Warning "The Pod's Service is not headless, so the DNS names of its Pods do not resolve";
     Bind "bind" Warning "A bound Service does not exist, has no endpoints, or lacks an export that the package requires";
-    LeaseMissing "lease-missing" Error "The group's Lease does not exist, and kubesup does not create Leases";
     RolloutStateMissing "rollout-state-missing" Error "The ConfigMap for the group's rollout state does not exist, and kubesup does not create ConfigMaps";
     RolloutUnset "rollout-unset" Warning "A workload has several replicas but does not set rollout, so a bad edit reaches all replicas together";
     RolloutNoHealthCheck "rollout-no-health-check" Warning "A rolling rollout has no health check, so it detects a bad edit only if the program exits or rejects the edit";

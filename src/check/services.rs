@@ -10,11 +10,12 @@ use super::pod::runs_to_completion;
 use super::{Finding, Inventory, Rule, Subject};
 
 /// Labels that a controller adds to Pods, so the Pod template does not contain them.
-const CONTROLLER_LABELS: [&str; 8] = [
+const CONTROLLER_LABELS: [&str; 9] = [
     "job-name",
     "controller-uid",
     "controller-revision-hash",
     "pod-template-hash",
+    "rollouts-pod-template-hash",
     "pod-template-generation",
     "statefulset.kubernetes.io/pod-name",
     "apps.kubernetes.io/pod-index",

@@ -146,8 +146,8 @@ fn owning_workload(pod: &Pod, manifests: &Manifests) -> (String, &'static str) {
         .flat_map(|owner| kinds(&owner.kind).map(|kind| (kind, &owner.name)))
         .find_map(|(kind, name)| {
             let object = format!("{kind} {namespace}/{name}");
-            manifests.find(&object)?;
-            Some((object, template(&kind)?))
+            let template = template(manifests.find(&object)?)?;
+            Some((object, template))
         });
     workload.unwrap_or_else(|| (format!("Pod {}", name_of(pod)), ""))
 }

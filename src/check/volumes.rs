@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use k8s_openapi::api::core::v1::Volume;
-use kubesup_common::settings::{Key, Settings};
+use kubesup_common::settings::{Key, ObjectKind, Settings};
 
 use super::{Finding, Inventory, Rule, Subject};
 use crate::rbac::Admission;
@@ -71,6 +71,36 @@ pub(super) fn cache(subject: &Subject, settings: &Settings) -> Option<Finding> {
     } else {
         Finding::ok(Rule::Cache, text)
     })
+}
+
+/// Returns the path at which the container mounts a ConfigMap or Secret, directly or in a projected volume.
+pub(super) fn mount_path<'a>(
+    subject: &'a Subject,
+    kind: ObjectKind,
+    name: &str,
+) -> Option<&'a str> {
+    let has_object = |volume: &&Volume| {
+        let projected = volume.projected.iter();
+        let mut sources = projected.flat_map(|projected| projected.sources.iter().flatten());
+        match kind {
+            ObjectKind::ConfigMap => {
+                volume.config_map.iter().any(|found| found.name == name)
+                    || sources
+                        .any(|source| source.config_map.iter().any(|found| found.name == name))
+            }
+            ObjectKind::Secret => {
+                let mut secret = volume.secret.iter();
+                secret.any(|found| found.secret_name.as_deref() == Some(name))
+                    || sources.any(|source| source.secret.iter().any(|found| found.name == name))
+            }
+        }
+    };
+    let mounts = subject.manifest()?.volume_mounts.as_ref()?;
+    let volumes = subject.pod.spec.as_ref()?.volumes.iter().flatten();
+    let mount = volumes
+        .filter(has_object)
+        .find_map(|volume| mounts.iter().find(|mount| mount.name == volume.name))?;
+    Some(&mount.mount_path)
 }
 
 /// Returns whether the volume type is always read-only.

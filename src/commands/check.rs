@@ -23,7 +23,11 @@ pub async fn check(arguments: Arguments, process_env: ProcessEnv) -> Result<i32,
         FailOn::Warnings => report.count(Severity::Warning),
     };
     let report = match arguments.detail {
-        Detail::Everything => report,
+        Detail::Findings if arguments.format == Format::Text => Report {
+            subjects: Vec::new(),
+            ..report
+        },
+        Detail::Everything | Detail::Findings => report,
         Detail::Problems => report.quiet(),
     };
     print(&report.render(arguments.format))?;
@@ -51,6 +55,7 @@ pub fn failed(format: Format, error: StartError) -> Result<i32, StartError> {
     let (rule, lines) = match error {
         StartError::Problems(lines) => (Rule::PodUnavailable, lines),
         error if format == Format::Text => return Err(error),
+        StartError::ClosedPipe => return Err(StartError::ClosedPipe),
         StartError::Usage(lines) => (Rule::Usage, lines),
         StartError::Unavailable(line) => (Rule::Usage, vec![line]),
     };

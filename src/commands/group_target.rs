@@ -71,7 +71,7 @@ pub(super) async fn this_pod(
         StartError::Usage(lines) | StartError::Problems(lines) => {
             Failure::Query(format!("{}; {alternative}", lines.join("; ")))
         }
-        other @ StartError::Unavailable(_) => Failure::Print(other),
+        other @ (StartError::Unavailable(_) | StartError::ClosedPipe) => Failure::Print(other),
     })?;
     let (problems, namespace) = (inspected.problems().join("; "), inspected.namespace);
     let Some(settings) = inspected.resolved.settings else {

@@ -264,14 +264,19 @@ fn inspected(
 
 /// Prints text to stdout. Control characters are escaped only if stdout is a terminal.
 pub(super) fn print(text: &str) -> Result<(), StartError> {
-    let mut stdout = std::io::stdout().lock();
-    let output = if stdout.is_terminal() {
-        printable::lines(text)
+    if std::io::stdout().is_terminal() {
+        write(printable::lines(text).as_bytes())
     } else {
-        text.into()
-    };
-    stdout
-        .write_all(output.as_bytes())
-        .and_then(|()| stdout.flush())
-        .map_err(|error| StartError::Problems(vec![format!("cannot write to stdout: {error}")]))
+        write(text.as_bytes())
+    }
+}
+
+/// Writes bytes to stdout unchanged.
+pub(super) fn write(bytes: &[u8]) -> Result<(), StartError> {
+    let mut stdout = std::io::stdout().lock();
+    let written = stdout.write_all(bytes).and_then(|()| stdout.flush());
+    written.map_err(|error| match error.kind() {
+        std::io::ErrorKind::BrokenPipe => StartError::ClosedPipe,
+        _ => StartError::Problems(vec![format!("cannot write to stdout: {error}")]),
+    })
 }

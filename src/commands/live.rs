@@ -2,6 +2,7 @@
 
 pub mod arguments;
 mod client;
+mod exec;
 mod group;
 mod history;
 mod hook_logs;
@@ -19,7 +20,7 @@ use kubesup_os::clock;
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::inspect::print;
+use super::inspect::{print, write};
 use crate::app::{ProcessEnv, StartError};
 use crate::display::status::{self, Status, Width};
 use crate::display::table::ColorMode;
@@ -47,7 +48,10 @@ pub async fn live(arguments: Arguments, process_env: ProcessEnv) -> Result<i32, 
         (Some(remote), Subcommand::History { output, filter, .. }) => {
             group::history(&remote, &supervisor.process_env, output, &filter).await
         }
-        (_, subcommand) => supervisor.reply(subcommand).await,
+        (Some(remote), subcommand) => {
+            exec::run(&remote, &supervisor.process_env, &subcommand).await
+        }
+        (None, subcommand) => supervisor.reply(subcommand).await,
     };
     exit_code(done)
 }
@@ -335,14 +339,6 @@ fn print_output(bytes: &[u8]) -> Result<(), StartError> {
     } else {
         write(bytes)
     }
-}
-
-fn write(bytes: &[u8]) -> Result<(), StartError> {
-    let mut stdout = std::io::stdout().lock();
-    stdout
-        .write_all(bytes)
-        .and_then(|()| stdout.flush())
-        .map_err(|error| StartError::Problems(vec![format!("cannot write to stdout: {error}")]))
 }
 
 pub(super) fn print_error(reason: &str) {

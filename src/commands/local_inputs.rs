@@ -8,7 +8,7 @@ use kubesup_common::settings::{Settings, resolve};
 use kubesup_manifests::Objects;
 use kubesup_render::package::Package;
 use kubesup_render::package::problems::Problems;
-use kubesup_state::{ClusterState, ObservedState, PodIdentity, Store};
+use kubesup_state::{ClusterState, ObservedState, PodIdentity, Store, WatchKey};
 
 use crate::app::source::{PackageSource, load_options, local_identity, merge_environment};
 use crate::app::{self, ProcessEnv, StartError, layers, package_directory, usage};
@@ -75,7 +75,7 @@ pub(super) fn gather(
         pod_name: String::new(),
         ..identity
     };
-    let observed = observe(Store::new(identity, layers), &objects);
+    let observed = observe(Store::new(identity, layers), objects.clone());
     let settings = observed.settings.unwrap_or_else(|| Arc::new(settings));
     let settings = Arc::new(with_absolute_paths(&settings));
     let base = kubesup_supervisor::apply_local_layers(
@@ -113,8 +113,9 @@ fn with_absolute_paths(settings: &Settings) -> Settings {
     }
 }
 
-/// Applies the objects until every desired watch has synced, and returns the observed state.
-pub(super) fn observe(mut store: Store, objects: &Objects) -> ObservedState {
+/// Applies the objects until every desired watch has synced, and returns the observed state. All replicas of a
+/// StatefulSet are members.
+pub(super) fn observe(mut store: Store, mut objects: Objects) -> ObservedState {
     // Reading the leaders of binds is free for local manifests.
     store.read_leaders(true);
     let mut synced = BTreeSet::new();
@@ -126,6 +127,11 @@ pub(super) fn observe(mut store: Store, objects: &Objects) -> ObservedState {
             .collect();
         if pending.is_empty() {
             return store.observed_state();
+        }
+        for watch in &pending {
+            if let WatchKey::EndpointSlices { service } = watch {
+                objects.simulate_replicas(service);
+            }
         }
         for update in objects.watch_updates(&pending) {
             store.apply(update);

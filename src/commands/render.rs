@@ -17,6 +17,7 @@ use kubesup_render::template::budget::Budget;
 use kubesup_render::template::mock::Mock;
 use kubesup_render::template::{self, Strictness, mock, undefined};
 
+use super::inspect::write;
 use super::local_inputs::{self, LocalInputs};
 use crate::app::{self, ProcessEnv, StartError};
 use crate::commands::render::arguments::{Arguments, Output, RenderTarget, Template, Verbosity};
@@ -33,7 +34,7 @@ pub fn render(arguments: &Arguments, process_env: &ProcessEnv) -> Result<(), Sta
         RenderTarget::Template(template) => {
             let (name, text) = render_template(template, &log)?;
             if template.output == Output::Stdout {
-                print(&text)?;
+                write(format!("{text}\n").as_bytes())?;
             }
             let write = |directory: &PathBuf| Ok(vec![export::file(directory, &name, &text)?]);
             arguments.directory.as_ref().map(write)
@@ -61,16 +62,6 @@ pub fn render(arguments: &Arguments, process_env: &ProcessEnv) -> Result<(), Sta
         log(format!("rendered {}", path.display()));
     }
     Ok(())
-}
-
-/// Prints the rendered text, followed by a newline.
-fn print(text: &str) -> Result<(), StartError> {
-    let mut stdout = std::io::stdout().lock();
-    let printed = stdout
-        .write_all(text.as_bytes())
-        .and_then(|()| stdout.write_all(b"\n"))
-        .and_then(|()| stdout.flush());
-    printed.map_err(|error| StartError::Problems(vec![format!("cannot write to stdout: {error}")]))
 }
 
 /// Renders a single template, and returns its file name and content.

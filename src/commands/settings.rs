@@ -78,7 +78,7 @@ pub(super) fn heading(key: Key) -> &'static str {
             => "API server outages",
         Key::ListenHttp | Key::Key | Key::Certs | Key::CaCerts
             => "HTTP API",
-        Key::Name | Key::Group | Key::Org | Key::BindingMode | Key::Bind | Key::Service
+        Key::Name | Key::Group | Key::Org | Key::BindingMode | Key::Bind | Key::Service | Key::ClusterDomain
             => "Service group",
         Key::Topology | Key::SuitabilityInterval | Key::SuitabilityTimeout | Key::LeaseDuration | Key::RenewDeadline
         | Key::RenewPeriod | Key::RetryPeriod | Key::DemotionTimeout | Key::LeaseSafetyMargin | Key::OnLostLease | Key::RoleLabel
@@ -86,6 +86,7 @@ pub(super) fn heading(key: Key) -> &'static str {
         Key::CheckTimeout | Key::Reconfigure | Key::ReconfigureTimeout | Key::FileUpdatedTimeout | Key::Debounce
         | Key::DebounceMax | Key::ChangeSetTimeout | Key::RestartInterval | Key::StabilityWindow | Key::Rollback
         | Key::Rollout | Key::RolloutMaxUnavailable | Key::RolloutTimeout
+        | Key::ReconfigureCredentials
             => "Configuration changes",
         Key::HealthCheck | Key::HealthCheckInterval | Key::HealthCheckTimeout | Key::HealthCheckThreshold
         | Key::HealthCheckStartDelay | Key::OnHealthFailure

@@ -38,7 +38,7 @@ pub use label::Label;
 pub use layers::{Layer, Layers, Origin, Problem};
 pub use lease::{RoleLabel, is_of_other_group, lease_name};
 pub use link::{Link, OnConflict};
-pub use reconfigure::Reconfigure;
+pub use reconfigure::{Credentials, Reconfigure};
 pub use resolve::resolve;
 pub use rollout::Rollout;
 pub use supervision::{
@@ -118,7 +118,10 @@ impl fmt::Display for ObjectRef {
         };
         match &self.selector {
             ObjectSelector::Name(name) => write!(f, "{name}{mark}{directory}"),
-            ObjectSelector::Label(label) => write!(f, "{LABEL}{label}{mark}{directory}"),
+            ObjectSelector::Label(label) => {
+                let label = label.to_string().replace(',', "&");
+                write!(f, "{LABEL}{label}{mark}{directory}")
+            }
         }
     }
 }

@@ -64,11 +64,15 @@ pub struct Objects {
 #[derive(Debug, Clone)]
 pub struct Workload {
     /// The kind, such as `StatefulSet`.
-    pub kind: &'static str,
+    pub kind: String,
+    /// The API group and version, such as `apps/v1`.
+    pub api_version: String,
     /// The workload's metadata.
     pub metadata: ObjectMeta,
     /// `spec.serviceName` of a StatefulSet.
     pub service_name: Option<String>,
+    /// `spec.replicas` of a StatefulSet.
+    pub replicas: Option<i32>,
     /// The Pod template.
     pub template: PodTemplateSpec,
 }
@@ -94,6 +98,8 @@ impl Objects {
         let kind_name = node.text("kind").unwrap_or_default();
         *self.kinds.entry(kind_name.to_owned()).or_default() += 1;
         let Kind::Known(kind) = kind else {
+            self.workloads
+                .extend(custom_workload(&node).filter(|_| !lacks_version));
             return Ok(());
         };
         // The kind alone identifies the object if `apiVersion` is missing or is not a string.
@@ -142,7 +148,7 @@ impl Objects {
     pub(super) fn complete(&mut self, namespace: Option<&str>) {
         complete(&mut self.pods, namespace, named);
         complete(&mut self.workloads, namespace, |item| {
-            (item.kind, &mut item.metadata)
+            (item.kind.clone(), &mut item.metadata)
         });
         complete(&mut self.config_maps, namespace, named);
         complete(&mut self.secrets, namespace, named);
@@ -229,6 +235,18 @@ impl Objects {
             .flat_map(|container| container.env.iter().flatten())
             .filter_map(|variable| Some((variable.name.clone(), variable.value.clone()?)))
             .collect()
+    }
+
+    /// Adds a ready endpoint of `service` for each replica of the selected Pod's StatefulSet, unless the manifests
+    /// contain EndpointSlices for the Service.
+    pub fn simulate_replicas(&mut self, service: &str) {
+        if self.bound_slices(None, service).is_empty()
+            && let Some(mut slice) = self.slices_of(service).pop()
+            && let Some(pod) = &self.local_pod
+        {
+            slice.endpoints = crate::pod::replica_endpoints(pod, &self.workloads, service);
+            self.slices.push(slice);
+        }
     }
 
     /// Returns the initial update for each watch.
@@ -380,11 +398,12 @@ fn workload(
     node: &Node,
     strict_errors: &mut Vec<FieldError>,
 ) -> Result<Workload, FieldError> {
-    let mut service_name = None;
+    let (mut service_name, mut replicas) = (None, None);
     let (metadata, template) = match kind {
         "StatefulSet" => {
             let StatefulSet { metadata, spec, .. } = deserialize::read(node, strict_errors)?;
             service_name = spec.as_ref().and_then(|spec| spec.service_name.clone());
+            replicas = spec.as_ref().and_then(|spec| spec.replicas);
             (metadata, spec.map(|spec| spec.template))
         }
         "Deployment" => {
@@ -415,10 +434,30 @@ fn workload(
         }
     };
     Ok(Workload {
-        kind,
+        kind: kind.to_owned(),
+        api_version: node.text("apiVersion").unwrap_or("apps/v1").to_owned(),
         metadata,
         service_name,
+        replicas,
         template: template.unwrap_or_default(),
+    })
+}
+
+/// Parses a custom resource that has a Pod template in `spec.template`, such as an Argo Rollout.
+fn custom_workload(node: &Node) -> Option<Workload> {
+    // Knative rewrites the template of its Services.
+    let kind = node.text("kind").filter(|kind| *kind != "Service")?;
+    let spec = node.get("spec")?;
+    let template = spec.get("template")?;
+    template.get("spec")?.get("containers")?;
+    let ignored = &mut Vec::new();
+    Some(Workload {
+        kind: kind.to_owned(),
+        api_version: node.text("apiVersion")?.to_owned(),
+        metadata: deserialize::read(node.get("metadata")?, ignored).ok()?,
+        service_name: spec.text("serviceName").map(str::to_owned),
+        replicas: None,
+        template: deserialize::read(template, ignored).ok()?,
     })
 }
 
@@ -445,14 +484,14 @@ fn binary_data(node: &mut Node, field: &str, suggestion: &str) -> Result<(), Fie
 }
 
 /// The key function of [`complete`] for a list with a single kind.
-fn named<K: Metadata<Ty = ObjectMeta>>(object: &mut K) -> (&'static str, &mut ObjectMeta) {
-    ("", object.metadata_mut())
+fn named<K: Metadata<Ty = ObjectMeta>>(object: &mut K) -> (String, &mut ObjectMeta) {
+    (String::new(), object.metadata_mut())
 }
 
 fn complete<T>(
     objects: &mut Vec<T>,
     namespace: Option<&str>,
-    named: impl Fn(&mut T) -> (&'static str, &mut ObjectMeta),
+    named: impl Fn(&mut T) -> (String, &mut ObjectMeta),
 ) {
     let mut seen = BTreeSet::new();
     let mut last: Vec<T> = std::mem::take(objects)

@@ -1,6 +1,11 @@
 //! Selects the Pod for local mode: a Pod in the manifests, a Pod built from a workload's template, or a synthetic Pod.
 
-use k8s_openapi::api::core::v1::{Container, EnvVar, Pod, PodIP, PodSpec, PodStatus};
+use std::net::Ipv4Addr;
+
+use k8s_openapi::api::core::v1::{
+    Container, EnvVar, ObjectReference, Pod, PodIP, PodSpec, PodStatus,
+};
+use k8s_openapi::api::discovery::v1::Endpoint;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 use kubesup_common::names::DEFAULT_CONTAINER;
 use kubesup_common::settings::keys::ANNOTATION_PREFIX;
@@ -233,12 +238,13 @@ fn from_workload(workload: &Workload) -> Pod {
         name.clone()
     });
     metadata.namespace.clone_from(&workload.metadata.namespace);
-    let kind = match workload.kind {
+    let kind = match workload.kind.as_str() {
         // The Pods of a `CronJob` are owned by its Jobs.
         "CronJob" => "Job",
         kind => kind,
     };
     metadata.owner_references = Some(vec![OwnerReference {
+        api_version: workload.api_version.clone(),
         kind: kind.to_owned(),
         name,
         controller: Some(true),
@@ -251,6 +257,47 @@ fn from_workload(workload: &Workload) -> Pod {
         spec: Some(spec),
         status: None,
     }
+}
+
+/// The maximum number of replicas that `kubesup render` and `kubesup check` simulate.
+///
+/// Rationale: real groups are smaller, and a typo must not exhaust the memory.
+/// At the limit: templates see only the first replicas.
+const MAX_SIMULATED_REPLICAS: i32 = 1000;
+
+/// Returns the endpoints in `service` of all replicas, if `own` is the first Pod of a StatefulSet in `workloads`.
+pub(super) fn replica_endpoints(own: &Pod, workloads: &[Workload], service: &str) -> Vec<Endpoint> {
+    let namespace = own.metadata.namespace.as_deref().unwrap_or_default();
+    let is_owner = |workload: &&Workload| {
+        let first = from_workload(workload).metadata;
+        workload.kind == "StatefulSet"
+            && (&first.name, &first.owner_references)
+                == (&own.metadata.name, &own.metadata.owner_references)
+            && first.namespace.is_none_or(|other| other == namespace)
+    };
+    let Some(workload) = workloads.iter().find(is_owner) else {
+        return Vec::new();
+    };
+    let replicas = workload.replicas.unwrap_or(1).min(MAX_SIMULATED_REPLICAS);
+    let prefix = workload.metadata.name.as_deref().unwrap_or_default();
+    let endpoint = |ordinal: u32| {
+        let name = format!("{prefix}-{ordinal}");
+        let has_hostname = workload.service_name.as_deref() == Some(service);
+        let address = Ipv4Addr::from_bits(Ipv4Addr::LOCALHOST.to_bits() + ordinal);
+        let own_uid = own.metadata.uid.clone().filter(|_| ordinal == 0);
+        Endpoint {
+            addresses: vec![address.to_string()],
+            hostname: has_hostname.then(|| name.clone()),
+            target_ref: Some(ObjectReference {
+                kind: Some("Pod".to_owned()),
+                uid: own_uid.or_else(|| Some(uid(namespace, &name))),
+                name: Some(name),
+                ..ObjectReference::default()
+            }),
+            ..Endpoint::default()
+        }
+    };
+    (0..replicas.max(0).unsigned_abs()).map(endpoint).collect()
 }
 
 /// Returns a Pod named after the host, for manifests that contain no Pod.

@@ -26,6 +26,7 @@ pub(crate) mod variables;
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
+use std::sync::Arc;
 
 pub use environment::Environment;
 pub use kubesup_common::Hook;
@@ -42,6 +43,8 @@ pub struct Package {
     pub schema: Option<Source>,
     /// The TOML or JSON layers from environment variables, in order of increasing precedence.
     pub variables: Vec<(Source, kubesup_state::Sensitivity)>,
+    /// The container's environment, for `kube.env`.
+    pub container_env: Arc<BTreeMap<String, String>>,
     /// The content of `user.toml`, which overrides the environment variable layers.
     pub user_toml: Option<Source>,
     /// Hook templates.

@@ -136,7 +136,11 @@ impl Renderer {
             cfg: &layers.cfg,
             paths,
         };
-        let secret_paths = layers.secret_paths();
+        let mut secret_paths = layers.secret_paths();
+        let named = parsed.templates.reach().named;
+        // kubesup cannot determine which variables `envFrom` took from a Secret.
+        secret_paths.in_context =
+            named.env || (named.files && state.inputs.secret_files().next().is_some());
         let (files, undefined) = parsed.render(Target::Service, &input, &secret_paths, cancel)?;
         let directories = settings.linked_directories();
         let dangling_links =

@@ -24,7 +24,7 @@ use std::collections::BTreeMap;
 
 use budget::Budget;
 pub use cache::{CachedRender, RenderCache};
-pub use dependencies::{Bound, Reach};
+pub use dependencies::{Bound, NamedFields, Reach};
 pub use engine::Strictness;
 use engine::{Next, Pass, Registry};
 pub use error::TemplateError;

@@ -136,6 +136,7 @@ fn member<'a>(
     let names = Names {
         ip: address,
         hostname: hostname.or(pod_name).unwrap_or(address),
+        has_hostname: hostname.is_some(),
         pod_name,
         node_name: node_name.unwrap_or_default(),
         zone: zone.unwrap_or_default(),
@@ -290,6 +291,7 @@ fn local_member(own: &LocalPod) -> Member {
     let names = Names {
         ip: &own.ip,
         hostname: &own.hostname,
+        has_hostname: own.subdomain.is_some(),
         pod_name: Some(&own.name),
         node_name: &own.node_name,
         zone: "",

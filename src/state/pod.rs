@@ -32,6 +32,8 @@ pub struct LocalPod {
     pub ips: Vec<String>,
     /// `spec.hostname`. Defaults to the Pod's name.
     pub hostname: String,
+    /// `spec.subdomain`.
+    pub subdomain: Option<String>,
     /// `spec.nodeName`.
     pub node_name: String,
     /// `metadata.labels`, without `kubesup.dev/role`, which kubesup writes itself.
@@ -196,6 +198,9 @@ impl LocalPod {
             hostname: spec
                 .and_then(|spec| spec.hostname.clone())
                 .unwrap_or_else(|| name.clone()),
+            subdomain: spec
+                .and_then(|spec| spec.subdomain.clone())
+                .filter(|subdomain| validate::is_label(subdomain)),
             node_name: spec
                 .and_then(|spec| {
                     spec.node_name
@@ -273,7 +278,7 @@ fn container(pod: &Pod, identity: &PodIdentity) -> Result<Container, String> {
         secret_variables: from_secrets.map(|variable| variable.name.clone()).collect(),
         name: found.name.clone(),
         ports: ports(found),
-        resources: resources(found, status),
+        resources: resources(found, status, spec.and_then(|spec| spec.resources.as_ref())),
         stop_signal: status.and_then(|status| status.stop_signal.clone()),
         probe_grace: probe_grace(found),
         readiness_probe: ReadinessProbe::of(found),
@@ -320,7 +325,12 @@ fn ports(container: &ApiContainer) -> BTreeMap<String, i32> {
         .collect()
 }
 
-fn resources(container: &ApiContainer, status: Option<&ContainerStatus>) -> Resources {
+/// Returns the container's resources. The Pod's limit applies if the container has none.
+fn resources(
+    container: &ApiContainer,
+    status: Option<&ContainerStatus>,
+    pod: Option<&ResourceRequirements>,
+) -> Resources {
     let effective: Option<&ResourceRequirements> = status
         .and_then(|status| status.resources.as_ref())
         .or(container.resources.as_ref());
@@ -332,8 +342,13 @@ fn resources(container: &ApiContainer, status: Option<&ContainerStatus>) -> Reso
             .and_then(|map| map.get("memory"))
             .and_then(|quantity| quantity::to_integer(&quantity.0, 1)),
     };
+    let limits = read(effective.and_then(|resources| resources.limits.as_ref()));
+    let pod_limits = read(pod.and_then(|resources| resources.limits.as_ref()));
     Resources {
-        limits: read(effective.and_then(|resources| resources.limits.as_ref())),
+        limits: Quantities {
+            cpu_millis: limits.cpu_millis.or(pod_limits.cpu_millis),
+            memory_bytes: limits.memory_bytes.or(pod_limits.memory_bytes),
+        },
         requests: read(effective.and_then(|resources| resources.requests.as_ref())),
     }
 }
@@ -415,7 +430,7 @@ fn is_task(pod: &Pod, name: &str) -> bool {
     }
 }
 
-/// Returns the owner's name without the Pod template hash, or the Pod's name if it has no owner. Also returns the
+/// Returns the owner's name without a generated suffix, or the Pod's name if it has no owner. Also returns the
 /// source field.
 fn owner_name<'a>(pod: &'a Pod, own: &'a LocalPod) -> (&'a str, &'static str) {
     let owners = pod.metadata.owner_references.as_deref().unwrap_or_default();
@@ -426,12 +441,21 @@ fn owner_name<'a>(pod: &'a Pod, own: &'a LocalPod) -> (&'a str, &'static str) {
     else {
         return (&own.name, "metadata.name");
     };
-    let hash = own
-        .labels
-        .get("pod-template-hash")
-        .map(|hash| format!("-{hash}"));
-    let name = hash.and_then(|hash| owner.name.strip_suffix(&hash));
+    let is_generated = |suffix: &str| {
+        // Argo Rollouts uses the label `rollouts-pod-template-hash`.
+        let mut labels = own.labels.iter();
+        labels.any(|(name, hash)| name.ends_with("pod-template-hash") && hash == suffix)
+            || (owner.kind == "Job" && is_schedule_time(suffix))
+    };
+    let parts = owner.name.rsplit_once('-');
+    let name = parts.and_then(|(name, suffix)| is_generated(suffix).then_some(name));
     (name.unwrap_or(&owner.name), "metadata.ownerReferences")
+}
+
+/// Returns whether the suffix of a Job's name is the time that a `CronJob` appends, in minutes since 1970.
+fn is_schedule_time(suffix: &str) -> bool {
+    // The range covers the years 2017 to 2160, and excludes a date such as 20260101.
+    suffix.len() == 8 && suffix.parse::<u32>().is_ok_and(|time| time >= 25_000_000)
 }
 
 /// Returns the condition types of a Pod's readiness gates.
@@ -747,5 +771,15 @@ mod tests {
             "demo"
         );
         assert_eq!(name(json!({"name": "p"})), "p");
+        for (job, expected) in [
+            ("dump-29123456", "dump"),
+            ("dump-20260101", "dump-20260101"),
+        ] {
+            let owners = json!([{"kind": "Job", "name": job}]);
+            assert_eq!(
+                name(json!({"name": "p", "ownerReferences": owners})),
+                expected
+            );
+        }
     }
 }

@@ -198,6 +198,8 @@ fn directory(object: &ConfigMap) -> Result<String, String> {
     let annotations = object.metadata.annotations.as_ref();
     let directory = annotations.and_then(|annotations| annotations.get(FOLDER_ANNOTATION));
     let directory = directory.map_or("", String::as_str);
+    let trimmed = directory.strip_suffix('/').filter(|rest| !rest.is_empty());
+    let directory = trimmed.unwrap_or(directory);
     if directory.is_empty() || is_relative_directory(directory) {
         Ok(directory.to_owned())
     } else {

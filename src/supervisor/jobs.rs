@@ -4,6 +4,7 @@ mod builtin;
 mod check_hook;
 mod cleanup;
 mod command;
+mod credentials;
 mod log_filter;
 
 use std::collections::BTreeMap;
@@ -155,7 +156,10 @@ impl Jobs {
             // job.
             self.cleanup = None;
         }
-        if let Some(builtin) = self.builtin(job, service.settings()) {
+        let inputs = service
+            .current()
+            .map(|current| &current.cluster_state.inputs);
+        if let Some(builtin) = self.builtin(job, service.settings(), inputs) {
             self.start_probe(job, builtin);
             return None;
         }

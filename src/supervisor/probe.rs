@@ -1,12 +1,14 @@
 //! HTTP and TCP requests to the program, for health checks and reconfiguration. Results use the exit statuses of the
 //! equivalent hook.
 
+mod tls;
+
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use http::{Method, header};
 use kubesup_common::settings::HealthCheck;
-use kubesup_common::settings::supervision::Host;
+use kubesup_common::settings::supervision::{Host, Url};
 use kubesup_os::http_client::{self, Response};
 use tokio::net::TcpStream;
 use tracing::debug;
@@ -28,18 +30,18 @@ pub(super) struct ProbeResult {
 /// Returns a future that runs the configured health check, or `None` for an `exec` check. The lifecycle enforces the
 /// timeout.
 pub(super) fn probe(check: &HealthCheck) -> Option<impl Future<Output = ProbeResult> + use<>> {
-    let (host, port, path) = match check {
-        HealthCheck::Http { host, port, path } => (*host, *port, Some(path.clone())),
+    let (host, port, url) = match check {
+        HealthCheck::Http(url) => (url.host, url.port, Some(url.clone())),
         HealthCheck::Tcp { host, port } => (*host, *port, None),
         HealthCheck::Exec(_) => return None,
     };
-    let target = match &path {
-        Some(path) => format!("GET {path} on port {port}"),
+    let target = match &url {
+        Some(url) => format!("GET {} on port {port}", url.path),
         None => format!("port {port}"),
     };
     Some(async move {
-        let result = match path {
-            Some(path) => get(host, port, &path).await,
+        let result = match url {
+            Some(url) => get(&url).await,
             None => connect(host, port).await.map(|_connected| ()),
         };
         match result {
@@ -79,8 +81,8 @@ async fn connect(host: Host, port: u16) -> io::Result<(TcpStream, IpAddr)> {
     Err(last)
 }
 
-async fn get(host: Host, port: u16, path: &str) -> io::Result<()> {
-    let status = request(Method::GET, host, port, path).await?.status;
+async fn get(url: &Url) -> io::Result<()> {
+    let status = request(Method::GET, url, None).await?.status;
     if status.is_success() || status.is_redirection() {
         Ok(())
     } else {
@@ -91,23 +93,29 @@ async fn get(host: Host, port: u16, path: &str) -> io::Result<()> {
 /// Sends a request without a body to the program.
 pub(super) async fn request(
     method: Method,
-    host: Host,
-    port: u16,
-    path: &str,
+    url: &Url,
+    authorization: Option<&str>,
 ) -> io::Result<Response> {
-    let (stream, address) = connect(host, port).await?;
+    let (stream, address) = connect(url.host, url.port).await?;
     let mut request = http::Request::builder()
-        .uri(path)
-        .header(header::HOST, SocketAddr::new(address, port).to_string())
+        .uri(&url.path)
+        .header(header::HOST, SocketAddr::new(address, url.port).to_string())
         .header(header::USER_AGENT, "kubesup")
         .header(header::CONNECTION, "close");
     if method != Method::GET {
         // Some servers require an explicit length of 0.
         request = request.header(header::CONTENT_LENGTH, 0);
     }
+    if let Some(authorization) = authorization {
+        request = request.header(header::AUTHORIZATION, authorization);
+    }
     let request = request.method(method).body(());
     let request = request.map_err(io::Error::other)?;
-    let response = http_client::send(stream, request).await;
+    let response = if url.is_https {
+        http_client::send(tls::connect(stream, address).await?, request).await
+    } else {
+        http_client::send(stream, request).await
+    };
     response.map_err(io::Error::other)
 }
 

@@ -246,3 +246,52 @@ fn suggestion_names_service_that_selects_pod() {
         "{text}"
     );
 }
+
+#[test]
+fn watched_object_that_is_also_mounted_warns() {
+    let mounting = |volume: &str| {
+        let mount = format!(
+            "port: 9631}}}}\n          volumeMounts: [{{name: v, mountPath: /etc/app}}]\n      volumes: [{{name: v, {volume}}}]"
+        );
+        valid_with("port: 9631}}", &mount).replace("kubesup.dev/config", "kubesup.dev/templates")
+    };
+    for volume in [
+        "configMap: {name: demo-config}",
+        "projected: {sources: [{configMap: {name: demo-config}}]}",
+    ] {
+        assert_findings(&mounting(volume), &[("also-mounted", 10)]);
+        let outcome = check(&mounting(volume), &[]);
+        assert!(
+            outcome.stdout.contains("kubesup.dev/watch: /etc/app"),
+            "{outcome:?}"
+        );
+    }
+    assert_findings(&mounting("secret: {secretName: demo-config}"), &[]);
+}
+
+#[test]
+fn sidecar_may_have_startup_probe_on_readyz() {
+    let sidecar = "containers: [{name: app, image: app}]
+      initContainers:
+        - name: demo
+          restartPolicy: Always
+          args: [run, --, proxy]
+          startupProbe: {httpGet: {path: /readyz, port: 9631}}";
+    let manifests = valid_with("containers:\n        - name: demo", sidecar);
+    assert_findings(&manifests, &[]);
+    let liveness = manifests.replace("startupProbe", "livenessProbe");
+    assert_findings(&liveness, &[("probe-deadlock", 18)]);
+}
+
+#[test]
+fn custom_workload_provides_pod() {
+    let rollout = valid_with(
+        "apiVersion: apps/v1\nkind: StatefulSet",
+        "apiVersion: argoproj.io/v1alpha1\nkind: Rollout",
+    );
+    assert_findings(&rollout, &[]);
+    let misspelled = rollout.replace("kubesup.dev/config", "kubesup.dev/confg");
+    assert_findings(&misspelled, &[("unknown-annotation", 10)]);
+    let outcome = command_with_stdin(&["rbac", "-f", "-"], &[], &rollout);
+    assert!(outcome.stdout.contains("[demo-config]"), "{outcome:?}");
+}

@@ -251,7 +251,7 @@ fn found(objects: &Objects) -> Vec<(String, Value)> {
     }
     let pod_templates = objects.workloads.iter().map(|workload| {
         let metadata = json!({"metadata": workload.metadata});
-        (key(workload.kind, &metadata), json!(workload.template))
+        (key(&workload.kind, &metadata), json!(workload.template))
     });
     let mut found: Vec<_> = pod_templates.collect();
     found.extend(all("Pod", &objects.pods));

@@ -1,4 +1,5 @@
-//! A mock API server that lists Pods and forwards their ports to local listeners, in place of a kubelet.
+//! A mock API server that lists Pods, forwards their ports to local listeners and runs their commands, in place of a
+//! kubelet.
 #![expect(
     clippy::unwrap_used,
     reason = "a broken connection should fail the test"
@@ -20,6 +21,8 @@ pub struct ForwardedPod {
     pub phase: &'static str,
     /// The local address that stands in for the Pod's port.
     pub address: Option<String>,
+    /// The root directory of the Pod's supervisor, for commands that run in the Pod.
+    pub root: Option<PathBuf>,
 }
 
 /// The mock server. It runs until the test process exits.
@@ -70,15 +73,22 @@ fn handle_connection(mut stream: TcpStream, pods: &[ForwardedPod]) {
         let pod = pods.iter().find(|pod| pod.name == name).expect("a Pod");
         return forward(stream, &head, pod);
     }
+    if let Some(rest) = path.strip_suffix("/exec") {
+        let name = rest.rsplit('/').next().expect("a name");
+        let pod = pods.iter().find(|pod| pod.name == name).expect("a Pod");
+        return exec(stream, &head, &target, pod);
+    }
     assert_eq!(path, "/api/v1/namespaces/shop/pods");
     let is_selected = |pod: &&ForwardedPod| {
         let named = target.split("metadata.name%3D").nth(1);
         named.is_none_or(|named| named.split('&').next() == Some(pod.name))
     };
+    let spec =
+        json!({"containers": [{"name": "proxy"}, {"name": "app", "command": [BINARY, "run"]}]});
     let items: Vec<Value> = pods
         .iter()
         .filter(is_selected)
-        .map(|pod| json!({"metadata": {"name": pod.name, "namespace": "shop"}, "status": {"phase": pod.phase}}))
+        .map(|pod| json!({"metadata": {"name": pod.name, "namespace": "shop"}, "spec": spec, "status": {"phase": pod.phase}}))
         .collect();
     let body =
         json!({"kind": "PodList", "apiVersion": "v1", "metadata": {}, "items": items}).to_string();
@@ -89,8 +99,34 @@ fn handle_connection(mut stream: TcpStream, pods: &[ForwardedPod]) {
     );
 }
 
-/// Forwards a Pod's port with the Kubernetes WebSocket subprotocol: data on channel 0 and errors on channel 1.
-fn forward(mut stream: TcpStream, head: &str, pod: &ForwardedPod) {
+/// The path of kubesup in the container `app` of each Pod.
+const BINARY: &str = "/injected/kubesup";
+
+/// Runs a kubesup command, and sends stdout on channel 1, stderr on channel 2 and the status on channel 3.
+fn exec(mut stream: TcpStream, head: &str, target: &str, pod: &ForwardedPod) {
+    assert!(target.contains("container=app"), "{target}");
+    let target = target.replace("%2F", "/");
+    let words = target.split(['?', '&']);
+    let words: Vec<&str> = words
+        .filter_map(|part| part.strip_prefix("command="))
+        .collect();
+    assert_eq!(words[0], BINARY);
+    upgrade(&mut stream, head);
+    let root = pod.root.as_ref().unwrap().to_str().unwrap();
+    let outcome = crate::kubesup::command(&words[1..], &[("KUBESUP_ROOT", root)]);
+    send(&mut stream, 1, outcome.stdout.as_bytes());
+    send(&mut stream, 2, outcome.log.as_bytes());
+    let status = match outcome.code.unwrap() {
+        0 => json!({"status": "Success"}),
+        code => json!({"status": "Failure", "reason": "NonZeroExitCode",
+            "details": {"causes": [{"reason": "ExitCode", "message": code.to_string()}]}}),
+    };
+    send(&mut stream, 3, status.to_string().as_bytes());
+    while receive(&mut stream).is_some() {}
+}
+
+/// Accepts a WebSocket connection.
+fn upgrade(stream: &mut TcpStream, head: &str) {
     let header = |name: &str| {
         let line = head.lines().find_map(|line| {
             let (key, value) = line.split_once(": ")?;
@@ -106,6 +142,11 @@ fn forward(mut stream: TcpStream, head: &str, pod: &ForwardedPod) {
         "HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n\
          Sec-WebSocket-Accept: {accept}\r\nSec-WebSocket-Protocol: v4.channel.k8s.io\r\n\r\n"
     );
+}
+
+/// Forwards a Pod's port with the Kubernetes WebSocket subprotocol: data on channel 0 and errors on channel 1.
+fn forward(mut stream: TcpStream, head: &str, pod: &ForwardedPod) {
+    upgrade(&mut stream, head);
     let port = 9631_u16.to_le_bytes();
     send(&mut stream, 0, &port);
     send(&mut stream, 1, &port);

@@ -43,7 +43,6 @@ fn missing_object_is_error_unless_optional() {
             ("shop/pg".to_owned(), None),
         ]
         .into(),
-        leases: names(&[]),
         other_groups: ["kubesup.demo.green".to_owned()].into(),
         admission: Some(Admission::default()),
         ..Inventory::default()
@@ -62,9 +61,8 @@ fn missing_object_is_error_unless_optional() {
         format!("Error object-missing: {pod}Secret shop/gone: not found"),
         format!("Error service-missing: {pod}Service shop/demo: not found"),
         format!("Warning bind: {pod}bind db: Service shop/pg: not found"),
-        format!("Error lease-missing: {pod}Lease shop/kubesup.demo.default: not found"),
         "Warning shared-service: Service shop/demo: another group has a Lease for this Service (kubesup.demo.green)".to_owned(),
-        format!("Warning admission-policy: {pod}no ValidatingAdmissionPolicy restricts update"),
+        format!("Warning admission-policy: {pod}no ValidatingAdmissionPolicy restricts create, update"),
         format!("Warning admission-policy: {pod}no ValidatingAdmissionPolicy restricts patch"),
     ];
     assert_eq!(messages.len(), starts.len(), "{messages:#?}");

@@ -28,6 +28,8 @@ pub struct Arguments {
 pub enum Detail {
     /// The settings and all findings.
     Everything,
+    /// All findings. Machine-readable formats also include the settings.
+    Findings,
     /// Only errors and warnings.
     Problems,
 }
@@ -65,9 +67,12 @@ pub(in crate::commands) struct CheckFlags {
     // Other commands call this flag `--output`, which is a setting here.
     #[arg(short = 'o', long, value_parser = ["text", "json", "sarif"], default_value = "text")]
     format: String,
-    /// Print only errors and warnings, without the settings and the passed checks
+    /// Print only errors and warnings, without the passed checks
     #[arg(short, long)]
     quiet: bool,
+    /// Print the effective settings and their sources before the findings
+    #[arg(long, conflicts_with = "quiet")]
+    show_settings: bool,
     #[command(flatten)]
     inspect: InspectFlags,
 }
@@ -81,8 +86,10 @@ impl CheckFlags {
             format: parse_format(&self.format),
             detail: if self.quiet {
                 Detail::Problems
-            } else {
+            } else if self.show_settings {
                 Detail::Everything
+            } else {
+                Detail::Findings
             },
             fail_on: match strict {
                 Some(value) if value.text == "true" => FailOn::Warnings,
@@ -141,7 +148,7 @@ mod tests {
         let plain = check("kubesup check -f dir --group blue");
         assert_eq!(
             (plain.format, plain.detail, plain.fail_on),
-            (Format::Text, Detail::Everything, FailOn::Errors)
+            (Format::Text, Detail::Findings, FailOn::Errors)
         );
         assert_eq!(plain.run.flags.values[&Key::Group].text, "blue");
         let strict = check("kubesup check --strict -q --format sarif -f dir");

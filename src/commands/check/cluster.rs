@@ -8,7 +8,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kubesup_check::rbac::{self, Admission, Rule};
 use kubesup_check::{Inventory, PostStop, Report, Review};
 use kubesup_cluster::access::{self, AccessError};
-use kubesup_common::settings::{ObjectKind, Settings, Topology, is_of_other_group};
+use kubesup_common::settings::{ObjectKind, Settings, is_of_other_group};
 
 use super::super::inspect::Inspected;
 use super::{package, subject};
@@ -88,12 +88,6 @@ async fn inventory(client: &kube::Client, user: &Inspected, settings: &Settings)
         let there = access::exists::<Secret>(client.clone(), namespace, &name).await;
         record_existence(&mut secrets, name, there);
     }
-    let mut leases = Some(BTreeSet::new());
-    if let (Topology::Leader, Some(service)) = (settings.topology, &settings.service) {
-        let name = rbac::lease_name(service, &settings.group);
-        let there = access::exists::<Lease>(client.clone(), namespace, &name).await;
-        record_existence(&mut leases, name, there);
-    }
     // kubesup needs no permission for the Pod's Service, so this read may fail.
     let mut services = BTreeMap::new();
     for (there, name) in services_of(settings, namespace) {
@@ -112,7 +106,6 @@ async fn inventory(client: &kube::Client, user: &Inspected, settings: &Settings)
         config_maps,
         labels,
         secrets,
-        leases,
         services,
         selecting_services: selecting(&all.unwrap_or_default(), user),
         has_slices,

@@ -23,9 +23,11 @@ pub(super) fn report(loaded: LoadedManifests) -> Report {
         errors,
         strict_errors: refused,
     } = loaded;
-    // The subjects are already selected. Drop the Pods and workloads, because the objects are cloned for each subject.
+    // The subjects are already selected. Drop the unneeded objects, because the objects are cloned for each subject.
     objects.pods.clear();
-    objects.workloads.clear();
+    objects
+        .workloads
+        .retain(|workload| workload.replicas.is_some());
     let mut unread: Vec<Finding> = errors.iter().map(manifest_findings::error).collect();
     let mut findings = kubesup_check::misplaced_settings(&manifests);
     let users = match users {
@@ -118,8 +120,7 @@ fn inventory(user: &Inspected, objects: &Objects, settings: &Settings) -> Invent
         // A controller creates the EndpointSlices from the Service.
         has_slices: None,
         required_exports: BTreeMap::new(),
-        other_groups: other_groups(leases.iter().cloned().collect(), settings),
-        leases: Some(leases),
+        other_groups: other_groups(leases.into_iter().collect(), settings),
         admission: Some(Admission {
             policies: objects.policies.clone(),
             bindings: objects.policy_bindings.clone(),

@@ -129,7 +129,10 @@ fn observed_state(inspected: &Inspected, objects: &Objects) -> ObservedState {
         container: inspected.subject.container.clone(),
         ..PodIdentity::default()
     };
-    observe(Store::new(identity, inspected.layers.clone()), objects)
+    observe(
+        Store::new(identity, inspected.layers.clone()),
+        objects.clone(),
+    )
 }
 
 /// Returns whether a hooks ConfigMap contains a `post-stop` hook.

@@ -1,6 +1,7 @@
 //! Defines the flags of `kubesup config`.
 
 use clap::{ArgMatches, Args};
+use kubesup_cluster::port_forward::{KubeconfigOptions, PodSelection};
 use kubesup_common::settings::Key;
 
 use crate::app;
@@ -29,7 +30,7 @@ pub enum ConfigFormat {
 }
 
 const USAGE: &str = "\
-kubesup config --live [--explain | --format json] [--root DIR]
+kubesup config --live [--explain | --format json] [--root DIR | --pod [NAMESPACE/]NAME]
        kubesup config [--explain | --format json] --package DIR [-f DIR-or-FILE] [OPTIONS]
        kubesup config [--explain | --format json] -f DIR-or-FILE [OPTIONS]";
 
@@ -46,7 +47,8 @@ Examples:
 #[derive(Args)]
 #[command(override_usage = USAGE, after_help = HELP)]
 pub(in crate::commands) struct ConfigFlags {
-    /// Show the current configuration of the running supervisor. Use --root to select the supervisor
+    /// Show the current configuration of the running supervisor. Use --root to select a local
+    /// supervisor, or --pod to query a Pod through the API server
     #[arg(long)]
     live: bool,
     /// Show the source of each value, with one value on each line
@@ -74,9 +76,23 @@ impl ConfigFlags {
         }
         let root = run.flags.values.get(&Key::Root);
         let root = root.map(|root| root.text.clone().into());
+        let remote = run.pod.map(|pod| {
+            let (namespace, name) = match pod.split_once('/') {
+                Some((namespace, name)) => (Some(namespace.to_owned()), name.to_owned()),
+                None => (run.namespace, pod),
+            };
+            live::RemoteTarget {
+                cluster_options: KubeconfigOptions {
+                    namespace,
+                    ..KubeconfigOptions::default()
+                },
+                selection: PodSelection::Pods(vec![name]),
+                port: None,
+            }
+        });
         Invocation::Live(Box::new(live::Arguments {
             location: SocketLocation { root, socket: None },
-            remote: None,
+            remote,
             subcommand: Subcommand::Config(format),
         }))
     }

@@ -177,15 +177,18 @@ pub(in crate::commands) enum LiveCommand {
     ))]
     Health {
         /// Run a health check now. The result does not count toward the failure threshold
-        #[arg(long)]
+        #[arg(long, conflicts_with_all = ["pods", "selector", "service"])]
         run: bool,
         #[command(flatten)]
         control: ControlFlags,
+        #[command(flatten, next_help_heading = REMOTE)]
+        remote: RemoteFlags,
     },
     /// Print the recent output of the program or a hook
     #[command(after_help = help(QUERY_STATUS, &[
         ("Stream the output of the program", "kubesup logs -f"),
         ("Print the output of the reconfigure hook", "kubesup logs --hook reconfigure"),
+        ("Print the output of a Pod from outside the cluster", "kubesup logs -n shop web-0"),
     ]))]
     Logs {
         /// Stream new lines
@@ -196,6 +199,8 @@ pub(in crate::commands) enum LiveCommand {
         hook: Option<String>,
         #[command(flatten)]
         location: SocketLocation,
+        #[command(flatten, next_help_heading = REMOTE)]
+        remote: RemoteFlags,
     },
     /// Restart the program without restarting the container
     #[command(after_help = help(CONTROL_STATUS, &[
@@ -224,7 +229,12 @@ pub(in crate::commands) enum LiveCommand {
     },
     /// Show the versions of this binary and of the running supervisor
     #[command(after_help = help("0, even if no supervisor is running", &[("Show both versions", "kubesup version")]))]
-    Version(SocketLocation),
+    Version {
+        #[command(flatten)]
+        location: SocketLocation,
+        #[command(flatten, next_help_heading = REMOTE)]
+        remote: RemoteFlags,
+    },
 }
 
 /// The flags of the commands that wait for the result of a control request.
@@ -246,16 +256,18 @@ pub(in crate::commands) struct QueryFlags {
     #[command(flatten)]
     location: SocketLocation,
     // The heading applies to all later flags, so flatten `QueryFlags` last.
-    #[command(
-        flatten,
-        next_help_heading = "Remote Pods (through the API server, instead of the control socket)"
-    )]
+    #[command(flatten, next_help_heading = REMOTE)]
     remote: RemoteFlags,
+    /// HTTP port of kubesup in the Pods [default: the port in the Pod's probes, or 9631]
+    #[arg(long)]
+    port: Option<u16>,
 }
+
+const REMOTE: &str = "Remote Pods (through the API server, instead of the control socket)";
 
 /// The flags that select Pods, as in kubectl.
 #[derive(Args)]
-struct RemoteFlags {
+pub(in crate::commands) struct RemoteFlags {
     /// Names of the Pods to query
     #[arg(value_name = "POD", num_args = 0.., conflicts_with_all = ["selector", "service", "root", "socket"])]
     pods: Vec<String>,
@@ -270,9 +282,6 @@ struct RemoteFlags {
     namespace: Option<String>,
     #[command(flatten)]
     cluster: ClusterFlags,
-    /// HTTP port of kubesup in the Pods [default: the port in the Pod's probes, or 9631]
-    #[arg(long)]
-    port: Option<u16>,
 }
 
 /// The error if a cluster is specified without any Pods.
@@ -281,8 +290,8 @@ pub(in crate::commands) const NO_PODS_SELECTED: &str =
 
 impl RemoteFlags {
     /// Returns the selected Pods, or `None` for the local supervisor.
-    fn into_target(self) -> Result<Option<RemoteTarget>, Vec<String>> {
-        let (cluster_options, port) = (self.cluster.with_namespace(self.namespace), self.port);
+    fn into_target(self, port: Option<u16>) -> Result<Option<RemoteTarget>, Vec<String>> {
+        let cluster_options = self.cluster.with_namespace(self.namespace);
         let selection = match (self.selector, self.service) {
             (Some(labels), _) => PodSelection::Labels(labels),
             (None, Some(service)) => PodSelection::Service(service),
@@ -307,7 +316,7 @@ impl LiveCommand {
         let mut remote = None;
         let (location, subcommand) = match self {
             Self::Status { watch, query } => {
-                remote = query.remote.into_target()?;
+                remote = query.remote.into_target(query.port)?;
                 let output = query.output;
                 (query.location, Subcommand::Status { output, watch })
             }
@@ -316,7 +325,7 @@ impl LiveCommand {
                 filter,
                 query,
             } => {
-                remote = query.remote.into_target()?;
+                remote = query.remote.into_target(query.port)?;
                 if follow && remote.is_some() {
                     let error = "-f works only with the local supervisor; run kubectl exec POD -- kubesup history -f";
                     return Err(vec![error.to_owned()]);
@@ -331,13 +340,27 @@ impl LiveCommand {
                     },
                 )
             }
-            Self::Health { run, control } if run => send(ControlRequest::HealthCheck, control),
-            Self::Health { control, .. } => (control.location, Subcommand::Health),
+            Self::Health {
+                run,
+                control,
+                remote: flags,
+            } => {
+                remote = flags.into_target(None)?;
+                if run {
+                    send(ControlRequest::HealthCheck, control)
+                } else {
+                    (control.location, Subcommand::Health)
+                }
+            }
             Self::Logs {
                 follow,
                 hook,
                 location,
-            } => (location, Subcommand::Logs { follow, hook }),
+                remote: flags,
+            } => {
+                remote = flags.into_target(None)?;
+                (location, Subcommand::Logs { follow, hook })
+            }
             Self::Restart { dry_run, control } if dry_run => {
                 (control.location, Subcommand::RestartPreview)
             }
@@ -347,7 +370,13 @@ impl LiveCommand {
                 let timeout = Duration::from_secs(10);
                 (location, request(ControlRequest::Signal(signal), timeout))
             }
-            Self::Version(location) => (location, Subcommand::Version),
+            Self::Version {
+                location,
+                remote: flags,
+            } => {
+                remote = flags.into_target(None)?;
+                (location, Subcommand::Version)
+            }
         };
         Ok(Arguments {
             location,

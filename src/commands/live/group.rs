@@ -152,12 +152,11 @@ pub(super) async fn history(
     })
 }
 
-/// Sends the same request to each selected Pod, and shows progress if that is slow.
-async fn gather(
+/// Connects to the cluster and returns the selected Pods.
+pub(super) async fn select(
     remote: &RemoteTarget,
     process_env: &ProcessEnv,
-    path: &str,
-) -> Result<Vec<Reported>, Failure> {
+) -> Result<(Cluster, Vec<SelectedPod>), Failure> {
     let cluster = port_forward::connect(&remote.cluster_options, &process_env.environment);
     let cluster = cluster.map_err(|error| {
         Failure::Query(match error {
@@ -171,6 +170,16 @@ async fn gather(
         .pods(&remote.selection)
         .await
         .map_err(Failure::Query)?;
+    Ok((cluster, pods))
+}
+
+/// Sends the same request to each selected Pod, and shows progress if that is slow.
+async fn gather(
+    remote: &RemoteTarget,
+    process_env: &ProcessEnv,
+    path: &str,
+) -> Result<Vec<Reported>, Failure> {
+    let (cluster, pods) = select(remote, process_env).await?;
     let token = process_env.token.as_ref();
     let token = token.map(|token| token.as_encoded_bytes());
     let (count, mut all) = (pods.len(), Vec::new());

@@ -1,15 +1,16 @@
-//! Parses label selectors for ConfigMaps: `KEY=VALUE`, or `KEY` to match any value.
+//! Parses label selectors for ConfigMaps: `KEY=VALUE`, or `KEY` to match any value. `&` joins several labels.
 
 use std::collections::BTreeMap;
 use std::fmt;
 
 use crate::names::{is_label_value, is_name};
 
-/// A selector for a single label.
-#[derive(
-    Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize,
-)]
-pub struct Label {
+/// A selector for objects that have all of one or more labels.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize)]
+pub struct Label(Vec<Requirement>);
+
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize)]
+struct Requirement {
     key: String,
     /// `None` matches any value.
     value: Option<String>,
@@ -18,6 +19,21 @@ pub struct Label {
 impl Label {
     /// Parses a selector. The error identifies the invalid part.
     pub fn parse(text: &str) -> Result<Label, String> {
+        let requirements = text.split('&').map(Requirement::parse);
+        requirements.collect::<Result<_, _>>().map(Label)
+    }
+
+    /// Returns whether the selector matches an object with these labels.
+    pub fn matches(&self, labels: Option<&BTreeMap<String, String>>) -> bool {
+        self.0.iter().all(|Requirement { key, value }| {
+            let found = labels.and_then(|labels| labels.get(key));
+            found.is_some_and(|found| value.as_ref().is_none_or(|value| value == found))
+        })
+    }
+}
+
+impl Requirement {
+    fn parse(text: &str) -> Result<Requirement, String> {
         let (key, value) = match text.split_once('=') {
             Some((key, value)) => (key, Some(value)),
             None => (text, None),
@@ -32,26 +48,21 @@ impl Label {
         if let Some(value) = value.filter(|value| !value.is_empty() && !is_label_value(value)) {
             return Err(format!("invalid label value {value:?}"));
         }
-        Ok(Label {
+        Ok(Requirement {
             key: key.to_owned(),
             value: value.map(str::to_owned),
         })
-    }
-
-    /// Returns whether the selector matches an object with these labels.
-    pub fn matches(&self, labels: Option<&BTreeMap<String, String>>) -> bool {
-        let found = labels.and_then(|labels| labels.get(&self.key));
-        found.is_some_and(|found| self.value.as_ref().is_none_or(|value| value == found))
     }
 }
 
 /// Formats the selector for `kubectl get -l` and the API server.
 impl fmt::Display for Label {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.value {
-            Some(value) => write!(f, "{}={value}", self.key),
-            None => f.write_str(&self.key),
-        }
+        let requirements = self.0.iter().map(|Requirement { key, value }| match value {
+            Some(value) => format!("{key}={value}"),
+            None => key.clone(),
+        });
+        f.write_str(&requirements.collect::<Vec<_>>().join(","))
     }
 }
 
@@ -83,7 +94,7 @@ mod tests {
         let long = format!("a={}", "x".repeat(64));
         for text in [
             "", "=1", "a b=1", "a=1 b", "a=1?", "a!=1", "a==1", "/a=1", "A_/a=1", "a/b/c", "-a",
-            "a in (b)", &long,
+            "a in (b)", "a=1&", &long,
         ] {
             assert!(Label::parse(text).is_err(), "{text}");
         }

@@ -1,6 +1,8 @@
 //! Parses the `reconfigure` setting, which replaces the `reconfigure` hook and works in images without a shell.
 
-use super::supervision::{HealthCheck, Host};
+use std::path::PathBuf;
+
+use super::supervision::{HealthCheck, Url};
 use crate::signal;
 
 /// The method for notifying the program of a configuration change.
@@ -9,14 +11,7 @@ pub enum Reconfigure {
     /// Send this signal to the main process.
     Signal(i32),
     /// Send a POST request. A 2xx response indicates success.
-    Http {
-        /// The host.
-        host: Host,
-        /// The port.
-        port: u16,
-        /// The path and query.
-        path: String,
-    },
+    Http(Url),
     /// Run a command without a shell. The exit status has the same meaning as for the hook.
     Exec(Vec<String>),
     /// Restart the program for any change.
@@ -25,12 +20,32 @@ pub enum Reconfigure {
     None,
 }
 
+/// The file that contains the credentials for [`Reconfigure::Http`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Credentials {
+    /// The service file with this path in `files/`.
+    ServiceFile(String),
+    /// The file with this absolute path.
+    File(PathBuf),
+}
+
+impl Credentials {
+    /// Parses `files/NAME` or an absolute path. The error omits the value, which could be a password by mistake.
+    pub fn parse(text: &str) -> Result<Credentials, String> {
+        match text.strip_prefix("files/") {
+            Some(name) => Ok(Credentials::ServiceFile(name.to_owned())),
+            None if text.starts_with('/') => Ok(Credentials::File(text.into())),
+            None => Err("invalid file: expected files/NAME or an absolute path".to_owned()),
+        }
+    }
+}
+
 /// `SIGKILL` and `SIGSTOP`, which a program cannot handle.
 const UNCATCHABLE: [i32; 2] = [9, 19];
 
 impl Reconfigure {
-    /// Parses `restart`, `none`, `signal:NAME`, `http://HOST:PORT/PATH` or `exec:COMMAND`. The last two use the health
-    /// check syntax.
+    /// Parses `restart`, `none`, `signal:NAME`, `http[s]://HOST:PORT/PATH` or `exec:COMMAND`. The last two use the
+    /// health check syntax.
     pub fn parse(text: &str) -> Result<Reconfigure, String> {
         match text {
             "restart" => return Ok(Reconfigure::Restart),
@@ -48,16 +63,10 @@ impl Reconfigure {
                 Some(signal) => Ok(Reconfigure::Signal(signal)),
             };
         }
-        if text.starts_with("https://") {
-            return Err(format!(
-                "{text:?}: HTTPS is not supported; use http://, or exec: with an HTTPS client"
-            ));
-        }
-        let known = text.starts_with("http://") || text.starts_with("exec:");
+        let known = ["http://", "https://", "exec:"];
+        let known = known.iter().any(|prefix| text.starts_with(prefix));
         match known.then(|| HealthCheck::parse(text)).transpose()? {
-            Some(HealthCheck::Http { host, port, path }) => {
-                Ok(Reconfigure::Http { host, port, path })
-            }
+            Some(HealthCheck::Http(url)) => Ok(Reconfigure::Http(url)),
             Some(HealthCheck::Exec(words)) => Ok(Reconfigure::Exec(words)),
             Some(HealthCheck::Tcp { .. }) | None => Err(format!(
                 "invalid reconfigure method {text:?}: expected signal:HUP, http://:9090/-/reload, exec:COMMAND, restart or none"
@@ -69,13 +78,17 @@ impl Reconfigure {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::settings::supervision::Host;
 
     #[test]
     fn parses_every_method() {
-        let http = |host, port, path: &str| Reconfigure::Http {
-            host,
-            port,
-            path: path.to_owned(),
+        let http = |host, port, path: &str| {
+            Reconfigure::Http(Url {
+                is_https: false,
+                host,
+                port,
+                path: path.to_owned(),
+            })
         };
         let words = |words: &[&str]| {
             Reconfigure::Exec(words.iter().map(|word| (*word).to_owned()).collect())
@@ -120,7 +133,6 @@ mod tests {
             ("signal:HUPP", "invalid signal \"HUPP\""),
             ("signal:KILL", "signal KILL cannot be caught"),
             ("signal:19", "signal 19 cannot be caught"),
-            ("https://:9090/-/reload", "use http://, or exec:"),
             ("http://:0/", "invalid port"),
             (
                 "http://prometheus:9090/",

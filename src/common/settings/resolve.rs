@@ -23,7 +23,7 @@ use super::supervision::{
 };
 use super::table::table;
 use super::{
-    BindingMode, FileModes, Key, LogFormat, MaxUnavailable, OnConflict, OnExit, OnLost,
+    BindingMode, Credentials, FileModes, Key, LogFormat, MaxUnavailable, OnConflict, OnExit, OnLost,
     Reconfigure, RoleLabel, Rollout, Settings, Topology,
 };
 

@@ -233,14 +233,7 @@ pub enum OnHealthFailure {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum HealthCheck {
     /// Send a GET request. As with kubelet probes, a status from 200 to 399 indicates success.
-    Http {
-        /// The host.
-        host: Host,
-        /// The port.
-        port: u16,
-        /// The path and query.
-        path: String,
-    },
+    Http(Url),
     /// Open a TCP connection.
     Tcp {
         /// The host.
@@ -250,6 +243,19 @@ pub enum HealthCheck {
     },
     /// Run a command without a shell. The exit status has the same meaning as for the hook.
     Exec(Vec<String>),
+}
+
+/// The target of an HTTP request to the program.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Url {
+    /// Whether the scheme is `https`.
+    pub is_https: bool,
+    /// The host.
+    pub host: Host,
+    /// The port.
+    pub port: u16,
+    /// The path and query.
+    pub path: String,
 }
 
 /// A host that requires no name resolution, which is unavailable in a `scratch` image.
@@ -262,11 +268,12 @@ pub enum Host {
 }
 
 impl HealthCheck {
-    /// Parses `http://HOST:PORT/PATH`, `tcp://HOST:PORT` or `exec:COMMAND`.
+    /// Parses `http[s]://HOST:PORT/PATH`, `tcp://HOST:PORT` or `exec:COMMAND`.
     ///
     /// The host defaults to localhost. The command is a JSON array of strings, or is split at whitespace.
     pub fn parse(text: &str) -> Result<HealthCheck, String> {
-        if let Some(rest) = text.strip_prefix("http://") {
+        if let Some((scheme @ ("http" | "https"), rest)) = text.split_once("://") {
+            let is_https = scheme == "https";
             let (authority, path) = match rest.find('/') {
                 Some(at) => rest.split_at(at),
                 None => (rest, "/"),
@@ -274,13 +281,14 @@ impl HealthCheck {
             if path.chars().any(|c| c.is_whitespace() || c.is_control()) {
                 return Err(format!("{text:?}: the path must not contain whitespace"));
             }
-            let (host, port) =
-                authority_of(authority, Some(80)).map_err(|e| format!("{text:?}: {e}"))?;
-            return Ok(HealthCheck::Http {
+            let (host, port) = authority_of(authority, Some(if is_https { 443 } else { 80 }))
+                .map_err(|e| format!("{text:?}: {e}"))?;
+            return Ok(HealthCheck::Http(Url {
+                is_https,
                 host,
                 port,
                 path: path.to_owned(),
-            });
+            }));
         }
         if let Some(rest) = text.strip_prefix("tcp://") {
             let (host, port) = authority_of(rest.trim_end_matches('/'), None)
@@ -438,19 +446,21 @@ mod tests {
         for (text, expected) in [
             (
                 "http://:8080/health?a=b",
-                HealthCheck::Http {
+                HealthCheck::Http(Url {
+                    is_https: false,
                     host: local,
                     port: 8080,
                     path: "/health?a=b".into(),
-                },
+                }),
             ),
             (
-                "http://127.0.0.1",
-                HealthCheck::Http {
+                "https://127.0.0.1",
+                HealthCheck::Http(Url {
+                    is_https: true,
                     host: here,
-                    port: 80,
+                    port: 443,
                     path: "/".into(),
-                },
+                }),
             ),
             (
                 "tcp://localhost:5432",
@@ -474,7 +484,7 @@ mod tests {
         for text in [
             "",
             "8080",
-            "https://:1/",
+            "ftp://:1/",
             "tcp://:",
             "tcp://localhost",
             "tcp://example.com:1",

@@ -95,6 +95,10 @@ macro_rules! table {
                 "Kubernetes Service whose endpoints are the members of the group [default: the Pod's spec.subdomain]"
                 + "Without a Service, this Pod is the only member."
                 { service: Option<String> = object_name() };
+            ClusterDomain ["cluster-domain" "DOMAIN" Pod Is("cluster.local")]
+                "DNS domain of the cluster, for the fqdn fields in templates"
+                + "In a cluster, the default comes from the search list in /etc/resolv.conf."
+                { cluster_domain: String = object_name().unwrap_or_default() };
             Config ["config" "NAMES" Live Unset("web-config,web-local?")]
                 "ConfigMaps with configuration values, in order of increasing precedence. A trailing ? marks a \
                  ConfigMap as optional, and label:KEY=VALUE selects ConfigMaps by label"
@@ -156,11 +160,17 @@ macro_rules! table {
                 { health_check_timeout: Duration = positive() };
             Reconfigure ["reconfigure" "METHOD" Pod Unset("signal:HUP")]
                 "Method for reloading the program, instead of the reconfigure hook: signal:HUP, \
-                 http://:PORT/PATH (POST), exec:COMMAND, restart or none"
+                 http[s]://:PORT/PATH (POST), exec:COMMAND, restart or none"
                 + "A 2xx response indicates success. For exec:, exit status 0 is success and 3 requests a restart. \
                    restart restarts the program for any change in config/ or files/. none is for a program that \
                    watches its own files."
                 { reconfigure: Option<Reconfigure> = parsed(Reconfigure::parse) };
+            ReconfigureCredentials ["reconfigure-credentials" "FILE" Pod Unset("files/token")]
+                "Credentials for the HTTP request of the reconfigure setting: files/NAME for a service file, or an \
+                 absolute path"
+                + "The file contains USER:PASSWORD for basic authentication, or a bearer token. kubesup reads the \
+                 file for each request."
+                { reconfigure_credentials: Option<Credentials> = parsed(Credentials::parse) };
             ReconfigureTimeout ["reconfigure-timeout" "DURATION" Pod Is("60s")]
                 "Timeout for the reconfigure hook, or for the method in the reconfigure setting"
                 { reconfigure_timeout: Duration = positive() };
@@ -254,7 +264,8 @@ macro_rules! table {
                  [default: the user that the package specifies, or the user that runs kubesup]"
                 { user: Option<RunAs> = parsed(RunAs::parse) };
             HealthCheck ["health-check" "CHECK" Pod Unset("tcp://:5432")]
-                "Health check to use instead of the health-check hook: http://:PORT/PATH, tcp://:PORT or exec:COMMAND"
+                "Health check to use instead of the health-check hook: http[s]://:PORT/PATH, tcp://:PORT or \
+                 exec:COMMAND"
                 + "An HTTP status from 200 to 399 indicates success. For exec:, the exit status has the same \
                  meaning as for the hook."
                 { health_check: Option<HealthCheck> = parsed(HealthCheck::parse) };

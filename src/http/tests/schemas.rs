@@ -195,6 +195,7 @@ fn render_context_matches_schema() {
     let reach = Reach {
         svc: true,
         kube: true,
+        named: kubesup_render::template::NamedFields::default(),
         bind: Bound::Leaders,
     };
     let context = context::build(&census::input(&service), reach);

@@ -15,7 +15,7 @@ pub type UserToml = Result<Option<Source>, String>;
 /// The layers between a package's `default.toml` and the ConfigMaps.
 #[derive(Debug)]
 pub struct LocalLayers {
-    environment: BTreeMap<String, String>,
+    environment: Arc<BTreeMap<String, String>>,
     /// The names of the environment variables that come from Secrets.
     pub secret_variables: BTreeSet<String>,
     /// The `user.toml` layer, or `None` until the file has been read.
@@ -26,7 +26,7 @@ impl LocalLayers {
     /// Creates the layers from kubesup's own environment.
     pub fn new(environment: BTreeMap<String, String>) -> Self {
         LocalLayers {
-            environment,
+            environment: Arc::new(environment),
             secret_variables: BTreeSet::new(),
             user: None,
         }
@@ -59,11 +59,12 @@ impl LocalLayers {
             name
         };
         let variables = variables::layers(name, &self.environment, &self.secret_variables);
-        if variables.is_empty() && user.is_none() {
+        if self.environment.is_empty() && user.is_none() {
             return base.clone();
         }
         let mut package = (**package).clone();
         package.variables = variables;
+        package.container_env = Arc::clone(&self.environment);
         package.user_toml = user;
         Ok(Arc::new(package))
     }

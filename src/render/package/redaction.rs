@@ -16,23 +16,30 @@ pub const REDACTED: &str = "<redacted>";
 
 /// The JSON pointers of the leaves that come from Secrets.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct SecretPaths(BTreeSet<String>);
+pub struct SecretPaths {
+    pointers: BTreeSet<String>,
+    /// Whether templates can read Secret values outside the configuration, in `kube.env` or `kube.files`.
+    pub in_context: bool,
+}
 
 impl FromIterator<String> for SecretPaths {
     fn from_iter<T: IntoIterator<Item = String>>(pointers: T) -> Self {
-        SecretPaths(pointers.into_iter().collect())
+        SecretPaths {
+            pointers: pointers.into_iter().collect(),
+            in_context: false,
+        }
     }
 }
 
 impl SecretPaths {
     /// Returns whether no value comes from a Secret.
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.pointers.is_empty() && !self.in_context
     }
 
     /// Returns the pointers in sorted order.
     pub fn iter(&self) -> impl Iterator<Item = &str> {
-        self.0.iter().map(String::as_str)
+        self.pointers.iter().map(String::as_str)
     }
 
     /// Returns whether the value at this pointer, a descendant or an ancestor comes from a Secret.

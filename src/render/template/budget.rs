@@ -35,7 +35,7 @@ const BYTES_PER_STEP: u64 = 512;
 /// The overhead of a node in a value tree in bytes: the value, its key slot and its allocation.
 ///
 /// Not a limit: this is a cost factor.
-const BYTES_PER_NODE: u64 = 96;
+pub(super) const BYTES_PER_NODE: u64 = 96;
 
 /// The resource limits of a render.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -54,7 +54,7 @@ pub fn build(input: &Input<'_>, reach: Reach) -> Value {
         put("bind", value(&bind::tree(input)));
     }
     if reach.kube {
-        put("kube", kubernetes::tree(input.state));
+        put("kube", kubernetes::tree(input, reach.named));
     }
     Value::Object(context)
 }

@@ -29,10 +29,10 @@ enum This {
 /// which copy the whole context, and computed helper names.
 pub(super) fn reads(template: &Template) -> Option<Vec<Keys>> {
     let mut collector = Collector::default();
-    collector.body(template, This::Context)?;
+    collector.body(template, This::Context);
     let mut all: Vec<Keys> = collector.paths.into_iter().collect();
     all.dedup_by(|later, earlier| later.starts_with(earlier));
-    (!collector.is_incomplete).then_some(all)
+    (!collector.is_incomplete && !collector.reads_all).then_some(all)
 }
 
 /// The large context trees that a set of templates can read. The other trees are not built.
@@ -44,6 +44,18 @@ pub struct Reach {
     pub kube: bool,
     /// The part of `bind` that is read.
     pub bind: Bound,
+    /// The fields of `kube` that are built on request.
+    pub named: NamedFields,
+}
+
+/// The fields of `kube` that exist only if a template names them. A template that prints the whole context therefore
+/// exposes no Secret and needs no further permission.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct NamedFields {
+    /// `kube.env`.
+    pub env: bool,
+    /// `kube.files`.
+    pub files: bool,
 }
 
 /// The part of `bind` that templates can read.
@@ -59,9 +71,10 @@ pub enum Bound {
 
 impl Reach {
     /// Returns the trees that `templates` can read. They must include every partial.
-    pub(super) fn of<'a>(mut templates: impl Iterator<Item = &'a Template>) -> Reach {
+    pub(super) fn of<'a>(templates: impl Iterator<Item = &'a Template>) -> Reach {
         let mut collector = Collector::default();
-        let reads_all = templates.any(|template| collector.body(template, This::Context).is_none());
+        templates.for_each(|template| collector.body(template, This::Context));
+        let reads_all = collector.reads_all;
         let reads = |tree| {
             reads_all
                 || collector
@@ -82,14 +95,20 @@ impl Reach {
                 (true, false) => Bound::Members,
                 (true, true) => Bound::Leaders,
             },
+            named: NamedFields {
+                env: collector.names_kube_field("env"),
+                files: collector.names_kube_field("files"),
+            },
         }
     }
 }
 
-/// The reads found so far. A method returns `None` if the template can read the whole context.
+/// The reads found so far.
 #[derive(Default)]
 struct Collector {
     paths: BTreeSet<Keys>,
+    /// Whether a template can read the whole context.
+    reads_all: bool,
     /// Whether the output can depend on more than `paths`, for example on a partial.
     is_incomplete: bool,
     /// Whether `this` or `lookup` can read keys below `paths` without naming them.
@@ -97,14 +116,25 @@ struct Collector {
 }
 
 impl Collector {
-    fn body(&mut self, template: &Template, this: This) -> Option<()> {
-        let mut elements = template.elements.iter();
-        elements.try_for_each(|element| self.element(element, this))
+    /// Returns whether a template names `kube.FIELD`, directly or as in `{{#with kube}}{{FIELD}}`.
+    fn names_kube_field(&self, field: &str) -> bool {
+        let enters = self.paths.contains(&vec!["kube".to_owned()]);
+        self.paths.iter().any(|keys| match keys.as_slice() {
+            [root, key, ..] if root == "kube" => key == field,
+            [root, ..] if root == "cfg" || root == "pkg" => false,
+            keys => enters && keys.iter().any(|key| key == field),
+        })
     }
 
-    fn element(&mut self, element: &TemplateElement, this: This) -> Option<()> {
+    fn body(&mut self, template: &Template, this: This) {
+        for element in &template.elements {
+            self.element(element, this);
+        }
+    }
+
+    fn element(&mut self, element: &TemplateElement, this: This) {
         match element {
-            TemplateElement::RawString(_) | TemplateElement::Comment(_) => Some(()),
+            TemplateElement::RawString(_) | TemplateElement::Comment(_) => {}
             TemplateElement::Expression(helper)
             | TemplateElement::HtmlExpression(helper)
             | TemplateElement::HelperBlock(helper) => self.helper(helper, this),
@@ -113,17 +143,19 @@ impl Collector {
             | TemplateElement::DecoratorBlock(partial) => {
                 self.is_incomplete = true;
                 for parameter in partial.params.iter().chain(partial.hash.values()) {
-                    self.parameter(parameter, this)?;
+                    self.parameter(parameter, this);
                 }
-                let mut body = partial.template.iter();
-                body.try_for_each(|body| self.body(body, This::Context))
+                if let Some(body) = &partial.template {
+                    self.body(body, This::Context);
+                }
             }
-            _ => None,
+            _ => self.reads_all = true,
         }
     }
 
-    fn helper(&mut self, helper: &HelperTemplate, this: This) -> Option<()> {
-        let name = helper.name.as_name()?;
+    fn helper(&mut self, helper: &HelperTemplate, this: This) {
+        self.reads_all |= helper.name.as_name().is_none();
+        let name = helper.name.as_name().unwrap_or_default();
         self.has_unnamed_keys |= name == "lookup";
         let implicit = implicit_dependency(name).map(|keys| keys.iter().map(|&key| key.to_owned()));
         self.paths.extend(implicit.map(Iterator::collect));
@@ -136,34 +168,34 @@ impl Collector {
             .chain(helper.hash.values())
             .chain(value)
         {
-            self.parameter(parameter, this)?;
+            self.parameter(parameter, this);
         }
         if let Some(body) = &helper.template {
             let enters = ENTERING.contains(&name);
-            self.body(body, if enters { This::BlockArgument } else { this })?;
+            self.body(body, if enters { This::BlockArgument } else { this });
         }
-        let mut otherwise = helper.inverse.iter();
-        otherwise.try_for_each(|body| self.body(body, this))
+        if let Some(body) = &helper.inverse {
+            self.body(body, this);
+        }
     }
 
-    fn parameter(&mut self, parameter: &Parameter, this: This) -> Option<()> {
+    fn parameter(&mut self, parameter: &Parameter, this: This) {
         match parameter {
-            Parameter::Literal(_) | Parameter::Path(Path::Local(_)) => Some(()),
+            Parameter::Literal(_) | Parameter::Path(Path::Local(_)) => {}
             Parameter::Path(Path::Relative((steps, _))) => self.path(steps, this),
             Parameter::Subexpression(inner) => self.element(inner.as_element(), this),
             Parameter::Name(name) => {
                 self.is_incomplete = true;
                 self.paths.insert(vec![name.clone()]);
-                Some(())
             }
-            _ => None,
+            _ => self.reads_all = true,
         }
     }
 
-    fn path(&mut self, steps: &[PathSeg], this: This) -> Option<()> {
+    fn path(&mut self, steps: &[PathSeg], this: This) {
         if steps.is_empty() && this == This::BlockArgument {
             self.has_unnamed_keys = true;
-            return Some(());
+            return;
         }
         let keys = steps.iter().filter_map(|step| match step {
             PathSeg::Named(key) => Some(key.clone()),
@@ -171,10 +203,10 @@ impl Collector {
         });
         let keys: Keys = keys.collect();
         if keys.is_empty() {
-            return None;
+            self.reads_all = true;
+        } else {
+            self.paths.insert(keys);
         }
-        self.paths.insert(keys);
-        Some(())
     }
 }
 

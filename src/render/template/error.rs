@@ -1,6 +1,6 @@
 //! Defines template parse and render errors. The errors never contain rendered values.
 
-use handlebars::{RenderError, RenderErrorReason};
+use handlebars::{RenderError, RenderErrorReason, TemplateErrorReason};
 use kubesup_common::printable::one_line;
 
 use super::budget::Exceeded;
@@ -120,6 +120,9 @@ pub enum TemplateError {
     },
 }
 
+const INVALID_SYNTAX: &str = "invalid Handlebars syntax; if the braces are meant for the program, move the file to \
+    kubesup.dev/files, or put the text between {{{{raw}}}} and {{{{/raw}}}}";
+
 fn at(line: Option<usize>, column: Option<usize>) -> String {
     match (line, column) {
         (Some(line), Some(column)) => format!(", line {line}, column {column}"),
@@ -167,7 +170,11 @@ impl TemplateError {
             origin: origin.to_owned(),
             line,
             column,
-            reason: one_line(&error.reason().to_string()),
+            reason: match error.reason() {
+                // The parser's message lists the names of grammar rules.
+                TemplateErrorReason::InvalidSyntax(_) => INVALID_SYNTAX.to_owned(),
+                reason => one_line(&reason.to_string()),
+            },
         }
     }
 

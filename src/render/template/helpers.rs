@@ -2,8 +2,10 @@
 
 mod each;
 mod engine;
+mod lists;
 mod metered;
 pub(super) mod missing;
+mod numbers;
 mod serialize;
 mod text;
 mod values;
@@ -16,7 +18,7 @@ use handlebars::{
 use kubesup_common::settings::keys::hint;
 use serde_json::Value;
 
-use super::budget::{Budget, Exceeded};
+use super::budget::{BYTES_PER_NODE, Budget, Exceeded};
 use super::undefined::UndefinedRefs;
 use crate::package::redaction::{SecretPaths, token};
 
@@ -45,7 +47,10 @@ impl Scope<'_> {
                 let pointer = format!("/{}", steps.join("/"));
                 !self.secret_paths.touches(&pointer)
             }
-            Some((root, _)) => matches!(root.as_str(), "sys" | "pkg" | "kube"),
+            Some((root, [field, ..])) if root == "kube" => {
+                !matches!(field.as_str(), "env" | "files")
+            }
+            Some((root, _)) => matches!(root.as_str(), "sys" | "pkg"),
             None => false,
         }
     }
@@ -125,9 +130,26 @@ const STRING_HELPERS: &[(&str, Run<String>)] = &[
 /// Helpers that print `null` for a missing value without a warning. Plans use them for optional settings.
 const NULL_TOLERANT: [&str; 3] = ["toJson", "toYaml", "toYaml11"];
 
-/// Helpers that preserve the type of a value.
-const VALUE_HELPERS: &[(&str, Run<Value>)] =
-    &[("default", values::default), ("required", values::required)];
+/// Helpers that return a value of any type, and check for missing arguments themselves.
+const VALUE_HELPERS: &[(&str, Run<Value>)] = &[
+    ("default", values::default),
+    ("required", values::required),
+    ("range", numbers::range),
+    ("add", |given| numbers::fold(given, i64::checked_add)),
+    ("sub", |given| numbers::fold(given, i64::checked_sub)),
+    ("mul", |given| numbers::fold(given, i64::checked_mul)),
+    ("div", |given| numbers::fold(given, i64::checked_div)),
+    ("mod", |given| numbers::fold(given, i64::checked_rem)),
+    ("min", |given| numbers::fold(given, |a, b| Some(a.min(b)))),
+    ("max", |given| numbers::fold(given, |a, b| Some(a.max(b)))),
+    ("split", lists::split),
+    ("contains", lists::contains),
+    ("sort", lists::sort),
+    ("trim", text::trim),
+    ("quote", text::quote),
+    ("urlencode", text::urlencode),
+    ("joinHostPort", text::join_host_port),
+];
 
 type Run<T> = fn(&Arguments<'_>) -> Result<T, RenderError>;
 
@@ -167,6 +189,12 @@ impl<'a> Arguments<'a> {
         Ok(self.scope.budget.allocate(bytes)?)
     }
 
+    /// Charges for a list that the helper is about to create, excluding the content of the items.
+    fn allocate_items(&self, count: usize) -> Result<(), RenderError> {
+        let bytes = (count as u64).saturating_mul(BYTES_PER_NODE);
+        self.allocate(usize::try_from(bytes).unwrap_or(usize::MAX))
+    }
+
     /// Charges for a copy of the value, or for work proportional to its size.
     fn copy(&self, value: &Value) -> Result<(), RenderError> {
         Ok(self.scope.budget.copy(value)?)
@@ -184,14 +212,43 @@ impl<'a> Arguments<'a> {
     }
 
     fn string(&self, index: usize) -> Result<&'a str, RenderError> {
+        let text = self.value(index)?.as_str();
+        text.ok_or_else(|| self.mismatch(index, "a string"))
+    }
+
+    /// Returns a copy of a string, or the text of a number or boolean.
+    fn scalar(&self, index: usize) -> Result<String, RenderError> {
         let value = self.value(index)?;
-        value.as_str().ok_or_else(|| {
-            self.error(&format!(
-                "argument {} must be a string, found {}",
-                index + 1,
-                kind(value)
-            ))
-        })
+        self.copy(value)?;
+        match value {
+            Value::String(text) => Ok(text.clone()),
+            Value::Number(_) | Value::Bool(_) => Ok(value.to_string()),
+            _ => Err(self.mismatch(index, "a string, a number or a boolean")),
+        }
+    }
+
+    /// Returns an integer. Also accepts a string of digits, because environment variables are strings.
+    fn integer(&self, index: usize) -> Result<i64, RenderError> {
+        let value = self.value(index)?;
+        self.copy(value)?;
+        let integer = value.as_i64().or_else(|| value.as_str()?.parse().ok());
+        integer.ok_or_else(|| self.mismatch(index, "an integer"))
+    }
+
+    fn at_most(&self, count: usize) -> Result<(), RenderError> {
+        if self.values.len() > count {
+            return Err(self.error(&format!("argument {} is unexpected", count + 1)));
+        }
+        Ok(())
+    }
+
+    /// Returns the error for an argument of the wrong type. The message never contains the value.
+    fn mismatch(&self, index: usize, expected: &str) -> RenderError {
+        let found = kind(self.values.get(index).copied().unwrap_or(&Value::Null));
+        self.error(&format!(
+            "argument {} must be {expected}, found {found}",
+            index + 1
+        ))
     }
 
     fn error(&self, reason: &str) -> RenderError {
@@ -252,8 +309,17 @@ impl HelperDef for Computed<'_> {
         helper: &Helper<'rc>,
         _: &'reg Handlebars<'reg>,
         context: &'rc Context,
-        _: &mut RenderContext<'reg, 'rc>,
+        render: &mut RenderContext<'reg, 'rc>,
     ) -> Result<ScopedJson<'rc>, RenderError> {
+        // Habitat has none of these helpers, so `{{max}}` in an existing template refers to a value.
+        if helper.params().is_empty() {
+            let value = render.evaluate(context, self.0)?;
+            if !value.is_missing() {
+                return Ok(value);
+            }
+            self.2.undefined_refs.missing(self.0, context, render);
+            return Ok(ScopedJson::Missing);
+        }
         let arguments = Arguments::new(self.0, helper, context, self.2);
         Ok(ScopedJson::Derived(self.1(&arguments)?))
     }

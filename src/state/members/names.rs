@@ -15,6 +15,8 @@ pub struct Names<'a> {
     pub ip: &'a str,
     /// The endpoint's `hostname`. Defaults to the Pod's name, then to the address.
     pub hostname: &'a str,
+    /// Whether `hostname` is the endpoint's own, which gives the endpoint a DNS record with that name.
+    pub has_hostname: bool,
     /// The Pod's name (`targetRef.name`), if any.
     pub pod_name: Option<&'a str>,
     /// `nodeName`.
@@ -31,7 +33,15 @@ impl Names<'_> {
     /// Packs the names together with the member's addresses of both families.
     pub fn pack(self, addresses: &[&str]) -> PackedNames {
         let pod_name = self.pod_name.unwrap_or_default();
-        let names = [self.ip, self.hostname, pod_name, self.node_name, self.zone];
+        let has_hostname = if self.has_hostname { "y" } else { "" };
+        let names = [
+            self.ip,
+            self.hostname,
+            has_hostname,
+            pod_name,
+            self.node_name,
+            self.zone,
+        ];
         let words = || names.iter().chain(addresses);
         let mut text = String::with_capacity(words().map(|word| word.len() + 1).sum());
         for word in words() {
@@ -60,6 +70,7 @@ impl PackedNames {
         let names = Names {
             ip: next(),
             hostname: next(),
+            has_hostname: !next().is_empty(),
             pod_name: Some(next()).filter(|name| !name.is_empty()),
             node_name: next(),
             zone: next(),
@@ -75,6 +86,7 @@ mod tests {
     const NAMES: Names<'_> = Names {
         ip: "10.0.0.1",
         hostname: "db",
+        has_hostname: true,
         pod_name: Some("db-0"),
         node_name: "node",
         zone: "a",

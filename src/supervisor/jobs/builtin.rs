@@ -1,20 +1,22 @@
 //! Built-in jobs that need no process: health probes, and reconfiguration by signal or HTTP request.
 
 use std::pin::Pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use http::Method;
 use kubesup_common::Hook;
 use kubesup_common::private;
-use kubesup_common::settings::supervision::Host;
+use kubesup_common::settings::supervision::Url;
 use kubesup_common::settings::{Reconfigure, Settings, SignalTarget};
 use kubesup_common::signal;
 use kubesup_common::truncate::ELLIPSIS;
 use kubesup_os::http_client::Response;
 use kubesup_os::process::Processes;
+use kubesup_state::Inputs;
 use tokio::time::timeout;
 
-use super::Jobs;
+use super::{Jobs, credentials};
 use crate::probe::{self, ProbeResult};
 
 type BuiltinJob = Pin<Box<dyn Future<Output = ProbeResult>>>;
@@ -32,7 +34,12 @@ const BODY_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Jobs {
     /// Returns the built-in action that the settings define for this job, or `None` if the job is a process.
-    pub(super) fn builtin(&self, job: Hook, settings: &Settings) -> Option<BuiltinJob> {
+    pub(super) fn builtin(
+        &self,
+        job: Hook,
+        settings: &Settings,
+        inputs: Option<&Arc<Inputs>>,
+    ) -> Option<BuiltinJob> {
         match (job, &settings.health_check, &settings.reconfigure) {
             (Hook::HealthCheck, Some(check), _) => Some(Box::pin(probe::probe(check)?)),
             (Hook::Reconfigure, _, Some(Reconfigure::Signal(signal))) => {
@@ -46,11 +53,19 @@ impl Jobs {
                     to_probe_result(send_reload_signal(&processes, main, signal, to).await)
                 }))
             }
-            (Hook::Reconfigure, _, Some(Reconfigure::Http { host, port, path })) => {
-                let (host, port, path) = (*host, *port, path.clone());
-                Some(Box::pin(async move {
-                    to_probe_result(post(host, port, &path).await)
-                }))
+            (Hook::Reconfigure, _, Some(Reconfigure::Http(url))) => {
+                let (url, inputs) = (url.clone(), inputs.cloned());
+                let credentials = settings.reconfigure_credentials.clone();
+                let posting = async move {
+                    let authorization = match credentials {
+                        Some(file) => {
+                            Some(credentials::authorization(file, inputs.as_deref()).await?)
+                        }
+                        None => None,
+                    };
+                    post(&url, authorization.as_deref()).await
+                };
+                Some(Box::pin(async move { to_probe_result(posting.await) }))
             }
             _ => None,
         }
@@ -92,16 +107,20 @@ fn to_probe_result(result: Result<(), String>) -> ProbeResult {
     }
 }
 
-async fn post(host: Host, port: u16, path: &str) -> Result<(), String> {
-    let reason = match probe::request(Method::POST, host, port, path).await {
+async fn post(url: &Url, authorization: Option<&str>) -> Result<(), String> {
+    let reason = match probe::request(Method::POST, url, authorization).await {
         Ok(response) if response.status.is_success() => return Ok(()),
+        // The body of an authentication error can repeat the credentials.
+        Ok(response) if authorization.is_some() && response.status.is_client_error() => {
+            format!("status {}", response.status)
+        }
         Ok(response) => match (response.status, first_line(response).await) {
             (status, line) if line.is_empty() => format!("status {status}"),
             (status, line) => format!("status {status}: {line}"),
         },
         Err(error) => error.to_string(),
     };
-    Err(format!("POST {path} on port {port}: {reason}"))
+    Err(format!("POST {} on port {}: {reason}", url.path, url.port))
 }
 
 /// Returns the first non-empty line of a body, marked as private. An incomplete line ends with [`ELLIPSIS`].

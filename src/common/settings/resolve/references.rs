@@ -157,8 +157,10 @@ fn service_files(item: &str) -> Result<FilesRef, String> {
 
 fn object(item: &str, takes: AcceptedReferences) -> Result<ObjectRef, String> {
     let label = item.strip_prefix(LABEL);
-    // In a label selector, the first `=` separates the key from the value.
-    let equals = item.match_indices('=').nth(usize::from(label.is_some()));
+    // In a selector, the first `=` of the last label separates the key from the value.
+    let last_label = label.and_then(|_| item.rfind('&')).unwrap_or_default();
+    let mut equals = item.match_indices('=').filter(|(at, _)| *at >= last_label);
+    let equals = equals.nth(usize::from(label.is_some()));
     let (before, directory) = match equals {
         Some((at, _)) => (
             item.get(..at).unwrap_or_default(),
@@ -166,6 +168,8 @@ fn object(item: &str, takes: AcceptedReferences) -> Result<ObjectRef, String> {
         ),
         None => (item, ""),
     };
+    let trimmed = directory.strip_suffix('/').filter(|rest| !rest.is_empty());
+    let directory = trimmed.unwrap_or(directory);
     let object = match before.strip_prefix(LABEL) {
         Some(_) if takes == AcceptedReferences::Names => {
             return Err(

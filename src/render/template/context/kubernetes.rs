@@ -2,20 +2,42 @@
 
 use std::collections::BTreeMap;
 
-use kubesup_state::{ClusterState, Member, Members};
+use kubesup_state::{Member, Members};
 use serde::Serialize;
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
-use super::value;
+use super::{Input, value};
+use crate::template::NamedFields;
 
 /// Returns the `kube` tree.
-pub(super) fn tree(state: &ClusterState) -> Value {
+pub(super) fn tree(input: &Input<'_>, named: NamedFields) -> Value {
+    let Input {
+        state, settings, ..
+    } = *input;
     let pod = &state.pod;
-    let binds = state.binds.iter();
-    let binds: BTreeMap<_, _> = binds
-        .map(|(name, group)| (name, endpoints(&group.members)))
-        .collect();
-    json!({
+    let domain = |service: &str, namespace: &str| {
+        format!("{service}.{namespace}.svc.{}", settings.cluster_domain)
+    };
+    let binds = state.binds.iter().map(|(name, group)| {
+        let domain = domain(&group.service, &group.namespace);
+        (name, endpoints(&group.members, Some(&domain)))
+    });
+    let binds: BTreeMap<_, _> = binds.collect();
+    let service = settings.service.as_deref();
+    let service = service.map(|service| domain(service, &pod.namespace));
+    let me = state.members.get(pod.member_id().as_str());
+    let me = me.map(|me| Endpoint::new(me, service.as_deref()));
+    let zone = pod.labels.get(ZONE_LABEL).map(String::as_str);
+    let zone = zone.or(me.as_ref().map(|me| me.zone));
+    let fqdn = match &pod.subdomain {
+        Some(subdomain) => Some(format!(
+            "{}.{}",
+            pod.hostname,
+            domain(subdomain, &pod.namespace)
+        )),
+        None => me.and_then(|me| me.fqdn),
+    };
+    let mut tree = json!({
         "pod": {
             "name": pod.name,
             "namespace": pod.namespace,
@@ -25,6 +47,9 @@ pub(super) fn tree(state: &ClusterState) -> Value {
             "node_name": pod.node_name,
             "labels": pod.labels,
             "annotations": pod.annotations,
+            "ordinal": ordinal(&pod.name),
+            "zone": zone.unwrap_or_default(),
+            "fqdn": fqdn,
         },
         "container": value(&ContainerTree {
             name: &pod.container.name,
@@ -37,15 +62,54 @@ pub(super) fn tree(state: &ClusterState) -> Value {
             "is_self": leader.is_self,
             "acquire_version": leader.acquire_version,
         })),
-        "endpoints": value(&endpoints(&state.members)),
+        "endpoints": value(&endpoints(&state.members, service.as_deref())),
         "binds": value(&binds),
-    })
+    });
+    if let Some(tree) = tree.as_object_mut() {
+        if named.env {
+            tree.insert("env".to_owned(), environment(input));
+        }
+        if named.files {
+            let files = state.inputs.files.iter();
+            let files = files.filter_map(|(path, file)| entry(path, &file.content));
+            tree.insert("files".to_owned(), files.collect());
+        }
+    }
+    tree
 }
 
-fn endpoints(members: &Members) -> Vec<Endpoint<'_>> {
+/// The label that the API server copies from the node to the Pod, since Kubernetes 1.35.
+const ZONE_LABEL: &str = "topology.kubernetes.io/zone";
+
+/// Returns the container's variables, overridden by `kubesup.dev/env` unless the container's `env` defines them.
+fn environment(input: &Input<'_>) -> Value {
+    let inherited = input.package.container_env.iter();
+    let mut all: Map<String, Value> = inherited
+        .filter_map(|(name, value)| entry(name, value.as_bytes()))
+        .collect();
+    let own = &input.state.pod.container.variables;
+    let watched = input.state.inputs.env.iter();
+    let watched = watched.filter(|(name, _)| !own.contains(*name));
+    all.extend(watched.filter_map(|(name, variable)| entry(name, variable.value.as_ref()?)));
+    all.sort_keys();
+    Value::Object(all)
+}
+
+/// Returns a table entry, or `None` if the content is not valid UTF-8.
+fn entry(key: &str, content: &[u8]) -> Option<(String, Value)> {
+    Some((key.to_owned(), str::from_utf8(content).ok()?.into()))
+}
+
+/// Returns the number at the end of a StatefulSet Pod's name.
+fn ordinal(name: &str) -> Option<u64> {
+    name.rsplit_once('-')?.1.parse().ok()
+}
+
+/// Returns the endpoints of the Service with the DNS name `domain`.
+fn endpoints<'a>(members: &'a Members, domain: Option<&str>) -> Vec<Endpoint<'a>> {
+    let members = members.values();
     members
-        .values()
-        .map(|member| Endpoint::new(member))
+        .map(|member| Endpoint::new(member, domain))
         .collect()
 }
 
@@ -70,25 +134,32 @@ struct Endpoint<'a> {
     node_name: &'a str,
     zone: &'a str,
     ports: &'a BTreeMap<String, i32>,
+    fqdn: Option<String>,
 }
 
-impl Endpoint<'_> {
-    fn new(member: &Member) -> Endpoint<'_> {
+impl<'a> Endpoint<'a> {
+    fn new(member: &'a Member, domain: Option<&str>) -> Endpoint<'a> {
         let names = member.names.unpack();
         let name = names.pod_name.unwrap_or_default();
         Endpoint {
             name,
             addresses: member.names.addresses().collect(),
             hostname: names.hostname,
-            ordinal: name
-                .rsplit_once('-')
-                .and_then(|(_, number)| number.parse().ok()),
+            ordinal: ordinal(name),
             ready: member.ready,
             serving: member.serving,
             terminating: member.terminating,
             node_name: names.node_name,
             zone: names.zone,
             ports: &member.ports,
+            fqdn: domain.map(|domain| {
+                if names.has_hostname {
+                    format!("{}.{domain}", names.hostname)
+                } else {
+                    // CoreDNS names an endpoint without a hostname after its address.
+                    format!("{}.{domain}", names.ip.replace(['.', ':'], "-"))
+                }
+            }),
         }
     }
 }

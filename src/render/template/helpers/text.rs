@@ -5,6 +5,7 @@ use std::fmt::Write as _;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use handlebars::RenderError;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
 
 use super::Arguments;
@@ -59,13 +60,8 @@ pub(super) fn str_concat(arguments: &Arguments<'_>) -> Result<String, RenderErro
 }
 
 pub(super) fn str_join(arguments: &Arguments<'_>) -> Result<String, RenderError> {
-    let list = arguments.value(0)?;
-    let list = list.as_array().ok_or_else(|| {
-        arguments.error(&format!(
-            "argument 1 must be a list, found {}",
-            super::kind(list)
-        ))
-    })?;
+    let list = arguments.value(0)?.as_array();
+    let list = list.ok_or_else(|| arguments.mismatch(0, "a list"))?;
     let separator = arguments.string(1)?;
     arguments.copy(arguments.value(0)?)?;
     arguments.allocate(separator.len().saturating_mul(list.len()))?;
@@ -144,4 +140,45 @@ pub(super) fn indent(arguments: &Arguments<'_>) -> Result<String, RenderError> {
         }
     };
     Ok(text.split_inclusive('\n').map(indented).collect())
+}
+
+/// `{{trim text}}` removes leading and trailing whitespace.
+pub(super) fn trim(arguments: &Arguments<'_>) -> Result<Value, RenderError> {
+    arguments.at_most(1)?;
+    Ok(arguments.scalar(0)?.trim().into())
+}
+
+/// `{{quote value}}` returns a double-quoted string with JSON escapes.
+pub(super) fn quote(arguments: &Arguments<'_>) -> Result<Value, RenderError> {
+    arguments.at_most(1)?;
+    let text = arguments.scalar(0)?;
+    arguments.allocate(text.len().saturating_mul(r"\u0000".len()))?;
+    Ok(Value::String(text).to_string().into())
+}
+
+/// `{{urlencode value}}` percent-encodes all bytes except the unreserved characters of RFC 3986.
+pub(super) fn urlencode(arguments: &Arguments<'_>) -> Result<Value, RenderError> {
+    const RESERVED: &AsciiSet = &NON_ALPHANUMERIC
+        .remove(b'-')
+        .remove(b'.')
+        .remove(b'_')
+        .remove(b'~');
+    arguments.at_most(1)?;
+    let text = arguments.scalar(0)?;
+    arguments.allocate(text.len().saturating_mul("%00".len()))?;
+    Ok(utf8_percent_encode(&text, RESERVED).to_string().into())
+}
+
+/// `{{joinHostPort host port}}` returns `host:port`, with brackets around an IPv6 address.
+pub(super) fn join_host_port(arguments: &Arguments<'_>) -> Result<Value, RenderError> {
+    arguments.at_most(2)?;
+    let host = arguments.string(0)?;
+    arguments.allocate(host.len())?;
+    let port = u16::try_from(arguments.integer(1)?)
+        .map_err(|_| arguments.error("argument 2 must be a port from 0 to 65535"))?;
+    Ok(if host.contains(':') && !host.starts_with('[') {
+        format!("[{host}]:{port}").into()
+    } else {
+        format!("{host}:{port}").into()
+    })
 }

@@ -212,3 +212,130 @@ fn to_toml_error_names_path_of_null() {
         assert!(error.contains(&expected), "{text}: {error}");
     }
 }
+
+#[test]
+fn computing_helpers_return_expected_values() {
+    let context = json!({
+        "three": "3", "hosts": ["b", "c", "a"], "table": {"key": 1},
+        "members": [{"sys": {"n": 10}}, {"sys": {"n": 9}}],
+    });
+    for (text, expected) in [
+        ("{{#each (range three)}}{{this}};{{/each}}", "0;1;2;"),
+        ("{{#each (range 0)}}x{{else}}none{{/each}}", "none"),
+        ("{{add 1 three 5}} {{sub 1 3}} {{mul 4 three}}", "9 -2 12"),
+        ("{{div 7 2}} {{mod 7 2}} {{add (div 5 2) 1}}", "3 1 3"),
+        ("{{min 4 three}} {{max 4 three}}", "3 4"),
+        ("{{#if (sub 1 1)}}true{{else}}false{{/if}}", "false"),
+        (r#"{{strJoin (split "a, b, " ", ") "|"}}"#, "a|b|"),
+        (r#"{{len (split "" ",")}}"#, "0"),
+        (r#"<{{trim " a b\n"}}>"#, "<a b>"),
+        (
+            r#"{{contains "abc" "bc"}} {{contains "abc" "x"}}"#,
+            "true false",
+        ),
+        (
+            r#"{{contains hosts "a"}} {{contains hosts 1}}"#,
+            "true false",
+        ),
+        (
+            r#"{{contains table "key"}} {{contains table "x"}}"#,
+            "true false",
+        ),
+        (r#"{{strJoin (sort hosts) ""}}"#, "abc"),
+        (
+            r#"{{#each (sort members "sys.n")}}{{sys.n}};{{/each}}"#,
+            "9;10;",
+        ),
+        (r#"{{quote "a\"\\\n"}} {{quote 1}}"#, r#""a\"\\\n" "1""#),
+        (r#"{{urlencode "p@ss w/ö~-._"}}"#, "p%40ss%20w%2F%C3%B6~-._"),
+        (r#"{{joinHostPort "10.0.0.1" 80}}"#, "10.0.0.1:80"),
+        (r#"{{joinHostPort "fd00::5" three}}"#, "[fd00::5]:3"),
+        (r#"{{joinHostPort "[::1]" 80}}"#, "[::1]:80"),
+    ] {
+        assert_eq!(render(text, context.clone()), expected, "{text}");
+    }
+}
+
+#[test]
+fn invalid_arguments_fail_without_showing_values() {
+    let context = json!({"word": "hunter2", "mixed": [1, "hunter2"], "tables": [{"a": 1}, {}]});
+    for (text, expected) in [
+        ("{{div 1 0}}", "div: cannot divide by zero"),
+        ("{{mod 1 0}}", "mod: cannot divide by zero"),
+        (
+            "{{add 9223372036854775807 1}}",
+            "add: the result does not fit",
+        ),
+        ("{{add 1}}", "add: argument 2 is missing"),
+        (
+            "{{mul 2 word}}",
+            "argument 2 must be an integer, found a string",
+        ),
+        ("{{mul 2 0.5}}", "argument 2 must be an integer"),
+        ("{{max gone 1}}", "found a missing or null value"),
+        ("{{range -1}}", "argument 1 must not be negative"),
+        ("{{range 1 5}}", "argument 2 is unexpected"),
+        (r#"{{split word ""}}"#, "argument 2 must not be empty"),
+        ("{{contains 1 1}}", "must be a string, a list or a table"),
+        ("{{sort word}}", "argument 1 must be a list"),
+        ("{{sort mixed}}", "all strings or all numbers"),
+        (r#"{{sort tables "a"}}"#, "an item lacks the field"),
+        ("{{quote mixed}}", "found a list"),
+        ("{{joinHostPort word 65536}}", "must be a port"),
+    ] {
+        let error = fails(text, context.clone());
+        assert!(error.contains(expected), "{text}: {error}");
+        assert!(!error.contains("hunter2"), "{text}: {error}");
+    }
+}
+
+#[test]
+fn computing_helpers_are_charged_for_their_work() {
+    let context = json!({"text": "0".repeat(4 << 20), "list": vec![1; 50_000]});
+    for text in ["{{range 9000000000000000000}}", r#"{{split text "0"}}"#] {
+        assert!(fails(text, context.clone()).contains("32 MiB"), "{text}");
+    }
+    let limits = super::Limits {
+        steps: 5_000,
+        ..super::Limits::default()
+    };
+    for call in [
+        "(range 50000)",
+        "(add text 1)",
+        "(trim text)",
+        "(quote text)",
+        "(urlencode text)",
+        "(joinHostPort text 1)",
+        r#"(split text ",")"#,
+        r#"(contains text "1")"#,
+        "(contains list 2)",
+        "(sort list)",
+    ] {
+        let text = format!("{{{{#if {call}}}}}{{{{/if}}}}");
+        let package = super::Package {
+            config: [("t".to_owned(), super::source("t", &text))].into(),
+            ..super::Package::default()
+        };
+        let budget = super::Budget::new(limits, std::sync::Arc::default());
+        let lenient = super::Strictness::Lenient;
+        let rendered = super::render_within(&package, context.clone(), lenient, &budget);
+        let errors = rendered.expect_err(call).concat();
+        assert!(errors.contains("5000 steps"), "{call}: {errors}");
+    }
+}
+
+#[test]
+fn helper_name_without_arguments_is_value() {
+    let context = json!({"pool": {"min": 1, "max": 9}, "list": ["a"]});
+    let text =
+        "{{#with pool}}{{min}}-{{max}}{{range}}{{/with}} {{#each list as |sort|}}{{sort}}{{/each}}";
+    assert_eq!(render(text, context), "1-9 a");
+}
+
+#[test]
+fn foreign_template_syntax_error_suggests_alternatives() {
+    let error = fails("summary: {{ $value | humanize }}", json!({}));
+    assert!(error.contains("kubesup.dev/files"), "{error}");
+    assert!(error.contains("{{{{raw}}}}"), "{error}");
+    assert!(!error.contains("expected"), "{error}");
+}

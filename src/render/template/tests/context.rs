@@ -15,6 +15,7 @@ use crate::template::{Bound, Reach};
 
 fn settings() -> Settings {
     let flags = Layer::new(Origin::Flag).with(kubesup_common::settings::Key::Name, "db");
+    let flags = flags.with(kubesup_common::settings::Key::Service, "peers");
     let layers = Layers {
         below_pod: vec![load::defaults()],
         above_pod: vec![flags],
@@ -27,6 +28,7 @@ pub(super) fn member(uid: &str, terminating: bool) -> Member {
     let names = Names {
         ip: "10.0.0.1",
         hostname,
+        has_hostname: !terminating,
         pod_name: Some(hostname),
         node_name: "node",
         zone: "zone",
@@ -119,6 +121,7 @@ pub(super) fn context_with(binds: std::collections::BTreeMap<String, BoundGroup>
             svc: true,
             kube: true,
             bind: Bound::Leaders,
+            named: crate::template::NamedFields::default(),
         },
     )
 }
@@ -206,6 +209,7 @@ fn kube_describes_pod_and_container_resources() {
     let pod = json!({
         "name": "db-1", "namespace": "shop", "uid": "1", "ip": "10.0.0.1", "ips": ["10.0.0.1", "fd00::1"], "node_name": "node-7",
         "labels": {"tier": "data"}, "annotations": {"note": "text"},
+        "ordinal": 1, "zone": "zone", "fqdn": "db-1.peers.shop.svc.cluster.local",
     });
     assert_eq!(kube["pod"], pod);
     let container = json!({
@@ -230,7 +234,10 @@ fn kube_has_expected_keys_and_all_endpoints() {
             "ips",
             "node_name",
             "labels",
-            "annotations"
+            "annotations",
+            "ordinal",
+            "zone",
+            "fqdn"
         ]
     );
     assert_eq!(keys(&kube["container"]), ["name", "ports", "resources"]);
@@ -246,8 +253,13 @@ fn kube_has_expected_keys_and_all_endpoints() {
             "terminating",
             "node_name",
             "zone",
-            "ports"
+            "ports",
+            "fqdn"
         ]
+    );
+    assert_eq!(
+        kube["endpoints"][0]["fqdn"],
+        "10-0-0-1.peers.shop.svc.cluster.local"
     );
     assert_eq!(kube["endpoints"][2]["ordinal"], 2);
     assert_eq!(

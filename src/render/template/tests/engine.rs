@@ -261,7 +261,8 @@ fn deprecated_path_error_suggests_replacement() {
             .collect::<Vec<_>>(),
         [
             "t, line 2: {{a.list[0]}} uses deprecated path syntax; use {{a.list.[0]}}",
-            "cannot parse template: t, line 2, column 18: invalid handlebars syntax: expected trailing_tilde_to_omit_whitespace",
+            "cannot parse template: t, line 2, column 18: invalid Handlebars syntax; if the braces are meant for the \
+             program, move the file to kubesup.dev/files, or put the text between {{{{raw}}}} and {{{{/raw}}}}",
         ]
     );
     assert_eq!(

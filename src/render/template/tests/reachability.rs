@@ -93,3 +93,25 @@ fn whole_context_reads_every_tree() {
         assert_eq!(reach_of(&[text]), (true, true, Bound::Leaders), "{text}");
     }
 }
+
+#[test]
+fn environment_is_built_only_if_named() {
+    for (text, expected) in [
+        ("{{kube.env.HOME}}", true),
+        ("{{toJson this}}{{lookup @root.kube.env name}}", true),
+        ("{{#with kube as |k|}}{{k.env.HOME}}{{/with}}", true),
+        ("{{toJson this}}", false),
+        ("{{toJson kube}}{{cfg.env}}{{pkg.env.PATH}}", false),
+        (
+            "{{kube.pod.labels.env}}{{#with cfg}}{{env}}{{/with}}",
+            false,
+        ),
+    ] {
+        let package = Package {
+            config: [("t".to_owned(), source("t", text))].into(),
+            ..Package::default()
+        };
+        let templates = compile(&package, Strictness::Lenient).expect("valid templates");
+        assert_eq!(templates.reach().named.env, expected, "{text}");
+    }
+}

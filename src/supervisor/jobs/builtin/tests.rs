@@ -29,7 +29,13 @@ async fn posted(response: &'static str, repeated: &'static str) -> ProbeResult {
         while !repeated.is_empty() && stream.write_all(repeated.as_bytes()).await.is_ok() {}
         std::future::pending::<()>().await;
     };
-    let posting = async { to_probe_result(post(Host::Localhost, port, "/-/reload").await) };
+    let url = Url {
+        is_https: false,
+        host: kubesup_common::settings::supervision::Host::Localhost,
+        port,
+        path: "/-/reload".to_owned(),
+    };
+    let posting = async { to_probe_result(post(&url, None).await) };
     tokio::select! {
         mut result = posting => {
             result.reason = result.reason.map(|reason| reason.replace(&port.to_string(), "PORT"));
@@ -84,7 +90,7 @@ fn reload_signal_is_not_sent_without_handler() {
         let mut jobs = Jobs::new(processes.clone(), Vec::new(), None);
         let settings = settings(&[(Key::Reconfigure, "signal:HUP")]);
         let reason = async |jobs: &Jobs| {
-            let builtin = jobs.builtin(Hook::Reconfigure, &settings);
+            let builtin = jobs.builtin(Hook::Reconfigure, &settings, None);
             builtin.expect("a built-in job").await.reason
         };
         assert_eq!(
@@ -152,7 +158,7 @@ fn group_signal_requires_handler_and_surviving_main_process() {
                 (Key::Reconfigure, "signal:HUP"),
                 (Key::SignalTarget, target),
             ];
-            let builtin = jobs.builtin(Hook::Reconfigure, &settings(&given));
+            let builtin = jobs.builtin(Hook::Reconfigure, &settings(&given), None);
             let reason = builtin.expect("a built-in job").await.reason;
             if reason.is_none() && is_sent {
                 until(|| dir.path().join("signaled").exists()).await;

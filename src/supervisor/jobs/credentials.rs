@@ -1,0 +1,41 @@
+//! Builds the `Authorization` header for the HTTP request of the `reconfigure` setting.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use kubesup_common::settings::Credentials;
+use kubesup_os::files::watched_file;
+use kubesup_state::Inputs;
+
+use crate::blocking::Blocking;
+
+/// Returns the header value. A service file comes from `inputs`, because the program could replace the copy on disk.
+pub(super) async fn authorization(
+    credentials: Credentials,
+    inputs: Option<&Inputs>,
+) -> Result<String, String> {
+    let (name, read) = match credentials {
+        Credentials::ServiceFile(name) => {
+            let file = inputs.and_then(|inputs| inputs.files.get(&name));
+            let text = file.map(|file| String::from_utf8_lossy(&file.content).into_owned());
+            (format!("files/{name}"), Ok(text))
+        }
+        Credentials::File(path) => {
+            let name = path.display().to_string();
+            let read = move || watched_file::read(&path).map_err(|error| error.to_string());
+            let read = Blocking::spawn("credentials", read).wait().await;
+            let read = read.transpose().map_err(|error| error.to_string());
+            (name, read.and_then(|read| read.unwrap_or(Ok(None))))
+        }
+    };
+    let text = read.and_then(|text| text.ok_or_else(|| "the file does not exist".to_owned()));
+    let text = text.map_err(|cause| {
+        format!("cannot read credentials from {name}: {cause}; check reconfigure-credentials")
+    })?;
+    let text = text.trim_end_matches(['\r', '\n']);
+    // A bearer token cannot contain a colon (RFC 6750).
+    Ok(if text.contains(':') {
+        format!("Basic {}", STANDARD.encode(text))
+    } else {
+        format!("Bearer {text}")
+    })
+}

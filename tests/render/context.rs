@@ -1,0 +1,188 @@
+//! Tests the Kubernetes data that templates can read, with `kubesup render -f`.
+
+use std::process::Command;
+
+use serde_json::{Value, json};
+
+use super::{Outcome, mode, read, render_with};
+use crate::support::kubesup::binary;
+use crate::support::package::TestDir;
+use crate::support::repository;
+
+/// Renders a package with one template and a `run` hook. Returns the directory that contains `results`.
+fn rendered(objects: &[Value], template: &str, environment: &[(&str, &str)]) -> (TestDir, Outcome) {
+    let dir = TestDir::new();
+    let list = json!({"apiVersion": "v1", "kind": "List", "items": objects});
+    dir.write("all.json", &list.to_string())
+        .write("hooks/run", "#!/bin/sh\n")
+        .write("config/out", template);
+    let outcome = render_with(dir.path(), &["-f", ".", "--package", "."], environment);
+    (dir, outcome)
+}
+
+#[track_caller]
+fn assert_renders(objects: &[Value], template: &str, expected: &str) {
+    let (dir, outcome) = rendered(objects, template, &[]);
+    assert_eq!(outcome.code, Some(0), "{outcome:?}");
+    assert_eq!(read(&dir, "results/config/out"), expected);
+}
+
+fn object(kind: &str, metadata: Value, field: &str, value: Value) -> Value {
+    json!({"apiVersion": "v1", "kind": kind, "metadata": metadata, field: value})
+}
+
+fn pod(annotations: Value, container: Value) -> Value {
+    let metadata = json!({"name": "web", "annotations": annotations});
+    object("Pod", metadata, "spec", json!({"containers": [container]}))
+}
+
+#[test]
+fn stateful_set_has_all_replicas_with_dns_names() {
+    let metadata = json!({"labels": {"topology.kubernetes.io/zone": "east"}, "annotations": {"kubesup.dev/cluster-domain": "k8s.test"}});
+    let objects = [
+        json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": {"name": "db"}, "spec": {
+            "replicas": 3, "serviceName": "peers", "selector": {},
+            "template": {"metadata": metadata, "spec": {"containers": [{"name": "db"}]}},
+        }}),
+        object(
+            "Service",
+            json!({"name": "peers"}),
+            "spec",
+            json!({"clusterIP": "None"}),
+        ),
+    ];
+    assert_renders(&objects, "{{len svc.members}}", "3");
+    assert_renders(
+        &objects,
+        "{{kube.pod.ordinal}} {{kube.pod.zone}} {{kube.pod.fqdn}}\n{{#each (sort kube.endpoints \"ordinal\")}}{{fqdn}}\n{{/each}}",
+        "0 east db-0.peers.default.svc.k8s.test\n\
+         db-0.peers.default.svc.k8s.test\ndb-1.peers.default.svc.k8s.test\ndb-2.peers.default.svc.k8s.test\n",
+    );
+}
+
+/// Returns a Pod with a Secret in `files` and in `env`.
+fn with_secret() -> [Value; 2] {
+    let annotations = json!({"kubesup.dev/files": "secret/s", "kubesup.dev/env": "secret/s"});
+    let container = json!({"name": "web", "env": [{"name": "OWN", "value": "literal"}]});
+    let data = json!({"KEY": "hunter2", "OWN": "ignored"});
+    [
+        pod(annotations, container),
+        object("Secret", json!({"name": "s"}), "stringData", data),
+    ]
+}
+
+#[test]
+fn environment_and_files_are_readable_as_secrets() {
+    let environment = [("INHERITED", "from-process")];
+    for (template, expected) in [
+        (
+            "{{kube.env.INHERITED}} {{kube.env.OWN}} {{kube.env.KEY}}",
+            "from-process literal hunter2",
+        ),
+        ("{{kube.files.KEY}}", "hunter2"),
+    ] {
+        let (dir, outcome) = rendered(&with_secret(), template, &environment);
+        assert_eq!(read(&dir, "results/config/out"), expected, "{outcome:?}");
+        assert_eq!(mode(&dir, "results/hooks/run") & 0o007, 0, "{template}");
+    }
+    let (dir, _) = rendered(&with_secret(), "{{toJson this}}", &environment);
+    let whole = read(&dir, "results/config/out");
+    assert!(
+        !whole.contains("hunter2") && !whole.contains("from-process"),
+        "{whole}"
+    );
+    for value in ["kube.env.KEY", "kube.files.KEY", "(trim kube.files.KEY)"] {
+        let (_, outcome) = rendered(
+            &with_secret(),
+            &format!("{{{{required {value} cfg.x}}}}"),
+            &[],
+        );
+        assert!(outcome.log.contains("is hidden"), "{outcome:?}");
+        assert!(!outcome.log.contains("hunter2"), "{outcome:?}");
+    }
+}
+
+#[test]
+fn pod_limit_applies_if_container_has_none() {
+    let mut pod = pod(
+        json!({}),
+        json!({"name": "web", "resources": {"limits": {"cpu": "1"}}}),
+    );
+    pod["spec"]["resources"] = json!({"limits": {"cpu": "2", "memory": "1Ki"}});
+    let template =
+        "{{#with kube.container.resources.limits}}{{cpu_millis}} {{memory_bytes}}{{/with}}";
+    assert_renders(&[pod], template, "1000 1024");
+}
+
+#[test]
+fn service_name_omits_rollout_hash() {
+    let mut pod = pod(json!({}), json!({"name": "web"}));
+    pod["metadata"]["labels"] = json!({"rollouts-pod-template-hash": "6cf78c66c5"});
+    pod["metadata"]["ownerReferences"] = json!([{"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "shop-6cf78c66c5", "uid": "u"}]);
+    assert_renders(&[pod], "{{svc.service}}", "shop");
+}
+
+#[test]
+fn selector_requires_all_labels_and_directories_may_end_with_slash() {
+    let config_map = |name: &str, labels: Value| {
+        let metadata =
+            json!({"name": name, "labels": labels, "annotations": {"kubesup.dev/folder": "shop/"}});
+        object("ConfigMap", metadata, "data", json!({name: "text"}))
+    };
+    let annotations = json!({"kubesup.dev/templates": "label:part&team=a=sub/"});
+    let objects = [
+        pod(annotations, json!({"name": "web"})),
+        config_map("both", json!({"part": "x", "team": "a"})),
+        config_map("one", json!({"team": "a"})),
+    ];
+    let (dir, outcome) = rendered(&objects, "", &[]);
+    assert_eq!(outcome.code, Some(0), "{outcome:?}");
+    assert_eq!(read(&dir, "results/config/sub/shop/both"), "text");
+    assert!(!dir.path().join("results/config/sub/shop/one").exists());
+}
+
+#[test]
+fn nginx_example_brackets_ipv6_addresses() {
+    let template = repository().join("examples/nginx/config/nginx.conf");
+    let template = std::fs::read_to_string(template).expect("the template");
+    let objects = [
+        pod(
+            json!({"kubesup.dev/bind": "backend:web"}),
+            json!({"name": "web"}),
+        ),
+        json!({
+            "apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice",
+            "metadata": {"name": "web", "labels": {"kubernetes.io/service-name": "web"}},
+            "addressType": "IPv6", "endpoints": [{"addresses": ["fd00:10::5"]}], "ports": [{"port": 8080}],
+        }),
+    ];
+    let (dir, _) = rendered(&objects, &template, &[]);
+    let text = read(&dir, "results/config/out");
+    assert!(text.contains("server [fd00:10::5]:8080 "), "{text}");
+}
+
+#[test]
+fn closed_stdout_ends_commands_quietly() {
+    for arguments in [
+        "check -f examples/demo",
+        "rbac -f examples/demo",
+        "config -f examples/demo",
+        "render examples/demo/hooks/run -d examples/demo/default.toml -n -p -q",
+    ] {
+        let (reader, writer) = std::io::pipe().expect("a pipe");
+        drop(reader);
+        let mut command = Command::new(binary());
+        command.args(arguments.split(' ')).current_dir(repository());
+        let output = command
+            .env_clear()
+            .stdout(writer)
+            .output()
+            .expect("kubesup");
+        let log = String::from_utf8_lossy(&output.stderr);
+        assert_eq!(
+            (output.status.code(), &*log),
+            (Some(141), ""),
+            "{arguments}"
+        );
+    }
+}
