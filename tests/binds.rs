@@ -101,8 +101,11 @@ fn strict_bind_blocks_only_first_startup() {
     service(&namespace, json!({"kubesup.dev/export.user": "app"}));
     kubesup.wait_readyz("annotation kubesup.dev/export.user: invalid TOML value");
     service(&namespace, json!({"kubesup.dev/export.user": "\"app\""}));
+    kubesup.wait_readyz("[-]binds failed: bind db: waiting up to 60s for a ready endpoint");
+    assert!(!kubesup.file("config/app.conf").exists());
+    endpoints(&namespace, &[("10.2.0.1", json!({"ready": true}))]);
     kubesup.wait_ready();
-    assert_eq!(kubesup.read("config/app.conf"), "10.2.0.1:5432 app false\n");
+    assert_eq!(kubesup.read("config/app.conf"), "10.2.0.1:5432 app true\n");
     assert!(
         kubesup
             .log()

@@ -72,6 +72,7 @@ fn one_command_answers_each_diagnostic_question() {
 
     // Which Pods have which revision?
     let server = PortForwardServer::start(vec![ForwardedPod {
+        root: None,
         name: "demo-0",
         phase: "Running",
         address: Some(kubesup.address().to_owned()),

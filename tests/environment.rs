@@ -263,3 +263,28 @@ fn check_and_rbac_include_environment_sources() {
         assert!(checked.stdout.contains(expected), "{expected}: {checked:?}");
     }
 }
+
+#[test]
+fn arguments_expand_variables_and_removed_keys_leave_environment() {
+    let dir = crate::support::package::TestDir::new();
+    let configure = |data: serde_json::Value| {
+        let config_map = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "vars"}, "data": data});
+        let annotations = json!({"kubesup.dev/env": "vars, PORT=vars/port"});
+        let pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "demo", "annotations": annotations},
+            "spec": {"containers": [{"name": "demo", "envFrom": [{"configMapRef": {"name": "vars"}}]}]}});
+        dir.write("all.json", &format!("{config_map}\n{pod}"));
+    };
+    configure(json!({"port": "80", "DEBUG": "on"}));
+    let script = "echo \"$0 ${DEBUG-unset} $IMAGE\"; exec sleep 600";
+    let kubesup = crate::support::kubesup::Kubesup::builder()
+        .manifests(dir.path())
+        // The kubelet sets the first variable from `envFrom`.
+        .env("DEBUG", "on")
+        .env("IMAGE", "kept")
+        .command(&["sh", "-c", script, ":$(PORT),$$(PORT),$(OTHER)"])
+        .start();
+    let first = ":80,$(PORT),$(OTHER) on kept\n";
+    kubesup.wait_printed(first);
+    configure(json!({"port": "81"}));
+    kubesup.wait_printed(&format!("{first}:81,$(PORT),$(OTHER) unset kept\n"));
+}

@@ -520,7 +520,10 @@ fn injection_keeps_command_of_any_container() {
         assert_eq!(container["securityContext"]["readOnlyRootFilesystem"], true);
     };
     let nginx = json!({"name": "nginx", "image": "nginx", "command": ["/entrypoint.sh", "nginx"]});
-    let charted = render_chart(&[&format!("--set-json=workload.container={nginx}")]);
+    let charted = render_chart(&[
+        &format!("--set-json=workload.container={nginx}"),
+        "--set=components.networkPolicy=false",
+    ]);
     let charted = charted.expect("the chart renders");
     let pod = &find_object(&charted, "StatefulSet", "shop-web")["spec"]["template"]["spec"];
     assert_injected(&pod["containers"][0]);

@@ -70,6 +70,7 @@ mod reaping;
 mod reconfigure;
 mod reload;
 mod render;
+mod replicas;
 mod restart;
 mod role_label;
 mod rollback;

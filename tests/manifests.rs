@@ -159,6 +159,7 @@ fn each_component_grants_only_its_rules() {
         "readiness-gate",
         "events",
         "files-by-label",
+        "replicas",
     ];
     let opt_in = opt_in
         .iter()

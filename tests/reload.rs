@@ -1,7 +1,7 @@
 //! Tests the `reconfigure` setting, which reloads a program by signal, HTTP request or command, and restarts that a
 //! hook requests.
 
-use std::io::{Read as _, Write as _};
+use std::io::Write as _;
 use std::net::{TcpListener, TcpStream};
 use std::path::Path;
 
@@ -150,6 +150,11 @@ fn https_request_has_credentials_from_secret_or_file() {
         "secret.yaml",
         "apiVersion: v1\nkind: Secret\nmetadata: {name: s}\nstringData: {login: 'admin:hunter2'}\n",
     );
+    dir.write(
+        "pod.yaml",
+        "apiVersion: v1\nkind: Pod\nmetadata: {name: demo, annotations: {kubesup.dev/files: secret/s}}\n\
+         spec: {containers: [{name: demo}]}\n",
+    );
     let token = dir.path().join("token").display().to_string();
     for (credentials, expected) in [
         ("files/login", "Basic YWRtaW46aHVudGVyMg=="),
@@ -157,8 +162,8 @@ fn https_request_has_credentials_from_secret_or_file() {
     ] {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
         let port = listener.local_addr().expect("an address").port();
-        let kubesup = local(&dir)
-            .env("KUBESUP_FILES", "secret/s")
+        let kubesup = Kubesup::builder()
+            .manifests(dir.path())
             .env("KUBESUP_RECONFIGURE_CREDENTIALS", credentials)
             .flag("--reconfigure", &format!("https://:{port}/-/reload"))
             .start();

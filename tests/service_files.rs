@@ -264,3 +264,40 @@ fn reader_never_sees_new_certificate_with_old_key() {
         );
     }
 }
+
+#[test]
+fn directories_separate_objects_and_conflicts_are_reported() {
+    let dir = demo_package();
+    let list = |files: &str| {
+        let secret = |name: &str| {
+            json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name},
+                "stringData": {"tls.crt": name, "ca.crt": "shared"}})
+        };
+        let pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "demo", "annotations": {"kubesup.dev/files": files}},
+            "spec": {"containers": [{"name": "demo"}]}});
+        dir.write(
+            "all.json",
+            &format!("{}\n{}\n{pod}", secret("server"), secret("client")),
+        );
+        let path = dir.path().display().to_string();
+        crate::support::kubesup::command(&["check", "-f", &path], &[]).stdout
+    };
+    let conflict = "tls.crt is in both Secret default/server and Secret default/client";
+    let findings = list("secret/server, secret/client");
+    assert!(findings.contains(conflict), "{findings}");
+    assert_eq!(findings.matches("[file-conflict]").count(), 1, "{findings}");
+    let builder = Kubesup::builder();
+    let kubesup = builder.manifests(dir.path()).start();
+    kubesup.wait_ready();
+    assert!(kubesup.log().contains(conflict), "{}", kubesup.log());
+
+    let findings = list("secret/server, secret/client=tls.crt");
+    assert!(findings.contains("ignoring tls.crt/ca.crt"), "{findings}");
+    let findings = list("secret/server=in, secret/client?=out/tls");
+    assert!(!findings.contains("[file-conflict]"), "{findings}");
+    wait_until(
+        "both certificates are written",
+        || ["files/in/tls.crt", "files/out/tls/tls.crt"].map(|path| kubesup.read(path)),
+        |texts| *texts == ["server", "client"],
+    );
+}

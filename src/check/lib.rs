@@ -28,6 +28,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 pub use entrypoint::Entrypoint;
 pub use grace::PostStop;
+use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{Pod, Service};
 use k8s_openapi::api::networking::v1::NetworkPolicy;
 use kubesup_common::settings::{Label, Layers, Settings, load, resolve};
@@ -183,6 +184,8 @@ pub struct Inventory {
     pub has_slices: Option<bool>,
     /// The exports that the package requires, by bind name.
     pub required_exports: BTreeMap<String, Vec<String>>,
+    /// The StatefulSet that owns the Pod.
+    pub stateful_set: Option<StatefulSet>,
     /// The Leases of other groups that use the Pod's Service.
     pub other_groups: BTreeSet<String>,
     /// The admission policies and the service accounts to which they may apply.

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use k8s_openapi::api::apps::v1::StatefulSet;
 use kubesup_common::settings::{Key, Label, ObjectKind, ObjectRef, Settings};
+use kubesup_state::{Replicas, pod};
 
 use super::{Finding, Inventory, Rule, Subject, network, rollout, services, volumes};
 use crate::rbac::{self, ACCOUNT, Admission, Policy, Verdict};
@@ -28,6 +30,11 @@ pub(super) fn findings(
         findings.extend(found.map(|found| found.with_field(field)));
     }
     findings.extend(also_mounted(subject, settings));
+    findings.extend(min_members(
+        subject,
+        settings,
+        inventory.stateful_set.as_ref(),
+    ));
     findings.extend(services::findings(subject, settings, namespace, inventory));
     let network = network::finding(pod, settings, namespace, &inventory.network_policies);
     findings.extend(network);
@@ -103,6 +110,49 @@ fn also_mounted(subject: &Subject, settings: &Settings) -> Vec<Finding> {
     reloading.filter_map(finding).collect()
 }
 
+/// Checks that the group can reach `min-members`.
+fn min_members(
+    subject: &Subject,
+    settings: &Settings,
+    set: Option<&StatefulSet>,
+) -> Option<Finding> {
+    let replicas = set.and_then(|set| Replicas::of(set).count());
+    let needed = settings.min_members.resolve(replicas);
+    let is_parallel = |set: &StatefulSet| {
+        set.spec
+            .iter()
+            .any(|spec| spec.pod_management_policy.as_deref() == Some("Parallel"))
+    };
+    let (cause, suggestion) = if needed.is_some_and(|needed| needed <= 1) {
+        return None;
+    } else if needed.is_none() && pod::stateful_set(&subject.pod).is_none() {
+        (
+            "only a StatefulSet provides the replica count",
+            "set min-members to a number",
+        )
+    } else if settings.service.is_none() {
+        (
+            "the group contains only this Pod",
+            "kubesup.dev/service: NAME",
+        )
+    } else if !is_parallel(set?) {
+        (
+            "with OrderedReady, Kubernetes creates the second Pod only after the first Pod is ready",
+            "spec: {podManagementPolicy: Parallel}",
+        )
+    } else if needed > replicas && replicas != Some(0) {
+        (
+            "the StatefulSet has too few replicas",
+            "increase replicas, or reduce min-members",
+        )
+    } else {
+        return None;
+    };
+    let text = format!("min-members blocks startup: {cause}");
+    let finding = Finding::violation(Rule::MinMembers, text).with_suggestion(&[suggestion]);
+    Some(finding.with_field("/metadata/annotations/kubesup.dev~1min-members"))
+}
+
 /// Checks whether the label selects a ConfigMap. An empty result is valid but often indicates a typo.
 fn check_label(label: &Label, namespace: &str, found: Option<&bool>) -> Option<Finding> {
     let text = |tail: &str| format!("label {label}: {tail} ConfigMap in namespace {namespace}");
@@ -115,9 +165,11 @@ fn check_label(label: &Label, namespace: &str, found: Option<&bool>) -> Option<F
     })
 }
 
-/// Returns the warnings about ConfigMaps that are selected by label.
+/// Returns the warnings about conflicting files and invalid directories.
 pub fn file_conflicts(warnings: &[String]) -> Vec<Finding> {
-    let file_conflicts = warnings.iter().filter(|line| line.starts_with("label"));
+    let file_conflicts = warnings
+        .iter()
+        .filter(|line| line.starts_with("label") || line.starts_with("files:"));
     file_conflicts
         .map(|line| Finding::violation(Rule::FileConflict, line.clone()))
         .collect()

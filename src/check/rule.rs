@@ -69,10 +69,11 @@ rules! {
     ObjectMissing "object-missing" Error "A required ConfigMap or Secret does not exist";
     AlsoMounted "also-mounted" Warning "The container also mounts a watched ConfigMap or Secret, so the program can reload before the volume is updated";
     LabelUnmatched "label-unmatched" Warning "A label selects no ConfigMap";
-    FileConflict "file-conflict" Warning "A label-selected ConfigMap specifies an invalid directory, or its files conflict with other files";
+    FileConflict "file-conflict" Warning "Files from different objects have the same path, or a label-selected ConfigMap specifies an invalid directory";
     ServiceMissing "service-missing" Error "The Pod's Service does not exist or has no EndpointSlices";
     ServiceSelector "service-selector" Error "The Pod's Service does not select the Pod, or has the type `ExternalName`";
     ServiceNotHeadless "service-not-headless" Warning "The Pod's Service is not headless, so the DNS names of its Pods do not resolve";
+    MinMembers "min-members" Error "The group can never reach min-members, for example because the StatefulSet uses `OrderedReady`";
     Bind "bind" Warning "A bound Service does not exist, has no endpoints, or lacks an export that the package requires";
     RolloutStateMissing "rollout-state-missing" Error "The ConfigMap for the group's rollout state does not exist, and kubesup does not create ConfigMaps";
     RolloutUnset "rollout-unset" Warning "A workload has several replicas but does not set rollout, so a bad edit reaches all replicas together";

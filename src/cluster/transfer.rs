@@ -194,9 +194,7 @@ impl GroupLease {
 
     /// Writes the transfer annotation with compare-and-swap.
     ///
-    /// # RBAC
-    ///
-    /// rbac, leader: "coordination.k8s.io" leases update
+    /// The caller needs `update` on the Lease.
     async fn write(&self, mut lease: Lease, transfer: &Transfer) -> Result<(), kube::Error> {
         let text = lease::transfer_text(transfer);
         let annotations = lease.metadata.annotations.get_or_insert_default();

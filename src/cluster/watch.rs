@@ -130,6 +130,10 @@ impl Watches {
     /// rbac, opt-in: "" configmaps list,watch
     /// rbac, opt-in: "" secrets list,watch
     ///
+    /// This Pod's StatefulSet, if a template, `min-members` or the `pre-stop` hook needs the replica count:
+    ///
+    /// rbac, opt-in: "apps" statefulsets list,watch
+    ///
     /// For binds, the EndpointSlices of the bound Services, each Service for its exports, and each Lease whose leader a
     /// template reads:
     ///
@@ -155,6 +159,7 @@ impl Watches {
                 self.run_watcher(watch, Change::ConfigMaps, stop)
             }
             WatchKey::Secret { .. } => self.run_watcher(watch, Change::Secrets, stop),
+            WatchKey::StatefulSet { .. } => self.run_watcher(watch, Change::StatefulSets, stop),
             WatchKey::BoundService { .. } => self.run_watcher(watch, Change::Services, stop),
             WatchKey::Lease { .. } | WatchKey::BoundLease { .. } => {
                 self.run_watcher(watch, Change::Leases, stop)

@@ -64,6 +64,7 @@ impl Target {
             WatchKey::ConfigMap { .. } => rbac::CONFIG_MAPS,
             WatchKey::SelectedConfigMaps { .. } => rbac::LABELED_CONFIG_MAPS,
             WatchKey::Secret { .. } => rbac::SECRETS,
+            WatchKey::StatefulSet { .. } => rbac::STATEFUL_SETS,
             WatchKey::BoundService { .. } => rbac::BOUND_SERVICES,
             WatchKey::Lease { .. } => rbac::LEASES,
             WatchKey::BoundLease { .. } => rbac::BOUND_LEASES,
@@ -103,6 +104,7 @@ mod tests {
                 label: Label::parse("part=dashboard").expect("a label"),
             },
             WatchKey::Secret { name: "s".into() },
+            WatchKey::StatefulSet { name: service() },
             WatchKey::BoundSlices {
                 namespace: None,
                 services: [service()].into(),

@@ -5,7 +5,9 @@ mod cluster;
 mod manifests;
 mod package;
 
+pub(super) use cluster::overlay_config_maps;
 use kubesup_check::{EffectiveSetting, Finding, Format, Report, Rule, Severity};
+pub(super) use package::stateful_set_rule;
 
 use super::inspect::{Inspected, in_cluster, load_manifests, print};
 use crate::app::{EXIT_PROBLEMS, ProcessEnv, StartError};

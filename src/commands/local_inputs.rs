@@ -116,8 +116,9 @@ fn with_absolute_paths(settings: &Settings) -> Settings {
 /// Applies the objects until every desired watch has synced, and returns the observed state. All replicas of a
 /// StatefulSet are members.
 pub(super) fn observe(mut store: Store, mut objects: Objects) -> ObservedState {
-    // Reading the leaders of binds is free for local manifests.
+    // Reading the leaders of binds and the replica count is free for local manifests.
     store.read_leaders(true);
+    store.read_replicas(true);
     let mut synced = BTreeSet::new();
     loop {
         let pending: BTreeSet<_> = store

@@ -2,10 +2,12 @@
 
 pub mod arguments;
 
+use k8s_openapi::api::core::v1::ConfigMap;
 use kubesup_check::Finding;
 use kubesup_check::rbac::{self, Rule, Subject};
 use kubesup_render::package::problems::Problems;
 
+use super::check::{overlay_config_maps, stateful_set_rule};
 use super::inspect::{Inspected, in_cluster, load_manifests, print};
 use crate::app::{ProcessEnv, StartError};
 use crate::commands::rbac::arguments::Arguments;
@@ -15,8 +17,14 @@ const DEFAULT: &str = "default";
 
 /// Prints the Roles and their bindings.
 pub async fn rbac(arguments: Arguments, process_env: ProcessEnv) -> Result<i32, StartError> {
-    let users = if arguments.run.manifests.is_empty() {
-        vec![in_cluster(&arguments.run, &process_env).await?.inspected]
+    let (users, config_maps) = if arguments.run.manifests.is_empty() {
+        let pod = in_cluster(&arguments.run, &process_env).await?;
+        let user = pod.inspected;
+        let config_maps = match &user.resolved.settings {
+            Some(settings) => overlay_config_maps(&pod.client, &user.namespace, settings).await,
+            None => Vec::new(),
+        };
+        (vec![user], config_maps)
     } else {
         let loaded = load_manifests(&arguments.run, &process_env)?;
         if !loaded.errors.is_empty() {
@@ -24,12 +32,15 @@ pub async fn rbac(arguments: Arguments, process_env: ProcessEnv) -> Result<i32, 
             return Err(StartError::Problems(problems.into_lines()));
         }
         let no_subject = |no_subject: Finding| StartError::Problems(vec![no_subject.line()]);
-        loaded.users.map_err(no_subject)?
+        (
+            loaded.users.map_err(no_subject)?,
+            loaded.objects.config_maps,
+        )
     };
     let mut granted: Vec<(Subject, Vec<Rule>)> = Vec::new();
     let mut problems = Problems::default();
     for user in &users {
-        match rules(user, arguments.force) {
+        match rules(user, &config_maps, arguments.force) {
             Ok((subject, rules)) => grant(&mut granted, subject, rules),
             Err(lines) => problems.extend(lines),
         }
@@ -59,7 +70,11 @@ fn grant(granted: &mut Vec<(Subject, Vec<Rule>)>, subject: Subject, rules: Vec<R
     }
 }
 
-fn rules(user: &Inspected, force: bool) -> Result<(Subject, Vec<Rule>), Vec<String>> {
+fn rules(
+    user: &Inspected,
+    config_maps: &[ConfigMap],
+    force: bool,
+) -> Result<(Subject, Vec<Rule>), Vec<String>> {
     let resolved = &user.resolved;
     let Some(settings) = &resolved.settings else {
         return Err(user.problems());
@@ -79,7 +94,9 @@ fn rules(user: &Inspected, force: bool) -> Result<(Subject, Vec<Rule>), Vec<Stri
             None => settings.service_group(),
         },
     };
-    Ok((subject, rbac::rules(settings, resolved.features)))
+    let mut rules = rbac::rules(settings, resolved.features);
+    rules.extend(stateful_set_rule(user, settings, config_maps));
+    Ok((subject, rules))
 }
 
 #[cfg(test)]

@@ -78,7 +78,8 @@ pub(super) fn heading(key: Key) -> &'static str {
             => "API server outages",
         Key::ListenHttp | Key::Key | Key::Certs | Key::CaCerts
             => "HTTP API",
-        Key::Name | Key::Group | Key::Org | Key::BindingMode | Key::Bind | Key::Service | Key::ClusterDomain
+        Key::Name | Key::Group | Key::Org | Key::BindingMode | Key::Bind | Key::Service | Key::MinMembers
+        | Key::ClusterDomain
             => "Service group",
         Key::Topology | Key::SuitabilityInterval | Key::SuitabilityTimeout | Key::LeaseDuration | Key::RenewDeadline
         | Key::RenewPeriod | Key::RetryPeriod | Key::DemotionTimeout | Key::LeaseSafetyMargin | Key::OnLostLease | Key::RoleLabel

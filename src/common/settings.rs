@@ -15,6 +15,7 @@ pub mod lease;
 mod link;
 mod live;
 pub mod load;
+mod min_members;
 mod reconfigure;
 pub mod resolve;
 mod rollout;
@@ -38,6 +39,7 @@ pub use label::Label;
 pub use layers::{Layer, Layers, Origin, Problem};
 pub use lease::{RoleLabel, is_of_other_group, lease_name};
 pub use link::{Link, OnConflict};
+pub use min_members::MinMembers;
 pub use reconfigure::{Credentials, Reconfigure};
 pub use resolve::resolve;
 pub use rollout::Rollout;
@@ -149,8 +151,8 @@ pub struct TlsFiles {
 /// The prefix of a label selector in an object reference.
 pub const LABEL: &str = "label:";
 
-/// A reference to objects in an annotation: `name`, `name?` (optional) or `label:key=value`. Template references can
-/// append `=sub/dir`.
+/// A reference to objects in an annotation: `name`, `name?` (optional) or `label:key=value`. References to templates and
+/// service files can append `=sub/dir`.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct ObjectRef {
     /// The name or label that selects the objects.

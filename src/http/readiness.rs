@@ -61,6 +61,8 @@ pub fn checks(snapshot: &Snapshot) -> Vec<Check> {
         informational("watches", watches(snapshot)),
         informational("config", config(snapshot)),
     ];
+    let missing_members = snapshot.missing_members.clone();
+    checks.extend(missing_members.map(|reason| required("members", vec![reason])));
     // Informational, because a failover must not remove all endpoints. `running` covers a program that waits for a
     // leader.
     checks.extend(leader(snapshot).map(|reasons| informational("leader", reasons)));

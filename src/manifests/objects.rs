@@ -32,6 +32,8 @@ pub struct Objects {
     pub pods: Vec<Pod>,
     /// Workloads that create Pods.
     pub workloads: Vec<Workload>,
+    /// The workloads of kind StatefulSet, which are also in `workloads`.
+    pub stateful_sets: Vec<StatefulSet>,
     /// ConfigMaps.
     pub config_maps: Vec<ConfigMap>,
     /// Secrets.
@@ -71,8 +73,6 @@ pub struct Workload {
     pub metadata: ObjectMeta,
     /// `spec.serviceName` of a StatefulSet.
     pub service_name: Option<String>,
-    /// `spec.replicas` of a StatefulSet.
-    pub replicas: Option<i32>,
     /// The Pod template.
     pub template: PodTemplateSpec,
 }
@@ -105,6 +105,10 @@ impl Objects {
         // The kind alone identifies the object if `apiVersion` is missing or is not a string.
         if lacks_version && let Data::Map(map) = &mut node.data {
             map.remove("apiVersion");
+        }
+        if kind == "StatefulSet" {
+            self.stateful_sets
+                .push(deserialize::read(&node, &mut Vec::new())?);
         }
         match kind {
             "Pod" => self.pods.push(deserialize::read(&node, strict_errors)?),
@@ -150,6 +154,7 @@ impl Objects {
         complete(&mut self.workloads, namespace, |item| {
             (item.kind.clone(), &mut item.metadata)
         });
+        complete(&mut self.stateful_sets, namespace, named);
         complete(&mut self.config_maps, namespace, named);
         complete(&mut self.secrets, namespace, named);
         complete(&mut self.services, namespace, named);
@@ -237,14 +242,23 @@ impl Objects {
             .collect()
     }
 
+    /// Returns the StatefulSet that owns the selected Pod.
+    pub fn stateful_set(&self) -> Option<&StatefulSet> {
+        let name = kubesup_state::pod::stateful_set(self.local_pod.as_ref()?)?;
+        let mut all = self.stateful_sets.iter();
+        all.find(|set| {
+            set.metadata.name.as_deref() == Some(name) && self.is_in(&set.metadata, None)
+        })
+    }
+
     /// Adds a ready endpoint of `service` for each replica of the selected Pod's StatefulSet, unless the manifests
     /// contain EndpointSlices for the Service.
     pub fn simulate_replicas(&mut self, service: &str) {
         if self.bound_slices(None, service).is_empty()
             && let Some(mut slice) = self.slices_of(service).pop()
-            && let Some(pod) = &self.local_pod
+            && let Some((pod, set)) = self.local_pod.as_ref().zip(self.stateful_set())
         {
-            slice.endpoints = crate::pod::replica_endpoints(pod, &self.workloads, service);
+            slice.endpoints = crate::pod::replica_endpoints(pod, set, service);
             self.slices.push(slice);
         }
     }
@@ -288,6 +302,9 @@ impl Objects {
                 });
                 Change::Leases(Delta::Reset(named.cloned().collect()))
             }
+            WatchKey::StatefulSet { .. } => Change::StatefulSets(Delta::Reset(
+                self.stateful_set().cloned().into_iter().collect(),
+            )),
             // Local mode has no rollouts and no leader election.
             WatchKey::RolloutState { .. } => Change::ConfigMaps(Delta::Reset(Vec::new())),
             WatchKey::Lease { .. } => Change::Leases(Delta::Reset(Vec::new())),
@@ -398,12 +415,11 @@ fn workload(
     node: &Node,
     strict_errors: &mut Vec<FieldError>,
 ) -> Result<Workload, FieldError> {
-    let (mut service_name, mut replicas) = (None, None);
+    let mut service_name = None;
     let (metadata, template) = match kind {
         "StatefulSet" => {
             let StatefulSet { metadata, spec, .. } = deserialize::read(node, strict_errors)?;
             service_name = spec.as_ref().and_then(|spec| spec.service_name.clone());
-            replicas = spec.as_ref().and_then(|spec| spec.replicas);
             (metadata, spec.map(|spec| spec.template))
         }
         "Deployment" => {
@@ -438,7 +454,6 @@ fn workload(
         api_version: node.text("apiVersion").unwrap_or("apps/v1").to_owned(),
         metadata,
         service_name,
-        replicas,
         template: template.unwrap_or_default(),
     })
 }
@@ -456,7 +471,6 @@ fn custom_workload(node: &Node) -> Option<Workload> {
         api_version: node.text("apiVersion")?.to_owned(),
         metadata: deserialize::read(node.get("metadata")?, ignored).ok()?,
         service_name: spec.text("serviceName").map(str::to_owned),
-        replicas: None,
         template: deserialize::read(template, ignored).ok()?,
     })
 }

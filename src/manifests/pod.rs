@@ -2,6 +2,7 @@
 
 use std::net::Ipv4Addr;
 
+use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{
     Container, EnvVar, ObjectReference, Pod, PodIP, PodSpec, PodStatus,
 };
@@ -9,6 +10,7 @@ use k8s_openapi::api::discovery::v1::Endpoint;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 use kubesup_common::names::DEFAULT_CONTAINER;
 use kubesup_common::settings::keys::ANNOTATION_PREFIX;
+use kubesup_state::Replicas;
 use kubesup_state::pod::{CONTAINER_VARIABLE, is_marked_as_self};
 
 use super::error::LoadError;
@@ -263,28 +265,23 @@ fn from_workload(workload: &Workload) -> Pod {
 ///
 /// Rationale: real groups are smaller, and a typo must not exhaust the memory.
 /// At the limit: templates see only the first replicas.
-const MAX_SIMULATED_REPLICAS: i32 = 1000;
+const MAX_SIMULATED_REPLICAS: u32 = 1000;
 
-/// Returns the endpoints in `service` of all replicas, if `own` is the first Pod of a StatefulSet in `workloads`.
-pub(super) fn replica_endpoints(own: &Pod, workloads: &[Workload], service: &str) -> Vec<Endpoint> {
+/// Returns the endpoints in `service` of all replicas of the StatefulSet that owns `own`.
+pub(super) fn replica_endpoints(own: &Pod, set: &StatefulSet, service: &str) -> Vec<Endpoint> {
     let namespace = own.metadata.namespace.as_deref().unwrap_or_default();
-    let is_owner = |workload: &&Workload| {
-        let first = from_workload(workload).metadata;
-        workload.kind == "StatefulSet"
-            && (&first.name, &first.owner_references)
-                == (&own.metadata.name, &own.metadata.owner_references)
-            && first.namespace.is_none_or(|other| other == namespace)
-    };
-    let Some(workload) = workloads.iter().find(is_owner) else {
-        return Vec::new();
-    };
-    let replicas = workload.replicas.unwrap_or(1).min(MAX_SIMULATED_REPLICAS);
-    let prefix = workload.metadata.name.as_deref().unwrap_or_default();
+    let replicas = Replicas::of(set).count().unwrap_or_default();
+    let prefix = set.metadata.name.as_deref().unwrap_or_default();
+    let subdomain = own.spec.as_ref().and_then(|spec| spec.subdomain.as_deref());
     let endpoint = |ordinal: u32| {
         let name = format!("{prefix}-{ordinal}");
-        let has_hostname = workload.service_name.as_deref() == Some(service);
+        let has_hostname = subdomain == Some(service);
         let address = Ipv4Addr::from_bits(Ipv4Addr::LOCALHOST.to_bits() + ordinal);
-        let own_uid = own.metadata.uid.clone().filter(|_| ordinal == 0);
+        let own_uid = own
+            .metadata
+            .uid
+            .clone()
+            .filter(|_| own.metadata.name.as_ref() == Some(&name));
         Endpoint {
             addresses: vec![address.to_string()],
             hostname: has_hostname.then(|| name.clone()),
@@ -297,7 +294,9 @@ pub(super) fn replica_endpoints(own: &Pod, workloads: &[Workload], service: &str
             ..Endpoint::default()
         }
     };
-    (0..replicas.max(0).unsigned_abs()).map(endpoint).collect()
+    (0..replicas.min(MAX_SIMULATED_REPLICAS))
+        .map(endpoint)
+        .collect()
 }
 
 /// Returns a Pod named after the host, for manifests that contain no Pod.

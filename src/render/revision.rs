@@ -46,6 +46,17 @@ pub struct RenderedConfig {
     pub warnings: Vec<String>,
 }
 
+/// How a package uses the replica count of the Pod's StatefulSet.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ReplicaUse {
+    /// The package does not use the count.
+    Unused,
+    /// Only the `pre-stop` hook needs the count, so a render does not wait for it.
+    StopReason,
+    /// A template reads the count.
+    Template,
+}
+
 /// Renders configurations. Caches the parsed templates and their last output while the package is unchanged.
 #[derive(Debug, Default)]
 pub struct Renderer {
@@ -138,6 +149,12 @@ impl Renderer {
         };
         let mut secret_paths = layers.secret_paths();
         let named = parsed.templates.reach().named;
+        if named.replicas
+            && state.pod.stateful_set.is_some()
+            && let Err(cause) = state.pod.desired_replicas()
+        {
+            return Err(vec![format!("cannot render kube.replicas: {cause}")]);
+        }
         // kubesup cannot determine which variables `envFrom` took from a Secret.
         secret_paths.in_context =
             named.env || (named.files && state.inputs.secret_files().next().is_some());
@@ -164,7 +181,7 @@ impl Renderer {
             cfg: layers.cfg,
             tracked: service_files::with_digests(&files, &state.inputs.files),
             files,
-            environment: Arc::new(environment),
+            environment: Arc::new(environment.without(state.removed_variables())),
             staged: None,
             warnings,
         })
@@ -234,6 +251,24 @@ impl Renderer {
         let package = effective_package(base, state, settings).ok()?;
         let parsed = self.parse(package, settings).ok()?;
         Some(parsed.templates.reach().bind == Bound::Leaders)
+    }
+
+    /// Returns how the package uses the replica count, or `None` if the templates do not parse.
+    pub fn replica_use(
+        &mut self,
+        state: &ClusterState,
+        base: &Package,
+        settings: &Settings,
+    ) -> Option<ReplicaUse> {
+        let package = effective_package(base, state, settings).ok()?;
+        let parsed = self.parse(package, settings).ok()?;
+        Some(if parsed.templates.reach().named.replicas {
+            ReplicaUse::Template
+        } else if parsed.package.hooks.contains_key(&Hook::PreStop) {
+            ReplicaUse::StopReason
+        } else {
+            ReplicaUse::Unused
+        })
     }
 
     /// Returns the layers if the merged configuration matches the schema.

@@ -85,6 +85,16 @@ pub fn compile_install(
     parse(groups, strictness)
 }
 
+/// Returns whether a template is valid and names `kube.replicas`.
+pub fn names_replicas(text: &str) -> bool {
+    let source = Source {
+        origin: String::new(),
+        text: text.to_owned(),
+    };
+    let templates = parse_unmetered(vec![("config", vec![("", &source)])], Strictness::Lenient);
+    templates.is_ok_and(|templates| templates.reach.named.replicas)
+}
+
 /// The templates of one registry, with their directory relative to the service directory.
 type Group<'a> = (&'static str, Vec<(&'a str, &'a Source)>);
 

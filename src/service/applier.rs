@@ -64,6 +64,8 @@ pub(crate) struct Job {
     pub(crate) cluster_state: Arc<ClusterState>,
     /// Whether the templates read the leaders of bound groups, if known.
     pub(crate) reads_leaders: Option<bool>,
+    /// Whether the package needs the replica count, once rendered.
+    pub(crate) reads_replicas: Option<bool>,
     /// When the job began, relative to the start of kubesup.
     pub(crate) since: Duration,
 }

@@ -56,6 +56,12 @@ impl Service {
             StartGate::WaitsForState | StartGate::Open => {}
         }
         reasons.extend(self.rollout.iter().flat_map(|it| it.blockers(START)));
+        reasons.extend(self.missing_members.iter().map(|text| Blocker {
+            name: "min-members".to_owned(),
+            impact: START,
+            text: text.clone(),
+            reporting: Reporting::Here,
+        }));
         reasons.extend(self.pending_write());
         reasons.extend(self.not_ready());
         reasons

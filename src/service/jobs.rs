@@ -230,6 +230,7 @@ impl Service {
             revision,
             cluster_state,
             reads_leaders: None,
+            reads_replicas: None,
             since: clocks.lifecycle.mono,
         };
         self.applier.render(job, request, &mut self.outputs);
@@ -246,11 +247,15 @@ impl Service {
         })
     }
 
-    /// Checks and writes the rendered files, unless the render failed or binds block the start.
+    /// Checks and writes the rendered files, unless the render failed or binds or missing members block the start.
     pub(super) fn on_render_result(&mut self, result: RenderResult, clocks: Clocks) {
         let job = self.applier.rendered();
         if result.reads_leaders == Some(true) {
             self.store.read_leaders(true);
+            self.refresh_state(clocks);
+        }
+        if result.reads_replicas == Some(true) {
+            self.store.read_replicas(true);
             self.refresh_state(clocks);
         }
         let is_wanted =
@@ -259,13 +264,15 @@ impl Service {
             return;
         };
         job.reads_leaders = result.reads_leaders;
+        job.reads_replicas = result.reads_replicas;
         let Some(result) = result.revision else {
             return self.hold(job);
         };
-        self.update_binds(&job.cluster_state, &job.revision.base);
-        if self.gate == StartGate::WaitsForBinds {
+        self.update_binds(&job.cluster_state, &job.revision.base, clocks);
+        self.update_missing_members(&job.cluster_state);
+        if self.gate == StartGate::WaitsForBinds || self.missing_members.is_some() {
             // Publish the configuration without writing files or starting the program. Ignore render errors, because
-            // the bind data is missing.
+            // the bind data or some members are missing.
             if let Ok(rendered) = result {
                 self.current
                     .publish(&job.cluster_state, rendered, &mut self.outputs);
@@ -421,6 +428,10 @@ impl Service {
         // The templates of a pending change can still need the Leases.
         if job.reads_leaders == Some(false) && !self.revisions.has_changes() {
             self.store.read_leaders(false);
+            self.refresh_state(clocks);
+        }
+        if job.reads_replicas == Some(false) && !self.revisions.has_changes() {
+            self.store.read_replicas(false);
             self.refresh_state(clocks);
         }
         if self.gate != StartGate::Open && written.installed {

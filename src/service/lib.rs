@@ -32,6 +32,7 @@ mod input_gate;
 mod inputs;
 mod jobs;
 mod leadership;
+mod min_members;
 mod offline;
 mod paths;
 mod planned_restart;
@@ -315,6 +316,9 @@ pub struct Service {
     /// The observed cluster state at the end of the last debounce period.
     debounced: Option<Arc<ClusterState>>,
     gate: StartGate,
+    /// Why `min-members` delays the first start.
+    missing_members: Option<String>,
+    ready_wait: binds::ReadyWait,
     first_check: FirstCheck,
     revisions: Revisions,
     applier: Applier,
@@ -379,6 +383,8 @@ impl Service {
             local_layers: LocalLayers::new(variables),
             debouncer,
             gate: StartGate::default(),
+            missing_members: None,
+            ready_wait: binds::ReadyWait::default(),
             debounced: None,
             first_check: FirstCheck::default(),
             applier: Applier::default(),
@@ -534,6 +540,7 @@ impl Service {
             revisions: self.stages.clone(),
             binds: self.current.binds().to_vec(),
             waiting_for_binds: self.gate == StartGate::WaitsForBinds,
+            missing_members: self.missing_members.clone(),
             checking: self.applier.checking().is_some(),
             rejections: self.rejections(),
             drifted: truncate::lines(self.current.drifted()),

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use kubesup_common::paths::Paths;
 use kubesup_common::settings::Settings;
 use kubesup_render::package::BasePackage;
-use kubesup_render::revision::{RenderedConfig, Renderer};
-use kubesup_state::{BoundLeader, ClusterState};
+use kubesup_render::revision::{RenderedConfig, Renderer, ReplicaUse};
+use kubesup_state::{BoundLeader, ClusterState, Replicas};
 
 /// The inputs of a render.
 #[derive(Debug, Clone)]
@@ -28,10 +28,12 @@ pub struct Request {
 /// The result of a render request.
 #[derive(Debug)]
 pub struct RenderResult {
-    /// The rendered configuration or all errors. `None` if the leaders of the bound groups must be read first.
+    /// The rendered configuration or all errors. `None` if a Lease or the StatefulSet must be read first.
     pub revision: Option<Result<RenderedConfig, Vec<String>>>,
     /// Whether the templates read the leaders of bound groups. `None` if no binds exist or the templates are invalid.
     pub reads_leaders: Option<bool>,
+    /// Whether the package needs the replica count. `None` if the Pod has no StatefulSet or the templates are invalid.
+    pub reads_replicas: Option<bool>,
 }
 
 /// The purpose of a render.
@@ -61,6 +63,7 @@ impl Request {
                 return RenderResult {
                     revision: Some(Err(errors.clone())),
                     reads_leaders: None,
+                    reads_replicas: None,
                 };
             }
         };
@@ -73,10 +76,16 @@ impl Request {
             let mut groups = cluster_state.binds.values();
             groups.any(|group| group.leader == BoundLeader::NotRead)
         };
-        // Wait for the leaders of the bound groups, which arrive with the next update. Demotions and rollbacks never
-        // wait.
+        let pod = &cluster_state.pod;
+        let owner = pod.stateful_set.as_ref();
+        let replica_use = owner.and_then(|_| renderer.replica_use(cluster_state, base, settings));
+        let lacks_replicas =
+            replica_use == Some(ReplicaUse::Template) && pod.replicas == Replicas::NotRead;
+        // Wait for the leaders of the bound groups and the replica count, which arrive with the next update. Demotions
+        // and rollbacks never wait.
         let may_wait = *purpose == Purpose::Change;
-        let waits = may_wait && reads_leaders == Some(true) && has_unread_leader();
+        let waits =
+            may_wait && (lacks_replicas || (reads_leaders == Some(true) && has_unread_leader()));
         RenderResult {
             revision: (!waits).then(|| {
                 let revision = renderer.make(cluster_state, base, settings, paths)?;
@@ -86,6 +95,7 @@ impl Request {
                 }
             }),
             reads_leaders,
+            reads_replicas: replica_use.map(|found| found != ReplicaUse::Unused),
         }
     }
 }

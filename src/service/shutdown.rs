@@ -153,7 +153,9 @@ impl Service {
 
     /// Returns why the program is being stopped, for the `pre-stop` hook.
     pub fn stop_reason(&self) -> &'static str {
+        let pod = self.observed.state.as_ref().map(|state| &state.pod);
         match self.pod_termination {
+            Some(_) if pod.is_some_and(kubesup_state::LocalPod::is_scaled_away) => "scale-down",
             Some(_) => "deletion",
             None => "restart",
         }

@@ -43,6 +43,8 @@ pub struct Snapshot {
     pub binds: Vec<binds::Status>,
     /// Whether unsatisfied strict binds are delaying startup.
     pub waiting_for_binds: bool,
+    /// Why `min-members` is delaying startup.
+    pub missing_members: Option<String>,
     /// Whether the `check` hook is validating the latest configuration.
     pub checking: bool,
     /// Why the latest configuration, hook or template was rejected, one line each. Empty if it was accepted.
@@ -77,6 +79,7 @@ impl Snapshot {
             && self.binds == other.binds
             && self.revisions == other.revisions
             && self.waiting_for_binds == other.waiting_for_binds
+            && self.missing_members == other.missing_members
             && self.checking == other.checking
             && self.pending == other.pending
             && self.waiting == other.waiting

@@ -1,5 +1,6 @@
 //! Tests the service without processes, files or an API server.
 
+mod binds;
 mod check_hook;
 mod jitter;
 mod leadership;

@@ -29,9 +29,10 @@ type Act = fn(&mut Service, Clocks);
 
 /// The timers in execution order. Each timer sees the effects of the earlier timers.
 #[rustfmt::skip]
-const TIMERS: [(Due, When, Act); 18] = [
+const TIMERS: [(Due, When, Act); 19] = [
     (|it, _| it.input_gate.until(),          When::Due,      Service::refresh_state),
     (|it, _| it.offline_deadline(),          When::Due,      Service::continue_offline),
+    (|it, _| it.ready_wait_deadline(),       When::Due,      Service::end_ready_wait),
     (|it, _| it.debounce_deadline(),         When::Due,      Service::load_changes),
     (|it, _| it.applier.render_deadline(),   When::Due,      Service::on_render_timeout),
     (|it, _| it.applier.check_deadline(),    When::Due,      |it, _| it.applier.time_out_check(&mut it.outputs)),

@@ -14,6 +14,7 @@ mod inputs;
 mod members;
 pub mod pod;
 pub mod rbac;
+mod replicas;
 mod selected;
 mod sources;
 mod spec;
@@ -32,6 +33,7 @@ pub use cache::CachedState;
 pub use config_map::MAX_KEYS;
 pub use edit::Edit;
 pub use inputs::{Inputs, RevisionId};
+use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{ConfigMap, Pod, Secret, Service};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
@@ -39,6 +41,7 @@ use kubesup_common::settings::{Label, Settings};
 pub use members::{Member, Members, Names, peers, stable_id};
 pub use pod::Container;
 pub use pod::{DEFAULT_GRACE_SECONDS, LocalPod};
+pub use replicas::{Replicas, ordinal};
 use serde::{Deserialize, Serialize};
 pub use sources::{Object, Part, Parts, References, Sources};
 pub use spec::{Selector, WatchSpec};
@@ -71,6 +74,8 @@ pub enum Change {
     Services(Delta<Service>),
     /// A change to Leases.
     Leases(Delta<Lease>),
+    /// A change to this Pod's StatefulSet.
+    StatefulSets(Delta<StatefulSet>),
 }
 
 /// An update from a watch. Watch updates are the only input to the cluster state.
@@ -118,6 +123,11 @@ pub enum WatchKey {
     /// One Secret by name.
     Secret {
         /// The Secret's name.
+        name: String,
+    },
+    /// The StatefulSet that owns this Pod. Watched only while kubesup needs the replica count.
+    StatefulSet {
+        /// The StatefulSet's name.
         name: String,
     },
     /// The EndpointSlices of all bound Services of one namespace (`kubernetes.io/service-name in (…)`).
@@ -200,6 +210,23 @@ pub struct ClusterState {
 }
 
 impl ClusterState {
+    /// Returns the variables that the container got from `envFrom`, and whose keys were since removed from an object
+    /// that `kubesup.dev/env` watches.
+    pub fn removed_variables(&self) -> impl Iterator<Item = &String> {
+        let is_watched = |part: &Part| {
+            let mut references = self.inputs.sources.references.env.iter();
+            references.any(|env| {
+                env.object
+                    .name()
+                    .is_some_and(|name| Part::named(env.kind, name) == *part)
+            })
+        };
+        let inherited = self.pod.container.inherited.iter();
+        inherited
+            .filter(move |(name, part)| !self.inputs.env.contains_key(*name) && is_watched(part))
+            .map(|(name, _)| name)
+    }
+
     /// Returns whether everything except the inputs is equal.
     pub fn has_same_cluster_state(&self, other: &ClusterState) -> bool {
         self.election == other.election

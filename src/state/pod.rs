@@ -15,7 +15,7 @@ use kubesup_common::settings::{Layer, Listen, Origin};
 use kubesup_rollout::Variant;
 use serde::{Deserialize, Serialize};
 
-use super::{PodIdentity, validate};
+use super::{Part, PodIdentity, Replicas, validate};
 
 /// This Pod, as exposed to templates in `kube.pod` and used to resolve settings.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -44,6 +44,10 @@ pub struct LocalPod {
     pub grace_seconds: i64,
     /// Whether the Pod has a `deletionTimestamp`.
     pub terminating: bool,
+    /// The name of the StatefulSet that owns the Pod.
+    pub stateful_set: Option<String>,
+    /// The desired replicas of that StatefulSet. Set only in the cluster state.
+    pub replicas: Replicas,
     /// The container that kubesup runs in.
     pub container: Container,
 }
@@ -66,6 +70,13 @@ pub struct Container {
     /// The variable names in the container's `env`.
     #[serde(skip)]
     pub variables: BTreeSet<String>,
+    /// The object and prefix of each entry in the container's `envFrom`.
+    #[serde(skip)]
+    pub env_from: Vec<(Part, String)>,
+    /// The variables that both `envFrom` and `kubesup.dev/env` provided at startup, with their objects. Set only in the
+    /// cluster state.
+    #[serde(skip)]
+    pub inherited: BTreeMap<String, Part>,
     /// Whether the container runs to completion, as in a Job or an ordinary init container.
     pub is_task: bool,
     /// The names of the variables that come from a `secretKeyRef`.
@@ -216,6 +227,8 @@ impl LocalPod {
                 .or_else(|| spec.and_then(|spec| spec.termination_grace_period_seconds))
                 .unwrap_or(DEFAULT_GRACE_SECONDS),
             terminating: pod.metadata.deletion_timestamp.is_some(),
+            stateful_set: stateful_set(pod).map(str::to_owned),
+            replicas: Replicas::NotRead,
             container: container(pod, identity)?,
             name,
         })
@@ -283,6 +296,8 @@ fn container(pod: &Pod, identity: &PodIdentity) -> Result<Container, String> {
         probe_grace: probe_grace(found),
         readiness_probe: ReadinessProbe::of(found),
         variant: Some(variant(found)),
+        env_from: env_from(found).collect(),
+        inherited: BTreeMap::new(),
         is_task: is_task(pod, &found.name),
         variables: found
             .env
@@ -291,6 +306,24 @@ fn container(pod: &Pod, identity: &PodIdentity) -> Result<Container, String> {
             .map(|variable| variable.name.clone())
             .collect(),
     })
+}
+
+fn env_from(container: &ApiContainer) -> impl Iterator<Item = (Part, String)> {
+    container.env_from.iter().flatten().filter_map(|source| {
+        let part = match &source.config_map_ref {
+            Some(object) => Part::ConfigMap(object.name.clone()),
+            None => Part::Secret(source.secret_ref.as_ref()?.name.clone()),
+        };
+        Some((part, source.prefix.clone().unwrap_or_default()))
+    })
+}
+
+/// Returns the name of the StatefulSet that owns the Pod. Ignores kinds with that name in other API groups.
+pub fn stateful_set(pod: &Pod) -> Option<&str> {
+    let mut owners = pod.metadata.owner_references.iter().flatten();
+    let owner =
+        owners.find(|owner| owner.kind == "StatefulSet" && owner.api_version == "apps/v1")?;
+    Some(owner.name.as_str()).filter(|name| validate::is_name(name))
 }
 
 /// The environment variable that contains this container's name.

@@ -61,6 +61,8 @@ pub const CONFIG_MAPS: Permission = permission(Feature::All, "", "configmaps", W
 pub const LABELED_CONFIG_MAPS: Permission = permission(Feature::OptIn, "", "configmaps", WATCH);
 /// Read configuration and files from Secrets.
 pub const SECRETS: Permission = permission(Feature::OptIn, "", "secrets", WATCH);
+/// Read the replica count of this Pod's StatefulSet.
+pub const STATEFUL_SETS: Permission = permission(Feature::OptIn, "apps", "statefulsets", WATCH);
 /// Set the readiness gate condition.
 pub const POD_STATUS: Permission = permission(Feature::OptIn, "", "pods/status", &["patch"]);
 /// Record Events on this Pod.
@@ -101,6 +103,7 @@ pub const ALL: &[Permission] = &[
     CONFIG_MAPS,
     LABELED_CONFIG_MAPS,
     SECRETS,
+    STATEFUL_SETS,
     POD_STATUS,
     EVENTS,
     POD_ROLE,
@@ -286,6 +289,17 @@ pub fn rules(settings: &Settings, features: PodFeatures) -> Vec<Rule> {
         });
     }
     rules
+}
+
+/// Returns the rule for a Pod that needs the replica count of the StatefulSet with this name.
+pub fn stateful_set(name: String) -> Rule {
+    Rule {
+        permission: STATEFUL_SETS,
+        namespace: None,
+        names: vec![name],
+        purpose: "reading the replica count for kube.replicas, min-members or the pre-stop hook",
+        need: Need::Required,
+    }
 }
 
 /// Returns the rules for bound Services, grouped by namespace.

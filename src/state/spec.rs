@@ -78,6 +78,9 @@ impl WatchKey {
                 (("ConfigMaps", "configmaps"), None, selector)
             }
             WatchKey::Secret { name } => (("Secret", "secrets"), None, named(name)),
+            WatchKey::StatefulSet { name } => {
+                (("StatefulSet", "statefulsets.apps"), None, named(name))
+            }
             WatchKey::BoundSlices {
                 namespace,
                 services,
@@ -116,6 +119,7 @@ impl fmt::Display for WatchKey {
                 write!(f, "ConfigMaps with the label {label}")
             }
             WatchKey::Secret { name } => write!(f, "Secret {name}"),
+            WatchKey::StatefulSet { name } => write!(f, "StatefulSet {name}"),
             WatchKey::BoundSlices {
                 namespace,
                 services,

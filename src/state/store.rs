@@ -27,8 +27,8 @@ use super::members::{Members, Slice};
 use super::selected::Selection;
 use super::validate::InvalidValues;
 use super::{
-    Change, ClusterState, DesiredWatches, LocalPod, ObservedState, PodIdentity, PodTermination,
-    References, WatchKey, WatchUpdate,
+    Change, ClusterState, DesiredWatches, LocalPod, ObservedState, Part, PodIdentity,
+    PodTermination, References, Replicas, WatchKey, WatchUpdate,
 };
 
 /// The data received from all watches.
@@ -52,6 +52,11 @@ pub struct Store {
     bound: BindStore,
     /// Whether templates read the leaders of bound groups.
     reads_leaders: bool,
+    /// Whether the package needs the replica count.
+    reads_replicas: bool,
+    replicas: Replicas,
+    /// The variables from `envFrom`, determined at the first sync.
+    inherited: Option<BTreeMap<String, Part>>,
     watch_errors: BTreeMap<WatchKey, String>,
     watches: DesiredWatches,
     /// The last generation number that was assigned to a watch.
@@ -109,6 +114,9 @@ impl Store {
             gathered: OnceCell::new(),
             bound: BindStore::default(),
             reads_leaders: false,
+            reads_replicas: false,
+            replicas: Replicas::NotRead,
+            inherited: None,
             watch_errors: BTreeMap::new(),
             watches: DesiredWatches::new(),
             watch_generation: 0,
@@ -137,7 +145,10 @@ impl Store {
         let is_peer_update = matches!(
             update,
             WatchUpdate::Changed {
-                change: Change::EndpointSlices(_) | Change::Services(_) | Change::Leases(_),
+                change: Change::EndpointSlices(_)
+                    | Change::Services(_)
+                    | Change::Leases(_)
+                    | Change::StatefulSets(_),
                 ..
             }
         );
@@ -167,9 +178,44 @@ impl Store {
         self.update_watches();
     }
 
+    /// Sets whether the package needs the replica count of this Pod's StatefulSet.
+    pub fn read_replicas(&mut self, read: bool) {
+        let was_watched = self.stateful_set_watch().is_some();
+        self.reads_replicas = read;
+        if was_watched && self.stateful_set_watch().is_none() {
+            self.replicas = Replicas::NotRead;
+        }
+        self.update_watches();
+    }
+
+    /// Returns the watch of this Pod's StatefulSet, if the package or `min-members` needs the replica count.
+    fn stateful_set_watch(&self) -> Option<WatchKey> {
+        let pod = match &self.pod {
+            PodState::Present(present) => &*present.own,
+            _ => &self.state.as_ref()?.pod,
+        };
+        let name = pod.stateful_set.clone()?;
+        (self.reads_replicas || self.effective.as_ref()?.min_members.needs_replicas())
+            .then_some(WatchKey::StatefulSet { name })
+    }
+
+    /// Adds the data that describes this Pod but comes from other objects.
+    fn complete_pod(&mut self, mut state: ClusterState) -> ClusterState {
+        let watch = self.stateful_set_watch();
+        let has_failed = watch.is_some_and(|watch| self.watch_errors.contains_key(&watch));
+        state.pod.replicas = match self.replicas {
+            Replicas::NotRead if has_failed => Replicas::Unavailable,
+            replicas => replicas,
+        };
+        let inherited = self.inherited.get_or_insert_with(|| env::inherited(&state));
+        state.pod.container.inherited.clone_from(inherited);
+        state
+    }
+
     /// Returns the required watches: this Pod and the objects that its settings refer to.
     pub fn required_watches(&self) -> BTreeSet<WatchKey> {
         let mut required_watches = BTreeSet::from([WatchKey::Pod]);
+        required_watches.extend(self.stateful_set_watch());
         if let Some(settings) = &self.effective {
             required_watches.extend(settings.service.iter().map(|service| {
                 WatchKey::EndpointSlices {
@@ -202,7 +248,9 @@ impl Store {
     /// Builds the current observed state.
     pub fn observed_state(&mut self) -> ObservedState {
         let (mut problems, mut warnings) = (Vec::new(), self.warnings());
-        let built = self.build(&mut problems);
+        let built = self
+            .build(&mut problems)
+            .map(|state| self.complete_pod(state));
         if problems.is_empty() {
             self.restored = None;
         }

@@ -129,7 +129,7 @@ impl Jobs {
         service: &Service,
         context: Option<&SpawnContext>,
     ) -> Option<impl FnOnce() -> bool + use<>> {
-        let is_process = self.builtin(job, service.settings()).is_none();
+        let is_process = self.builtin(job, service.settings(), None).is_none();
         let (command, directory) = (self.command(job, service, context), self.directory.clone());
         is_process.then_some(move || {
             command.inspect(ProcessSpec::prefetch);

@@ -102,5 +102,6 @@ fn failed(reason: &str) -> RenderResult {
     RenderResult {
         revision: Some(Err(vec![reason.to_owned()])),
         reads_leaders: None,
+        reads_replicas: None,
     }
 }

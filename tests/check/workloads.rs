@@ -153,7 +153,11 @@ fn container_args_are_parsed_like_command_line() {
         &[("probe-unreachable", 17)],
     );
     assert_findings(&args("[run]"), &[("no-program", 14)]);
-    let shown = check(&args("[run, --group, blue, --, demo]"), &[]).stdout;
+    let shown = check(
+        &args("[run, --group, blue, --, demo]"),
+        &["--show-settings"],
+    )
+    .stdout;
     assert!(
         shown.lines().any(|line| line.starts_with("group ")
             && line.contains("blue")

@@ -52,6 +52,7 @@ fn stateful_set_has_all_replicas_with_dns_names() {
         ),
     ];
     assert_renders(&objects, "{{len svc.members}}", "3");
+    assert_renders(&objects, "{{kube.replicas}}", "3");
     assert_renders(
         &objects,
         "{{kube.pod.ordinal}} {{kube.pod.zone}} {{kube.pod.fqdn}}\n{{#each (sort kube.endpoints \"ordinal\")}}{{fqdn}}\n{{/each}}",

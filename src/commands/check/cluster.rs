@@ -11,22 +11,22 @@ use kubesup_cluster::access::{self, AccessError};
 use kubesup_common::settings::{ObjectKind, Settings, is_of_other_group};
 
 use super::super::inspect::Inspected;
-use super::{package, subject};
+use super::{package, stateful_set_rule, subject};
 
 pub(super) async fn report(client: &kube::Client, user: &Inspected) -> Report {
     let mut findings = user.resolved.findings.clone();
     if let Some(settings) = &user.resolved.settings {
         let namespace = user.namespace.as_str();
         let scan = package::scan(user, settings, None);
-        let rules = scan.rules(settings, user.resolved.features);
+        let config_maps = overlay_config_maps(client, namespace, settings).await;
+        let mut rules = scan.rules(settings, user.resolved.features);
+        rules.extend(stateful_set_rule(user, settings, &config_maps));
         let reviews = reviews(client, namespace, rules).await;
         findings.extend(kubesup_check::review_findings(&user.subject, &reviews));
         findings.extend(scan.findings);
         let post_stop = match scan.post_stop {
             PostStop::Present => PostStop::Present,
-            PostStop::NotFound => {
-                package::post_stop(&hooks(client, namespace, settings).await, settings)
-            }
+            PostStop::NotFound => package::post_stop(&config_maps, settings),
         };
         let available = Inventory {
             required_exports: scan.required_exports,
@@ -44,10 +44,15 @@ pub(super) async fn report(client: &kube::Client, user: &Inspected) -> Report {
     Report::new(vec![subject(user)], findings)
 }
 
-async fn hooks(client: &kube::Client, namespace: &str, settings: &Settings) -> Vec<ConfigMap> {
+/// Reads the ConfigMaps that the `hooks` and `templates` settings name.
+pub(in crate::commands) async fn overlay_config_maps(
+    client: &kube::Client,
+    namespace: &str,
+    settings: &Settings,
+) -> Vec<ConfigMap> {
     let mut config_maps = Vec::new();
-    for hook in &settings.hooks {
-        let Some(name) = hook.name() else { continue };
+    for object in settings.hooks.iter().chain(&settings.templates) {
+        let Some(name) = object.name() else { continue };
         // Other checks report missing or unreadable ConfigMaps.
         let read = access::read(client.clone(), namespace, name).await;
         config_maps.extend(read.ok().flatten());
@@ -102,7 +107,15 @@ async fn inventory(client: &kube::Client, user: &Inspected, settings: &Settings)
     };
     // Finding the Services that select the Pod requires permission to list Services.
     let all = access::list::<Service>(client.clone(), namespace).await;
+    let stateful_set = match kubesup_state::pod::stateful_set(&user.subject.pod) {
+        Some(name) => access::read(client.clone(), namespace, name)
+            .await
+            .ok()
+            .flatten(),
+        None => None,
+    };
     Inventory {
+        stateful_set,
         config_maps,
         labels,
         secrets,

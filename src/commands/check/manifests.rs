@@ -13,7 +13,7 @@ use serde_json::Value;
 use super::super::inspect::{Inspected, LoadedManifests};
 use super::super::manifest_findings;
 use super::cluster::{is_in_namespace, other_groups, selecting, services_of};
-use super::{package, subject};
+use super::{package, stateful_set_rule, subject};
 
 pub(super) fn report(loaded: LoadedManifests) -> Report {
     let LoadedManifests {
@@ -23,11 +23,9 @@ pub(super) fn report(loaded: LoadedManifests) -> Report {
         errors,
         strict_errors: refused,
     } = loaded;
-    // The subjects are already selected. Drop the unneeded objects, because the objects are cloned for each subject.
+    // The subjects are already selected. Drop the Pods and workloads, because the objects are cloned for each subject.
     objects.pods.clear();
-    objects
-        .workloads
-        .retain(|workload| workload.replicas.is_some());
+    objects.workloads.clear();
     let mut unread: Vec<Finding> = errors.iter().map(manifest_findings::error).collect();
     let mut findings = kubesup_check::misplaced_settings(&manifests);
     let users = match users {
@@ -68,7 +66,8 @@ fn check_subject(user: &Inspected, objects: &Objects, grants: &Grants) -> Vec<Fi
     let (subject, namespace) = (&user.subject, user.namespace.as_str());
     let objects = &objects.clone().scoped_to(subject.pod.clone());
     let scan = package::scan(user, settings, Some(objects));
-    let rules = scan.rules(settings, user.resolved.features);
+    let mut rules = scan.rules(settings, user.resolved.features);
+    rules.extend(stateful_set_rule(user, settings, &objects.config_maps));
     let account = (namespace, user.resolved.service_account.as_str());
     findings.extend(kubesup_check::granted(subject, rules, grants, account));
     findings.extend(scan.findings);
@@ -113,6 +112,7 @@ fn inventory(user: &Inspected, objects: &Objects, settings: &Settings) -> Invent
     let labels = settings.labels().map(|label| (label.clone(), any(label)));
     Inventory {
         labels: labels.collect(),
+        stateful_set: objects.stateful_set().cloned(),
         config_maps: Some(names(config_maps)),
         secrets: Some(names(secrets)),
         services,

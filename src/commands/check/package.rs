@@ -11,6 +11,7 @@ use kubesup_common::settings::{ObjectRef, Settings};
 use kubesup_manifests::Objects;
 use kubesup_render::package::{Package, overlay};
 use kubesup_render::revision::Renderer;
+use kubesup_render::template::names_replicas;
 use kubesup_state::{ObservedState, PodIdentity, Store};
 use kubesup_supervisor::package;
 
@@ -150,4 +151,41 @@ pub(super) fn post_stop(config_maps: &[ConfigMap], settings: &Settings) -> PostS
     } else {
         PostStop::NotFound
     }
+}
+
+/// Returns the rule for the Pod's StatefulSet if `min-members`, a template or a `pre-stop` hook needs the replica
+/// count. Works even if other objects are missing.
+pub(in crate::commands) fn stateful_set_rule(
+    inspected: &Inspected,
+    settings: &Settings,
+    config_maps: &[ConfigMap],
+) -> Option<Rule> {
+    let name = kubesup_state::pod::stateful_set(&inspected.subject.pod)?;
+    let in_package = || {
+        let read = inspected
+            .package
+            .as_ref()
+            .and_then(|path| package::read(path).ok());
+        read.is_some_and(|read| {
+            let Package { hooks, config, .. } = read.package;
+            let mut sources = hooks.values().chain(config.values());
+            hooks.contains_key(&Hook::PreStop) || sources.any(|source| names_replicas(&source.text))
+        })
+    };
+    let in_config_map = |map: &ConfigMap| {
+        let is_in = |references: &[ObjectRef]| {
+            references.iter().any(|reference| match reference.label() {
+                Some(label) => label.matches(map.metadata.labels.as_ref()),
+                None => reference.name() == map.metadata.name.as_deref(),
+            })
+        };
+        let has_hooks = is_in(&settings.hooks);
+        let mut data = map.data.iter().flatten();
+        (has_hooks || is_in(&settings.templates))
+            && data.any(|(key, text)| {
+                (has_hooks && Hook::named(key) == Some(Hook::PreStop)) || names_replicas(text)
+            })
+    };
+    (settings.min_members.needs_replicas() || in_package() || config_maps.iter().any(in_config_map))
+        .then(|| rbac::stateful_set(name.to_owned()))
 }

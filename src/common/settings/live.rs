@@ -50,6 +50,7 @@ mod tests {
         match key {
             Key::Topology => "leader",
             Key::BindingMode => "relaxed",
+            Key::MinMembers => "all",
             Key::Bind => "db:pg",
             Key::LeaseDuration => "20s",
             Key::RenewDeadline => "9s",

@@ -23,8 +23,8 @@ use super::supervision::{
 };
 use super::table::table;
 use super::{
-    BindingMode, Credentials, FileModes, Key, LogFormat, MaxUnavailable, OnConflict, OnExit, OnLost,
-    Reconfigure, RoleLabel, Rollout, Settings, Topology,
+    BindingMode, Credentials, FileModes, Key, LogFormat, MaxUnavailable, MinMembers, OnConflict,
+    OnExit, OnLost, Reconfigure, RoleLabel, Rollout, Settings, Topology,
 };
 
 /// Resolves the layers, with the Pod's layer between `below_pod` and `above_pod`.

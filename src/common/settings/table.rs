@@ -84,7 +84,8 @@ macro_rules! table {
             BindingMode ["binding-mode" "MODE" Pod Is("strict")]
                 "Whether the first start waits for the Services in the bind setting: \
                  \"strict\" (wait) or \"relaxed\" (do not wait)"
-                + "With \"strict\", kubesup starts the program only after all binds are satisfied."
+                + "With \"strict\", kubesup starts the program only after all binds are satisfied. It \
+                 also waits up to 60 seconds for each bind to have a ready endpoint."
                 { binding_mode: BindingMode =
                     one_of(&[("strict", BindingMode::Strict), ("relaxed", BindingMode::Relaxed)]).unwrap_or(BindingMode::Strict) };
             Bind ["bind" "BINDS" Pod Unset("db:postgres")]
@@ -95,6 +96,12 @@ macro_rules! table {
                 "Kubernetes Service whose endpoints are the members of the group [default: the Pod's spec.subdomain]"
                 + "Without a Service, this Pod is the only member."
                 { service: Option<String> = object_name() };
+            MinMembers ["min-members" "COUNT" Pod Is("1")]
+                "Number of members that the first start waits for: N, or \"majority\" or \"all\" of the StatefulSet's \
+                 replicas"
+                + "Members count whether or not they are ready, unless they are terminating. kubesup does not wait if \
+                 another member is already serving. A StatefulSet needs podManagementPolicy: Parallel."
+                { min_members: MinMembers = parsed(MinMembers::parse).unwrap_or(MinMembers::Count(1)) };
             ClusterDomain ["cluster-domain" "DOMAIN" Pod Is("cluster.local")]
                 "DNS domain of the cluster, for the fqdn fields in templates"
                 + "In a cluster, the default comes from the search list in /etc/resolv.conf."
@@ -116,7 +123,7 @@ macro_rules! table {
                 { templates: Vec<ObjectRef> = objects(AcceptedReferences::Directories) };
             Files ["files" "NAMES" Live Unset("secret/web-tls")]
                 "ConfigMaps (NAME) or Secrets (secret/NAME) whose keys are written unchanged to files/. A trailing ? \
-                 marks an object as optional"
+                 marks an object as optional, and NAME=DIR puts the files in a subdirectory"
                 { files: Vec<FilesRef> = files() };
             Env ["env" "NAMES" Live Unset("web-env")]
                 "ConfigMaps (NAME) or Secrets (secret/NAME) whose keys become environment variables. \

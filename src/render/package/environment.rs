@@ -1,7 +1,9 @@
 //! Builds and validates the environment variables that ConfigMaps and Secrets provide to the program and its hooks.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::{OsStr, OsString};
 use std::fmt;
+use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
 
 use kubesup_common::EnvironmentDigest;
 use kubesup_state::{Blob, Sensitivity, Variable};
@@ -22,6 +24,8 @@ const MAX_LISTED_NAMES: usize = 5;
 #[derive(Clone, PartialEq, Eq, Default)]
 pub struct Environment {
     variables: BTreeMap<String, Value>,
+    /// The inherited variables that processes must not get.
+    removed: Vec<String>,
     digest: EnvironmentDigest,
 }
 
@@ -99,6 +103,40 @@ impl Environment {
         } else {
             Err(errors)
         }
+    }
+
+    /// Marks inherited variables for removal.
+    #[must_use]
+    pub fn without<'a>(mut self, names: impl Iterator<Item = &'a String>) -> Environment {
+        self.removed = names.cloned().collect();
+        self
+    }
+
+    /// Returns the inherited variables that processes must not get.
+    pub fn removed(&self) -> &[String] {
+        &self.removed
+    }
+
+    /// Replaces each `$(NAME)` that refers to one of these variables. The kubelet leaves such references unchanged,
+    /// because it does not know the variables. `$$(NAME)` becomes `$(NAME)`.
+    pub fn expand(&self, argument: &OsStr) -> OsString {
+        let mut parts = argument.as_bytes().split(|byte| *byte == b'$');
+        let mut expanded = parts.next().unwrap_or_default().to_vec();
+        let mut is_escaped = false;
+        for part in parts {
+            let reference = part.strip_prefix(b"(").and_then(|rest| {
+                let end = rest.iter().position(|byte| *byte == b')')?;
+                let value = self.get(str::from_utf8(rest.get(..end)?).ok()?)?;
+                Some([value, rest.get(end + 1..)?])
+            });
+            match reference {
+                Some(_) if is_escaped => expanded.extend(part),
+                Some(pieces) => expanded.extend(pieces.concat()),
+                None => expanded.extend([b"$", part].concat()),
+            }
+            is_escaped = part.is_empty();
+        }
+        OsString::from_vec(expanded)
     }
 
     /// Returns the digest of the names and values.

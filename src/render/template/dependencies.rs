@@ -56,6 +56,8 @@ pub struct NamedFields {
     pub env: bool,
     /// `kube.files`.
     pub files: bool,
+    /// `kube.replicas`.
+    pub replicas: bool,
 }
 
 /// The part of `bind` that templates can read.
@@ -98,6 +100,7 @@ impl Reach {
             named: NamedFields {
                 env: collector.names_kube_field("env"),
                 files: collector.names_kube_field("files"),
+                replicas: collector.names_kube_field("replicas"),
             },
         }
     }

@@ -168,6 +168,7 @@ impl Collector {
         let parts = [
             ("uid", old.uid != new.uid),
             ("status.podIP", old.ip != new.ip || old.ips != new.ips),
+            ("StatefulSet replicas", old.replicas != new.replicas),
             ("spec.nodeName", old.node_name != new.node_name),
             (
                 "terminationGracePeriodSeconds",

@@ -13,7 +13,7 @@ use kubesup_common::settings::{Layer, resolve};
 use super::{PodState, Present, Store, restored};
 use crate::config_map::{Content, Watched, content, secret_content};
 use crate::members::Slice;
-use crate::{Change, Delta, LocalPod, WatchKey, pod};
+use crate::{Change, Delta, LocalPod, Replicas, WatchKey, pod};
 
 impl Store {
     pub(super) fn apply_change(&mut self, watch: WatchKey, change: Change) {
@@ -30,6 +30,18 @@ impl Store {
             }
             (WatchKey::Secret { name }, Change::Secrets(delta)) => {
                 apply_named(self.secrets.entry(name).or_default(), delta, secret_content);
+            }
+            (WatchKey::StatefulSet { .. }, Change::StatefulSets(delta)) => {
+                let replicas = match &delta {
+                    Delta::Reset(all) => all.first().map(Replicas::of),
+                    Delta::Apply(set) => Some(Replicas::of(set)),
+                    Delta::Delete(_) => None,
+                };
+                // Keep the last count, because `kubectl delete --cascade=orphan` leaves the Pods running.
+                self.replicas = match (replicas, self.replicas) {
+                    (Some(replicas), _) | (None, replicas @ Replicas::Known { .. }) => replicas,
+                    (None, _) => Replicas::Unavailable,
+                };
             }
             (watch @ WatchKey::BoundSlices { .. }, Change::EndpointSlices(delta)) => {
                 self.bound.apply_slices(watch, delta);

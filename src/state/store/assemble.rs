@@ -102,20 +102,21 @@ impl Sources {
 
     /// Returns the service files. If paths conflict, the later object takes precedence.
     fn files(&self, warnings: &mut Vec<String>) -> BTreeMap<String, ServiceFile> {
-        let mut layout = FileLayout::new();
+        let mut layout = FileLayout::new().with_named_conflicts();
         for FilesRef { kind, object } in &self.references.files {
             for contents in self.contents(*kind, object) {
                 let Some(directory) = layout.directory(&contents) else {
                     continue;
                 };
+                let directory = path(&[&object.directory, directory]);
                 for (key, content) in contents.content {
                     let file = ServiceFile {
                         object: format!("{}, key {key}", contents.display_name()),
                         sensitivity: sensitivity(*kind),
-                        folder: directory.to_owned(),
+                        folder: directory.clone(),
                         content: content.clone(),
                     };
-                    layout.insert(path(&[directory, key]), contents, file);
+                    layout.insert(path(&[&directory, key]), contents, file);
                 }
             }
         }

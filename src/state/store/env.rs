@@ -8,7 +8,7 @@ use kubesup_common::settings::{EnvRef, Keys, ObjectKind as Kind};
 
 use super::assemble::sensitivity;
 use super::file_layout::ObjectContent;
-use crate::{Blob, Sources, Variable};
+use crate::{Blob, ClusterState, Part, Sources, Variable};
 
 /// The maximum number of invalid keys listed in a warning. Further keys are only counted.
 ///
@@ -63,6 +63,22 @@ impl Sources {
         }
         env
     }
+}
+
+/// Returns the variables that the kubelet also set from an object in `envFrom`, with that object.
+pub(super) fn inherited(state: &ClusterState) -> BTreeMap<String, Part> {
+    let (container, inputs) = (&state.pod.container, &state.inputs);
+    let mut inherited = BTreeMap::new();
+    for (part, prefix) in &container.env_from {
+        let object = inputs.sources.objects.get(part).into_iter();
+        for key in object.flat_map(|object| object.content.keys()) {
+            let name = format!("{prefix}{key}");
+            if inputs.env.contains_key(&name) && !container.variables.contains(&name) {
+                inherited.insert(name, part.clone());
+            }
+        }
+    }
+    inherited
 }
 
 /// Detects `binaryData`, which `envFrom` skips. A `binaryData` value that is valid UTF-8 is indistinguishable from

@@ -40,6 +40,8 @@ impl ObjectContent<'_> {
 pub(super) struct FileLayout<'a, F> {
     files: BTreeMap<String, (ObjectContent<'a>, F)>,
     lines: Vec<String>,
+    /// Whether to also report conflicts that involve objects that a setting names.
+    has_named_conflicts: bool,
 }
 
 impl<'a, F> FileLayout<'a, F> {
@@ -47,7 +49,14 @@ impl<'a, F> FileLayout<'a, F> {
         FileLayout {
             files: BTreeMap::new(),
             lines: Vec::new(),
+            has_named_conflicts: false,
         }
+    }
+
+    /// Reports all conflicts. Unlike templates, service files are not meant to override each other.
+    pub(super) fn with_named_conflicts(mut self) -> Self {
+        self.has_named_conflicts = true;
+        self
     }
 
     /// Returns the directory for the object's files, or `None` with a warning if the annotation is invalid.
@@ -86,6 +95,17 @@ impl<'a, F> FileLayout<'a, F> {
                         before.display_name(),
                         object.display_name(),
                         object.name
+                    ));
+                } else if self.has_named_conflicts
+                    && let Some(key) = taken.key().rsplit('/').next()
+                    && before.content.get(key) != object.content.get(key)
+                {
+                    self.lines.push(format!(
+                        "files: {} is in both {} and {}; using the later object; rename a key, or use NAME=DIR in \
+                         kubesup.dev/files",
+                        taken.key(),
+                        before.display_name(),
+                        object.display_name()
                     ));
                 }
                 taken.insert((object, file));
@@ -147,6 +167,14 @@ impl<'a, F> FileLayout<'a, F> {
                     let line = format!(
                         "label {label}: {}: ignoring {path}, because {other} is a file from {}; rename the file \
                          or the directory",
+                        object.display_name(),
+                        file.display_name()
+                    );
+                    lines.insert(path.clone(), line);
+                } else if self.has_named_conflicts && !object.content.contains_key(path) {
+                    let line = format!(
+                        "files: {}: ignoring {path}, because {other} is a file from {}; rename the file or the \
+                         directory",
                         object.display_name(),
                         file.display_name()
                     );

@@ -106,8 +106,14 @@ impl Store {
             return;
         }
         self.gathered.take();
+        if self.replicas.count().is_none() {
+            self.replicas = cached.cluster_state.pod.replicas;
+        }
         self.state = Some(Arc::new(ClusterState {
-            pod: LocalPod::clone(&present.own),
+            pod: LocalPod {
+                replicas: self.replicas,
+                ..LocalPod::clone(&present.own)
+            },
             // The current leader is unknown.
             election: Election::default(),
             ..ClusterState::clone(&cached.cluster_state)

@@ -11,7 +11,7 @@ use kubesup_service::Write;
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
-use super::command::{format, log_access, secrets};
+use super::command::{format, log_access, removed};
 use super::{Jobs, KILLED, NOT_FOUND, SpawnContext, not_started};
 
 /// The environment variable that contains the path of the staged files.
@@ -83,7 +83,7 @@ impl Jobs {
             program: staged.join("hooks").join(hook),
             args: Vec::new(),
             env,
-            env_remove: secrets(),
+            env_remove: removed(&revision.environment),
             current_dir: self.directory(),
             stdin: Stdin::Null,
             output: OutputMode::Logged {

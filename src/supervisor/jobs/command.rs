@@ -58,9 +58,14 @@ impl Jobs {
             ..
         } = context?;
         let run = service.package.run()?;
+        let from_objects = self
+            .run_environment
+            .as_ref()
+            .unwrap_or(&service.environment);
         let (program, args) = match (job, run, configured_command(job, settings)) {
             (Hook::Run, Run::Command(command), _) => {
-                (PathBuf::from(&command.program), command.args.clone())
+                let args = command.args.iter().map(|word| from_objects.expand(word));
+                (PathBuf::from(&command.program), args.collect())
             }
             (Hook::Run, Run::Hook(_), _) => (copy.clone()?, Vec::new()),
             (_, _, Some(command_line)) => {
@@ -73,10 +78,6 @@ impl Jobs {
             _ => (svc.join("hooks").join(job.name()), Vec::new()),
         };
         let log = |stream: &str| svc.join(format!("logs/{}.{stream}.log", job.name()));
-        let from_objects = self
-            .run_environment
-            .as_ref()
-            .unwrap_or(&service.environment);
         let mut env = self.environment_of(&service.package.metadata, from_objects);
         env.extend(changed);
         env.extend(stop_reason);
@@ -84,7 +85,7 @@ impl Jobs {
             program,
             args,
             env,
-            env_remove: secrets(),
+            env_remove: removed(from_objects),
             current_dir: self.directory(),
             stdin: stdin(job, run, settings),
             output: match (job, settings.tty, settings.output) {
@@ -143,8 +144,9 @@ fn file_list<'a>(paths: impl Iterator<Item = &'a str>) -> String {
 }
 
 /// Returns the variables to remove from every child's environment.
-pub(super) fn secrets() -> Vec<OsString> {
-    SECRETS.iter().map(OsString::from).collect()
+pub(super) fn removed(from_objects: &Environment) -> Vec<OsString> {
+    let removed = from_objects.removed().iter().map(String::as_str);
+    removed.chain(SECRETS).map(OsString::from).collect()
 }
 
 /// Returns the permissions of hook logs, which are restricted if the configuration or the environment contains Secret

@@ -128,15 +128,12 @@ fn with_item(item: &str, reason: String) -> String {
 }
 
 fn is_same(one: &FilesRef, other: &FilesRef) -> bool {
-    (one.kind, &one.object.selector) == (other.kind, &other.object.selector)
+    (one.kind, &one.object.selector, &one.object.directory)
+        == (other.kind, &other.object.selector, &other.object.directory)
 }
 
 fn service_files(item: &str) -> Result<FilesRef, String> {
-    if let Some(text) = item.strip_prefix(LABEL) {
-        let (kind, object) = (ObjectKind::ConfigMap, selected(text, "")?);
-        return Ok(FilesRef { kind, object });
-    }
-    let (kind, name) = match item.strip_prefix(SECRET) {
+    let (kind, text) = match item.strip_prefix(SECRET) {
         Some(name) if name.starts_with(LABEL) => {
             return Err(
                 "label selectors are not supported for Secrets; list each Secret by name"
@@ -146,13 +143,15 @@ fn service_files(item: &str) -> Result<FilesRef, String> {
         Some(name) => (ObjectKind::Secret, name),
         None => (ObjectKind::ConfigMap, item),
     };
-    let object = named(name, "");
-    match object.name().filter(|name| !is_name(name)) {
-        Some(name) => Err(format!(
+    let name = text.split('=').next().unwrap_or_default();
+    let name = name.strip_suffix('?').unwrap_or(name);
+    if !text.starts_with(LABEL) && !is_name(name) {
+        return Err(format!(
             "invalid name {name:?}: expected CONFIGMAP or secret/SECRET"
-        )),
-        None => Ok(FilesRef { kind, object }),
+        ));
     }
+    let object = object(text, AcceptedReferences::Directories)?;
+    Ok(FilesRef { kind, object })
 }
 
 fn object(item: &str, takes: AcceptedReferences) -> Result<ObjectRef, String> {
@@ -184,7 +183,7 @@ fn object(item: &str, takes: AcceptedReferences) -> Result<ObjectRef, String> {
         return Err(format!("invalid ConfigMap or Secret name {name:?}"));
     }
     if equals.is_some() && takes != AcceptedReferences::Directories {
-        return Err("only kubesup.dev/templates supports NAME=DIR".to_owned());
+        return Err("only kubesup.dev/templates and files support NAME=DIR".to_owned());
     }
     let mut parts = directory.split('/');
     if parts.any(|part| part == ".." || (part.is_empty() && !directory.is_empty())) {

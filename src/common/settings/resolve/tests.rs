@@ -220,7 +220,7 @@ fn files_accept_config_maps_and_secrets() {
         "a,a",
         "secret/a,secret/a",
         "A",
-        "a=x",
+        "a=/x",
     ] {
         assert_eq!(problems(&[(Key::Files, bad)]).len(), 1, "{bad}");
     }
@@ -292,7 +292,7 @@ fn only_config_templates_and_files_accept_labels() {
     for (key, text, part) in [
         (Key::Files, "label:a=1?", "remove the ?"),
         (Key::Files, "label:a b=1", "invalid label key"),
-        (Key::Files, "label:a=1=x", "invalid label value"),
+        (Key::Files, "label:a=1=..", "invalid directory"),
         (Key::Files, "label:a=1,label:a=1", "duplicate reference"),
         (Key::Files, "secret/label:a=1", "list each Secret by name"),
         (Key::Config, "label:a=1=x", "only kubesup.dev/templates"),

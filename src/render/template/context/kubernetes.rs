@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kubesup_state::{Member, Members};
+use kubesup_state::{Member, Members, ordinal};
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 
@@ -66,6 +66,9 @@ pub(super) fn tree(input: &Input<'_>, named: NamedFields) -> Value {
         "binds": value(&binds),
     });
     if let Some(tree) = tree.as_object_mut() {
+        if named.replicas {
+            tree.insert("replicas".to_owned(), pod.replicas.count().into());
+        }
         if named.env {
             tree.insert("env".to_owned(), environment(input));
         }
@@ -91,6 +94,9 @@ fn environment(input: &Input<'_>) -> Value {
     let watched = input.state.inputs.env.iter();
     let watched = watched.filter(|(name, _)| !own.contains(*name));
     all.extend(watched.filter_map(|(name, variable)| entry(name, variable.value.as_ref()?)));
+    for name in input.state.removed_variables() {
+        all.remove(name);
+    }
     all.sort_keys();
     Value::Object(all)
 }
@@ -98,11 +104,6 @@ fn environment(input: &Input<'_>) -> Value {
 /// Returns a table entry, or `None` if the content is not valid UTF-8.
 fn entry(key: &str, content: &[u8]) -> Option<(String, Value)> {
     Some((key.to_owned(), str::from_utf8(content).ok()?.into()))
-}
-
-/// Returns the number at the end of a StatefulSet Pod's name.
-fn ordinal(name: &str) -> Option<u64> {
-    name.rsplit_once('-')?.1.parse().ok()
 }
 
 /// Returns the endpoints of the Service with the DNS name `domain`.

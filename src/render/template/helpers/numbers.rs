@@ -25,7 +25,7 @@ pub(super) fn fold(
         result = operation(result, operand).ok_or_else(|| {
             arguments.error(match operand {
                 0 => "cannot divide by zero",
-                _ => "the result does not fit in a 64-bit integer",
+                _ => "the result overflows a 64-bit integer",
             })
         })?;
     }

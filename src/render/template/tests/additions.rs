@@ -262,10 +262,7 @@ fn invalid_arguments_fail_without_showing_values() {
     for (text, expected) in [
         ("{{div 1 0}}", "div: cannot divide by zero"),
         ("{{mod 1 0}}", "mod: cannot divide by zero"),
-        (
-            "{{add 9223372036854775807 1}}",
-            "add: the result does not fit",
-        ),
+        ("{{add 9223372036854775807 1}}", "add: the result overflows"),
         ("{{add 1}}", "add: argument 2 is missing"),
         (
             "{{mul 2 word}}",

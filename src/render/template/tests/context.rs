@@ -81,6 +81,8 @@ pub(super) fn context_with(binds: std::collections::BTreeMap<String, BoundGroup>
                 variant: None,
                 variables: std::collections::BTreeSet::new(),
                 secret_variables: std::collections::BTreeSet::new(),
+                env_from: Vec::new(),
+                inherited: std::collections::BTreeMap::new(),
             },
             ..LocalPod::default()
         },

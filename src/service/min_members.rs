@@ -1,0 +1,37 @@
+//! Delays the first start until the group has `min-members` members.
+
+use kubesup_common::settings::MinMembers;
+use kubesup_state::ClusterState;
+
+use crate::Service;
+
+impl Service {
+    /// Records whether missing members block the first start. A restored state shows that the program has run before.
+    pub(super) fn update_missing_members(&mut self, state: &ClusterState) {
+        let applies = self.gate.is_first() && self.observed.restored_at.is_none();
+        let min_members = self.current.settings().min_members;
+        self.missing_members = applies.then(|| missing(min_members, state)).flatten();
+    }
+}
+
+/// Returns what the first start is waiting for, if anything.
+fn missing(min_members: MinMembers, state: &ClusterState) -> Option<String> {
+    if min_members == MinMembers::Count(1) {
+        return None;
+    }
+    let own = state.pod.member_id();
+    let members = || state.members.values().filter(|member| !member.terminating);
+    // `publishNotReadyAddresses` makes every endpoint ready, but does not change `serving`.
+    if members().any(|member| member.serving && *member.member_id != own) {
+        return None;
+    }
+    let replicas = state.pod.desired_replicas();
+    let Some(needed) = min_members.resolve(replicas.as_ref().ok().copied()) else {
+        let cause = replicas.err().unwrap_or_default();
+        return Some(format!("min-members needs the replica count: {cause}"));
+    };
+    let count = members().count();
+    (count < needed as usize).then(|| {
+        format!("waiting for {needed} members (min-members): found {count}, and no other member is serving")
+    })
+}

@@ -1,0 +1,64 @@
+//! Tests the wait for a ready endpoint before the first start.
+
+use kubesup_state::{Change, Delta, WatchKey};
+
+use super::*;
+
+/// Sets the only endpoint of the bound Service `pg`.
+fn see_endpoint(shell: &mut Simulator, ready: bool) {
+    let slice = json!({
+        "metadata": {"name": "pg-1", "labels": {"kubernetes.io/service-name": "pg"}},
+        "addressType": "IPv4", "endpoints": [{"addresses": ["10.2.0.1"], "conditions": {"ready": ready}}],
+    });
+    let slices = WatchKey::BoundSlices {
+        namespace: None,
+        services: ["pg".to_owned()].into(),
+    };
+    let service = WatchKey::BoundService {
+        namespace: None,
+        service: "pg".to_owned(),
+    };
+    let slice = serde_json::from_value(slice).expect("an EndpointSlice");
+    shell.send(Input::Observed(vec![
+        slices.update(Change::EndpointSlices(Delta::Reset(vec![slice]))),
+        service.update(Change::Services(Delta::Reset(Vec::new()))),
+    ]));
+}
+
+fn with_unready_bind(mode: &str) -> Simulator {
+    let mut shell = Simulator::new(&[(Key::Bind, "db:pg"), (Key::BindingMode, mode)]);
+    shell.see_pod(json!({}));
+    shell.see_config("a");
+    see_endpoint(&mut shell, false);
+    shell
+}
+
+const WARNING: &str = "starting although a bind has no ready endpoint";
+
+#[test]
+fn unready_bind_delays_first_start_for_60s() {
+    let mut shell = with_unready_bind("strict");
+    shell.advance(59 * S);
+    assert_eq!(shell.started, []);
+    shell.advance(2 * S);
+    assert_eq!(shell.started, [Hook::Run]);
+    assert_eq!(shell.logged(WARNING).len(), 1);
+}
+
+#[test]
+fn ready_endpoint_ends_wait_permanently() {
+    let mut shell = with_unready_bind("strict");
+    shell.advance(5 * S);
+    see_endpoint(&mut shell, true);
+    assert_eq!(shell.started, [Hook::Run]);
+    see_endpoint(&mut shell, false);
+    shell.advance(S);
+    assert_eq!(shell.service.snapshot().binds[0].unsatisfied, None);
+    shell.advance(70 * S);
+    assert_eq!(shell.logged(WARNING), Vec::<String>::new());
+}
+
+#[test]
+fn relaxed_bind_does_not_wait() {
+    assert_eq!(with_unready_bind("relaxed").started, [Hook::Run]);
+}

@@ -1,0 +1,78 @@
+//! Extracts the desired replica count from the StatefulSet that owns this Pod.
+
+use k8s_openapi::api::apps::v1::StatefulSet;
+use serde::{Deserialize, Serialize};
+
+use crate::LocalPod;
+use crate::rbac::STATEFUL_SETS;
+
+/// The desired replicas of this Pod's StatefulSet. kubesup watches the StatefulSet only while it needs the count.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub enum Replicas {
+    /// The StatefulSet has not been read.
+    #[default]
+    NotRead,
+    /// The StatefulSet does not exist, or its watch failed before the first read.
+    Unavailable,
+    /// The last observed values.
+    Known {
+        /// `spec.replicas`.
+        count: u32,
+        /// `spec.ordinals.start`.
+        first: u32,
+    },
+}
+
+impl Replicas {
+    /// Reads the values from the API object.
+    pub fn of(set: &StatefulSet) -> Replicas {
+        let spec = set.spec.as_ref();
+        let count = spec.and_then(|spec| spec.replicas).unwrap_or(1);
+        let first = spec.and_then(|spec| spec.ordinals.as_ref()?.start);
+        Replicas::Known {
+            count: u32::try_from(count).unwrap_or_default(),
+            first: u32::try_from(first.unwrap_or_default()).unwrap_or_default(),
+        }
+    }
+
+    /// Returns the desired number of replicas, if known.
+    pub fn count(self) -> Option<u32> {
+        match self {
+            Replicas::Known { count, .. } => Some(count),
+            Replicas::NotRead | Replicas::Unavailable => None,
+        }
+    }
+}
+
+/// Returns the number at the end of a StatefulSet Pod's name.
+pub fn ordinal(name: &str) -> Option<u64> {
+    name.rsplit_once('-')?.1.parse().ok()
+}
+
+impl LocalPod {
+    /// Returns whether the StatefulSet is known to exclude this Pod's ordinal, so that no Pod will replace this one.
+    pub fn is_scaled_away(&self) -> bool {
+        let (Replicas::Known { count, first }, Some(ordinal)) =
+            (self.replicas, ordinal(&self.name))
+        else {
+            return false;
+        };
+        !(u64::from(first)..u64::from(first) + u64::from(count)).contains(&ordinal)
+    }
+
+    /// Returns the desired replica count, or the reason why it is unknown.
+    pub fn desired_replicas(&self) -> Result<u32, String> {
+        let Some(name) = &self.stateful_set else {
+            return Err("this Pod does not belong to a StatefulSet".to_owned());
+        };
+        let object = format!("StatefulSet {}/{name}", self.namespace);
+        match self.replicas {
+            Replicas::Known { count, .. } => Ok(count),
+            Replicas::NotRead => Err(format!("{object} has not been read yet")),
+            Replicas::Unavailable => Err(format!(
+                "cannot read {object}; check that it exists, and {}",
+                STATEFUL_SETS.grant(std::slice::from_ref(name))
+            )),
+        }
+    }
+}
