@@ -18,7 +18,7 @@ endif
 # Stops a target whose tests need root, before it builds anything.
 require_root = [ "$$(id -u)" = 0 ] || { echo "cannot run make $@: its tests need root; run it as root, or run cargo test for the tests that do not" >&2; exit 1; }
 
-.PHONY: help demo build dist demo-program image test test-versions test-node test-node-rollout soak attack fuzz lint format bench fleet growth guard
+.PHONY: help demo build dist demo-program manual-program image release docs test test-versions test-node test-node-rollout soak attack fuzz lint lint-release audit format bench fleet growth guard
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -38,10 +38,22 @@ demo-program: ## Build the static demo program: target/<host>/release/examples/d
 	rustc --edition 2024 --target $(host) -C opt-level=s -C strip=symbols -C target-feature=+crt-static --remap-path-prefix=$(CURDIR)=/src \
 	  -o target/$(host)/release/examples/demo examples/demo/demo.rs
 
+manual-program: ## Build the generator of completions and man pages: target/<host>/release/examples/manual
+	@# The generator is not released, so reuse the debug build of the tests.
+	cargo build --locked --example manual
+	install -D target/debug/examples/manual target/$(host)/release/examples/manual
+
 image: build demo-program ## Build the kubesup and demo OCI archives and the SBOM in target/image, without a container daemon
 	image/make.sh target/$(host)/release target/image
 	image/cyclonedx.sh >target/image/kubesup.cdx.json.part
 	mv target/image/kubesup.cdx.json.part target/image/kubesup.cdx.json
+
+release: build manual-program ## Write all files of a release to target/artifacts: [REGISTRY=HOST] [REPOSITORY=kubesup] [SOURCE_URL=URL]
+	rm -rf target/artifacts
+	release/make.sh target/$(host)/release target/artifacts
+
+docs: ## Build the documentation site in target/book, and check its links
+	release/book.sh target/book
 
 test: ## Run all tests except the soak tests (needs root; builds the Kubernetes control plane once and caches it outside the checkout)
 	@$(require_root)
@@ -60,11 +72,11 @@ test-versions: ## Run the API server tests with the oldest and the newest suppor
 	  "$$KUBESUP_TEST_ASSETS/kube-apiserver" --version && cargo test --locked --workspace --test library --test capabilities -- --include-ignored --skip soak_ || exit 1; \
 	done
 
-test-node: build demo-program ## Run the tests on a real node with containerd, kubelet and kube-proxy (needs root; installs missing packages with apt-get)
+test-node: build demo-program manual-program ## Run the tests on a real node with containerd, kubelet and kube-proxy (needs root; installs missing packages with apt-get)
 	@tests/kubernetes/toolchain.sh
 	tests/node/run.sh target/$(host)/release
 
-test-node-rollout: build demo-program ## Run ten rolling updates under load on a real node, to verify a change to draining
+test-node-rollout: build demo-program manual-program ## Run ten rolling updates under load on a real node, to verify a change to draining
 	@tests/kubernetes/toolchain.sh
 	ROLLOUT_ALONE=1 tests/node/run.sh target/$(host)/release tests/node/rollout.sh 10
 
@@ -85,6 +97,13 @@ fuzz: ## Fuzz the properties in tests/fuzz with cargo-fuzz: [TARGET=templates] [
 lint: ## Check formatting and lints, treating warnings as errors
 	cargo fmt --all --check
 	cargo clippy --locked --workspace --all-targets --features kubesup/guard -- -D warnings
+
+lint-release: ## Check the workflows, and the licenses, sources and duplicates of the dependencies
+	actionlint="$$(tests/tool.sh actionlint)" && "$$actionlint" .github/workflows/*.yaml
+	deny="$$(tests/tool.sh cargo-deny)" && "$$deny" --locked check licenses bans sources
+
+audit: ## Check the dependencies for security advisories (downloads the RustSec database)
+	deny="$$(tests/tool.sh cargo-deny)" && "$$deny" --locked check advisories
 
 format: ## Format the code
 	cargo fmt --all

@@ -2,7 +2,8 @@
 # Writes a reproducible OCI image archive without a container daemon. You can import the archive with `docker load`,
 # `podman load`, `skopeo copy oci-archive:` or `ctr images import`.
 #
-#   image/archive.sh ARCHIVE NAME ARCHITECTURE ENTRYPOINT [PATH=FILE[:MODE]]... [--user UID] [--env NAME=VALUE] [--stop-signal NAME]
+#   image/archive.sh ARCHIVE NAME ARCHITECTURE ENTRYPOINT [PATH=FILE[:MODE]]... [--user UID] [--env NAME=VALUE]
+#     [--label NAME=VALUE] [--stop-signal NAME]
 #
 # FILE may be a directory. Prints the manifest digest, which identifies the image in a registry.
 set -euo pipefail
@@ -11,7 +12,7 @@ umask 022
 
 archive=$1 name=$2 architecture=$3 entrypoint=$4
 shift 4
-user=65534 stop= environment=()
+user=65534 stop= environment=() labels=()
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 root=$work/root blobs=$work/oci/blobs/sha256
@@ -22,6 +23,7 @@ while [ $# -gt 0 ]; do
     --user) user=$2; shift 2; continue ;;
     --stop-signal) stop=',"StopSignal":"'$2'"'; shift 2; continue ;;
     --env) environment+=("$2"); shift 2; continue ;;
+    --label) labels+=("$2"); shift 2; continue ;;
   esac
   path=${1%%=*} file=${1#*=} mode=
   case $file in *:0[0-7][0-7][0-7]) mode=${file##*:} file=${file%:*} ;; esac
@@ -59,8 +61,12 @@ variables=
 for variable in PATH=/usr/sbin:/usr/bin:/sbin:/bin ${environment[@]+"${environment[@]}"}; do
   variables+=${variables:+,}$(json "$variable")
 done
+pairs=
+for label in ${labels[@]+"${labels[@]}"}; do
+  pairs+=${pairs:+,}$(json "${label%%=*}"):$(json "${label#*=}")
+done
 read -r config config_size < <(printf '{"architecture":%s,"os":"linux","config":{"User":"%s:%s","Env":[%s],"Entrypoint":[%s],"WorkingDir":"/"%s},"rootfs":{"type":"layers","diff_ids":["sha256:%s"]},"history":[{"created":"1970-01-01T00:00:00Z","created_by":"image/archive.sh"}],"created":"1970-01-01T00:00:00Z"}' \
-  "$(json "$architecture")" "$user" "$user" "$variables" "$(json "$entrypoint")" "$stop" "$diff" | blob)
+  "$(json "$architecture")" "$user" "$user" "$variables" "$(json "$entrypoint")" "$stop${pairs:+,\"Labels\":{$pairs\}}" "$diff" | blob)
 read -r manifest manifest_size < <(printf '{"schemaVersion":2,"mediaType":"application/vnd.oci.image.manifest.v1+json","config":{"mediaType":"application/vnd.oci.image.config.v1+json","digest":"sha256:%s","size":%s},"layers":[{"mediaType":"application/vnd.oci.image.layer.v1.tar+gzip","digest":"sha256:%s","size":%s}]}' \
   "$config" "$config_size" "$layer" "$layer_size" | blob)
 printf '{"imageLayoutVersion":"1.0.0"}' >"$work/oci/oci-layout"

@@ -7,23 +7,10 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 binaries=$1 out=$2
-target=$(rustc -vV | sed -n 's/^host: //p')
-case $target in
-  x86_64-*) architecture=amd64 ;;
-  aarch64-*) architecture=arm64 ;;
-  *) echo "cannot build an image for $target: unsupported architecture" >&2; exit 1 ;;
-esac
-version=$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml | head -1)
-for program in kubesup examples/demo; do
-  # An empty image has no dynamic loader, so a dynamically linked program would fail with "no such file".
-  if LC_ALL=C ldd "$binaries/$program" 2>&1 | grep -q '=>'; then
-    echo "cannot pack $binaries/$program: it is not static; build it with make build" >&2
-    exit 1
-  fi
-done
-mkdir -p "$out"
-minimal=$(image/archive.sh "$out/kubesup.tar" "docker.io/library/kubesup:$version" "$architecture" /bin/kubesup \
-  bin/kubesup="$binaries/kubesup":0755)
+. image/common.sh
+require_static "$binaries/kubesup"
+require_static "$binaries/examples/demo"
+minimal=$(pack_kubesup "$binaries/kubesup" "$out/kubesup.tar" "docker.io/library/kubesup:$version")
 echo "$out/kubesup.tar $minimal"
 
 # The demo's hooks are shell scripts, so its image includes a static shell.

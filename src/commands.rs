@@ -124,6 +124,11 @@ impl Cli {
     }
 }
 
+/// Returns the definition of the command line, for generating completions and man pages.
+pub fn definition() -> clap::Command {
+    Cli::command()
+}
+
 /// Parses the command line, including the program name. The error lists every problem.
 pub fn parse(arguments: &[OsString]) -> Result<Invocation, Vec<String>> {
     let command = Cli::command().bin_name(program(arguments));

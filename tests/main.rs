@@ -68,6 +68,7 @@ mod process_tree;
 mod rbac;
 mod reaping;
 mod reconfigure;
+mod release;
 mod reload;
 mod render;
 mod replicas;

@@ -40,6 +40,9 @@ pub enum Mode {
 /// The reason for skipping commands that query Pods from outside the cluster.
 const NEEDS_PORT_FORWARD: &str = "port forwarding requires a kubelet; the group tests use a mock";
 
+/// The reason for skipping the commands that install the binary.
+const NEEDS_RELEASE: &str = "requires a release build; `make test-node` runs the command";
+
 /// The command prefixes and their modes. The first matching row applies.
 const COMMANDS: &[(&str, Mode)] = &[
     ("cargo run -- run -f examples/demo", Mode::StartDemo),
@@ -101,6 +104,11 @@ const COMMANDS: &[(&str, Mode)] = &[
     ),
     ("cargo test", Mode::Skip("runs this test")),
     ("kind load ", Mode::Skip("requires kind")),
+    ("skopeo copy ", Mode::Skip("requires a registry")),
+    ("kubectl krew ", Mode::Skip("requires krew")),
+    ("tar -xf target/artifacts/", Mode::Skip(NEEDS_RELEASE)),
+    ("install -D ", Mode::Skip(NEEDS_RELEASE)),
+    ("ln -s kubesup ", Mode::Skip(NEEDS_RELEASE)),
 ];
 
 /// The kind of a code block that is not a command, identified by its language and prefix.

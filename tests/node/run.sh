@@ -3,7 +3,7 @@
 #
 #   tests/node/run.sh BINARIES [COMMAND...]
 #
-# BINARIES is a directory with the static executables kubesup and examples/demo.
+# BINARIES is a directory with the static executables kubesup and examples/demo, and with examples/manual.
 # If you pass COMMAND, the script runs only that command, on a node with the images loaded.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
@@ -12,7 +12,7 @@ binaries=$(realpath "$1")
 [ "$(id -u)" = 0 ] || { echo "cannot run the node tests: root is required" >&2; exit 1; }
 exec 8>"${TMPDIR:-/tmp}/kubesup-node.lock"
 flock --nonblock 8 || { echo "waiting for another test node on this machine to stop" >&2; flock 8; }
-export NODE_LOCKED=yes NODE_KUBESUP=$binaries/kubesup
+export NODE_LOCKED=yes
 "$here/install.sh"
 images=$(mktemp -d)
 trap 'rm -rf "$images"' EXIT
@@ -52,6 +52,15 @@ assert_no_leaks() { # DESCRIPTION of the previous step
 
 started=$SECONDS
 "$root/image/make.sh" "$binaries" "$images"
+# Install kubesup from the files of a release, as in docs/how-to/install.md. The tests expect the default image name.
+export NODE_RELEASE=$images/target/artifacts
+REGISTRY= REPOSITORY= "$root/release/make.sh" --no-sbom "$binaries" "$NODE_RELEASE"
+cp "$NODE_RELEASE"/kubesup-*.oci.tar "$images/kubesup.tar"
+# Run the page's commands that install the binary, in a temporary home directory.
+sed -n -E "s/amd64/$(dpkg --print-architecture)/g; s/^ +((tar|install|ln) -.*)/\1/p" "$root/docs/how-to/install.md" |
+  (cd "$images" && HOME=$images bash -e)
+export NODE_KUBESUP=$images/.local/bin/kubesup
+"$images/.local/bin/kubectl-kubesup" --version
 # The target image of the rollout differs only by an environment variable.
 busybox=$("$root/image/busybox.sh")
 "$root/image/archive.sh" "$images/next.tar" docker.io/library/kubesup-demo:next "$(dpkg --print-architecture)" /bin/kubesup --env DEMO=next \

@@ -1,0 +1,53 @@
+name: Test
+
+on:
+  pull_request:
+  push:
+    branches: [main]
+  # New advisories can affect unchanged code.
+  schedule:
+    - cron: "17 5 * * 1"
+  workflow_call:
+
+permissions:
+  contents: read
+
+jobs:
+  test:
+    runs-on: ubuntu-24.04
+    # The tests need root and Debian packages, and the test node needs a privileged container.
+    container:
+      image: rust:1-bookworm
+      options: --privileged --init
+    timeout-minutes: 150
+    env:
+      KUBESUP_CACHE: /var/cache/kubesup
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version-file: tests/kubernetes/go.mod
+          cache: false
+      - uses: actions/cache@v4
+        with:
+          path: /var/cache/kubesup
+          key: test-${{ hashFiles('tests/**/go.sum', 'tests/**/*.sh') }}
+          restore-keys: test-
+      - run: rustup component add clippy rustfmt && apt-get update
+      - run: .ci/run
+
+  lint-release:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/cache@v4
+        with:
+          path: ~/.cache/kubesup
+          key: tools-${{ hashFiles('tests/tool.sh') }}
+      - run: rustup update stable
+      - run: make lint-release audit docs

@@ -1,0 +1,29 @@
+# Defines the variables and functions that image/make.sh and release/make.sh share. Source it from the top directory.
+
+version=$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml | head -1)
+description="A process supervisor that keeps a Pod's configuration up to date"
+target=$(rustc -vV | sed -n 's/^host: //p')
+case $target in
+  x86_64-*) architecture=amd64 ;;
+  aarch64-*) architecture=arm64 ;;
+  *) echo "cannot build an image for $target: unsupported architecture" >&2; exit 1 ;;
+esac
+
+# An empty image has no dynamic loader, so a dynamically linked program would fail with "no such file".
+require_static() { # PROGRAM
+  if [[ $(LC_ALL=C ldd "$1" 2>&1 || true) == *'=>'* ]]; then
+    echo "cannot pack $1: it is not static; build it with make build" >&2
+    exit 1
+  fi
+}
+
+# Writes the kubesup image, and prints its digest.
+pack_kubesup() { # BINARY ARCHIVE NAME
+  local label labels=() revision
+  revision=$(git rev-parse HEAD 2>/dev/null || true)
+  for label in title=kubesup "description=$description" "version=$version" licenses=Apache-2.0 \
+    "revision=$revision" "source=${SOURCE_URL:-}"; do
+    [ -z "${label#*=}" ] || labels+=(--label "org.opencontainers.image.$label")
+  done
+  image/archive.sh "$2" "$3" "$architecture" /bin/kubesup bin/kubesup="$1":0755 "${labels[@]}"
+}

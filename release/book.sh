@@ -1,0 +1,45 @@
+#!/usr/bin/env bash
+# Builds the documentation as an mdBook site, and checks the links and anchors within the site.
+#
+# Usage: release/book.sh OUT
+#
+# The site has the layout of the repository, so the same relative links work in both.
+set -euo pipefail
+export LC_ALL=C
+out=$(realpath -m "$1")
+cd "$(dirname "${BASH_SOURCE[0]}")/.."
+mdbook=$(tests/tool.sh mdbook)
+lychee=$(tests/tool.sh lychee)
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+mkdir "$work/src"
+cp -rL ./*.md LICENSE config docs examples manifests "$work/src"
+cp release/book.toml "$work"
+cd "$work/src"
+
+# Each heading of docs/README.md starts a part, and the first link of each list item is a chapter.
+{
+  printf '[Introduction](README.md)\n[Contents](docs/README.md)\n'
+  sed -n -E 's|^## (.*)|\n# \1\n|p; s|^- \[([^]]*)\]\(([^):#]*\.md)\).*|- [\1](docs/\2)|p' docs/README.md | sed 's|(docs/\.\./|(|'
+} >../summary
+# mdBook omits pages that are not in the summary, so add the remaining pages.
+printf '\n# More\n\n' >>../summary
+find . -name '*.md' -printf '%P\n' | sort | while read -r page; do
+  grep -qF "($page)" ../summary || echo "- [$(sed -n '/^# /{s///p;q}' "$page")]($page)" >>../summary
+done
+mv ../summary SUMMARY.md
+"$mdbook" build --dest-dir "$out" "$work"
+
+# Pages link to directories of manifests and examples, but a static web server does not list directories.
+find config examples manifests -type d | while read -r directory; do
+  mkdir -p "$out/$directory"
+  {
+    echo "<!DOCTYPE html><meta charset=utf-8><title>$directory</title><h1>$directory</h1><ul>"
+    ls -p "$directory" | sed 's/\.md$/.html/; s|.*|<li><a href="&">&</a>|'
+    echo "</ul>"
+  } >"$out/$directory/index.html"
+done
+
+# The print page repeats all other pages, and the error page has links that depend on the server.
+"$lychee" --offline --no-progress --include-fragments --index-files index.html --root-dir "$out" \
+  --exclude-path '/(print|404)\.html$' "$out/**/*.html"

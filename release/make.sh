@@ -1,0 +1,63 @@
+#!/usr/bin/env bash
+# Writes the files of a release for this machine's architecture. docs/how-to/install.md lists the files.
+#
+# Usage: release/make.sh [--no-sbom] BINARIES OUT
+#   --no-sbom  omit the SBOM, whose generator takes minutes to install
+#   BINARIES   directory that contains the static executable kubesup and the generator examples/manual
+#   OUT        output directory
+#
+# The image is named REGISTRY/REPOSITORY:VERSION. By default, REGISTRY is empty and REPOSITORY is kubesup.
+# SOURCE_URL is the web address of the source repository.
+set -euo pipefail
+export LC_ALL=C
+umask 022
+sbom=yes
+if [ "${1:-}" = --no-sbom ]; then sbom=; shift; fi
+[ $# = 2 ] || { echo "usage: release/make.sh [--no-sbom] BINARIES OUT" >&2; exit 64; }
+mkdir -p "$2"
+binaries=$(realpath "$1") out=$(realpath "$2")
+cd "$(dirname "${BASH_SOURCE[0]}")/.."
+. image/common.sh
+require_static "$binaries/kubesup"
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+prefix=kubesup-$version-linux-$architecture
+
+# The manifests use the short name. containerd finds an imported image only by its fully qualified name.
+image=${REGISTRY:+$REGISTRY/}${REPOSITORY:-kubesup}:$version
+qualified=$image
+if [ -z "${REGISTRY:-}" ]; then
+  [[ $image == */* ]] || qualified=library/$image
+  qualified=docker.io/$qualified
+fi
+digest=$(pack_kubesup "$binaries/kubesup" "$out/$prefix.oci.tar" "$qualified")
+echo "$image $digest"
+
+# Packs a directory of $work reproducibly.
+pack() { # DIRECTORY ARCHIVE
+  tar --format=ustar --sort=name --mtime=@0 --owner=0 --group=0 --numeric-owner --mode=u=rwX,go=rX -C "$work" -c "$1" |
+    gzip -n >"$out/$2"
+}
+
+# Replaces the default image name in a file.
+set_image() { # FILE
+  grep -qF "kubesup:$version" "$1" || {
+    echo "cannot set the image in ${1##*/}: it does not name kubesup:$version; update the version in manifests/" >&2
+    exit 1
+  }
+  sed -i "s|kubesup:${version//./\\.}|$image|g" "$1"
+}
+
+install -D -m 755 "$binaries/kubesup" "$work/$prefix/kubesup"
+cp LICENSE README.md CHANGELOG.md "$work/$prefix"
+"$binaries/examples/manual" "$work/$prefix"
+pack "$prefix" "$prefix.tar.gz"
+
+# A packaged chart is a tar archive of the chart. Unlike `helm package`, tar produces the same bytes on each run.
+cp -rL manifests/helm "$work/kubesup"
+set_image "$work/kubesup/values.yaml"
+sed -i -E "s/^(version|appVersion): .*/\1: $version/" "$work/kubesup/Chart.yaml"
+pack kubesup "kubesup-$version.tgz"
+
+[ -z "$sbom" ] || image/cyclonedx.sh >"$out/$prefix.cdx.json"
+release/index.sh "$out"
