@@ -76,14 +76,18 @@ WORKLOAD
   k apply -k "$dir" >/dev/null
 }
 
+as_root() { k exec $pod -c main -- /bin/sh -c "$1"; }
+config() { curl -fsS --max-time 5 "http://$(k get pod $pod -o 'jsonpath={.status.podIP}'):9631/services/hostile/default/config"; }
+
 assert_attack_fails() { # RESTART_COUNT
-  local log address config
+  local log config
   await "container $1 is running" 90 '[ "$(k get pod $pod -o "jsonpath={.status.containerStatuses[0].restartCount} {.status.containerStatuses[0].started}")" = "'"$1"' true" ]'
   await "the attack is over" 60 'log=$(k logs $pod -c main) && grep -qx done <<<"$log"'
   grep -qx "user 65534" <<<"$log" || fail "the program does not run as user 65534"
   if grep "^escaped: " <<<"$log" >&2; then fail "an attack succeeded"; fi
-  address=$(k get pod $pod -o 'jsonpath={.status.podIP}')
-  config=$(curl -fsS --max-time 5 "http://$address:9631/services/hostile/default/config") || fail "cannot read the configuration"
+  as_root 'grep -q "^Uid:.0.0.0" /proc/1/status' || fail "kubesup does not run as root"
+  [ "$(as_root 'cat /private/secret.toml')" = 'greeting = "only-root"' ] || fail "the root-only file was changed"
+  config=$(config) || fail "cannot read the configuration"
   [[ $config != *only-root* ]] || fail "kubesup serves a file that only root can read: $config"
 }
 
@@ -92,9 +96,20 @@ for layout in inject shared; do
   for context in '{}' '{fsGroup: 2000}'; do
     deploy $layout "$context"
     assert_attack_fails 0
+    # Without kubesup's protection, a volume of this Pod is writable, and fsGroup determines its group.
+    group=0
+    [ "$context" = '{}' ] || group=2000
+    volume=$(as_root 'stat -c "%A %g" /private /kubesup')
+    [[ $volume == drwxrw?rwx\ $group$'\n'drwxr-?r-x\ $group ]] || fail "unexpected modes of /private and /kubesup: $volume"
+    if [ $layout = inject ]; then
+      as_root 'grep -q " /kubesup/kubesup ro[, ]" /proc/1/mountinfo' || fail "the binary is not mounted read-only"
+    fi
     # The command can fail, because the container exits while it runs.
-    k exec $pod -c main -- /bin/sh -c 'kill 1' || true
+    as_root 'kill 1' || true
     assert_attack_fails 1
+    # Prove that the test detects a leak, by creating the link that the program could not create.
+    as_root 'mkdir -p /kubesup/user/hostile/config && ln -s /private/secret.toml /kubesup/user/hostile/config/user.toml'
+    await "kubesup serves the file that root linked" 30 '[[ $(config) == *only-root* ]]'
     passed=$((passed + 1))
     echo "ok $passed - a hostile program gains nothing in two containers ($layout, securityContext: $context)"
     k delete -k "$dir" --wait >/dev/null

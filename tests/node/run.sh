@@ -50,6 +50,8 @@ assert_no_leaks() { # DESCRIPTION of the previous step
   echo "ok - the machine state is unchanged after $1"
 }
 
+KUBESUP_VERSION=$(sed -n 's/^version = "\(.*\)"/\1/p' "$root/Cargo.toml" | head -1)
+export KUBESUP_VERSION
 started=$SECONDS
 "$root/image/make.sh" "$binaries" "$images"
 # Install kubesup from the files of a release, as in docs/how-to/install.md. The tests expect the default image name.
@@ -66,7 +68,12 @@ busybox=$("$root/image/busybox.sh")
 "$root/image/archive.sh" "$images/next.tar" docker.io/library/kubesup-demo:next "$(dpkg --print-architecture)" /bin/kubesup --env DEMO=next \
   bin/kubesup="$binaries/kubesup":0755 bin/demo="$binaries/examples/demo":0755 bin/sh="$busybox":0755 \
   demo/default.toml="$root/examples/demo/default.toml" demo/config="$root/examples/demo/config" demo/hooks="$root/examples/demo/hooks"
-export NODE_IMAGES="$images/kubesup.tar $images/kubesup-demo.tar $images/next.tar"
+# An image that runs as root, with basic commands.
+mkdir "$images/bin" "$images/none"
+for applet in awk cat chmod grep id ln mkdir mv rm sleep stat wc; do ln -s sh "$images/bin/$applet"; done
+"$root/image/archive.sh" "$images/orphans.tar" docker.io/library/orphans:node "$(dpkg --print-architecture)" /bin/kubesup --user 0 \
+  bin="$images/bin" none="$images/none" bin/kubesup="$binaries/kubesup":0755 bin/sh="$busybox":0755 bin/tini="$(command -v tini-static)":0755
+export NODE_IMAGES="$images/kubesup.tar $images/kubesup-demo.tar $images/next.tar $images/orphans.tar"
 machine_state >"$images/before"
 if [ $# -gt 1 ]; then
   shift
@@ -92,8 +99,6 @@ fi
 assert_no_leaks "the frozen volume test"
 
 echo "# unmodified images, restricted"
-KUBESUP_VERSION=$(sed -n 's/^version = "\(.*\)"/\1/p' "$root/Cargo.toml" | head -1)
-export KUBESUP_VERSION
 nginx=$("$here/rootfs.sh" nginx SIGQUIT /usr/sbin/nginx nginx)
 redis=$("$here/rootfs.sh" redis SIGTERM /usr/bin/redis-server redis-server)
 # The distribution's PostgreSQL major version.
@@ -104,10 +109,6 @@ NODE_IMAGES="$images/kubesup.tar $nginx $redis $postgres" "$here/node.sh" "$here
 assert_no_leaks "the unmodified image tests"
 
 echo "# orphans"
-mkdir "$images/bin" "$images/none"
-for applet in awk cat chmod grep id ln mkdir mv rm sleep wc; do ln -s sh "$images/bin/$applet"; done
-"$root/image/archive.sh" "$images/orphans.tar" docker.io/library/orphans:node "$(dpkg --print-architecture)" /bin/kubesup --user 0 \
-  bin="$images/bin" none="$images/none" bin/kubesup="$binaries/kubesup":0755 bin/sh="$busybox":0755 bin/tini="$(command -v tini-static)":0755
 NODE_IMAGES=$images/orphans.tar "$here/node.sh" "$here/orphans.sh"
 assert_no_leaks "the orphan test"
 
