@@ -6,11 +6,14 @@ mod group;
 
 use group::{ANNOTATION, Group, STATE};
 use k8s_openapi::api::core::v1::{ConfigMap, Pod, Secret};
+use k8s_openapi::api::events::v1::Event;
+use kube::api::ListParams;
 use serde_json::{Value, json};
 
 use crate::support::api_server::User;
-use crate::support::audit;
+use crate::support::browser::Browser;
 use crate::support::kubesup::Outcome;
+use crate::support::{audit, block_on};
 
 #[track_caller]
 fn assert_outcome(outcome: &Outcome, code: i32, text: &str) {
@@ -249,6 +252,91 @@ fn new_pod_without_snapshot_waits_for_working_revision() {
     group.namespace.config_map("demo-config", data);
     group.settle("Complete", "large");
     group.expect_error(0, "exceed the limit of 1 MiB");
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn status_metric_and_events_report_rollout_without_hook_output() {
+    let mut group = Group::new(1);
+    assert!(group.kubesup(0).readyz().contains("[+]rollout ok"));
+    group.edit("new");
+    group.settle("Complete", "new");
+    group.edit("refused");
+    group.settle("Failed", "new");
+    let entry = group.entry();
+    let member = json!({"pod": "demo-0", "revision": entry["stable"], "state": "verified", "available": true});
+    group.until(
+        "the status shows the result",
+        |group| group.status(0)["rollout"].clone(),
+        |it| it["phase"] == "Failed" && it["members"] == json!([member]),
+    );
+    let rollout = &group.status(0)["rollout"];
+    assert_eq!(rollout["revision"], entry["stable"]);
+    assert_eq!(rollout["latest"], entry["target"]);
+    let kubesup = group.kubesup(0);
+    kubesup.wait_readyz("[-]rollout failed (informational): the rollout of revision");
+    assert_eq!(kubesup.get("/readyz").0, 200);
+    assert!(
+        kubesup
+            .get("/metrics")
+            .1
+            .contains("kubesup_rollout_phase{phase=\"Failed\"} 1")
+    );
+    assert!(kubesup.log().contains("private output"));
+    assert!(!entry.to_string().contains("private output"), "{entry}");
+
+    let reasons = |group: &Group| {
+        let events = block_on(group.namespace.api::<Event>().list(&ListParams::default()));
+        let reasons = events
+            .expect("Events")
+            .into_iter()
+            .filter_map(|it| it.reason);
+        let mut reasons: Vec<_> = reasons.filter(|it| it.starts_with("Rollout")).collect();
+        reasons.sort();
+        reasons
+    };
+    let expected = [
+        "RolloutComplete",
+        "RolloutFailed",
+        "RolloutStarted",
+        "RolloutStarted",
+    ];
+    group.until("each change has one Event", reasons, |it| it == &expected);
+}
+
+#[test]
+#[ignore = "needs an API server and a browser: run make test"]
+fn page_shows_revision_and_progress_of_each_member() {
+    let mut group = Group::new(1);
+    // A Pod that has vanished uses up the budget.
+    group.add(1);
+    group.settle("Complete", "old");
+    group.remove(1);
+    group.until("the row is removed", Group::entry, |it| {
+        it["rows"][0]["pods"]
+            .as_array()
+            .is_some_and(|pods| pods.len() == 1)
+    });
+    group.edit("new");
+    group.until("the edit is proposed", Group::entry, |it| {
+        it["target"] != it["stable"]
+    });
+    let browser = Browser::at(group.kubesup(0).address());
+    let text = browser.wait_text("#rollout", "Progressing");
+    assert!(text.contains(group.entry()["target"].as_str().expect("a revision")));
+    let row = browser.text("#rollout tbody tr");
+    let stable = group.entry()["stable"]
+        .as_str()
+        .expect("a revision")
+        .to_owned();
+    assert!(
+        ["demo-0", &stable, "waiting"]
+            .iter()
+            .all(|it| row.contains(it)),
+        "{row}"
+    );
+    assert_eq!(browser.accessibility_violations(), json!([]));
+    assert_eq!(browser.console_errors(), [""; 0]);
 }
 
 #[test]

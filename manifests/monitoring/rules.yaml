@@ -37,6 +37,18 @@ spec:
             summary: "Members of {{ $labels.service_group }} in {{ $labels.namespace }} have {{ $value }} different revisions"
             description: At least one member has rejected or not received the latest revision.
             runbook_url: docs/how-to/alerts.md#kubesuprevisionmismatch
+        - alert: KubesupRolloutNotComplete
+          expr: |-
+            count by (namespace, service_group, peers) (
+              (kubesup_rollout_phase{phase="Progressing"} == 1 or kubesup_readiness_check{check="rollout"} == 0)
+              * on (namespace, pod, container) group_left (service_group, peers) kubesup_service_info
+            ) > 0
+          for: 30m
+          labels: {severity: warning}
+          annotations:
+            summary: "The rollout of {{ $labels.service_group }} in {{ $labels.namespace }} has failed or is blocked"
+            description: Some members do not apply the latest edit. Run kubesup rollout status for the reason.
+            runbook_url: docs/how-to/alerts.md#kubesuprolloutnotcomplete
         - alert: KubesupProgramRestarts
           expr: sum by (namespace, pod, container) (increase(kubesup_restarts_total{reason=~"(init|run)_hook_failed"}[15m])) > 3
           labels: {severity: warning}

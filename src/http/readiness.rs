@@ -66,6 +66,10 @@ pub fn checks(snapshot: &Snapshot) -> Vec<Check> {
     // Informational, because a failover must not remove all endpoints. `running` covers a program that waits for a
     // leader.
     checks.extend(leader(snapshot).map(|reasons| informational("leader", reasons)));
+    checks.extend(snapshot.rollout.as_ref().map(|rollout| {
+        let reasons = rollout.body.failure.iter().chain(&rollout.body.errors);
+        informational("rollout", reasons.cloned().collect())
+    }));
     checks
 }
 

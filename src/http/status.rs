@@ -149,6 +149,7 @@ pub(super) fn body(
             applied: snapshot.revisions.applied.as_ref().map(revision),
             last_known_good: snapshot.revisions.last_known_good.as_ref().map(revision),
         },
+        rollout: snapshot.rollout.as_ref().map(|it| it.body.clone()),
         warnings: truncate::lines(&snapshot.observed.warnings),
         watches: watches
             .into_iter()

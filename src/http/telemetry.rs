@@ -175,6 +175,7 @@ fn gauge_values<'a>(snapshot: &Snapshot, watches: &Watches) -> GaugeValues<'a> {
         revisions: revision_states(&snapshot.revisions),
         rejected: !snapshot.rejections.is_empty(),
         unapplied: is_unapplied(snapshot),
+        rollout_phase: (snapshot.rollout.as_ref()).and_then(|it| it.body.phase.clone()),
         checks: checks
             .iter()
             .map(|check| (check.name, check.reasons.is_empty()))

@@ -51,6 +51,7 @@ pub struct Metrics {
     revision_since: Family<StaticLabels<1>, Gauge>,
     rejected: Gauge,
     unapplied: Gauge,
+    rollout_phase: Family<StaticLabels<1>, Gauge>,
     checks: Family<StaticLabels<1>, Gauge>,
     renders: Family<StaticLabels<1>, Counter>,
     render_duration: Histogram,
@@ -109,6 +110,8 @@ pub struct GaugeValues<'a> {
     pub rejected: bool,
     /// Whether the program has not applied the current revision.
     pub unapplied: bool,
+    /// The phase of the group's rollout, if known.
+    pub rollout_phase: Option<String>,
     /// The name of each `/readyz` check, and whether the check passes.
     pub checks: Vec<(&'static str, bool)>,
     /// The watches: name, age in seconds, relists, errors.
@@ -212,6 +215,8 @@ impl Metrics {
             rejected: new.add("kubesup_configuration_rejected", "1 if the latest revision was rejected, otherwise 0", &[], Gauge::default()),
             unapplied: new.add("kubesup_configuration_unapplied", "1 if the program has not applied the current revision, for example after a failed reconfigure hook, \
              otherwise 0", &[], Gauge::default()),
+            rollout_phase: new.add("kubesup_rollout_phase", "1 for the phase of the group's rollout (Progressing, Complete or Failed), otherwise 0. Always 0 \
+             unless rollout is rolling", &["phase"], Family::default()),
             checks: new.add("kubesup_readiness_check", "1 if this /readyz check passes, otherwise 0", &["check"], Family::default()),
             renders: new.add("kubesup_renders_total", "Number of renders, by result: accepted or rejected", &["result"], Family::default()),
             render_duration: new.add("kubesup_render_duration_seconds", "Duration of renders in seconds, including writing the files", &[], Histogram::new(RENDER_BUCKETS)),
@@ -363,6 +368,10 @@ impl Metrics {
         }
         self.rejected.set(i64::from(values.rejected));
         self.unapplied.set(i64::from(values.unapplied));
+        for phase in ["Progressing", "Complete", "Failed"] {
+            let series = self.rollout_phase.get_or_create(&[("phase", phase)]);
+            series.set(i64::from(values.rollout_phase.as_deref() == Some(phase)));
+        }
         self.checks.clear();
         for (check, passing) in &values.checks {
             let series = self.checks.get_or_create(&[("check", *check)]);

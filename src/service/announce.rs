@@ -81,6 +81,8 @@ const MAX_MESSAGE_BYTES: usize = 1000;
 #[derive(Debug, Default)]
 pub struct EventTracker {
     sequence: u64,
+    /// The sequence number of the last rollout Event.
+    rollout: u64,
     reported: BTreeMap<u64, (Decision, State)>,
 }
 
@@ -90,6 +92,18 @@ pub struct EventTracker {
 const MAX_TRACKED: usize = 200;
 
 impl EventTracker {
+    /// Returns the new Events of the rollout.
+    pub fn rollout_events(&mut self, snapshot: &Snapshot) -> Vec<PodEvent> {
+        let mut new = Vec::new();
+        for (sequence, event) in snapshot.rollout.iter().flat_map(|it| &it.events) {
+            if *sequence > self.rollout {
+                self.rollout = *sequence;
+                new.push(event.clone());
+            }
+        }
+        new
+    }
+
     /// Returns the Events for new history updates. Each outcome of a change is reported once.
     pub fn events(&mut self, history: &History) -> Vec<PodEvent> {
         let changes = history.since(self.sequence);

@@ -60,6 +60,10 @@ pub enum RolloutEvent {
 
 /// The state of this Pod's part in the rollout.
 #[derive(Debug, Default)]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "the flags are independent facts"
+)]
 pub(super) struct Rollout {
     /// `None` until the cluster state is up to date.
     member: Option<(MemberConfig, Member)>,
@@ -81,12 +85,14 @@ pub(super) struct Rollout {
     attempt: Option<Attempt>,
     /// The named ConfigMaps on disk, if known.
     on_disk: Option<protocol::Revision>,
-    /// Whether the program has passed the stability window, and `Revisions` has not been told yet.
+    /// Whether the program has passed the stability window, and `Revisions` has not been notified yet.
     has_verdict: bool,
     /// Whether a change set has changed a Secret since the stable revision.
     irreversible: bool,
     /// Whether a planned restart was permitted, and the program has not stopped yet.
     is_restarting: bool,
+    /// Whether the program has failed, and has not been healthy since.
+    is_failing: bool,
     /// A failure of the latest revision on this member that the state does not show yet.
     failure: Option<(protocol::Revision, String)>,
     status: Arc<RolloutStatus>,
@@ -457,16 +463,23 @@ impl Service {
             return Health::Starting;
         };
         rollout.is_restarting &= condition != Condition::Starting && !self.lifecycle.has_applied();
-        match (condition, rollout.local.health) {
-            _ if is_failing => Health::Failing,
-            (Condition::Healthy, _) if is_serving && !rollout.is_restarting => Health::Healthy,
-            (Condition::Failing(_), known) if is_serving && !rollout.is_restarting => known,
-            (_, Health::Failing) => Health::Failing,
+        let is_serving = is_serving && !rollout.is_restarting;
+        let is_healthy = condition == Condition::Healthy && is_serving;
+        rollout.is_failing = is_failing || (rollout.is_failing && !is_healthy);
+        // Until a revision has worked, an edit has nothing to break, and may be the fix that the program needs.
+        let has_nothing_to_lose = self.revisions.target().is_none()
+            && rollout.selected.is_some()
+            && rollout.member().and_then(Member::entry).is_none();
+        match condition {
+            _ if rollout.is_failing => Health::Failing,
+            _ if is_healthy => Health::Healthy,
+            _ if has_nothing_to_lose => Health::Failing,
+            Condition::Failing(_) if is_serving => rollout.local.health,
             _ => Health::Starting,
         }
     }
 
-    /// Asks for a slot for a planned restart. Returns whether the restart may begin, or `None` without a rollout.
+    /// Requests a slot for a planned restart. Returns whether the restart may begin, or `None` without a rollout.
     pub(super) fn request_slot(&mut self, now: Duration) -> Option<bool> {
         let rollout = self.rollout.as_mut()?;
         let local = Local {

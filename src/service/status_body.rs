@@ -46,6 +46,9 @@ pub struct StatusBody<C> {
     pub configuration: Configuration,
     /// The revision at each stage.
     pub revisions: RevisionsBody,
+    /// The rollout. Absent unless `rollout: rolling` is in effect.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rollout: Option<RolloutBody>,
     /// Warnings, for example about unknown annotations.
     pub warnings: Vec<String>,
     /// The watches on the API server.

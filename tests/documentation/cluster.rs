@@ -9,6 +9,7 @@ use std::sync::OnceLock;
 use std::thread::ScopedJoinHandle;
 
 use k8s_openapi::api::core::v1::{Pod, Secret};
+use k8s_openapi::api::discovery::v1::EndpointSlice;
 use serde_json::json;
 
 use super::controllers;
@@ -18,12 +19,12 @@ use crate::support::account;
 use crate::support::api_server::{ApiServer, User};
 use crate::support::kubectl::{helm_program, kubectl_program};
 use crate::support::kubesup::Kubesup;
-use crate::support::namespace::Namespace;
+use crate::support::namespace::{Namespace, minimal_rules};
 use crate::support::package::TestDir;
 use crate::support::pair::{member, package, pair_in, wait_for_log_text};
 
-/// Two members and their package.
-type Group = (Kubesup, Kubesup, TestDir);
+/// The members and their package.
+type Group = (Vec<Kubesup>, TestDir);
 
 /// The namespace and the working directory for one page.
 struct Fixture {
@@ -35,6 +36,26 @@ struct Fixture {
 fn cluster() -> &'static ApiServer {
     static CLUSTER: OnceLock<ApiServer> = OnceLock::new();
     CLUSTER.get_or_init(ApiServer::start)
+}
+
+/// Starts a group of one member, which joins the rollout when the page creates the state.
+fn rolling_group(namespace: &Namespace<'_>) -> Group {
+    let rule = json!({"apiGroups": [""], "resources": ["configmaps"], "verbs": ["list", "watch", "patch"]});
+    namespace.role(minimal_rules(&[rule]));
+    namespace.config_map("demo-config", json!({"greeting": "hello"}));
+    let pod = namespace.pod(json!({
+        "kubesup.dev/config": "demo-config", "kubesup.dev/rollout": "rolling", "kubesup.dev/stability-window": "1s",
+    }));
+    let target = json!({"kind": "Pod", "name": "demo-0", "uid": pod.metadata.uid});
+    namespace.put::<EndpointSlice>(json!({
+        "metadata": {"name": "demo-1", "labels": {"kubernetes.io/service-name": "demo"}},
+        "addressType": "IPv4", "endpoints": [{"addresses": ["10.1.0.1"], "targetRef": target}],
+    }));
+    let package = TestDir::new();
+    package.write("hooks/run", "#!/bin/sh\nexec sleep 1000\n");
+    let member = namespace.kubesup().package(package.path()).start();
+    member.wait_ready();
+    (vec![member], package)
 }
 
 impl Fixture {
@@ -79,7 +100,7 @@ impl Fixture {
                 wait_for_log_text(&first, "acquired leadership in term 1");
                 let second = member(&fixture.namespace, &package, 1);
                 second.wait_ready();
-                (fixture, Some((first, second, package)))
+                (fixture, Some((vec![first, second], package)))
             }
             "docs/how-to/validate-manifests.md" => {
                 let fixture = Fixture::new(Namespace::new(server));
@@ -92,10 +113,8 @@ impl Fixture {
             }
             "docs/how-to/roll-out-an-edit.md" => {
                 let fixture = Fixture::new(Namespace::new(server));
-                fixture
-                    .namespace
-                    .config_map("demo-config", json!({"greeting": "hello"}));
-                (fixture, None)
+                let group = rolling_group(&fixture.namespace);
+                (fixture, Some(group))
             }
             "examples/nginx/README.md" => {
                 let fixture = Fixture::new(Namespace::new(server));

@@ -58,10 +58,7 @@ const COMMANDS: &[(&str, Mode)] = &[
     ("kubesup run -- ", Mode::Entrypoint),
     ("kubesup rbac ", Mode::Cluster),
     ("kubesup leader transfer ", Mode::Cluster),
-    (
-        "kubesup rollout ",
-        Mode::Skip("requires a group that rolls out edits; the rollout tests use prepared states"),
-    ),
+    ("kubesup rollout ", Mode::Cluster),
     ("kubesup status -l ", Mode::Skip(NEEDS_PORT_FORWARD)),
     ("kubesup history --service ", Mode::Skip(NEEDS_PORT_FORWARD)),
     ("helm install ", Mode::ClusterDry),

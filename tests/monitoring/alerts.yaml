@@ -72,6 +72,36 @@ tests:
               summary: shop/db-0 has not applied its current configuration
               description: kubesup wrote the new files, but the reload or restart has not succeeded.
               runbook_url: docs/how-to/alerts.md#kubesupconfigurationnotapplied
+  - name: blocked and failed rollouts alert but a finished rollout does not
+    interval: 1m
+    input_series:
+      - series: kubesup_service_info{namespace="shop", pod="api-0", container="api", service_group="api.default", peers="api"}
+        values: 1x40
+      - series: kubesup_service_info{namespace="shop", pod="db-0", container="db", service_group="db.default", peers="db"}
+        values: 1x40
+      - series: kubesup_service_info{namespace="shop", pod="web-0", container="web", service_group="web.default", peers="web"}
+        values: 1x40
+      - series: kubesup_rollout_phase{namespace="shop", pod="api-0", container="api", phase="Progressing"}
+        values: 1x20 0x20
+      - series: kubesup_rollout_phase{namespace="shop", pod="db-0", container="db", phase="Progressing"}
+        values: 1x40
+      - series: kubesup_readiness_check{namespace="shop", pod="web-0", container="web", check="rollout"}
+        values: 0x40
+    alert_rule_test:
+      - {eval_time: 25m, alertname: KubesupRolloutNotComplete}
+      - eval_time: 35m
+        alertname: KubesupRolloutNotComplete
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: shop, service_group: db.default, peers: db}
+            exp_annotations:
+              summary: The rollout of db.default in shop has failed or is blocked
+              description: Some members do not apply the latest edit. Run kubesup rollout status for the reason.
+              runbook_url: docs/how-to/alerts.md#kubesuprolloutnotcomplete
+          - exp_labels: {severity: warning, namespace: shop, service_group: web.default, peers: web}
+            exp_annotations:
+              summary: The rollout of web.default in shop has failed or is blocked
+              description: Some members do not apply the latest edit. Run kubesup rollout status for the reason.
+              runbook_url: docs/how-to/alerts.md#kubesuprolloutnotcomplete
   - name: repeated failures alert but planned restarts do not
     interval: 1m
     input_series:

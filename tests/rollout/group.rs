@@ -20,7 +20,10 @@ pub const ANNOTATION: &str = "kubesup.dev/rollout-state";
 
 /// The greeting selects the behavior: `refused`, `crashing`, `unhealthy`, or any other word for a good edit.
 const HOOKS: [(&str, &str); 4] = [
-    ("check", "test {{cfg.greeting}} != refused"),
+    (
+        "check",
+        "echo private output\ntest {{cfg.greeting}} != refused",
+    ),
     (
         "health-check",
         "test {{cfg.greeting}} != unhealthy || exit 2",

@@ -61,6 +61,7 @@ pub(super) async fn run(
                 return;
             }
             let mut pod_events = tracker.events(&snapshot.history);
+            pod_events.extend(tracker.rollout_events(&snapshot));
             // The Pod can still change this setting until the startup settings are final.
             let settings = view.startup_settings.as_ref().or(view.settings.as_ref());
             if settings.is_some_and(|settings| !settings.events) {

@@ -131,7 +131,7 @@ const PHASES = {
 const CHECK_FAILURES = {
   synced: 'The cluster state is not synced', binds: 'Binds are not satisfied', rendered: 'No configuration is rendered',
   running: 'The program is not running', healthy: 'The program is not healthy', watches: 'The cluster state may be stale',
-  config: 'The latest change is not applied', leader: 'The group has no leader',
+  config: 'The latest change is not applied', leader: 'The group has no leader', rollout: 'The rollout needs attention',
 };
 const ACTIONS = {
   none: 'none', render_only: 'write files', reconfigure: 'reconfigure', restart: 'restart', start: 'first start',
@@ -139,6 +139,7 @@ const ACTIONS = {
 };
 const LEADERSHIP_EVENTS = {acquired: 'Acquired leadership', stepped_down: 'Stepped down', lost: 'Lost leadership', new_leader: 'New leader'};
 const RESULT_STYLES = {applied: 'good', signaled: 'good', failed: 'bad', rejected: 'bad', rolled_back: 'bad', pending: 'warn', superseded: 'muted'};
+const ROLLOUT_STYLES = {Complete: 'good', Progressing: 'warn', Failed: 'bad', verified: 'good', updating: 'warn', restarting: 'warn'};
 const HEALTH_STYLES = {OK: 'good', WARNING: 'warn', CRITICAL: 'bad', UNKNOWN: 'warn', unchecked: 'muted'};
 
 function render() {
@@ -151,6 +152,8 @@ function render() {
   update('changes', status.last_changes, changesSection);
   update('config', [config, status.configuration, status.revisions], configSection);
   update('health', [shownHealth, health], healthSection);
+  $('rollout-section').hidden = !status.rollout;
+  update('rollout', status.rollout, rolloutSection);
   update('members', [members, status.revisions.current?.id, status.ready, status.watches.map(entry => entry.watch)], membersSection);
   update('watches', [status.watches, status.omitted_watches, status.warnings], watchesSection);
   update('routes', [status.service_group, token !== ''], routesSection);
@@ -258,6 +261,24 @@ function healthSection([health, output]) {
       const lines = text.trimEnd().split('\n');
       return [el('p', {class: 'muted'}, lines.length > MAX_ROWS ? `${name} (last ${MAX_ROWS} lines)` : name), outputBlock(`${name} of the last health check`, lines.slice(-MAX_ROWS))];
     })];
+}
+
+/** Shows the revision and the progress of each member. The readiness checks show the failure and the errors. */
+function rolloutSection(rollout) {
+  if (!rollout) return null;
+  const {phase, stable, target, waiting} = rollout;
+  const goal = phase === 'Failed' ? stable : target;
+  const state = member => member.state === 'verified' && member.revision !== goal ? 'waiting' : member.state;
+  const members = [...rollout.members].sort((a, b) => a.pod.localeCompare(b.pod, 'en', {numeric: true}));
+  const [rows, footer] = limitRows('rollout', members, rollout.omitted_members, 'kubesup rollout status');
+  return [
+    phase && el('p', {class: 'spaced'}, badge(ROLLOUT_STYLES[phase] ?? 'muted', phase), ' Stable revision ', code(stable),
+      target !== stable && [', target ', code(target)]),
+    waiting && el('p', {class: 'spaced muted'}, `The rollout is ${waiting}.`),
+    rows.length > 0 && table('Rollout', [['Name', ''], ['Revision', 'mono'], ['Progress', 'compact']], rows.map(member => [
+      [member.pod, !member.available && el('small', null, ' unavailable')], member.revision,
+      badge(ROLLOUT_STYLES[state(member)] ?? 'muted', state(member)),
+    ])), footer];
 }
 
 /** Shows the command that lists the revision of every member. */

@@ -98,6 +98,20 @@ fn group_of_one_rolls_out_and_back() {
 }
 
 #[test]
+fn first_deployment_takes_fix_without_waiting_for_timeout() {
+    for edit in [Edit::Invalid, Edit::Crashing, Edit::Unhealthy] {
+        let mut group = Group::empty(false);
+        group.add(|pod| pod.greeting = format!("{edit:?}-1"));
+        group.add(|_| {});
+        group.run(5);
+        let fixed = group.edit(Edit::Good, 2);
+        group.run(10);
+        assert_eq!(group.running(), [&fixed; 2], "{edit:?}");
+        group.settle(Complete, &fixed);
+    }
+}
+
+#[test]
 fn killed_canary_fails_target_at_each_step() {
     for ticks in [0, 1, 2, 5] {
         let mut group = Group::new(3, true);

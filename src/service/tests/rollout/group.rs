@@ -35,9 +35,8 @@ pub struct Group {
 }
 
 impl Group {
-    /// Returns a group whose members have all joined.
-    pub fn new(members: usize, reloads: bool) -> Group {
-        let mut group = Group {
+    pub fn empty(reloads: bool) -> Group {
+        Group {
             pods: Vec::new(),
             reloads,
             created: 0,
@@ -48,7 +47,12 @@ impl Group {
             suspended: Vec::new(),
             max_unavailable: 0,
             reached: Vec::new(),
-        };
+        }
+    }
+
+    /// Returns a group whose members have all joined.
+    pub fn new(members: usize, reloads: bool) -> Group {
+        let mut group = Group::empty(reloads);
         for _ in 0..members {
             group.add(|_| {});
         }
