@@ -73,7 +73,8 @@ group: default
 topology: standalone
 
 # Whether the first start waits for the Services in the bind setting: "strict" (wait) or "relaxed" (do not wait). With
-# "strict", kubesup starts the program only after all binds are satisfied.
+# "strict", kubesup starts the program only after all binds are satisfied. It also waits up to 60 seconds for each bind
+# to have a ready endpoint.
 binding-mode: strict
 
 # Services that the program depends on, as a comma-separated list of NAME:[NAMESPACE/]SERVICE[.GROUP]. Templates read
@@ -83,6 +84,15 @@ binding-mode: strict
 # Kubernetes Service whose endpoints are the members of the group [default: the Pod's spec.subdomain]. Without a
 # Service, this Pod is the only member.
 # service: web
+
+# Number of members that the first start waits for: N, or "majority" or "all" of the StatefulSet's replicas. Members
+# count whether or not they are ready, unless they are terminating. kubesup does not wait if another member is already
+# serving. A StatefulSet needs podManagementPolicy: Parallel.
+min-members: 1
+
+# DNS domain of the cluster, for the fqdn fields in templates. In a cluster, the default comes from the search list in
+# /etc/resolv.conf.
+cluster-domain: cluster.local
 
 # ConfigMaps with configuration values, in order of increasing precedence. A trailing ? marks a ConfigMap as optional,
 # and label:KEY=VALUE selects ConfigMaps by label. Not available as a flag or environment variable. Changes to the
@@ -103,7 +113,8 @@ binding-mode: strict
 # templates: web-templates
 
 # ConfigMaps (NAME) or Secrets (secret/NAME) whose keys are written unchanged to files/. A trailing ? marks an object as
-# optional. Not available as a flag or environment variable. Changes to the annotation apply while kubesup runs.
+# optional, and NAME=DIR puts the files in a subdirectory. Not available as a flag or environment variable. Changes to
+# the annotation apply while kubesup runs.
 # files: secret/web-tls
 
 # ConfigMaps (NAME) or Secrets (secret/NAME) whose keys become environment variables. PREFIX_=NAME adds a prefix, and
@@ -127,16 +138,33 @@ link-replace: false
 # Timeout for the check hook. kubesup kills any hook that exceeds its timeout.
 check-timeout: 60s
 
-# Interval between health checks. If the result is not OK, the next check runs within 30 seconds.
+# Time that the program must stay healthy after a change before the change becomes the last known good. During this
+# time, the health check runs every 2 seconds.
+stability-window: 30s
+
+# Return to the last known good ConfigMaps if a change makes the program fail.
+rollback: true
+
+# Time that a task waits for its configuration before kubesup exits with an error. A task is a Job, an ordinary init
+# container, or a command that runs with once.
+start-timeout: 60s
+
+# Interval between health checks. kubesup repeats a failing check within 5 seconds until it reaches the threshold. After
+# any other result than OK, the next check runs within 30 seconds.
 health-check-interval: 30s
 
 # Timeout for each health check.
 health-check-timeout: 60s
 
-# Method for reloading the program, instead of the reconfigure hook: signal:HUP, http://:PORT/PATH (POST), exec:COMMAND,
-# restart or none. A 2xx response indicates success. For exec:, exit status 0 is success and 3 requests a restart.
-# restart restarts the program for any change in config/ or files/. none is for a program that watches its own files.
+# Method for reloading the program, instead of the reconfigure hook: signal:HUP, http[s]://:PORT/PATH (POST),
+# exec:COMMAND, restart or none. A 2xx response indicates success. For exec:, exit status 0 is success and 3 requests a
+# restart. restart restarts the program for any change in config/ or files/. none is for a program that watches its own
+# files.
 # reconfigure: signal:HUP
+
+# Credentials for the HTTP request of the reconfigure setting: files/NAME for a service file, or an absolute path. The
+# file contains USER:PASSWORD for basic authentication, or a bearer token. kubesup reads the file for each request.
+# reconfigure-credentials: files/token
 
 # Timeout for the reconfigure hook, or for the method in the reconfigure setting.
 reconfigure-timeout: 60s
@@ -221,8 +249,8 @@ log-format: plain
 # package specifies, or the user that runs kubesup].
 # user: nobody
 
-# Health check to use instead of the health-check hook: http://:PORT/PATH, tcp://:PORT or exec:COMMAND. An HTTP status
-# from 200 to 399 indicates success. For exec:, the exit status has the same meaning as for the hook.
+# Health check to use instead of the health-check hook: http[s]://:PORT/PATH, tcp://:PORT or exec:COMMAND. An HTTP
+# status from 200 to 399 indicates success. For exec:, the exit status has the same meaning as for the hook.
 # health-check: tcp://:5432
 
 # Number of consecutive failed health checks that triggers the on-health-failure action. With the health-check setting,

@@ -130,7 +130,7 @@ fn warns_about_invalid_files_and_keeps_others() {
             &[],
             "ConfigMap shop/a: ignoring its files: invalid kubesup.dev/folder annotation",
         ),
-        (vec![("a", "x/", "k")], &[], invalid),
+        (vec![("a", "x//", "k")], &[], invalid),
         (vec![("a", "./x", "k")], &[], invalid),
         (vec![("a", "x\ny", "k")], &[], invalid),
         (vec![("a", &*"x/".repeat(600), "k")], &[], invalid),
@@ -180,7 +180,7 @@ fn truncates_warnings_after_twenty() {
 }
 
 #[test]
-fn later_reference_overrides_without_warning() {
+fn later_reference_overrides_with_warning() {
     let mut store = with(json!({"kubesup.dev/files": format!("a, label:{LABEL}, z")}));
     store.apply(config("a", Some(json!({"1": "a", "2": "a"}))));
     store.apply(config("z", Some(json!({"3": "z"}))));
@@ -194,7 +194,8 @@ fn later_reference_overrides_without_warning() {
             "3 < ConfigMap shop/z, key 3"
         ]
     );
-    assert_eq!(store.observed_state().warnings, Vec::<String>::new());
+    let warnings = store.observed_state().warnings;
+    assert_eq!(warnings.len(), 2, "{warnings:?}");
 }
 
 #[test]
