@@ -333,6 +333,31 @@ fn program_starts_with_config_maps_that_fit() {
     });
 }
 
+/// The list response has about 100 MB, because JSON needs six bytes for a control character.
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn selection_over_list_limit_does_not_prevent_start() {
+    let all = json!({"apiGroups": [""], "resources": ["configmaps"], "verbs": ["list", "watch"]});
+    let namespace = Namespace::granting(&[all]);
+    namespace.put::<ConfigMap>(object("z", "", "z"));
+    for number in 0..50 {
+        let name = format!("large-{number:02}");
+        let mut large = object(&name, "", &name);
+        large["data"][&name] = json!("\u{1}".repeat(200_000) + &"x".repeat(800_000));
+        namespace.put::<ConfigMap>(large);
+    }
+    namespace.pod(json!({"kubesup.dev/files": "label:part=dashboard"}));
+    let package = demo_package();
+    let kubesup = namespace.kubesup().package(package.path()).start();
+    kubesup.wait_ready();
+    assert_eq!(files_under(&kubesup.file("files")).len(), 17);
+    assert_eq!(kubesup.read("files/z"), "z");
+    namespace.delete::<ConfigMap>("large-00");
+    wait_files(&kubesup, "a discarded ConfigMap fits", |files| {
+        files.contains("large-16")
+    });
+}
+
 #[test]
 fn deeply_nested_directories_are_skipped() {
     let (package, dir) = (demo_package(), TestDir::new());

@@ -188,13 +188,16 @@ impl Contact {
         self.wire.send_modify(|wire| wire.streaming_list = None);
     }
 
-    /// Records received watch data. The list size limit applies during a streaming list.
+    /// Records received watch data. The list size limit applies during a streaming list, except for selected
+    /// ConfigMaps, whose excess the watch discards.
     pub(super) fn received(&self, bytes: usize) -> Result<(), InvalidResponse> {
         let mut added = Ok(());
         self.wire.send_if_modified(|wire| {
             if let Some(last) = &mut wire.streaming_list {
                 *last = Instant::now();
-                added = wire.pages.grow(bytes);
+                if !matches!(self.key, WatchKey::SelectedConfigMaps { .. }) {
+                    added = wire.pages.grow(bytes);
+                }
             }
             false
         });

@@ -22,7 +22,8 @@ use super::sanitize::sanitize;
 /// Maximum size in bytes of an API server response other than a watch. All pages of a list count together.
 ///
 /// Rationale: 10,000 endpoints take 6 MB, and a larger list would use too much memory.
-/// At the limit: the call fails. kubesup reports the affected watch and retries.
+/// At the limit: the call fails. kubesup reports the affected watch and retries. A streaming list of ConfigMaps that a
+/// label selects is exempt.
 const BODY: usize = 64 << 20;
 /// Maximum size in bytes of one object from the API server, in a watch event or a list by name.
 ///

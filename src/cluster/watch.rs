@@ -17,7 +17,9 @@ use k8s_openapi::api::core::v1::ConfigMap;
 use kube::Api;
 use kube::core::PartialObjectMeta;
 use kube::runtime::watcher::Config;
-use kubesup_state::{Change, Delta, DesiredWatches, PodIdentity, Selector, WatchKey, WatchUpdate};
+use kubesup_state::{
+    Change, Delta, DesiredWatches, Listing, PodIdentity, Selector, WatchKey, WatchUpdate,
+};
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use tracing::{Instrument as _, info_span};
@@ -151,27 +153,38 @@ impl Watches {
     fn watch(&self, key: &WatchKey, stop: CancellationToken) -> BoxFuture<'static, ()> {
         let watch = key.clone();
         match key {
-            WatchKey::Pod => self.run_watcher(watch, Change::Pods, stop),
+            WatchKey::Pod => self.run_watcher(watch, (Listing::push, Change::Pods), stop),
             WatchKey::EndpointSlices { .. } | WatchKey::BoundSlices { .. } => {
-                self.run_watcher(watch, Change::EndpointSlices, stop)
+                self.run_watcher(watch, (Listing::push, Change::EndpointSlices), stop)
             }
-            WatchKey::ConfigMap { .. } | WatchKey::SelectedConfigMaps { .. } => {
-                self.run_watcher(watch, Change::ConfigMaps, stop)
+            WatchKey::ConfigMap { .. } => {
+                self.run_watcher(watch, (Listing::push, Change::ConfigMaps), stop)
             }
-            WatchKey::Secret { .. } => self.run_watcher(watch, Change::Secrets, stop),
-            WatchKey::StatefulSet { .. } => self.run_watcher(watch, Change::StatefulSets, stop),
-            WatchKey::BoundService { .. } => self.run_watcher(watch, Change::Services, stop),
+            WatchKey::SelectedConfigMaps { .. } => {
+                self.run_watcher(watch, (Listing::push_selected, Change::ConfigMaps), stop)
+            }
+            WatchKey::Secret { .. } => {
+                self.run_watcher(watch, (Listing::push, Change::Secrets), stop)
+            }
+            WatchKey::BoundService { .. } => {
+                self.run_watcher(watch, (Listing::push, Change::Services), stop)
+            }
+            WatchKey::StatefulSet { .. } => {
+                self.run_watcher(watch, (Listing::push, Change::StatefulSets), stop)
+            }
             WatchKey::Lease { .. } | WatchKey::BoundLease { .. } => {
-                self.run_watcher(watch, Change::Leases, stop)
+                self.run_watcher(watch, (Listing::push, Change::Leases), stop)
             }
-            WatchKey::RolloutState { .. } => self.run_watcher(watch, without_data, stop),
+            WatchKey::RolloutState { .. } => {
+                self.run_watcher(watch, (Listing::push, without_data), stop)
+            }
         }
     }
 
     fn run_watcher<K: watcher::Watched>(
         &self,
         key: WatchKey,
-        change: fn(Delta<K>) -> Change,
+        delivery: watcher::Delivery<K>,
         stop: CancellationToken,
     ) -> BoxFuture<'static, ()> {
         let target = Target::new(key.clone(), &self.identity, self.connection.server());
@@ -187,7 +200,7 @@ impl Watches {
             target,
             api,
             selected,
-            change,
+            delivery,
             contact,
             self.updates.clone(),
             &self.connection,

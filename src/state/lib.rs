@@ -42,6 +42,7 @@ pub use members::{Member, Members, Names, peers, stable_id};
 pub use pod::Container;
 pub use pod::{DEFAULT_GRACE_SECONDS, LocalPod};
 pub use replicas::{Replicas, ordinal};
+pub use selected::Listing;
 use serde::{Deserialize, Serialize};
 pub use sources::{Object, Part, Parts, References, Sources};
 pub use spec::{Selector, WatchSpec};

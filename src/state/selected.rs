@@ -1,11 +1,13 @@
 //! Tracks the ConfigMaps that a label selects, and skips those that exceed the limits.
 //!
-//! The limits apply in order of creation, so a new ConfigMap never displaces an existing ConfigMap.
+//! The limits apply in order of creation, so a new ConfigMap never displaces an existing ConfigMap. An older ConfigMap
+//! that grows can displace a newer one, because all Pods must select the same ConfigMaps regardless of their start time.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::api::core::v1::ConfigMap;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
+use kubesup_common::names::CHANGE_SET;
 use kubesup_common::settings::Label;
 
 use super::config_map::{Content, MAX_KEYS, change_set, content, reuse_if_equal};
@@ -42,6 +44,96 @@ const MAX_LISTED_NAMES: usize = 5;
 ///
 /// Rationale: keeps the warning readable.
 const MAX_DIRECTORY_CHARS: usize = 60;
+
+/// The annotation that replaces the content of a skipped ConfigMap in a [`Listing`], as `KEYS BYTES`. The API server
+/// rejects this name, so no real object has it.
+const DISCARDED: &str = "..discarded";
+
+/// The approximate memory for a ConfigMap in a [`Listing`], and for each of its keys, without the content.
+///
+/// Not a limit: sizes in bytes.
+const OVERHEAD: (usize, usize) = (1024, 128);
+
+/// The objects of a list that is still being received.
+#[derive(Debug, Default)]
+pub struct Listing<K> {
+    /// The objects so far.
+    pub objects: Vec<K>,
+    /// The approximate size of the objects that were added since the excess was last discarded.
+    added: usize,
+}
+
+impl<K> Listing<K> {
+    /// Adds an object.
+    pub fn push(&mut self, object: K) {
+        self.objects.push(object);
+    }
+}
+
+impl Listing<ConfigMap> {
+    /// Adds a selected ConfigMap. Periodically discards the excess, so that a list of any size uses limited memory.
+    pub fn push_selected(&mut self, mut object: ConfigMap) {
+        keep_used_metadata(&mut object);
+        let Footprint { keys, bytes, .. } = footprint(&object);
+        self.added += OVERHEAD.0 + keys * OVERHEAD.1 + bytes;
+        self.objects.push(object);
+        if self.added <= MAX_BYTES {
+            return;
+        }
+        self.added = 0;
+        let footprints = self.objects.iter();
+        let footprints = footprints.map(|object| (name(object), footprint(object)));
+        let skipped = excess(&footprints.collect());
+        let mut remembered = 0..MAX_OBJECTS;
+        self.objects.retain_mut(|object| {
+            if !skipped.contains(&name(object)) {
+                return true;
+            }
+            let Footprint { keys, bytes, .. } = footprint(object);
+            let annotations = object.metadata.annotations.get_or_insert_default();
+            annotations.insert(DISCARDED.to_owned(), format!("{keys} {bytes}"));
+            (object.data, object.binary_data) = (None, None);
+            remembered.next().is_some()
+        });
+    }
+}
+
+/// Removes the metadata that a selection does not use, which can be as large as the content.
+fn keep_used_metadata(object: &mut ConfigMap) {
+    let annotations = object.metadata.annotations.as_ref();
+    let directory = match directory(object) {
+        // A truncated directory must stay invalid.
+        Err(start) if start.chars().count() == MAX_DIRECTORY_CHARS => Some(start + "/.."),
+        _ => annotations.and_then(|all| all.get(FOLDER_ANNOTATION).cloned()),
+    };
+    let all = std::mem::take(&mut object.metadata);
+    let used = [
+        (FOLDER_ANNOTATION, directory),
+        (CHANGE_SET, change_set(&all)),
+    ];
+    let used = used
+        .into_iter()
+        .filter_map(|(key, value)| Some((key.to_owned(), value?)));
+    object.metadata = ObjectMeta {
+        name: all.name,
+        resource_version: all.resource_version,
+        creation_timestamp: all.creation_timestamp,
+        managed_fields: all.managed_fields,
+        annotations: Some(used.collect()),
+        ..ObjectMeta::default()
+    };
+}
+
+/// Returns the number of keys and bytes that a [`Listing`] discarded.
+fn discarded(object: &ConfigMap) -> Option<(usize, usize)> {
+    let annotations = object.metadata.annotations.as_ref()?;
+    let (keys, bytes) = annotations.get(DISCARDED)?.split_once(' ')?;
+    keys.parse().ok().zip(bytes.parse().ok())
+}
+
+fn name(object: &ConfigMap) -> String {
+    object.metadata.name.clone().unwrap_or_default()
+}
 
 /// The properties of a ConfigMap that determine whether it fits the limits.
 #[derive(Debug)]
@@ -86,7 +178,6 @@ pub struct Selection {
 impl Selection {
     /// Applies a change from the watch.
     pub fn apply(&mut self, delta: Delta<ConfigMap>) {
-        let name = |object: &ConfigMap| object.metadata.name.clone().unwrap_or_default();
         let changed = match delta {
             Delta::Reset(all) => {
                 self.current.get_or_insert_default();
@@ -106,6 +197,10 @@ impl Selection {
             .map(|object| (name(object), footprint(object)));
         self.footprints.extend(footprints);
         let was_skipped = std::mem::replace(&mut self.skipped, excess(&self.footprints));
+        // A discarded ConfigMap can fit after all, if a later entry of the list displaced another. A relist would
+        // discard it again.
+        let empty = changed.iter().filter(|object| discarded(object).is_some());
+        self.skipped.extend(empty.map(name));
         let fits =
             |name: &String| self.footprints.contains_key(name) && !self.skipped.contains(name);
         let objects = self.current.get_or_insert_default();
@@ -213,11 +308,13 @@ fn footprint(object: &ConfigMap) -> Footprint {
     let text = text.map(|(key, text)| key.len() + text.len());
     let binary = object.binary_data.iter().flatten();
     let sizes = text.chain(binary.map(|(key, bytes)| key.len() + bytes.0.len()));
+    // Each file stores its directory twice: in the path and as a separate field.
+    let sizes = sizes.map(|size| size + 2 * directory.len());
+    let (keys, bytes) = discarded(object).unwrap_or_else(|| (sizes.clone().count(), sizes.sum()));
     Footprint {
         created: object.metadata.creation_timestamp.clone(),
-        keys: sizes.clone().count(),
-        // Each file stores its directory twice: in the path and as a separate field.
-        bytes: sizes.map(|size| size + 2 * directory.len()).sum(),
+        keys,
+        bytes,
         directory,
     }
 }
@@ -279,6 +376,54 @@ mod tests {
         selection.apply(Delta::Reset(all.collect()));
         assert_eq!(names(&selection).len(), MAX_OBJECTS);
         assert_eq!(selection.skipped, ["a".to_owned()].into());
+    }
+
+    #[test]
+    fn long_list_retains_limited_content() {
+        let large = "x".repeat(MAX_BYTES / 4 - 1);
+        let mut listing = Listing::default();
+        for number in (10..40).rev() {
+            listing.push_selected(object(&number.to_string(), &large));
+            let retained = listing
+                .objects
+                .iter()
+                .filter(|object| object.data.is_some());
+            assert!(retained.count() * large.len() <= 2 * MAX_BYTES);
+        }
+        let mut selection = Selection::default();
+        selection.apply(Delta::Reset(listing.objects));
+        assert_eq!(names(&selection), ["10", "11", "12", "13"]);
+        assert_eq!(selection.skipped.len(), 26);
+        assert!(!selection.take_relist_request());
+        selection.apply(delete("10"));
+        assert!(selection.take_relist_request());
+    }
+
+    #[test]
+    fn discarded_config_map_is_never_loaded_as_empty() {
+        let mut listing = Listing::default();
+        for (name, tenths) in [("b", 7), ("c", 4), ("a", 4)] {
+            listing.push_selected(object(name, &"x".repeat(MAX_BYTES / 10 * tenths)));
+        }
+        let mut selection = Selection::default();
+        selection.apply(Delta::Reset(listing.objects));
+        assert_eq!(names(&selection), ["a"]);
+        assert!(selection.skipped.contains("c") && !selection.take_relist_request());
+    }
+
+    #[test]
+    fn listing_keeps_only_used_metadata() {
+        let long = "x".repeat(100_000);
+        for folder in ["a/b", "a//", "..", &long] {
+            let annotations = json!({FOLDER_ANNOTATION: folder, CHANGE_SET: long, "other": long});
+            let metadata = json!({"name": "a", "resourceVersion": "7", "annotations": annotations, "finalizers": [long]});
+            let whole: ConfigMap =
+                serde_json::from_value(json!({"metadata": metadata})).expect("a ConfigMap");
+            let mut kept = whole.clone();
+            keep_used_metadata(&mut kept);
+            assert_eq!(selected(&kept, None), selected(&whole, None));
+            assert!(json!(kept).to_string().len() < OVERHEAD.0);
+        }
     }
 
     #[test]

@@ -9,7 +9,7 @@ use futures::StreamExt as _;
 use kube::core::{NamespaceResourceScope, ObjectMeta};
 use kube::runtime::watcher::{self, Event, watcher};
 use kube::{Api, Resource, ResourceExt as _};
-use kubesup_state::{Change, Delta, WatchUpdate, edit};
+use kubesup_state::{Change, Delta, Listing, WatchUpdate, edit};
 use serde::de::DeserializeOwned;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -57,6 +57,9 @@ impl<K> Watched for K where
 {
 }
 
+/// The functions that add an object to a list in progress, and that wrap a delta for the store.
+pub(super) type Delivery<K> = (fn(&mut Listing<K>, K), fn(Delta<K>) -> Change);
+
 /// The update channel is closed.
 struct Closed;
 
@@ -90,7 +93,9 @@ pub(super) struct Watcher<K: Watched> {
     random: fastrand::Rng,
     health: WatchHealth,
     /// The objects of the list in progress, if any.
-    listing: Option<Vec<K>>,
+    listing: Option<Listing<K>>,
+    /// Adds an object to the list in progress.
+    collect: fn(&mut Listing<K>, K),
     list_mode: ListMode,
     /// The UID and version of the most recently written object that the watch has observed.
     newest: Option<(String, u64)>,
@@ -120,7 +125,7 @@ impl<K: Watched> Watcher<K> {
         target: Target,
         api: Api<Decoded<K>>,
         selected: watcher::Config,
-        change: fn(Delta<K>) -> Change,
+        (collect, change): Delivery<K>,
         contact: Contact,
         updates: mpsc::Sender<WatchUpdate>,
         connection: &Connection,
@@ -132,6 +137,7 @@ impl<K: Watched> Watcher<K> {
             error_backoff: Backoff::new(timeouts.backoff.clone()),
             random: fastrand::Rng::new(),
             listing: None,
+            collect,
             list_mode: ListMode::Plain,
             newest: None,
             restores: 0,
@@ -198,7 +204,7 @@ impl<K: Watched> Watcher<K> {
         }
         self.contact.streaming_list_ended();
         let mut events = pin!(watcher(self.api.clone(), selected));
-        self.listing = Some(Vec::new());
+        self.listing = Some(Listing::default());
         let restores = self.restore_detector.restores();
         if std::mem::replace(&mut self.restores, restores) != restores {
             // The restore was already reported.
@@ -388,16 +394,17 @@ impl<K: Watched> Watcher<K> {
         match event {
             Event::Init => {
                 self.health.clear_undecodable();
-                self.listing = Some(Vec::new());
+                self.listing = Some(Listing::default());
             }
             Event::InitApply(object) => {
-                let object = self.decoded(object);
-                self.listing.get_or_insert_default().extend(object);
+                if let Some(object) = self.decoded(object) {
+                    (self.collect)(self.listing.get_or_insert_default(), object);
+                }
             }
             Event::InitDone => {
                 self.contact.streaming_list_ended();
                 let listed = self.listing.take().unwrap_or_default();
-                self.listed(listed).await?;
+                self.listed(listed.objects).await?;
             }
             Event::Apply(object) => {
                 if let Some(object) = self.decoded(object) {
