@@ -22,6 +22,7 @@ mod credentials;
 mod delivery;
 mod demo;
 mod diagnostics;
+mod diff;
 mod documentation;
 mod drain;
 mod edit_safety;

@@ -1,4 +1,4 @@
-//! Read-only API server queries for `kubesup check` and `kubesup rbac`: objects and permissions.
+//! Read-only API server queries for `kubesup check`, `diff` and `rbac`: objects and permissions.
 
 use std::fmt::Debug;
 
@@ -12,11 +12,12 @@ use k8s_openapi::api::authorization::v1::{
 };
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
-use kube::api::{ListParams, PostParams};
+use kube::api::{ApiResource, DynamicObject, GroupVersionKind, ListParams, PostParams};
 use kube::client::AuthError;
 use kube::{Api, Client, Resource};
 use kubesup_common::names::SERVICE_LABEL;
 use kubesup_state::rbac::Rule;
+use kubesup_state::{Selector, WatchSpec};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -91,6 +92,31 @@ pub async fn read<K: Object>(
     let (api, named) = named::<K>(client, namespace, name);
     let found = with_timeout(api.list(&named)).await?;
     Ok(found.items.into_iter().next())
+}
+
+/// Returns the named object of any kind as JSON, or `None` if the object does not exist.
+pub async fn get(
+    client: Client,
+    api_version: &str,
+    kind: &str,
+    namespace: &str,
+    name: &str,
+) -> Result<Option<Value>, AccessError> {
+    let (group, version) = api_version.split_once('/').unwrap_or(("", api_version));
+    let resource = ApiResource::from_gvk(&GroupVersionKind::gvk(group, version, kind));
+    let api: Api<DynamicObject> = Api::namespaced_with(client, namespace, &resource);
+    let found = with_timeout(api.get_opt(name)).await?;
+    Ok(json(found.as_slice()).pop())
+}
+
+/// Lists the objects that a watch would receive.
+pub async fn select<K: Object>(client: Client, spec: &WatchSpec) -> Result<Vec<K>, AccessError> {
+    let api: Api<K> = Api::namespaced(client, &spec.namespace);
+    let params = match &spec.selector {
+        Selector::Name(_) => ListParams::default().fields(&spec.selector.to_string()),
+        Selector::Labels { selector, .. } => ListParams::default().labels(selector),
+    };
+    Ok(with_timeout(api.list(&params)).await?.items)
 }
 
 /// Lists all objects of a kind in a namespace. kubesup's Role does not allow this, so callers must tolerate a 403.

@@ -69,11 +69,5 @@ pub fn failed(format: Format, error: StartError) -> Result<i32, StartError> {
 
 /// Returns the report heading and effective settings of a container.
 fn subject(inspected: &Inspected) -> (String, Vec<EffectiveSetting>) {
-    let container = inspected.subject.container.as_ref();
-    let container = container.map(|name| format!(", container {name}"));
-    let name = &inspected.subject.object;
-    (
-        format!("{name}{}", container.unwrap_or_default()),
-        inspected.resolved.effective.clone(),
-    )
+    (inspected.name(), inspected.resolved.effective.clone())
 }

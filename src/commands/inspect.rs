@@ -15,7 +15,7 @@ use kubesup_common::printable;
 use kubesup_common::settings::{Layers, resolve};
 use kubesup_manifests::{FieldError, LoadError, Objects, ScanResult};
 use kubesup_render::package::problems::Problems;
-use kubesup_state::PodIdentity;
+use kubesup_state::{PodIdentity, Store};
 
 use super::container::{self, Program};
 use super::manifest_findings;
@@ -38,6 +38,27 @@ pub(super) struct Inspected {
 }
 
 impl Inspected {
+    /// Returns the name of the workload and its container, for headings.
+    pub(super) fn name(&self) -> String {
+        let container = self.subject.container.as_ref();
+        let container = container.map(|name| format!(", container {name}"));
+        format!("{}{}", self.subject.object, container.unwrap_or_default())
+    }
+
+    /// Returns an identity that matches any Pod name.
+    pub(super) fn identity(&self) -> PodIdentity {
+        PodIdentity {
+            namespace: self.namespace.clone(),
+            container: self.subject.container.clone(),
+            ..PodIdentity::default()
+        }
+    }
+
+    /// Returns the empty store that `kubesup run` would create in this container.
+    pub(super) fn store(&self) -> Store {
+        Store::new(self.identity(), self.layers.clone())
+    }
+
     /// Returns a message for each error in the settings.
     pub(super) fn problems(&self) -> Vec<String> {
         let findings = self.resolved.findings.iter();
@@ -134,6 +155,19 @@ pub(super) fn load_manifests(
         errors,
         strict_errors,
     })
+}
+
+/// Inspects a container from outside its Pod.
+pub(super) fn inspect_outside(
+    subject: Subject,
+    arguments: &Arguments,
+    process_env: &ProcessEnv,
+) -> Result<Inspected, StartError> {
+    let identity = local_identity(arguments, process_env);
+    let base = layers(arguments, process_env, None, &process_env.environment)?;
+    let caller = Caller::Outside;
+    let user = inspected(subject, &identity, arguments, process_env, &base, caller);
+    Ok(user)
 }
 
 /// A Pod that was read from a cluster.

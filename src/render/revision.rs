@@ -214,6 +214,28 @@ impl Renderer {
         Ok(config)
     }
 
+    /// Renders the templates of a valid configuration with other values, which need not pass validation.
+    pub fn preview(
+        config: &RenderedConfig,
+        cfg: &serde_json::Value,
+        state: &ClusterState,
+        settings: &Settings,
+        paths: &Paths,
+    ) -> Option<Arc<Files>> {
+        let input = context::Input {
+            state,
+            package: &config.package,
+            settings,
+            cfg,
+            paths,
+        };
+        let mut renderer = Renderer::default();
+        let parsed = renderer.parse(Package::clone(&config.package), settings);
+        let (parsed, cancel) = (parsed.ok()?, Arc::default());
+        let result = parsed.render(Target::Service, &input, &config.secret_paths, cancel);
+        result.ok().map(|(files, _)| files)
+    }
+
     /// Clears the cache, so that the next render includes every template.
     pub fn clear_cache(&mut self) {
         if let Some(parsed) = &mut self.parsed {

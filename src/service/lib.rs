@@ -91,6 +91,7 @@ pub use offline::{CacheUpdate, LoadedCache, UnverifiedRevision};
 pub use paths::{paths, user_toml};
 use planned_restart::RestartGate;
 use policy::policy;
+pub use policy::reconfigure_kind;
 pub use recorder::MetricUpdate;
 use recorder::Recorder;
 pub use request::{RenderResult, Request};

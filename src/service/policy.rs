@@ -19,13 +19,7 @@ pub(super) fn policy(
     let metadata = package.map(|package| &package.metadata);
     Policy {
         settings: Arc::clone(settings),
-        reconfigure: match settings.reconfigure {
-            None => ReconfigureKind::Hook,
-            Some(Reconfigure::Signal(_)) => ReconfigureKind::Signal,
-            Some(Reconfigure::Http { .. } | Reconfigure::Exec(_)) => ReconfigureKind::Setting,
-            Some(Reconfigure::Restart) => ReconfigureKind::Restart,
-            Some(Reconfigure::None) => ReconfigureKind::None,
-        },
+        reconfigure: reconfigure_kind(settings),
         shutdown_timeout: settings.shutdown_timeout.or_else(|| {
             metadata
                 .and_then(|metadata| metadata.shutdown_timeout)
@@ -54,6 +48,17 @@ pub(super) fn policy(
             max: settings.drain_timeout,
         }),
         seed: pod.map_or(1, |pod| seed(&pod.uid)),
+    }
+}
+
+/// Returns the method that reloads the program.
+pub fn reconfigure_kind(settings: &Settings) -> ReconfigureKind {
+    match settings.reconfigure {
+        None => ReconfigureKind::Hook,
+        Some(Reconfigure::Signal(_)) => ReconfigureKind::Signal,
+        Some(Reconfigure::Http { .. } | Reconfigure::Exec(_)) => ReconfigureKind::Setting,
+        Some(Reconfigure::Restart) => ReconfigureKind::Restart,
+        Some(Reconfigure::None) => ReconfigureKind::None,
     }
 }
 

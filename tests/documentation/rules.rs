@@ -51,6 +51,9 @@ const COMMANDS: &[(&str, Mode)] = &[
     ("docker build ", Mode::BuildImage),
     ("docker load ", Mode::BuildImage),
     ("kubesup render ", Mode::Local),
+    ("cp -r examples/demo before", Mode::Local),
+    ("sed -i 's/Hello from/", Mode::Local),
+    ("kubesup diff --from ", Mode::Local),
     ("kubesup check -f app.yaml", Mode::WithAppManifest),
     ("kubesup run -f app.yaml", Mode::WithAppManifest),
     ("kubesup run core/redis ", Mode::WithAppManifest),
@@ -123,6 +126,8 @@ pub enum BlockKind {
     Change,
     /// Output of kubesup.
     Message,
+    /// Output of a `kubesup diff` command in the documentation.
+    Diff,
     /// A file for another tool, shown in a migration guide. It is not tested.
     OtherTool,
 }
@@ -139,6 +144,8 @@ const FILES: &[(&str, &str, BlockKind)] = &[
     ("handlebars", "{{#if bind.db}}", BlockKind::Template),
     ("json", "{\n  \"id\": ", BlockKind::Change),
     ("text", "", BlockKind::Message),
+    ("yaml", "- name: Preview ", BlockKind::OtherTool),
+    ("diff", "", BlockKind::Diff),
     ("dockerfile", "", BlockKind::OtherTool),
     ("bash", "#!/bin/sh\n", BlockKind::OtherTool),
     ("hcl", "template {", BlockKind::OtherTool),

@@ -12,7 +12,6 @@ use kubesup_manifests::Objects;
 use kubesup_render::package::{Package, overlay};
 use kubesup_render::revision::Renderer;
 use kubesup_render::template::names_replicas;
-use kubesup_state::{ObservedState, PodIdentity, Store};
 use kubesup_supervisor::package;
 
 use super::super::container::Image;
@@ -95,7 +94,7 @@ pub(super) fn scan(
             return result;
         }
     };
-    let observed_state = objects.map(|objects| observed_state(inspected, objects));
+    let observed_state = objects.map(|objects| observe(inspected.store(), objects.clone()));
     let observed_state = observed_state.unwrap_or_default();
     result
         .findings
@@ -121,19 +120,6 @@ pub(super) fn scan(
     );
     result.findings.extend(findings);
     result
-}
-
-/// Returns the state that `kubesup run` would observe. The cluster state is absent if kubesup would wait for an object.
-fn observed_state(inspected: &Inspected, objects: &Objects) -> ObservedState {
-    let identity = PodIdentity {
-        namespace: inspected.namespace.clone(),
-        container: inspected.subject.container.clone(),
-        ..PodIdentity::default()
-    };
-    observe(
-        Store::new(identity, inspected.layers.clone()),
-        objects.clone(),
-    )
 }
 
 /// Returns whether a hooks ConfigMap contains a `post-stop` hook.
