@@ -44,7 +44,7 @@ pub fn get_json(kubesup: &Kubesup, path: &str) -> Value {
 }
 
 /// Waits until the latest history entry has this state, and returns the entry.
-fn wait_state(kubesup: &Kubesup, state: &str) -> Value {
+pub fn wait_state(kubesup: &Kubesup, state: &str) -> Value {
     let latest = || get_json(kubesup, "/v1/history")["changes"][0].clone();
     wait_until(state, latest, |change| change["result"]["state"] == state)
 }
@@ -150,13 +150,19 @@ fn prometheus_survives_10_startup_edits_without_check() {
 
 /// Stores a new certificate in the Secret `tls`, and returns a client configuration that trusts only that certificate.
 pub fn renew(namespace: &Namespace<'_>) -> Arc<ClientConfig> {
+    let (certificate, key, client) = certificate();
+    namespace.put::<Secret>(json!({
+        "metadata": {"name": "tls"}, "type": "kubernetes.io/tls",
+        "stringData": {"tls.crt": certificate, "tls.key": key},
+    }));
+    client
+}
+
+/// Returns a new certificate and its key as PEM, and a client configuration that trusts only that certificate.
+pub fn certificate() -> (String, String, Arc<ClientConfig>) {
     let key = KeyPair::generate().expect("a key");
     let params = CertificateParams::new(vec!["localhost".to_owned()]).expect("a name");
     let certificate = params.self_signed(&key).expect("a certificate");
-    namespace.put::<Secret>(json!({
-        "metadata": {"name": "tls"}, "type": "kubernetes.io/tls",
-        "stringData": {"tls.crt": certificate.pem(), "tls.key": key.serialize_pem()},
-    }));
     let mut roots = RootCertStore::empty();
     roots.add(certificate.der().clone()).expect("a root");
     let provider = Arc::new(rustls::crypto::ring::default_provider());
@@ -165,7 +171,7 @@ pub fn renew(namespace: &Namespace<'_>) -> Arc<ClientConfig> {
         .expect("versions")
         .with_root_certificates(roots)
         .with_no_client_auth();
-    Arc::new(config)
+    (certificate.pem(), key.serialize_pem(), Arc::new(config))
 }
 
 /// Completes a TLS handshake, which verifies the server's certificate.

@@ -32,7 +32,12 @@ const SECTIONS: [(&str, &[&str]); 8] = [
     ),
     (
         "Files",
-        &["os/files", "supervisor/cache", "supervisor/disk"],
+        &[
+            "os/files",
+            "supervisor/cache",
+            "supervisor/disk",
+            "supervisor/watched_files",
+        ],
     ),
     ("HTTP API", &["http/"]),
     ("Kubernetes API", &["cluster/", "state/"]),

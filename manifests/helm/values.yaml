@@ -21,6 +21,10 @@ components:
 kubesup:
   image: kubesup:0.1.0
 
+# Instead of a workload, install the cluster-wide policies that add kubesup.image to Pods with the label
+# kubesup.dev/inject. Requires Kubernetes 1.36. Use one such release in a cluster. See docs/how-to/add-kubesup-to-a-chart.md.
+injectPolicy: false
+
 # The live configuration: the data of the ConfigMap <release>-config.
 config: {}
 # Maps from file name to content, stored in the ConfigMaps <release>-templates and <release>-hooks. kubesup renders

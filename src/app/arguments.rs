@@ -18,6 +18,8 @@ pub struct Arguments {
     pub namespace: Option<String>,
     /// `--kubeconfig`: the file for connecting to a cluster from outside.
     pub kubeconfig: Option<PathBuf>,
+    /// `--no-cluster`: whether to run without the API server and without manifests.
+    pub no_cluster: bool,
     /// `--context`: the kubeconfig context, for read-only commands.
     pub context: Option<String>,
     /// `--config`: the settings file.
@@ -42,6 +44,7 @@ impl Default for Arguments {
             pod: None,
             namespace: None,
             kubeconfig: None,
+            no_cluster: false,
             context: None,
             settings_file: None,
             container: None,

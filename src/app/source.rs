@@ -1,5 +1,6 @@
-//! Selects the source of the cluster state (an API server or local manifests) and starts its tasks.
+//! Selects the source of the cluster state (an API server, local manifests or neither) and starts its tasks.
 
+mod no_cluster;
 mod package;
 mod requests;
 
@@ -41,6 +42,9 @@ pub(crate) enum StateSource {
         load_options: Box<LoadOptions>,
         environment: BTreeMap<String, String>,
     },
+    NoCluster {
+        identity: PodIdentity,
+    },
 }
 
 /// When to start watching files.
@@ -68,6 +72,11 @@ impl StateSource {
         process_env: &ProcessEnv,
     ) -> Result<StateSource, StartError> {
         let environment = &process_env.environment;
+        if arguments.no_cluster {
+            let identity =
+                no_cluster::identity(local_identity(arguments, process_env), environment);
+            return Ok(StateSource::NoCluster { identity });
+        }
         if !arguments.manifests.is_empty() {
             let identity = local_identity(arguments, process_env);
             let load_options = load_options(arguments, process_env)?;
@@ -105,7 +114,9 @@ impl StateSource {
     /// Returns the Pod identity for the store. In local mode, the manifests determine the Pod name.
     pub(crate) fn identity(&self) -> PodIdentity {
         match self {
-            StateSource::Cluster { identity, .. } => identity.clone(),
+            StateSource::Cluster { identity, .. } | StateSource::NoCluster { identity } => {
+                identity.clone()
+            }
             StateSource::Manifests { identity, .. } => PodIdentity {
                 pod_name: String::new(),
                 ..identity.clone()
@@ -137,7 +148,7 @@ impl StateSource {
     /// Returns the container's literal variables from the manifests. In a cluster, the kubelet has already set them.
     pub(crate) fn literal_environment(&self) -> Vec<(String, String)> {
         match self {
-            StateSource::Cluster { .. } => Vec::new(),
+            StateSource::Cluster { .. } | StateSource::NoCluster { .. } => Vec::new(),
             StateSource::Manifests { environment, .. } => environment.clone().into_iter().collect(),
         }
     }
@@ -169,7 +180,9 @@ impl StateSource {
     pub(crate) fn freshness(&self) -> watch::Receiver<Freshness> {
         match self {
             StateSource::Cluster { freshness_tx, .. } => freshness_tx.subscribe(),
-            StateSource::Manifests { .. } => watch::Sender::default().subscribe(),
+            StateSource::Manifests { .. } | StateSource::NoCluster { .. } => {
+                watch::Sender::default().subscribe()
+            }
         }
     }
 
@@ -199,6 +212,12 @@ impl StateSource {
                     .map_err(|error| StartError::Usage(vec![error.to_string()]))?;
                 info!(server = %connection.server(), pod = %format!("{}/{}", identity.namespace, identity.pod_name), "watching");
                 watch_cluster(connection, identity, tasks, supervisor, freshness_tx);
+            }
+            StateSource::NoCluster { identity } => {
+                no_cluster::validate(settings)?;
+                info!("running without the API server");
+                let pod = no_cluster::pod(identity, &package.environment, settings);
+                tasks.spawn_until("pod", no_cluster::publish(pod, supervisor.updates_tx));
             }
             StateSource::Manifests { load_options, .. } => {
                 let reader = Reader::start().map_err(|error| {

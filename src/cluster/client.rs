@@ -61,7 +61,7 @@ pub enum ClientError {
     /// A service account file cannot be read.
     #[error(
         "cannot use the service account: {}: {source}; set automountServiceAccountToken: true and check that the \
-         container's user can read the file", file.display()
+         container's user can read the file, or pass --no-cluster", file.display()
     )]
     ServiceAccount {
         /// The file path.

@@ -38,6 +38,13 @@ pub(super) struct RunFlags {
     #[arg(long, value_name = "FILE", conflicts_with_all = ["filename", "kustomize"])]
     #[arg(help_heading = SOURCE)]
     kubeconfig: Option<PathBuf>,
+    /// Run without the API server. Needs no service account token, and reads no Pod annotations
+    #[arg(long, conflicts_with_all = ["filename", "kustomize", "kubeconfig", "pod", "namespace"])]
+    #[arg(help_heading = SOURCE)]
+    no_cluster: bool,
+    /// Command line to put before the arguments after --. Split with shell quoting rules, but not expanded
+    #[arg(long, value_name = "COMMAND", value_parser = split_command)]
+    entrypoint: Option<Box<[String]>>,
     #[command(flatten)]
     shared: SharedFlags,
     /// Disable the HTTP API (same as --listen-http none)
@@ -49,6 +56,14 @@ pub(super) struct RunFlags {
     json_logging: bool,
 }
 
+fn split_command(text: &str) -> Result<Box<[String]>, &'static str> {
+    match shlex::split(text) {
+        None => Err("expected a closing quote, or a character after the last backslash"),
+        Some(words) if words.is_empty() => Err("expected a program and optional arguments"),
+        Some(words) => Ok(words.into()),
+    }
+}
+
 impl RunFlags {
     pub(super) fn into_arguments(self, matches: &ArgMatches) -> Arguments {
         let mut arguments = self.shared.into_arguments(matches);
@@ -58,10 +73,15 @@ impl RunFlags {
         if self.http_disable {
             arguments.flags = arguments.flags.with(Key::ListenHttp, "none");
         }
+        let entrypoint = self.entrypoint.unwrap_or_default().into_iter();
+        arguments
+            .command
+            .splice(..0, entrypoint.map(OsString::from));
         let package = self.pkg.or(arguments.package);
         Arguments {
             package: package.or_else(|| habitat::trailing_package(matches)?.into_string().ok()),
             kubeconfig: self.kubeconfig,
+            no_cluster: self.no_cluster,
             warnings: habitat::warnings(matches),
             ..arguments
         }

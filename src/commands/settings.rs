@@ -71,7 +71,7 @@ fn help(key: Key) -> String {
 #[rustfmt::skip]
 pub(super) fn heading(key: Key) -> &'static str {
     match key {
-        Key::Package | Key::ConfigFrom | Key::Root | Key::UserToml | Key::FileModes | Key::Link | Key::LinkReplace
+        Key::Package | Key::ConfigFrom | Key::Root | Key::UserToml | Key::FileModes | Key::Link | Key::LinkReplace | Key::Watch
         | Key::Strict | Key::Config | Key::Secrets | Key::Hooks | Key::Templates | Key::Files | Key::Env
             => "Package and files",
         Key::Cache | Key::OfflineTimeout | Key::CacheSecrets | Key::CacheMaxSize | Key::ReconnectPeriod

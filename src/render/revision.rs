@@ -36,7 +36,8 @@ pub struct RenderedConfig {
     pub values: Arc<Values>,
     /// The rendered files, by path relative to the service directory.
     pub files: Arc<Files>,
-    /// The files whose changes must reach the program: the rendered files, and the digests of the service files.
+    /// The files whose changes must reach the program: the rendered files, and the digests of the service files and
+    /// the watched files.
     pub tracked: Arc<Files>,
     /// The files rendered for the `check` hook. `None` if the package has no such hook or staging was skipped.
     pub staged: Option<Arc<Files>>,
@@ -173,13 +174,17 @@ impl Renderer {
                 "the command after -- is ignored because the package has a run hook".to_owned(),
             );
         }
+        let mut tracked = service_files::with_digests(&files, &state.inputs.files);
+        for (path, digest) in state.watched.iter() {
+            Arc::make_mut(&mut tracked).insert(path.clone(), digest.clone());
+        }
         Ok(RenderedConfig {
             package,
             applied: layers.applied(),
             values: Arc::new(Values::of(&layers)),
             secret_paths,
             cfg: layers.cfg,
-            tracked: service_files::with_digests(&files, &state.inputs.files),
+            tracked,
             files,
             environment: Arc::new(environment.without(state.removed_variables())),
             staged: None,

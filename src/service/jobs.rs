@@ -112,7 +112,10 @@ impl Service {
         else {
             return;
         };
-        let state = self.leadership.join(&state, clocks);
+        let mut state = self.leadership.join(&state, clocks);
+        if let Some(watched) = self.watched.as_ref().filter(|it| **it != state.watched) {
+            Arc::make_mut(&mut state).watched = Arc::clone(watched);
+        }
         if let Some(job) = self.applier.checking() {
             match self.interruption_time(job, &state, now) {
                 Some(at) if at <= now => self.interrupt(clocks),
@@ -313,8 +316,12 @@ impl Service {
 
     /// Returns whether a render needs a check. Demotions, rollbacks and unchanged files skip the check.
     fn needs_check(&self, write: &Write) -> bool {
+        // A check cannot prevent a change to a watched file, whose path is absolute.
+        let is_written = |(path, _): &(&String, &String)| !path.starts_with('/');
+        let (old, new) = (self.current.on_disk(), &write.revision.tracked);
         let is_unchanged = || {
-            *self.current.on_disk() == write.revision.tracked
+            let written = old.iter().filter(is_written);
+            (old == new || written.eq(new.iter().filter(is_written)))
                 && self.current.service().is_some_and(|known| {
                     known.cluster_state.inputs.files == write.cluster_state.inputs.files
                         && known.environment == write.revision.environment

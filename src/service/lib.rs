@@ -78,7 +78,7 @@ use kubesup_election::{self as election, ElectionConfig, Moment, Role};
 use kubesup_lifecycle::control::{ControlRequest, ControlResponse};
 use kubesup_lifecycle::debounce::Debouncer;
 use kubesup_lifecycle::suitability::SuitabilityHook;
-use kubesup_lifecycle::{Command, Event, Lifecycle, Now};
+use kubesup_lifecycle::{Command, Event, Files, Lifecycle, Now};
 use kubesup_render::package::{BasePackage, LocalLayers, UserToml};
 use kubesup_render::revision::RenderedConfig;
 use kubesup_state::{
@@ -131,6 +131,9 @@ pub enum Input {
     Package(BasePackage),
     /// `user.toml` changed.
     UserToml(UserToml),
+    /// The digests of the watched files, in response to [`Output::WatchFiles`] and after each change. The first render
+    /// waits for this input.
+    WatchedFiles(Arc<Files>),
     /// The response to [`Output::Rescan`].
     Rescanned(UserToml),
     /// The stored history, in response to [`Output::PersistHistory`]. The first render waits for this input.
@@ -220,6 +223,8 @@ pub enum Output {
     Drain(String),
     /// Watch `user.toml` at this path.
     WatchUserToml(PathBuf),
+    /// Watch these files and directories, and respond with [`Input::WatchedFiles`].
+    WatchFiles(Vec<PathBuf>),
     /// Persist the history in this service directory and respond with [`Input::HistoryLoaded`].
     PersistHistory(PathBuf),
     /// Read `user.toml` again, and compare the next write with the files on disk, which may have drifted.
@@ -313,6 +318,8 @@ pub struct Service {
     warned: BTreeSet<String>,
     base: BasePackage,
     local_layers: LocalLayers,
+    /// The digests of the watched files. `None` while the first scan is running.
+    watched: Option<Arc<Files>>,
     debouncer: Debouncer,
     /// The observed cluster state at the end of the last debounce period.
     debounced: Option<Arc<ClusterState>>,
@@ -382,6 +389,7 @@ impl Service {
             warned: BTreeSet::new(),
             base,
             local_layers: LocalLayers::new(variables),
+            watched: Some(Arc::default()),
             debouncer,
             gate: StartGate::default(),
             missing_members: None,
@@ -443,6 +451,10 @@ impl Service {
             }
             Input::UserToml(text) => {
                 self.local_layers.user = Some(text);
+                self.debouncer.changed(clocks.lifecycle.mono);
+            }
+            Input::WatchedFiles(digests) => {
+                self.watched = Some(digests);
                 self.debouncer.changed(clocks.lifecycle.mono);
             }
             Input::Rescanned(text) => {

@@ -46,6 +46,10 @@ impl Service {
         self.start_rollout(&settings);
         let outputs = &mut self.outputs;
         outputs.push(Output::WatchUserToml(user_toml(&settings)));
+        if !settings.watch.is_empty() {
+            self.watched = None;
+            outputs.push(Output::WatchFiles(settings.watch.clone()));
+        }
         outputs.push(Output::PersistHistory(self.current.paths().svc));
         if let Some(cluster_state) = &self.observed.state {
             let container = &cluster_state.pod.container.name;
@@ -58,10 +62,11 @@ impl Service {
         true
     }
 
-    /// Returns whether the first render waits for the cache, `user.toml` or the history.
+    /// Returns whether the first render waits for the cache, `user.toml`, the watched files or the history.
     pub(super) fn waits_for_local_state(&self) -> bool {
         self.offline.is_loading()
             || self.recorder.awaits_record()
+            || self.watched.is_none()
             || (self.current.is_pinned() && self.local_layers.user.is_none())
     }
 

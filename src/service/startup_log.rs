@@ -25,11 +25,14 @@ pub(super) fn line(settings: &Settings, base: &BasePackage, pod: &LocalPod) -> S
         Some(service) => format!("members from Service {service}"),
         None => "no other members (no Service configured)".to_owned(),
     };
+    // The namespace is unknown only with `--no-cluster`, and the name is then the hostname.
+    let location = match &*pod.namespace {
+        "" => format!("host {}", pod.name),
+        namespace => format!("Pod {namespace}/{}", pod.name),
+    };
     format!(
-        "kubesup {} starting service {group}: {package}, Pod {}/{}, {members}",
-        env!("CARGO_PKG_VERSION"),
-        pod.namespace,
-        pod.name
+        "kubesup {} starting service {group}: {package}, {location}, {members}",
+        env!("CARGO_PKG_VERSION")
     )
 }
 

@@ -13,6 +13,7 @@ mod rollback;
 mod rollout;
 mod slow_disk;
 mod tables;
+mod watched_files;
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -208,6 +208,10 @@ pub struct ClusterState {
     pub binds: BTreeMap<String, BoundGroup>,
     /// The leader election state, as known to this member.
     pub election: Election,
+    /// The digest of each file under the paths of the `watch` setting, by absolute path. These files are not inputs,
+    /// because kubesup can neither reject nor restore their content.
+    #[serde(skip)]
+    pub watched: Arc<kubesup_common::Files>,
 }
 
 impl ClusterState {
@@ -234,6 +238,7 @@ impl ClusterState {
             && self.pod == other.pod
             && self.members == other.members
             && self.binds == other.binds
+            && self.watched == other.watched
     }
 }
 

@@ -18,6 +18,7 @@ mod probe;
 mod publish;
 pub mod termination;
 mod user_toml;
+mod watched_files;
 mod worker;
 mod writer;
 
@@ -51,6 +52,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::error;
 use user_toml::UserTomlFile;
 pub use user_toml::apply_local_layers;
+use watched_files::WatchedFiles;
 use worker::Worker;
 use writer::{Done, Task, Writer};
 
@@ -75,6 +77,7 @@ struct Supervisor {
     watches_closed: bool,
     base_rx: watch::Receiver<BasePackage>,
     user_toml: UserTomlFile,
+    watched_files: WatchedFiles,
     writer: Writer,
     starts: PendingStarts,
     pending_check: Option<PendingCheck>,
@@ -147,6 +150,7 @@ impl Supervisor {
             watches_closed: false,
             base_rx: dependencies.base_rx,
             user_toml: UserTomlFile::default(),
+            watched_files: WatchedFiles::default(),
             writer: Writer::new(disk),
             starts: PendingStarts::default(),
             pending_check: None,
@@ -243,6 +247,7 @@ impl Supervisor {
             }
             loaded = self.cache.next() => loaded.map_or(Wake::More, Wake::Input),
             input = self.user_toml.next() => Wake::Input(input),
+            digests = self.watched_files.next() => Wake::Input(Input::WatchedFiles(digests)),
             () = self.shutdown.cancelled(), if accepts_shutdown => Wake::Input(Input::Shutdown),
             () = tokio::task::yield_now(), if self.jobs.reap_more => Wake::Reap,
             () = tokio::task::yield_now(), if !self.inputs.is_empty() => Wake::More,

@@ -12,6 +12,7 @@ use kubesup_service::{
 use tokio::sync::oneshot;
 use tracing::{debug, error, info, warn};
 
+use super::watched_files::WatchedFiles;
 use super::writer::Task;
 use super::{ClusterRequest, Supervisor};
 
@@ -29,6 +30,7 @@ impl Supervisor {
                 self.user_toml.watch(path, WatchedFile::start_late);
             }
             Output::WatchUserToml(path) => self.user_toml.watch(path, WatchedFile::start),
+            Output::WatchFiles(paths) => self.watched_files = WatchedFiles::start(paths),
             Output::PersistHistory(svc) => {
                 self.history_writer.begin(svc);
             }
@@ -39,6 +41,7 @@ impl Supervisor {
             Output::StopWatchingFiles => {
                 self.channels.stop_watching.cancel();
                 self.user_toml.unwatch();
+                self.watched_files = WatchedFiles::default();
             }
             Output::SetStopSignals(signals) => self.signals.set_extra_stop_signals(signals),
             Output::Lease(request) => self.send_lease_request(request),

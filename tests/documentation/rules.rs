@@ -64,6 +64,12 @@ const COMMANDS: &[(&str, Mode)] = &[
     ("kubesup rollout ", Mode::Cluster),
     ("kubesup status -l ", Mode::Skip(NEEDS_PORT_FORWARD)),
     ("kubesup history --service ", Mode::Skip(NEEDS_PORT_FORWARD)),
+    (
+        "helm install kubesup-inject ",
+        Mode::Skip(
+            "requires Kubernetes 1.36; the injection tests render the chart and apply its policies",
+        ),
+    ),
     ("helm install ", Mode::ClusterDry),
     (
         "kubectl apply -f manifests/role-label/policy.yaml",
@@ -146,6 +152,7 @@ const FILES: &[(&str, &str, BlockKind)] = &[
     ("text", "", BlockKind::Message),
     ("yaml", "- name: Preview ", BlockKind::OtherTool),
     ("diff", "", BlockKind::Diff),
+    ("yaml", "podLabels:\n", BlockKind::OtherTool),
     ("dockerfile", "", BlockKind::OtherTool),
     ("bash", "#!/bin/sh\n", BlockKind::OtherTool),
     ("hcl", "template {", BlockKind::OtherTool),

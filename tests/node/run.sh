@@ -108,6 +108,10 @@ postgres=$("$here/rootfs.sh" postgres SIGINT "/usr/lib/postgresql/$POSTGRESQL/bi
 NODE_IMAGES="$images/kubesup.tar $nginx $redis $postgres" "$here/node.sh" "$here/unmodified.sh"
 assert_no_leaks "the unmodified image tests"
 
+echo "# injection by label"
+NODE_IMAGES="$images/kubesup.tar $nginx" "$here/node.sh" "$here/injection.sh"
+assert_no_leaks "the injection test"
+
 echo "# orphans"
 NODE_IMAGES=$images/orphans.tar "$here/node.sh" "$here/orphans.sh"
 assert_no_leaks "the orphan test"

@@ -1,4 +1,5 @@
 {{- /* Renders the objects of the kustomize base and components, and adds the release name to their names. */ -}}
+{{- if not .Values.injectPolicy }}
 {{- $release := .Release.Name }}
 {{- $label := dict "app.kubernetes.io/name" $release }}
 {{- $watched := list "config" }}
@@ -77,5 +78,6 @@ metadata:
   labels: {{ toJson $label }}
 data:
   {{- toYaml . | nindent 2 }}
+{{- end }}
 {{- end }}
 {{- end }}

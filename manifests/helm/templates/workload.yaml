@@ -1,3 +1,4 @@
+{{- if not .Values.injectPolicy }}
 {{- $release := .Release.Name }}
 {{- $w := .Values.workload }}
 {{- $labels := dict "app.kubernetes.io/name" $release "kubesup.dev/supervised" "true" }}
@@ -39,3 +40,4 @@ metadata:
   labels: {{ toJson (dict "app.kubernetes.io/name" $release) }}
 spec:
   {{- toYaml (merge $spec $w.spec) | nindent 2 }}
+{{- end }}

@@ -63,6 +63,7 @@ mod tests {
             Key::RemapExit => "143=0",
             Key::FileModes => "app.conf=0640",
             Key::Link => "app.conf=/etc/app.conf",
+            Key::Watch => "/etc/app",
             Key::SignalTarget => "process",
             Key::RewriteSignal => "TERM=QUIT",
             Key::Output => "inherit",

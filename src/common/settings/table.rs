@@ -178,6 +178,11 @@ macro_rules! table {
                 + "The file contains USER:PASSWORD for basic authentication, or a bearer token. kubesup reads the \
                  file for each request."
                 { reconfigure_credentials: Option<Credentials> = parsed(Credentials::parse) };
+            Watch ["watch" "PATH,…" Pod Unset("/etc/app,/etc/tls")]
+                "Files and directories, such as mounted ConfigMaps and Secrets, whose changes reconfigure the program"
+                + "Each path must be absolute. A change has the same effect as a change in config/, but kubesup \
+                 cannot validate the change or roll it back."
+                { watch: Vec<PathBuf> = watched_paths() };
             ReconfigureTimeout ["reconfigure-timeout" "DURATION" Pod Is("60s")]
                 "Timeout for the reconfigure hook, or for the method in the reconfigure setting"
                 { reconfigure_timeout: Duration = positive() };

@@ -55,6 +55,7 @@ pub fn between(old: Option<&ClusterState>, new: &ClusterState) -> Vec<Difference
             found.pod(old, new);
             found.members("EndpointSlices", &old.members, &new.members);
             found.binds(old, new);
+            found.maps("watched files", &old.watched, &new.watched);
             found.documents(&old.inputs.config, &new.inputs.config);
             found.overlay(old, new);
         }

@@ -74,6 +74,7 @@ impl Store {
             inputs: gathered.inputs.clone()?,
             binds,
             election: Election::default(),
+            watched: Arc::default(),
         })
     }
 

@@ -91,6 +91,26 @@ impl Reader<'_> {
         links
     }
 
+    /// Reads absolute paths outside the root directory. kubesup's own writes would otherwise cause endless reloads.
+    pub(super) fn watched_paths(&mut self, key: Key) -> Vec<PathBuf> {
+        let root = PathBuf::from(self.text(Key::Root).unwrap_or_default());
+        let text = self.text(key).unwrap_or_default();
+        let paths: Vec<PathBuf> = items(text).map(PathBuf::from).collect();
+        for path in &paths {
+            let expected = if !path.is_absolute() {
+                "an absolute path".to_owned()
+            } else if path.starts_with(&root) || root.starts_with(path) {
+                let root = root.display();
+                format!("a path that does not overlap kubesup's root directory {root}")
+            } else {
+                continue;
+            };
+            let path = path.display();
+            self.problem(key, format!("invalid path \"{path}\": expected {expected}"));
+        }
+        paths
+    }
+
     pub(super) fn objects(&mut self, key: Key, takes: AcceptedReferences) -> Vec<ObjectRef> {
         let text = self.text(key).unwrap_or_default().to_owned();
         let mut objects: Vec<ObjectRef> = Vec::new();

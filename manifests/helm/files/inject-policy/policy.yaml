@@ -1,0 +1,1 @@
+../../../inject-policy/policy.yaml
