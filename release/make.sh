@@ -59,5 +59,8 @@ set_image "$work/kubesup/values.yaml"
 sed -i -E "s/^(version|appVersion): .*/\1: $version/" "$work/kubesup/Chart.yaml"
 pack kubesup "kubesup-$version.tgz"
 
+cp manifests/inject-policy/policy.yaml "$out/install.yaml"
+set_image "$out/install.yaml"
+
 [ -z "$sbom" ] || image/cyclonedx.sh >"$out/$prefix.cdx.json"
 release/index.sh "$out"

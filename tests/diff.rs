@@ -250,7 +250,9 @@ fn reports_unknown_actions_and_errors() {
     let valid = initial();
     let invalid = patched(initial(), &json!({"config": {"server.port": "many"}}));
     let pending = patched(initial(), &json!({"pod": {"kubesup.dev/group": "blue"}}));
-    for (before, after) in [(&invalid, &valid), (&valid, &pending)] {
+    let watch = json!({"pod": {"kubesup.dev/watch": "/etc/app"}});
+    let mounts = patched(initial(), &watch);
+    for (before, after) in [(&invalid, &valid), (&valid, &pending), (&mounts, &mounts)] {
         let outcome = diff_pods(&package, before, after);
         assert_eq!(prediction(&outcome), (1, "unknown"));
     }

@@ -72,6 +72,9 @@ fn files_are_reproducible_and_name_configured_image() {
     assert!(objects.contains(&format!("image: {image}")), "{objects}");
     assert!(objects.contains("kind: RoleBinding"), "{objects}");
 
+    let policy = shell(&dir, "cat out/install.yaml");
+    assert!(policy.contains(&format!("'{image}'")), "{policy}");
+
     let krew = document(&dir, "cat out/krew.yaml");
     let text = |pointer: &str| {
         let value = krew["spec"]["platforms"][0].pointer(pointer);

@@ -33,7 +33,7 @@ pub const EXIT_ERROR: i32 = 2;
 pub async fn diff(arguments: Arguments, process_env: ProcessEnv) -> Result<i32, StartError> {
     let Arguments { mut run, from } = arguments;
     let (mut before, after) = if from.is_empty() {
-        cluster::versions(run, &process_env).await?
+        Box::pin(cluster::versions(run, &process_env)).await?
     } else {
         let after = versions(&run, &process_env)?;
         run.manifests = from;

@@ -40,7 +40,7 @@ pub enum Mode {
 /// The reason for skipping commands that query Pods from outside the cluster.
 const NEEDS_PORT_FORWARD: &str = "port forwarding requires a kubelet; the group tests use a mock";
 
-/// The reason for skipping the commands that install the binary.
+/// The reason for skipping the commands that install a release.
 const NEEDS_RELEASE: &str = "requires a release build; `make test-node` runs the command";
 
 /// The command prefixes and their modes. The first matching row applies.
@@ -112,6 +112,7 @@ const COMMANDS: &[(&str, Mode)] = &[
     ("kind load ", Mode::Skip("requires kind")),
     ("skopeo copy ", Mode::Skip("requires a registry")),
     ("kubectl krew ", Mode::Skip("requires krew")),
+    ("kubectl apply -f target/", Mode::Skip(NEEDS_RELEASE)),
     ("tar -xf target/artifacts/", Mode::Skip(NEEDS_RELEASE)),
     ("install -D ", Mode::Skip(NEEDS_RELEASE)),
     ("ln -s kubesup ", Mode::Skip(NEEDS_RELEASE)),

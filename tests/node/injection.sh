@@ -25,7 +25,7 @@ dir=$NODE_WORK/injection
 mkdir -p "$dir"
 k create namespace injection >/dev/null
 k label namespace injection pod-security.kubernetes.io/enforce=restricted >/dev/null
-sed "s/'kubesup:[0-9][^']*'/'kubesup:$KUBESUP_VERSION'/" "$here/../../manifests/inject-policy/policy.yaml" | k apply -f - >/dev/null
+"$KUBECTL" apply -f "${NODE_RELEASE:?}/install.yaml" >/dev/null
 
 # Writes the ConfigMap. nginx does not read the template and the binary file, but kubesup watches them.
 configure() { # GREETING

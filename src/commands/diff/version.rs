@@ -69,7 +69,8 @@ impl Version {
     /// Returns whether files outside the cluster state can also reload the program.
     pub(super) fn watches_mounts(&self) -> bool {
         let label = self.user.subject.pod.labels().get("kubesup.dev/inject");
-        label.is_some_and(|value| value != "false")
+        let watches = |(_, settings): &(_, Arc<Settings>)| !settings.watch.is_empty();
+        label.is_some_and(|value| value != "false") || self.observed.as_ref().is_ok_and(watches)
     }
 
     /// Returns whether both versions render the same files with any package.

@@ -452,6 +452,7 @@ mod differences {
 
     fn cluster_state() -> ClusterState {
         ClusterState {
+            watched: std::sync::Arc::default(),
             pod: kubesup_state::LocalPod {
                 name: "demo-0".to_owned(),
                 namespace: "shop".to_owned(),

@@ -66,6 +66,7 @@ fn metadata(exports: &[&str]) -> PackageMetadata {
 
 fn empty() -> ClusterState {
     ClusterState {
+        watched: std::sync::Arc::default(),
         pod: LocalPod::default(),
         members: Arc::default(),
         inputs: std::sync::Arc::default(),
