@@ -218,6 +218,7 @@ fn api_server_accepts_base_and_examples() {
         "manifests/network-policy",
         // The documentation tests apply the demo, whose `NodePort` can be allocated only once in a cluster.
         "examples/nginx",
+        "examples/haproxy",
         "examples/redis",
         "examples/grafana",
         "examples/blackbox",

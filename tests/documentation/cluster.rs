@@ -116,7 +116,7 @@ impl Fixture {
                 let group = rolling_group(&fixture.namespace);
                 (fixture, Some(group))
             }
-            "examples/nginx/README.md" => {
+            "examples/nginx/README.md" | "examples/haproxy/README.md" => {
                 let fixture = Fixture::new(Namespace::new(server));
                 let web = "kubectl create deployment web --image=web && kubectl expose deployment web --port=80";
                 fixture.shell(web).expect("the Service web");
