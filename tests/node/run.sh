@@ -112,6 +112,11 @@ echo "# injection by label"
 NODE_IMAGES="$images/kubesup.tar $nginx" "$here/node.sh" "$here/injection.sh"
 assert_no_leaks "the injection test"
 
+echo "# edits to HAProxy and nginx under load"
+haproxy=$("$here/rootfs.sh" haproxy SIGUSR1 /usr/sbin/haproxy haproxy)
+NODE_IMAGES="$haproxy $nginx" "$here/node.sh" "$here/edits.sh"
+assert_no_leaks "the edit tests"
+
 echo "# orphans"
 NODE_IMAGES=$images/orphans.tar "$here/node.sh" "$here/orphans.sh"
 assert_no_leaks "the orphan test"

@@ -1,0 +1,162 @@
+# Deploys examples/haproxy or examples/nginx in front of a backend, and sends requests through the example's Service.
+# Sourced by tests/node/edits.sh and benches/rollout.sh. Requires the images haproxy:node and nginx:node.
+: "${KUBECTL:?}" "${KUBECONFIG:?}" "${NODE_WORK:?}" "${NODE_KUBESUP:?}"
+root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
+work=$NODE_WORK/proxies
+mkdir -p "$work"
+window=5
+k() { "$KUBECTL" "$@"; }
+fail() {
+  echo "FAILED: $*" >&2
+  k get pods -o wide >&2 || true
+  for pod in $(k get pods -l "app.kubernetes.io/name=${proxy:-}" -o name); do
+    echo "--- $pod" >&2
+    k logs "$pod" --tail=40 >&2 || true
+  done
+  exit 1
+}
+await() { # DESCRIPTION SECONDS CONDITION
+  local deadline=$((SECONDS + $2))
+  until eval "$3" >/dev/null 2>&1; do
+    [ $SECONDS -lt $deadline ] || fail "timed out after $2 s waiting until $1"
+    sleep 0.2
+  done
+}
+now_ms() { date +%s%3N; }
+
+# The backend does not run kubesup. It responds with its Pod's name, and /stream is a download that takes many minutes.
+deploy_backend() {
+  k apply -f - >/dev/null <<'BACKEND'
+apiVersion: v1
+kind: ConfigMap
+metadata: {name: web}
+data:
+  nginx.conf: |
+    daemon off;
+    pid /tmp/pid;
+    events {}
+    http {
+      access_log off;
+      client_body_temp_path /tmp/1; proxy_temp_path /tmp/2; fastcgi_temp_path /tmp/3; uwsgi_temp_path /tmp/4; scgi_temp_path /tmp/5;
+      server {
+        listen 8080;
+        location / { return 200 $hostname; }
+        location /stream { alias /usr/sbin/nginx; limit_rate 1k; }
+      }
+    }
+---
+apiVersion: v1
+kind: Service
+metadata: {name: web}
+spec: {selector: {app: web}, ports: [{name: http, port: 80, targetPort: 8080}]}
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata: {name: web}
+spec:
+  replicas: 2
+  selector: {matchLabels: {app: web}}
+  template:
+    metadata: {labels: {app: web}}
+    spec:
+      containers:
+        - name: web
+          image: docker.io/library/nginx:node
+          args: [-e, stderr, -c, /etc/web/nginx.conf]
+          readinessProbe: {httpGet: {port: 8080}, periodSeconds: 1, timeoutSeconds: 5}
+          lifecycle: {preStop: {sleep: {seconds: 10}}}
+          volumeMounts: [{name: config, mountPath: /etc/web}, {name: tmp, mountPath: /tmp}]
+      volumes: [{name: config, configMap: {name: web}}, {name: tmp, emptyDir: {}}]
+BACKEND
+  k rollout status deployment/web --timeout=120s >/dev/null || fail "the backend did not start"
+  # Like a Pod, the clients use a network namespace on the bridge.
+  mkdir -p /run/netns
+  ip netns add client
+  ip link add client0 type veth peer name client1
+  ip link set client0 master cni0 up
+  ip link set client1 netns client
+  ip -n client address add 10.244.0.254/24 dev client1
+  ip -n client link set client1 up
+  ip -n client route add default via 10.244.0.1
+  # Create both certificates now, so that the clients trust the renewed certificate too.
+  for name in first renewed; do
+    openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 1 -subj "/O=$name/CN=haproxy" \
+      -addext subjectAltName=DNS:haproxy -keyout "$work/$name.key" -out "$work/$name.crt" 2>/dev/null
+  done
+  cat "$work"/{first,renewed}.crt >"$work/trusted.crt"
+  install_certificate first
+  install -m 755 "$NODE_KUBESUP" "$work/kubesup"
+  k apply -f "$root/manifests/rollout/policy.yaml" >/dev/null
+}
+install_certificate() { # NAME
+  k create secret tls haproxy-tls --cert="$work/$1.crt" --key="$work/$1.key" --dry-run=client -o yaml | k apply -f - >/dev/null
+}
+
+# The remaining functions act on the example that $proxy names.
+
+# Sets the proxy's rules. Each response has a header with the Pod and the name of the edit.
+edit() { # NAME [RULE]
+  local header="http-after-response set-header X-Edit \\\"%[hostname] $1\\\""
+  [ "$proxy" = haproxy ] || header="add_header X-Edit \\\"\$hostname $1\\\" always;"
+  k patch configmap "$proxy-config" --type=merge -p "{\"data\": {\"config.yaml\": \"rules: |\\n  $header\\n  ${2:-}\\n\"}}" >/dev/null
+}
+await_rollout() { "$NODE_KUBESUP" rollout status --service "$proxy-peers" --wait --timeout 2m >"$work/$proxy.status" 2>&1; }
+pods() { k get pods -l "app.kubernetes.io/name=$proxy" -o 'jsonpath={range .items[*]}{.metadata.name}{"\n"}{end}'; }
+address_of() { k get pod "$1" -o 'jsonpath={.status.podIP}'; }
+
+# Deploys the example with the edit "first". Host paths replace the files that the example's Dockerfile copies.
+deploy_proxy() { # REPLICAS
+  local package=$work/$proxy
+  cp -r "$root/examples/$proxy" "$package"
+  chmod -R a+rX "$package"
+  if [ "$proxy" = nginx ]; then
+    sed -i 's|location / {|& {{cfg.rules}}|' "$package/config/nginx.conf"
+  fi
+  k patch --local -f "$root/examples/$proxy/deployment.yaml" -o yaml -p "
+spec:
+  replicas: $1
+  template:
+    metadata:
+      annotations: {kubesup.dev/stability-window: ${window}s, kubesup.dev/health-check: 'http://:8080/'}
+    spec:
+      containers:
+        - name: $proxy
+          image: docker.io/library/$proxy:node
+          command: [/bin/kubesup]
+          volumeMounts:
+            - {name: binary, mountPath: /bin/kubesup, readOnly: true}
+            - {name: package, mountPath: /$proxy, readOnly: true}
+      volumes: [{name: binary, hostPath: {path: '$work/kubesup'}}, {name: package, hostPath: {path: '$package'}}]
+" >"$package/deployment.yaml"
+  k apply -f "$package/config-map.yaml" >/dev/null
+  edit first
+  rm "$package/config-map.yaml"
+  k apply -f "$package" >/dev/null
+  k rollout status "deployment/$proxy" --timeout=120s >/dev/null || fail "$proxy did not start"
+  await_rollout || fail "the first revision did not become stable: $(cat "$work/$proxy.status")"
+  # Clients must not connect before the Service's iptables rules exist. tests/node/rollout.sh explains why.
+  service=$(k get service "$proxy" -o 'jsonpath={.spec.clusterIP}')
+  await "the iptables rules of $proxy exist" 30 '[ "$(iptables-save -t nat | grep -c -- "\"default/$proxy:http\" .*-j DNAT")" = '"$1"' ]'
+}
+
+# Starts a client that opens a new connection for each request, up to 25 times per second. Appends a line for each
+# request to $work/$proxy.requests: the curl exit status, the HTTP status, the Pod, the edit and any error message.
+start_client() { # SCHEME
+  # curl writes a line in pieces. grep joins the pieces, so that the lines of different clients do not mix.
+  ip netns exec client curl --silent --rate 25/s --max-time 10 --header 'Connection: close' --output /dev/null \
+    --connect-to "::$service:" --cacert "$work/trusted.crt" --no-sessionid \
+    --write-out '%{stderr}%{exitcode} %{http_code} %header{x-edit} %{errormsg}\n' "$1://$proxy/?[1-1000000]" \
+    2> >(grep --line-buffered '' >>"$work/$proxy.requests") &
+  clients+=($!)
+}
+# Starts a new measurement. requests prints only the requests that finish afterward.
+mark() { marked=$(wc -l <"$work/$proxy.requests"); }
+requests() { tail -n "+$((marked + 1))" "$work/$proxy.requests"; }
+failures() { requests | awk '$1 != 0 || $2 != 200'; }
+start_load() { # SCHEME...
+  clients=() marked=0
+  : >"$work/$proxy.requests"
+  for scheme in "$@"; do start_client "$scheme"; done
+  await "the clients send requests" 30 '[ "$(requests | wc -l)" -ge 10 ]'
+}
+stop_load() { kill "${clients[@]}" || fail "a client exited early"; }
