@@ -113,6 +113,7 @@ bench: build ## Run the benchmarks and print the table for docs/performance.md: 
 	KUBESUP_TEST_ASSETS="$$(tests/kubernetes/build.sh)" && export KUBESUP_TEST_ASSETS && \
 	inits="$$(tests/programs.sh tini dumb-init)" && export PATH="$$inits:$$PATH" && \
 	KUBESUP_BINARY="$(CURDIR)/target/$(host)/release/kubesup" KUBESUP_COMPARE="$(COMPARE)" cargo bench --locked --bench budgets -- $(PART)
+	$(if $(COMPARE)$(filter-out rollout,$(PART)),,benches/rollout.sh target/$(host)/release/kubesup)
 
 fleet: build ## Run many supervisors against one API server and print the table for docs/scale.md: [N=1000] [PART=edit]
 	@# Use the default GOGC, as in a real cluster, instead of the higher value for tests.

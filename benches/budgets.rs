@@ -21,11 +21,12 @@ mod budgets {
     pub mod http;
     pub mod init;
     pub mod measure;
+    pub mod rollout;
     pub mod start;
 }
 
 use budgets::measure::Row;
-use budgets::{baseline, comparison, edits, endpoints, footprint, http, init, start};
+use budgets::{baseline, comparison, edits, endpoints, footprint, http, init, rollout, start};
 use kubesup_e2e as support;
 
 /// A section of the table: its command-line name and the function that measures it.
@@ -42,7 +43,7 @@ fn main() {
     }
     // `cargo bench -- NAME` measures only the named section.
     let filter = args.iter().find(|word| !word.starts_with('-'));
-    let parts: [Part; 7] = [
+    let parts: [Part; 8] = [
         ("footprint", footprint::measure),
         ("start", start::measure),
         ("edits", edits::measure),
@@ -50,13 +51,14 @@ fn main() {
         ("endpoints", endpoints::measure),
         ("init", init::measure),
         ("idle", footprint::idle_requests),
+        ("rollout", rollout::measure),
     ];
     let selected = parts
         .into_iter()
         .filter(|(name, _)| filter.is_none_or(|filter| name == filter));
     if let Some(others) = std::env::var_os("KUBESUP_COMPARE").filter(|others| !others.is_empty()) {
-        // Skip `idle`, because a request count of zero has no ratio.
-        let timed = selected.filter(|(name, _)| *name != "idle");
+        // Skip `idle` and `rollout`, because a request count of zero has no ratio.
+        let timed = selected.filter(|(name, _)| !["idle", "rollout"].contains(name));
         return comparison::compare(
             std::env::split_paths(&others).collect(),
             timed.map(|(_, part)| part),

@@ -8,6 +8,7 @@ use std::net::{Ipv4Addr, TcpListener, TcpStream};
 use std::os::fd::OwnedFd;
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Condvar, Mutex, Weak};
 use std::time::Duration;
 
@@ -80,6 +81,7 @@ impl Listener {
 struct Traffic {
     state: Mutex<TrafficState>,
     changed: Condvar,
+    bytes: AtomicUsize,
 }
 
 #[derive(Default)]
@@ -225,6 +227,11 @@ impl TcpProxy {
         }
     }
 
+    /// Returns the number of bytes that the proxy has forwarded in both directions.
+    pub fn bytes(&self) -> usize {
+        self.traffic.bytes.load(Ordering::Relaxed)
+    }
+
     /// Stops forwarding. Existing connections stay open, and new clients can still connect.
     pub fn pause(&self) {
         self.traffic.set_paused(true);
@@ -268,6 +275,7 @@ fn forward(traffic: &Traffic, mut from: &File, mut to: &File) {
     let mut bytes = [0; 16 * 1024];
     while let Ok(read @ 1..) = from.read(&mut bytes) {
         traffic.delay();
+        traffic.bytes.fetch_add(read, Ordering::Relaxed);
         if to.write_all(&bytes[..read]).is_err() {
             return;
         }

@@ -1,0 +1,163 @@
+//! Measures the writes, network traffic and duration of one rolling rollout, with a real supervisor for each member.
+
+use std::fs;
+use std::time::{Duration, Instant};
+
+use k8s_openapi::api::core::v1::ConfigMap;
+use k8s_openapi::api::discovery::v1::EndpointSlice;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use serde_json::{Value, json};
+
+use super::measure::{Budget, Row};
+use crate::support::api_server::ApiServer;
+use crate::support::kubesup::Kubesup;
+use crate::support::namespace::{Namespace, SERVICE, minimal_rules};
+use crate::support::package::TestDir;
+use crate::support::tcp_proxy::TcpProxy;
+use crate::support::{block_on, wait_for};
+
+const STATE: &str = "kubesup.demo.default.rollout";
+/// The group sizes, unless `KUBESUP_MEMBERS` lists others.
+const SIZES: &str = "3,10,50,200";
+/// Long enough for the largest group on a busy machine.
+const TIMEOUT: Duration = Duration::from_secs(900);
+
+pub fn measure() -> Vec<Row> {
+    // Each member needs several pipes and sockets in this process.
+    let maximum = getrlimit(Resource::Nofile).maximum;
+    let all = Rlimit {
+        current: maximum,
+        maximum,
+    };
+    setrlimit(Resource::Nofile, all).expect("the soft limit can be raised to the hard limit");
+    let sizes = std::env::var("KUBESUP_MEMBERS").unwrap_or_else(|_| SIZES.to_owned());
+    let sizes = sizes.split(',').map(str::parse);
+    sizes
+        .flat_map(|size| roll_out(size.expect("KUBESUP_MEMBERS is a list such as 3,10")))
+        .collect()
+}
+
+#[expect(clippy::cast_precision_loss, reason = "the counts are far below 2^52")]
+fn roll_out(size: u8) -> [Row; 4] {
+    let namespace = Namespace::new(ApiServer::shared());
+    let proxy = TcpProxy::to(namespace.server);
+    let package = TestDir::new();
+    package
+        .write("config/edit", "{{cfg.edit}}")
+        .write("hooks/run", "#!/bin/sh\nexec sleep 100000\n")
+        .write("hooks/reconfigure", "#!/bin/sh\n");
+    create_group(&namespace, size);
+    let start = |number| {
+        let builder = namespace.kubesup_via(&proxy).package(package.path());
+        builder
+            .env("POD_NAME", &format!("{SERVICE}-{number}"))
+            .start()
+    };
+    let members: Vec<Kubesup> = (0..size).map(start).collect();
+    let first = wait_for_completion(&namespace, size, &Value::Null);
+
+    let (bytes_before, writes_before) = (proxy.bytes(), writes(&namespace));
+    let started = Instant::now();
+    namespace.config_map("demo-config", json!({"edit": "second"}));
+    wait_for_completion(&namespace, size, &first);
+    let duration = started.elapsed();
+    assert!(members.iter().all(|it| it.read("config/edit") == "second"));
+    // Include the delivery of the last write to all members.
+    let mut bytes = 0;
+    while bytes != proxy.bytes() {
+        bytes = proxy.bytes();
+        std::thread::sleep(Duration::from_millis(500));
+    }
+    let writes = writes(&namespace).split_off(writes_before.len());
+    let count = |code| writes.iter().filter(|it| **it == code).count() as f64;
+
+    let row = |label: String, measured, unit| Row {
+        label: label.leak(),
+        measured,
+        unit,
+        compared: None,
+        budget: Budget::None,
+    };
+    [
+        row(
+            format!("rollout to {size} members: duration"),
+            duration.as_secs_f64(),
+            "s",
+        ),
+        row("… successful writes".to_owned(), count(200), ""),
+        row("… write conflicts".to_owned(), count(409), ""),
+        row(
+            "… API server traffic".to_owned(),
+            (bytes - bytes_before) as f64 / 1000.0,
+            "kB",
+        ),
+    ]
+}
+
+/// Creates the Role, the ConfigMaps, the Pods and an EndpointSlice in which all Pods are ready.
+fn create_group(namespace: &Namespace<'_>, size: u8) {
+    let rule = |name: &str, verbs: &[&str]| json!({"apiGroups": [""], "resources": ["configmaps"], "resourceNames": [name], "verbs": verbs});
+    namespace.role(minimal_rules(&[
+        rule("demo-config", &["list", "watch"]),
+        rule(STATE, &["list", "watch", "patch"]),
+    ]));
+    namespace.config_map("demo-config", json!({"edit": "first"}));
+    namespace.put::<ConfigMap>(json!({"metadata": {"name": STATE}}));
+    namespace.endpoints(&[]);
+    let annotations = json!({
+        "kubesup.dev/config": "demo-config",
+        "kubesup.dev/rollout": "rolling",
+        "kubesup.dev/stability-window": "1s",
+        "kubesup.dev/events": "false",
+        // No EndpointSlice controller is running.
+        "kubesup.dev/drain-timeout": "0s",
+    });
+    let endpoint = |number: u8| {
+        let pod = namespace.member(number, annotations.clone());
+        json!({
+            "addresses": [pod.status.and_then(|status| status.pod_ip)],
+            "conditions": {"ready": true, "serving": true},
+            "targetRef": {"kind": "Pod", "name": pod.metadata.name, "uid": pod.metadata.uid},
+        })
+    };
+    let endpoints: Vec<Value> = (0..size).map(endpoint).collect();
+    namespace.put::<EndpointSlice>(json!({
+        "metadata": {"name": "demo-1", "labels": {"kubernetes.io/service-name": SERVICE}},
+        "addressType": "IPv4", "endpoints": endpoints,
+    }));
+}
+
+/// Waits until all members have verified a stable revision other than `previous`, and returns that revision.
+fn wait_for_completion(namespace: &Namespace<'_>, size: u8, previous: &Value) -> Value {
+    wait_for("the rollout is complete", TIMEOUT, || {
+        let object = block_on(namespace.api::<ConfigMap>().get(STATE)).expect("the state");
+        let annotations = object.metadata.annotations.unwrap_or_default();
+        let text = annotations.get("kubesup.dev/rollout-state");
+        let state: Value = serde_json::from_str(text.map_or("null", String::as_str)).expect("JSON");
+        let entry = &state["entries"][0];
+        assert!(entry["failure"].is_null(), "the rollout failed: {entry}");
+        let groups = entry["rows"].as_array().into_iter().flatten();
+        let verified: usize = groups
+            .filter(|it| {
+                it["row"]["state"] == "verified" && it["row"]["revision"] == entry["stable"]
+            })
+            .filter_map(|it| Some(it["pods"].as_array()?.len()))
+            .sum();
+        if verified == usize::from(size) && entry["stable"] != *previous {
+            Ok(entry["stable"].clone())
+        } else {
+            Err(state)
+        }
+    })
+}
+
+/// Returns the status codes of the members' writes to the state, in order, from the API server's audit log.
+fn writes(namespace: &Namespace<'_>) -> Vec<u64> {
+    let log = fs::read_to_string(namespace.server.audit_log()).expect("the audit log");
+    let events = log.lines().flat_map(serde_json::from_str::<Value>);
+    events
+        .filter(|it| it["verb"] == "patch" && it["objectRef"]["name"] == STATE)
+        .filter(|it| it["objectRef"]["namespace"] == *namespace.name)
+        .filter_map(|it| it["responseStatus"]["code"].as_u64())
+        .collect()
+}
