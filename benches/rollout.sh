@@ -10,7 +10,7 @@ if [ "$1" != --inside ]; then
     echo "NOT MEASURED: the comparison with kubectl rollout restart needs a test node, but $reason"
     exit 0
   fi
-  haproxy=$("$node/rootfs.sh" haproxy SIGUSR1 /usr/sbin/haproxy haproxy)
+  haproxy=$("$node/rootfs.sh" haproxy SIGTERM /usr/sbin/haproxy haproxy)
   nginx=$("$node/rootfs.sh" nginx SIGQUIT /usr/sbin/nginx nginx)
   NODE_KUBESUP=$(realpath "$1") NODE_IMAGES="$haproxy $nginx" exec "$node/node.sh" "$(realpath "${BASH_SOURCE[0]}")" --inside
 fi

@@ -113,7 +113,7 @@ NODE_IMAGES="$images/kubesup.tar $nginx" "$here/node.sh" "$here/injection.sh"
 assert_no_leaks "the injection test"
 
 echo "# edits to HAProxy and nginx under load"
-haproxy=$("$here/rootfs.sh" haproxy SIGUSR1 /usr/sbin/haproxy haproxy)
+haproxy=$("$here/rootfs.sh" haproxy SIGTERM /usr/sbin/haproxy haproxy)
 NODE_IMAGES="$haproxy $nginx" "$here/node.sh" "$here/edits.sh"
 assert_no_leaks "the edit tests"
 
