@@ -166,6 +166,11 @@ health-check-timeout: 60s
 # file contains USER:PASSWORD for basic authentication, or a bearer token. kubesup reads the file for each request.
 # reconfigure-credentials: files/token
 
+# Files and directories, such as mounted ConfigMaps and Secrets, whose changes reconfigure the program. Each path must
+# be absolute. A change has the same effect as a change in config/, but kubesup cannot validate the change or roll it
+# back.
+# watch: /etc/app,/etc/tls
+
 # Timeout for the reconfigure hook, or for the method in the reconfigure setting.
 reconfigure-timeout: 60s
 
