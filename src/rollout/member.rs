@@ -148,10 +148,7 @@ impl Member {
                 }
                 self.local = local;
             }
-            Input::Peers(peers) => {
-                let expiry = now.saturating_add(self.config.settings.timeout);
-                self.roster.set_peers(peers, expiry);
-            }
+            Input::Peers(peers) => self.roster.set_peers(peers, self.config.settings, now),
             Input::Observed(observation) => self.observe(observation),
             Input::Response(response) => events = self.receive(response, now),
             Input::Tick => {}

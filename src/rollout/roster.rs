@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crate::{Peer, Phase, PodId, Row, State};
+use crate::{Peer, Phase, PodId, Row, Settings, State};
 
 /// One member's observations of the group.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
@@ -11,10 +11,18 @@ pub struct Roster {
     peers: Vec<Peer>,
     /// The peers that have been available.
     served: BTreeSet<PodId>,
-    /// The Pods that have served and are terminating or gone, oldest first, until a replacement serves.
-    departed: Vec<(Peer, Duration)>,
+    /// The Pods that have served and are terminating or gone, oldest first.
+    departed: Vec<Departure>,
     /// The slots of the other members.
     slots: BTreeMap<PodId, Slot>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+struct Departure {
+    peer: Peer,
+    /// The time until which the Pod counts as unavailable.
+    expiry: Duration,
+    is_replaced: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -49,29 +57,40 @@ impl Roster {
         self.served.contains(&id) || state.row(id).is_some()
     }
 
-    /// Replaces the peers. A Pod that has departed counts as unavailable until `expiry` at the latest.
-    pub fn set_peers(&mut self, mut peers: Vec<Peer>, expiry: Duration) {
+    /// Replaces the peers. A Pod that has departed counts as unavailable until a replacement has served for the
+    /// stability window, or until the timeout if no replacement serves.
+    ///
+    /// A rolling update deletes the next Pod as soon as a replacement serves. Without the window, a member would claim
+    /// a slot at that same moment.
+    pub fn set_peers(&mut self, mut peers: Vec<Peer>, settings: Settings, now: Duration) {
         peers.sort_by_key(|peer| peer.id);
         for old in std::mem::replace(&mut self.peers, peers) {
             let left = self.get(old.id).is_none_or(|peer| peer.terminating);
             if left && self.served.remove(&old.id) {
-                self.departed.push((old, expiry));
+                self.departed.push(Departure {
+                    peer: old,
+                    expiry: now.saturating_add(settings.timeout),
+                    is_replaced: false,
+                });
             }
         }
         for peer in self.peers.iter().filter(|peer| peer.is_available()) {
-            if self.served.insert(peer.id) && !self.departed.is_empty() {
-                self.departed.remove(0);
+            if self.served.insert(peer.id)
+                && let Some(old) = self.departed.iter_mut().find(|old| !old.is_replaced)
+            {
+                old.expiry = now.saturating_add(settings.stability_window);
+                old.is_replaced = true;
             }
         }
         // In a Deployment's rolling update, a replacement serves before the old Pod departs.
         let owners: BTreeSet<_> = self.peers.iter().map(owner).collect();
         self.departed
-            .retain(|(peer, _)| owners.contains(&owner(peer)));
+            .retain(|old| owners.contains(&owner(&old.peer)));
     }
 
     /// Expires departed Pods and records the slots in `state`. Returns whether another member has a new slot.
     pub fn refresh(&mut self, me: PodId, state: &State, is_live: bool, now: Duration) -> bool {
-        self.departed.retain(|(_, expiry)| now < *expiry);
+        self.departed.retain(|old| now < old.expiry);
         let mut previous = std::mem::take(&mut self.slots);
         let mut has_new_slot = false;
         for entry in &state.entries {
@@ -112,7 +131,7 @@ impl Roster {
     }
 
     pub fn deadlines(&self) -> impl Iterator<Item = Duration> {
-        let expiries = self.departed.iter().map(|(_, expiry)| *expiry);
+        let expiries = self.departed.iter().map(|old| old.expiry);
         expiries.chain(self.slot_deadlines().map(|(_, deadline)| deadline))
     }
 
@@ -122,7 +141,7 @@ impl Roster {
         let mut busy: BTreeSet<_> = rows
             .filter(|(id, row)| row.holds_slot() || !self.is_available(**id))
             .map(|(id, _)| *id)
-            .chain(self.departed.iter().map(|(peer, _)| peer.id))
+            .chain(self.departed.iter().map(|old| old.peer.id))
             .collect();
         // A new Pod may be unable to serve until the other members have restarted.
         let unavailable = self.peers.iter().filter(|peer| !peer.is_available());

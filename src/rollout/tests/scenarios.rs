@@ -292,11 +292,26 @@ fn vanished_member_counts_until_replaced_or_timeout() {
         scenario.edit(if is_replaced { 10 } else { 280 });
         assert!(scenario.selectors(Good).is_empty());
         if is_replaced {
-            scenario.fault(Fault::ScaleUp, 0, 0);
+            scenario.fault(Fault::ScaleUp, 0, SETTINGS.stability_window.as_secs());
         }
         scenario.run(15);
         assert_eq!(scenario.selectors(Good).len(), 1);
     }
+}
+
+#[test]
+fn edit_waits_until_rolling_update_ends() {
+    let mut scenario = Scenario::new(3, &[Good]);
+    scenario.fault(Fault::Delete, 2, 1);
+    scenario.edit(10);
+    // The controller deletes the next Pod shortly after the replacement serves.
+    for next in [1, 0] {
+        scenario.fault(Fault::ScaleUp, 0, 5);
+        scenario.fault(Fault::Delete, next, 60);
+    }
+    assert_eq!(scenario.selectors(Good), [0; 0]);
+    scenario.fault(Fault::ScaleUp, 0, HOUR);
+    scenario.assert_settled(Phase::Complete, Good);
 }
 
 #[test]
