@@ -220,6 +220,7 @@ fn api_server_accepts_base_and_examples() {
         "examples/nginx",
         "examples/haproxy",
         "examples/redis",
+        "examples/etcd",
         "examples/grafana",
         "examples/blackbox",
     ] {

@@ -96,7 +96,7 @@ fn rolling_warns_if_bad_edit_is_undetectable() {
 
 #[test]
 fn examples_with_replicas_roll_out_edits() {
-    for example in ["demo", "nginx", "redis"] {
+    for example in ["demo", "nginx", "redis", "etcd"] {
         let path = repository()
             .join("examples")
             .join(example)

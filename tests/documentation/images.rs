@@ -291,7 +291,9 @@ fn named(text: &str) -> Vec<&str> {
 fn documented_images_contain_required_files() {
     let images = images();
     let mut shown: Vec<(String, String)> = Vec::new();
-    for example in ["demo", "nginx", "haproxy", "redis", "grafana", "blackbox"] {
+    for example in [
+        "demo", "nginx", "haproxy", "redis", "etcd", "grafana", "blackbox",
+    ] {
         for file in [
             "stateful-set.yaml",
             "deployment.yaml",

@@ -117,6 +117,11 @@ haproxy=$("$here/rootfs.sh" haproxy SIGTERM /usr/sbin/haproxy haproxy)
 NODE_IMAGES="$haproxy $nginx" "$here/node.sh" "$here/edits.sh"
 assert_no_leaks "the edit tests"
 
+echo "# the etcd example"
+etcd=$("$here/rootfs.sh" etcd SIGTERM /usr/bin/etcd etcd-server etcd-client grep sed)
+NODE_IMAGES=$etcd "$here/node.sh" "$here/etcd.sh"
+assert_no_leaks "the etcd tests"
+
 echo "# orphans"
 NODE_IMAGES=$images/orphans.tar "$here/node.sh" "$here/orphans.sh"
 assert_no_leaks "the orphan test"
