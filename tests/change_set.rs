@@ -63,7 +63,18 @@ fn annotated_edits_load_as_one_change() {
 
     // Add the annotation without changing the data, which must not reconfigure the program.
     edit(&namespace, Some("3"), "words", "greeting", "two");
-    edit(&namespace, Some("3"), "numbers", "server.port", "2");
+    let annotated =
+        namespace.put::<ConfigMap>(object("numbers", Some("3"), json!({"server.port": "2"})));
+    // Each ConfigMap has its own watch, so the next edit could overtake this one.
+    let version = format!(
+        "/numbers\":\"{}\"",
+        annotated.metadata.resource_version.expect("a version")
+    );
+    wait_until(
+        "the change set is known",
+        || kubesup.get("/v1/status").1,
+        |status| status.contains(&version),
+    );
     edit(&namespace, Some("4"), "words", "greeting", "four");
     let message = format!("waiting for ConfigMap {}/numbers", namespace.name);
     let report = kubesup.wait_readyz(&message);

@@ -222,7 +222,8 @@ fn check_group_with_leader() {
 
     browser.wait_text("#config", greeting);
     browser.wait_text("#changes", "reconfigure");
-    browser.wait_text("#health", "12 connections");
+    // The browser connects to the Pod's address, so the output of the health check is hidden.
+    browser.wait_text("#health", "<hidden, see the log>");
     let members = browser.wait_text("#members", "leader");
     assert!(
         members.contains("3 ready") && members.contains("follower"),

@@ -61,6 +61,10 @@ const COMMANDS: &[(&str, Mode)] = &[
     ("kubesup run -- ", Mode::Entrypoint),
     ("kubesup rbac ", Mode::Cluster),
     ("kubesup leader transfer ", Mode::Cluster),
+    (
+        "kubesup rollout status --service haproxy-peers ",
+        Mode::Skip("requires the example's Pods; `make test-node` runs the command"),
+    ),
     ("kubesup rollout ", Mode::Cluster),
     ("kubesup status -l ", Mode::Skip(NEEDS_PORT_FORWARD)),
     ("kubesup history --service ", Mode::Skip(NEEDS_PORT_FORWARD)),

@@ -223,7 +223,7 @@ fn assert_killed_before_failover(worker_count: usize, work: &str) {
         "{log}"
     );
     assert!(
-        log.contains("grant {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [kubesup.demo.default], verbs: [update]}"),
+        log.contains("grant {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [kubesup.demo.default], verbs: [create, update]}"),
         "{log}"
     );
     assert_eq!(group.holder().1, 2);

@@ -46,7 +46,7 @@ fn missing_update_permission_is_logged_once() {
     group.pod(0);
     group.pod(1);
     let reader = group.start_as(User::Second, 1);
-    let expected = "grant {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [kubesup.demo.default], verbs: [update]}";
+    let expected = "grant {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [kubesup.demo.default], verbs: [create, update]}";
     wait_until(
         "the member has retried the update",
         || {
