@@ -64,7 +64,9 @@ fn missing_update_permission_is_logged_once() {
     reader.kubesup.wait_readyz(expected);
 
     // A follower does not write the Lease, so it must detect the new permission without a write.
-    group.namespace.role_of(User::Second, rules());
+    group.namespace.role_of(User::Second, minimal_rules(&[json!(
+        {"apiGroups": ["coordination.k8s.io"], "resources": ["leases"], "verbs": ["list", "watch", "create", "update"]}
+    )]));
     wait_until(
         "the error is no longer reported",
         || reader.kubesup.readyz(),
