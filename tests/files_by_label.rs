@@ -234,7 +234,7 @@ fn many_directories_need_few_descriptors() {
     let objects: Vec<Value> = names.map(|name| object(&name, &name, "a")).collect();
     manifests(&dir, &objects);
     let kubesup = Kubesup::builder()
-        .under(&["prlimit", "--nofile=100"])
+        .under(&["sh", "-c", r#"ulimit -n 100 && exec "$@""#, "sh"])
         .manifests(dir.path())
         .package(package.path())
         .start();
