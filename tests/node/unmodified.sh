@@ -70,13 +70,15 @@ assert_rejected() { # POD CONFIGMAP KEY VALUE CONDITION (true if the previous co
   [ "$(restarts)" = "$before" ] || fail "a container was restarted: $(restarts)"
 }
 
-# nginx uses examples/injected, with leader election enabled.
+# nginx uses examples/injected, with leader election enabled. Every Pod must validate each edit, so the rollout is
+# parallel. tests/node/edits.sh tests rolling rollouts.
 dir=$NODE_WORK/nginx
 mkdir -p "$dir"
 overlay "$dir" "$(realpath --relative-to="$(realpath "$dir")" "$(realpath "$root")/examples/injected")" "patches:
   - target: {kind: StatefulSet}
     patch: |-
-      - {op: add, path: /spec/template/metadata/annotations/kubesup.dev~1topology, value: leader}"
+      - {op: add, path: /spec/template/metadata/annotations/kubesup.dev~1topology, value: leader}
+      - {op: add, path: /spec/template/metadata/annotations/kubesup.dev~1rollout, value: parallel}"
 k apply -k "$dir" >/dev/null
 await_ready shop-web 3
 address=$(k get pod shop-web-0 -o 'jsonpath={.status.podIP}')
