@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 
 use handlebars::template::{HelperTemplate, Parameter, TemplateElement};
 use handlebars::{Path, PathSeg, Template};
+use serde_json::Value;
 
 use super::helpers::implicit_dependency;
 use super::meter::ENTERING;
@@ -160,6 +161,12 @@ impl Collector {
         self.reads_all |= helper.name.as_name().is_none();
         let name = helper.name.as_name().unwrap_or_default();
         self.has_unnamed_keys |= name == "lookup";
+        // `{{lookup kube "env"}}` names `kube.env`.
+        if let ("lookup", [table, Parameter::Literal(Value::String(key))]) = (name, &*helper.params)
+            && table.as_name() == Some("kube")
+        {
+            self.paths.insert(vec!["kube".to_owned(), key.clone()]);
+        }
         let implicit = implicit_dependency(name).map(|keys| keys.iter().map(|&key| key.to_owned()));
         self.paths.extend(implicit.map(Iterator::collect));
         // A name without arguments is a value, unless a helper has that name.

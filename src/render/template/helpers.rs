@@ -311,6 +311,12 @@ impl HelperDef for Computed<'_> {
         context: &'rc Context,
         render: &mut RenderContext<'reg, 'rc>,
     ) -> Result<ScopedJson<'rc>, RenderError> {
+        let arguments = Arguments::new(self.0, helper, context, self.2);
+        if helper.is_block() {
+            return Err(arguments.error(
+                "cannot render a block; use the helper in a subexpression of #if, #each or #with",
+            ));
+        }
         // Habitat has none of these helpers, so `{{max}}` in an existing template refers to a value.
         if helper.params().is_empty() {
             let value = render.evaluate(context, self.0)?;
@@ -320,7 +326,6 @@ impl HelperDef for Computed<'_> {
             self.2.undefined_refs.missing(self.0, context, render);
             return Ok(ScopedJson::Missing);
         }
-        let arguments = Arguments::new(self.0, helper, context, self.2);
         Ok(ScopedJson::Derived(self.1(&arguments)?))
     }
 }

@@ -1,7 +1,7 @@
 //! Implements `split`, `contains` and `sort`.
 
 use handlebars::RenderError;
-use serde_json::Value;
+use serde_json::{Number, Value};
 
 use super::Arguments;
 
@@ -60,7 +60,12 @@ pub(super) fn sort(arguments: &Arguments<'_>) -> Result<Value, RenderError> {
         keyed.sort_by_key(|(key, _)| key.as_str());
     } else if keyed.iter().all(|(key, _)| key.is_number()) {
         let number = |key: &Value| key.as_f64().unwrap_or_default();
-        keyed.sort_by(|(one, _), (other, _)| number(one).total_cmp(&number(other)));
+        // Different integers above 2^53 can round to the same float.
+        let exact = |key: &Value| key.as_number().and_then(Number::as_i128);
+        keyed.sort_by(|(one, _), (other, _)| {
+            let rounded = number(one).total_cmp(&number(other));
+            rounded.then_with(|| exact(one).cmp(&exact(other)))
+        });
     } else {
         return Err(arguments.error(
             "the values must be all strings or all numbers; to sort tables, pass a field name as argument 2",

@@ -217,7 +217,7 @@ fn to_toml_error_names_path_of_null() {
 fn computing_helpers_return_expected_values() {
     let context = json!({
         "three": "3", "hosts": ["b", "c", "a"], "table": {"key": 1},
-        "members": [{"sys": {"n": 10}}, {"sys": {"n": 9}}],
+        "members": [{"sys": {"n": 10}}, {"sys": {"n": 9}}], "ids": [u64::MAX, u64::MAX - 1, 0.5],
     });
     for (text, expected) in [
         ("{{#each (range three)}}{{this}};{{/each}}", "0;1;2;"),
@@ -242,6 +242,7 @@ fn computing_helpers_return_expected_values() {
             "true false",
         ),
         (r#"{{strJoin (sort hosts) ""}}"#, "abc"),
+        ("{{lookup (sort ids) 1}}", "18446744073709551614"),
         (
             r#"{{#each (sort members "sys.n")}}{{sys.n}};{{/each}}"#,
             "9;10;",
@@ -272,6 +273,11 @@ fn invalid_arguments_fail_without_showing_values() {
         ("{{max gone 1}}", "found a missing or null value"),
         ("{{range -1}}", "argument 1 must not be negative"),
         ("{{range 1 5}}", "argument 2 is unexpected"),
+        ("{{#range 3}}x{{/range}}", "range: cannot render a block"),
+        (
+            r#"{{#contains word "x"}}x{{/contains}}"#,
+            "contains: cannot render a block",
+        ),
         (r#"{{split word ""}}"#, "argument 2 must not be empty"),
         ("{{contains 1 1}}", "must be a string, a list or a table"),
         ("{{sort word}}", "argument 1 must be a list"),

@@ -100,6 +100,8 @@ fn environment_is_built_only_if_named() {
         ("{{kube.env.HOME}}", true),
         ("{{toJson this}}{{lookup @root.kube.env name}}", true),
         ("{{#with kube as |k|}}{{k.env.HOME}}{{/with}}", true),
+        (r#"{{lookup (lookup kube "env") "HOME"}}"#, true),
+        (r#"{{lookup kube "pod"}}{{lookup cfg "env"}}"#, false),
         ("{{toJson this}}", false),
         ("{{toJson kube}}{{cfg.env}}{{pkg.env.PATH}}", false),
         (
