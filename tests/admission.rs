@@ -207,14 +207,19 @@ fn pod_may_change_only_own_healthy_condition() {
     ] {
         shop.assert_rejected(PatchTarget::Status, patch, only_condition);
     }
-    for patch in [
+    let mut patches = vec![
         r#"{"status": {"podIP": "10.0.0.9", "podIPs": [{"ip": "10.0.0.9"}]}}"#,
         r#"{"status": {"phase": "Failed"}}"#,
         r#"{"status": {"message": "x"}}"#,
-        // A policy that listed the forbidden fields would miss these.
-        r#"{"status": {"resources": {"limits": {"memory": "1Gi"}}}}"#,
+        // A policy that listed the forbidden fields would miss newer fields.
         r#"{"status": {"observedGeneration": 9}}"#,
-    ] {
+    ];
+    // Kubernetes 1.34 has no `status.resources`, and drops the field before admission.
+    let version = block_on(shop.web.apiserver_version()).expect("the version");
+    if !version.git_version.starts_with("v1.34.") {
+        patches.push(r#"{"status": {"resources": {"limits": {"memory": "1Gi"}}}}"#);
+    }
+    for patch in patches {
         shop.assert_rejected(
             PatchTarget::Status,
             patch,
