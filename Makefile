@@ -18,7 +18,7 @@ endif
 # Stops a target whose tests need root, before it builds anything.
 require_root = [ "$$(id -u)" = 0 ] || { echo "cannot run make $@: its tests need root; run it as root, or run cargo test for the tests that do not" >&2; exit 1; }
 
-.PHONY: help demo build dist demo-program manual-program image release docs test test-versions test-node test-node-rollout soak attack fuzz lint lint-release audit format bench fleet growth guard
+.PHONY: help demo build dist demo-program manual-program image release docs test test-versions test-node test-node-rollout recording soak attack fuzz lint lint-release audit format bench fleet growth guard
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -79,6 +79,10 @@ test-node: build demo-program manual-program ## Run the tests on a real node wit
 test-node-rollout: build demo-program manual-program ## Run ten rolling updates under load on a real node, to verify a change to draining
 	@tests/kubernetes/toolchain.sh
 	ROLLOUT_ALONE=1 tests/node/run.sh target/$(host)/release tests/node/rollout.sh 10
+
+recording: build demo-program manual-program ## Record the README's terminal session on a real node (needs root and termtosvg)
+	@tests/kubernetes/toolchain.sh
+	tests/node/run.sh target/$(host)/release tests/node/record.sh $(CURDIR)/docs/images/canary.svg
 
 soak: ## Run the soak tests: ten-minute runs, hundreds of rounds and larger models
 	@$(require_root)

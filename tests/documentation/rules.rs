@@ -66,6 +66,7 @@ const COMMANDS: &[(&str, Mode)] = &[
         Mode::Skip("requires the example's Pods; `make test-node` runs the command"),
     ),
     ("kubesup rollout ", Mode::Cluster),
+    ("cargo run -- rollout ", Mode::Cluster),
     ("kubesup status -l ", Mode::Skip(NEEDS_PORT_FORWARD)),
     ("kubesup history --service ", Mode::Skip(NEEDS_PORT_FORWARD)),
     (
