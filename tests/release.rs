@@ -68,7 +68,10 @@ fn files_are_reproducible_and_name_configured_image() {
 
     let chart = dir.path().join(format!("out/kubesup-{VERSION}.tgz"));
     let chart = chart.display().to_string();
-    let objects = helm(&["template", &chart, "--set=workload.image=app"]).expect("a chart");
+    // A helm that is built from source assumes Kubernetes 1.20.
+    let version = "--kube-version=1.34.0";
+    let objects = helm(&["template", &chart, version, "--set=workload.image=app"]);
+    let objects = objects.expect("a chart");
     assert!(objects.contains(&format!("image: {image}")), "{objects}");
     assert!(objects.contains("kind: RoleBinding"), "{objects}");
 

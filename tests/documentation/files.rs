@@ -85,7 +85,7 @@ fn bound(namespace: &str, name: &str, port: u16) -> Vec<Value> {
 #[ignore = "needs an API server and kubectl: run make test"]
 fn annotation_export_and_template_snippets_work_together() {
     let namespace = Namespace::new(ApiServer::shared());
-    let mut annotations = json!({});
+    let mut annotations = json!({"kubesup.dev/service": "web"});
     for block in files(BlockKind::Annotations) {
         let part = yaml(&block.text, &block.location);
         let part = part.pointer("/metadata/annotations").unwrap_or(&part);
@@ -117,11 +117,13 @@ fn annotation_export_and_template_snippets_work_together() {
             "web-templates",
             json!({"servers.conf": template, "app.conf": "", "nginx.conf": ""}),
         ),
+        config_map("kubesup.web.default.rollout", json!({})),
         config_map("ca-bundle", json!({"ca.crt": "…"})),
         config_map("app-env", json!({"LOG_LEVEL": "info"})),
         json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "app-secret"}, "stringData": {"password": "…"}}),
         json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "web-tls"}, "stringData": {"tls.key": "…"}}),
     ];
+    objects.extend(bound("default", "web", 80));
     objects.extend(bound("default", "redis", 6379));
     objects.extend(bound("messaging", "rabbit", 5672));
     let mut postgres = bound("default", "postgres", 5432);
