@@ -282,6 +282,64 @@ fn chart_without_components_leaves_workload_unmodified() {
     assert!(rejection.contains("workload.image"), "{rejection}");
 }
 
+/// Renders the chart with only an image and these values.
+fn render_minimal_chart(values: &Value) -> Vec<Value> {
+    let dir = tempfile::tempdir().expect("a directory");
+    let path = dir.path().join("values.json");
+    std::fs::write(&path, values.to_string()).expect("a file");
+    let text = helm(&[
+        "template",
+        "shop",
+        "manifests/helm",
+        "--kube-version=1.34.0",
+        "--set=workload.image=app",
+        &format!("--values={}", path.display()),
+    ]);
+    objects(&text.expect("the chart renders"))
+}
+
+#[test]
+#[ignore = "needs helm: run make test"]
+fn workload_values_override_chart_fields() {
+    let objects = render_minimal_chart(&json!({"workload": {
+        "annotations": {"kubesup.dev/config": "shop-config,extra"},
+        "spec": {"replicas": 0, "template": {"metadata": {"labels": {"team": "a"}}}},
+    }}));
+    let spec = &find_object(&objects, "StatefulSet", "shop-main")["spec"];
+    let metadata = &spec["template"]["metadata"];
+    assert_eq!(
+        metadata["annotations"]["kubesup.dev/config"],
+        "shop-config,extra"
+    );
+    assert_eq!(metadata["annotations"]["kubesup.dev/rollout"], "rolling");
+    assert_eq!(spec["replicas"], 0);
+    assert_eq!(metadata["labels"]["team"], "a");
+    assert_eq!(spec["selector"]["matchLabels"]["team"], Value::Null);
+}
+
+#[test]
+#[ignore = "needs helm: run make test"]
+fn chart_treats_null_workload_maps_as_empty() {
+    let nulls = json!({"annotations": null, "container": null, "pod": null, "spec": null});
+    let rendered = render_minimal_chart(&json!({"workload": nulls}));
+    assert_eq!(rendered, render_minimal_chart(&json!({})));
+}
+
+#[test]
+#[ignore = "needs helm: run make test"]
+fn restricted_chart_mounts_root_once_without_injection() {
+    let mount = json!({"name": "own", "mountPath": "/kubesup"});
+    let own = json!({"container": {"volumeMounts": [mount]}, "pod": {"volumes": [{"name": "own", "emptyDir": {}}]}});
+    for (workload, name) in [(json!({}), "kubesup"), (own, "own")] {
+        let values = json!({"components": {"inject": false}, "workload": workload});
+        let objects = render_minimal_chart(&values);
+        let pod = &find_object(&objects, "StatefulSet", "shop-main")["spec"]["template"]["spec"];
+        assert_eq!(pod["volumes"], json!([{"name": name, "emptyDir": {}}]));
+        let mounts = json!([{"name": name, "mountPath": "/kubesup"}]);
+        assert_eq!(pod["containers"][0]["volumeMounts"], mounts);
+    }
+}
+
 #[test]
 #[ignore = "needs helm: run make test"]
 fn chart_roles_grant_listed_secrets_and_binds() {

@@ -61,9 +61,9 @@ workload:
   # With components.inject, the program's full command line. Otherwise, the arguments for the image's kubesup
   # entrypoint.
   args: []
-  # Extra Pod annotations, such as kubesup.dev/topology: leader. The chart adds the annotations for its own ConfigMaps.
+  # Extra Pod annotations, such as kubesup.dev/topology: leader. They override the annotations that the chart adds.
   annotations: {}
-  # Extra fields for the `main` container, the Pod spec and the workload spec.
+  # Extra fields for the `main` container, the Pod spec and the workload spec. They override the chart's fields.
   container: {}
   pod: {}
   spec: {}

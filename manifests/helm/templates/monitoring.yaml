@@ -8,7 +8,7 @@
 {{- $object := fromYaml (.Files.Get "files/monitoring/pod-monitor.yaml") }}
 {{- $endpoint := mergeOverwrite (first $object.spec.podMetricsEndpoints) (deepCopy $monitoring.endpoint) }}
 {{- $portNames := list }}
-{{- range default list .Values.workload.container.ports }}{{ $portNames = append $portNames .name }}{{ end }}
+{{- range default list (.Values.workload.container).ports }}{{ $portNames = append $portNames .name }}{{ end }}
 {{- if not (has $endpoint.port $portNames) }}
 {{- fail (printf "monitoring.podMonitor: cannot find the metrics port: name port 9631 %q in workload.container.ports" $endpoint.port) }}
 {{- end }}

@@ -34,7 +34,7 @@
 {{- $_ := merge $object.spec.selector $label }}
 {{- else if eq $object.kind "NetworkPolicy" }}
 {{- $_ := merge $object.spec.podSelector.matchLabels $label }}
-{{- if not (hasKey $.Values.workload.container "ports") }}
+{{- if not (hasKey (default dict $.Values.workload.container) "ports") }}
 {{- fail "components.networkPolicy: the policy would block the program's ports: list them in workload.container.ports, or set it to [] if the program has no ports" }}
 {{- end }}
 {{- $programPorts := list }}

@@ -5,15 +5,14 @@
 {{- $annotations := dict "kubesup.dev/config" (printf "%s-config" $release) }}
 {{- if .Values.templates }}{{ $_ := set $annotations "kubesup.dev/templates" (printf "%s-templates" $release) }}{{ end }}
 {{- if .Values.hooks }}{{ $_ := set $annotations "kubesup.dev/hooks" (printf "%s-hooks" $release) }}{{ end }}
-{{- $defaults := dict }}
 {{- if .Values.components.rollout }}
-{{- $_ := set $defaults "kubesup.dev/rollout" "rolling" }}
-{{- if ne $w.kind "StatefulSet" }}{{ $_ := set $defaults "kubesup.dev/service" (printf "%s-peers" $release) }}{{ end }}
+{{- $_ := set $annotations "kubesup.dev/rollout" "rolling" }}
+{{- if ne $w.kind "StatefulSet" }}{{ $_ := set $annotations "kubesup.dev/service" (printf "%s-peers" $release) }}{{ end }}
 {{- end }}
-{{- $container := mergeOverwrite (dict "name" "main" "image" (required "workload.image is required: set it to the image of your program" $w.image)) (deepCopy $w.container) }}
+{{- $container := mergeOverwrite (dict "name" "main" "image" (required "workload.image is required: set it to the image of your program" $w.image)) (deepCopy (default dict $w.container)) }}
 {{- with $w.args }}{{ $_ := set $container "args" . }}{{ end }}
 {{- if .Values.components.inject }}{{ $_ := set $container "command" (concat (list "/kubesup/kubesup" "run" "--") (default list $container.command)) }}{{ end }}
-{{- $pod := mergeOverwrite (dict "serviceAccountName" (printf "%s-kubesup" $release) "enableServiceLinks" false) (deepCopy $w.pod) }}
+{{- $pod := mergeOverwrite (dict "serviceAccountName" (printf "%s-kubesup" $release) "enableServiceLinks" false) (deepCopy (default dict $w.pod)) }}
 {{- $_ := set $pod "containers" (prepend (default list $pod.containers) $container) }}
 {{- /* Apply the kustomize patches of the components that modify the workload. */}}
 {{- range $component := list "inject" "restricted" }}
@@ -27,17 +26,29 @@
 {{- end }}
 {{- end }}
 {{- end }}
+{{- /* With a read-only root filesystem, kubesup needs a volume for its files. */}}
+{{- $needsVolume := .Values.components.restricted }}
+{{- range $container.volumeMounts }}
+{{- if or (eq .name "kubesup") (eq (clean .mountPath) "/kubesup") }}{{ $needsVolume = false }}{{ end }}
+{{- end }}
+{{- if $needsVolume }}
+{{- $_ := set $container "volumeMounts" (append (default list $container.volumeMounts) (dict "name" "kubesup" "mountPath" "/kubesup")) }}
+{{- $_ := set $pod "volumes" (append (default list $pod.volumes) (dict "name" "kubesup" "emptyDir" dict)) }}
+{{- end }}
 {{- range $pod.initContainers }}
 {{- if eq .name "kubesup-install" }}{{ $_ := set . "image" $.Values.kubesup.image }}{{ end }}
 {{- end }}
-{{- $spec := dict "selector" (dict "matchLabels" $labels) "template" (dict "metadata" (dict "labels" $labels "annotations" (merge $annotations $w.annotations $defaults)) "spec" $pod) }}
+{{- $spec := dict "selector" (dict "matchLabels" (deepCopy $labels)) "template" (dict "metadata" (dict "labels" $labels "annotations" (mergeOverwrite $annotations (default dict $w.annotations))) "spec" $pod) }}
 {{- if ne $w.kind "DaemonSet" }}{{ $_ := set $spec "replicas" $w.replicas }}{{ end }}
 {{- if eq $w.kind "StatefulSet" }}{{ $_ := set $spec "serviceName" (printf "%s-peers" $release) }}{{ end }}
+{{- $spec = mergeOverwrite $spec (default dict $w.spec) }}
+{{- /* A null value removes a field. */}}
+{{- range $key, $value := $spec }}{{ if kindIs "invalid" $value }}{{ $_ := unset $spec $key }}{{ end }}{{ end }}
 apiVersion: apps/v1
 kind: {{ $w.kind }}
 metadata:
   name: {{ $release }}-{{ $w.name }}
   labels: {{ toJson (dict "app.kubernetes.io/name" $release) }}
 spec:
-  {{- toYaml (merge $spec $w.spec) | nindent 2 }}
+  {{- toYaml $spec | nindent 2 }}
 {{- end }}
