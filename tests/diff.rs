@@ -5,7 +5,7 @@ use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use serde_json::{Value, json};
 
 use crate::support::api_server::User;
-use crate::support::kubesup::{Kubesup, Outcome, command};
+use crate::support::kubesup::{Kubesup, Outcome, command, command_with_stdin};
 use crate::support::namespace::Namespace;
 use crate::support::package::{TestDir, demo_package};
 use crate::support::{WAIT_TIMEOUT, wait_for};
@@ -72,7 +72,11 @@ fn pod(description: &Value) -> Value {
 fn stateful_set(description: &Value, image: &str) -> Value {
     let container = json!({
         "name": "main", "image": image, "command": ["kubesup", "run"], "stdin": false,
-        "env": [{"name": "EMPTY", "value": ""}], "ports": [{"containerPort": 80}],
+        "env": [
+            {"name": "EMPTY", "value": ""},
+            {"name": "A", "valueFrom": {"secretKeyRef": {"name": "secret", "key": "password"}}},
+        ],
+        "ports": [{"containerPort": 80}],
         "resources": {"requests": {"cpu": "0.5", "memory": "1024Mi"}},
     });
     let metadata = json!({"labels": {"app": "demo"}, "annotations": description["pod"]});
@@ -279,6 +283,159 @@ fn reports_unknown_actions_and_errors() {
     assert_eq!(command(&["diff", "--from", &from], &[]).code, Some(64));
 }
 
+/// Compares two descriptions with the same Pod spec.
+fn diff_with_spec(spec: &Value, before: &Value, after: &Value) -> Outcome {
+    let dir = TestDir::new();
+    let with_spec = |description| patched(pod(description), &json!({"spec": spec}));
+    let from = write(&dir, "old.json", with_spec(before), before);
+    let to = write(&dir, "new.json", with_spec(after), after);
+    diff(&demo_package(), &["--from", &from, "-f", &to])
+}
+
+#[test]
+fn evaluates_edit_if_both_versions_omit_secrets() {
+    let omitted = json!({
+        "secret": null, "secret-files": null, "secret-env": null,
+        "pod": {"kubesup.dev/env": "env,TOKEN=secret/secret-env/TOKEN"},
+        "templates": {"auth.conf": "{{cfg.password}}"},
+    });
+    let (package, before) = (demo_package(), patched(initial(), &omitted));
+    let template = |text: &str| json!({"templates": {"auth.conf": text}});
+    for (edit, expected) in [
+        (json!({}), (0, "none")),
+        (json!({"config": {"greeting": "changed"}}), (1, "reload")),
+        (json!({"config": {"bad.toml": "= = ="}}), (2, "rejected")),
+        (template("{{#if"), (2, "rejected")),
+        // The real Secret can select a branch that reads this value.
+        (json!({"config": {"other": "1"}}), (1, "unknown")),
+        (template("{{required \"a\" cfg.password}}"), (2, "unknown")),
+    ] {
+        let outcome = diff_pods(&package, &before, &patched(before.clone(), &edit));
+        assert_eq!(prediction(&outcome), expected, "{edit}: {outcome:?}");
+        let assumption = "assuming that Secret default/secret-files exists";
+        assert!(outcome.stdout.contains(assumption), "{outcome:?}");
+    }
+    let deleted = patched(initial(), &json!({"secret": null}));
+    let outcome = diff_pods(&package, &initial(), &deleted);
+    assert_eq!(prediction(&outcome), (2, "rejected"));
+}
+
+#[test]
+fn fails_if_it_cannot_evaluate_either_version() {
+    let (package, dir) = (demo_package(), TestDir::new());
+    for (patch, cause) in [
+        (json!({"pod": {"kubesup.dev/service": "peers"}}), "Service"),
+        (json!({"hooks": null}), "ConfigMap default/hooks"),
+    ] {
+        let before = patched(initial(), &patch);
+        let after = patched(before.clone(), &json!({"config": {"greeting": "new"}}));
+        let outcome = diff_pods(&package, &before, &after);
+        assert_eq!(prediction(&outcome), (2, "unknown"));
+        assert!(outcome.stdout.contains(cause), "{outcome:?}");
+    }
+    let file = write(&dir, "old.json", pod(&initial()), &initial());
+    let typo = diff(&package, &["--from", &file, "-f", &file, "--container=x"]);
+    assert_eq!(prediction(&typo), (2, "unknown"));
+}
+
+#[test]
+fn empty_new_manifests_are_error() {
+    let dir = TestDir::new();
+    let from = write(&dir, "old.json", pod(&initial()), &initial());
+    let outcome = command_with_stdin(&["diff", "--from", &from, "-f", "-"], &[], "");
+    assert_eq!((outcome.code, &*outcome.stdout), (Some(2), ""));
+    assert!(outcome.log.contains("new manifests"), "{outcome:?}");
+}
+
+#[test]
+fn rejects_invalid_command_line() {
+    let (description, dir) = (initial(), TestDir::new());
+    let mut workload = pod(&description);
+    let from = write(&dir, "old.json", workload.clone(), &description);
+    workload["spec"]["containers"][0]["command"] = json!(["kubesup", "run", "--gruop=a"]);
+    let to = write(&dir, "new.json", workload, &description);
+    let outcome = diff(&demo_package(), &["--from", &from, "-f", &to]);
+    assert_eq!(prediction(&outcome), (2, "rejected"));
+    assert!(outcome.stdout.contains("--gruop"), "{outcome:?}");
+}
+
+#[test]
+fn unresolved_variables_cause_no_rejection() {
+    let template = json!({"templates": {"auth.conf": "{{required \"need A\" kube.env.A}}"}});
+    let before = patched(initial(), &template);
+    let after = patched(before.clone(), &json!({"config": {"greeting": "changed"}}));
+    let source = json!({"secretKeyRef": {"name": "secret", "key": "password"}});
+    let env = ["A", "KUBESUP_CFG"].map(|name| json!({"name": name, "valueFrom": source}));
+    for (fields, expected) in [
+        (json!({"env": env}), (1, "reload")),
+        (
+            json!({"envFrom": [{"secretRef": {"name": "other"}}]}),
+            (2, "unknown"),
+        ),
+        (json!({}), (2, "rejected")),
+    ] {
+        let container = patched(json!({"name": "main", "image": "demo"}), &fields);
+        let outcome = diff_with_spec(&json!({"containers": [container]}), &before, &after);
+        assert_eq!(prediction(&outcome), expected, "{outcome:?}");
+    }
+}
+
+#[test]
+fn edit_in_branch_for_other_members_is_unknown() {
+    let package = demo_package();
+    for condition in [
+        "svc.me.leader",
+        "kube.leader.is_self",
+        "bind.db",
+        "(eq sys.hostname \"demo-1\")",
+    ] {
+        let template = format!("{{{{#if {condition}}}}}{{{{cfg.a}}}}{{{{/if}}}}");
+        let before = patched(initial(), &json!({"templates": {"auth.conf": template}}));
+        let after = patched(before.clone(), &json!({"config": {"a": "2"}}));
+        let outcome = diff_pods(&package, &before, &after);
+        assert_eq!(prediction(&outcome), (1, "unknown"), "{condition}");
+        let outcome = diff_pods(&package, &before, &before);
+        assert_eq!(prediction(&outcome), (0, "none"), "{condition}");
+    }
+}
+
+#[test]
+fn compares_content_of_packages_in_manifest_directories() {
+    let hook = "#!/bin/sh\nexec {{pkg.path}}/server {{sys.ip}}\n";
+    let before = patched(initial(), &json!({"hooks": {"run": hook}}));
+    let (old, new) = (demo_package(), demo_package());
+    write(&old, "all.json", pod(&before), &before);
+    let assert_predicts = |edit: Value, expected: (i32, &str)| {
+        write(
+            &new,
+            "all.json",
+            pod(&before),
+            &patched(before.clone(), &edit),
+        );
+        let [from, to] = [&old, &new].map(|dir| dir.path().display().to_string());
+        let outcome = command(&["diff", "--from", &from, "-f", &to], &[]);
+        assert_eq!(prediction(&outcome), expected, "{outcome:?}");
+    };
+    assert_predicts(json!({}), (0, "none"));
+    assert_predicts(json!({"config": {"greeting": "changed"}}), (1, "reload"));
+    new.write("config/app.conf", "edited\n");
+    assert_predicts(json!({}), (1, "reload"));
+}
+
+#[test]
+fn running_task_ignores_edit() {
+    let once = json!({"name": "main", "image": "demo", "command": ["kubesup", "run", "--once"]});
+    let after = patched(initial(), &json!({"config": {"greeting": "changed"}}));
+    for spec in [
+        json!({"containers": [once]}),
+        json!({"restartPolicy": "Never"}),
+    ] {
+        let outcome = diff_with_spec(&spec, &initial(), &after);
+        assert_eq!(prediction(&outcome), (1, "none"), "{outcome:?}");
+        assert!(outcome.stdout.contains("+greeting=changed"), "{outcome:?}");
+    }
+}
+
 #[test]
 #[ignore = "needs an API server: run make test"]
 fn compares_manifests_with_cluster() {
@@ -328,6 +485,14 @@ fn compares_manifests_with_cluster() {
     assert_predicts(json!({}), "demo:next", (1, "restart"));
     let removed = json!({"pod": {"kubesup.dev/files": null}});
     assert_predicts(removed, "demo", (1, "restart"));
+
+    // The templates read the cluster state and a variable that only the kubelet resolves.
+    let template = "{{required \"need A\" kube.env.A}} {{svc.me.leader}}";
+    let unchanged = json!({"templates": {"auth.conf": template}});
+    namespace.put::<ConfigMap>(data_objects(&unchanged).remove(0));
+    assert_predicts(unchanged.clone(), "demo", (0, "none"));
+    let edit = patched(unchanged, &json!({"config": {"greeting": "new"}}));
+    assert_predicts(edit, "demo", (1, "reload"));
 
     let forbidden = diff_as(User::Kubesup, json!({}), "demo");
     assert_eq!(forbidden.code, Some(2), "{forbidden:?}");

@@ -1,11 +1,14 @@
 //! Implements `kubesup diff`: renders two versions of each workload as `kubesup run` does, and prints the resulting
 //! action and the differences.
+//!
+//! The action is `none` only if the inputs are equal, or if nothing that kubesup lacks can hide a difference.
 
 pub mod arguments;
 mod cluster;
 mod version;
 
 use std::fmt::Write as _;
+use std::path::PathBuf;
 
 use kubesup_common::Hook;
 use kubesup_lifecycle::action::{Action, Applied, required_action};
@@ -31,17 +34,17 @@ pub const EXIT_ERROR: i32 = 2;
 
 /// Prints the effect of the manifests on each workload, and returns the exit status.
 pub async fn diff(arguments: Arguments, process_env: ProcessEnv) -> Result<i32, StartError> {
-    let Arguments { mut run, from } = arguments;
+    let Arguments { run, from } = arguments;
     let (mut before, after) = if from.is_empty() {
         Box::pin(cluster::versions(run, &process_env)).await?
     } else {
-        let after = versions(&run, &process_env)?;
-        run.manifests = from;
-        (versions(&run, &process_env)?, after)
+        local_versions(run, from, &process_env)?
     };
-    if before.is_empty() && after.is_empty() {
+    // Empty input usually means that the command before a pipe failed.
+    if after.is_empty() {
         return Err(StartError::Problems(vec![
-            "cannot find a Pod or workload that uses kubesup: add its manifest with -f".to_owned(),
+            "cannot find a Pod or workload that uses kubesup in the new manifests: add its manifest with -f"
+                .to_owned(),
         ]));
     }
     let mut code = 0;
@@ -73,75 +76,112 @@ fn load(
     }
 }
 
-fn versions(run: &app::Arguments, process_env: &ProcessEnv) -> Result<Vec<Version>, StartError> {
-    let (users, objects) = load(run, process_env)?;
-    let version = |user| Version::new(user, objects.clone());
-    Ok(users.into_iter().map(version).collect())
+/// Returns the workloads of `--from` and of the new manifests.
+fn local_versions(
+    mut run: app::Arguments,
+    from: Vec<PathBuf>,
+    process_env: &ProcessEnv,
+) -> Result<(Vec<Version>, Vec<Version>), StartError> {
+    let new = load(&run, process_env)?;
+    run.manifests = from;
+    let old = load(&run, process_env)?;
+    let secrets = [old.1.secrets.as_slice(), new.1.secrets.as_slice()].concat();
+    let versions = |(users, objects): (Vec<Inspected>, Objects)| {
+        let version = |user| Version::with_placeholders(user, objects.clone(), &secrets);
+        users.into_iter().map(version).collect()
+    };
+    Ok((versions(old), versions(new)))
 }
 
 /// Returns the exit status for one container, and the action followed by its details and the differences.
 fn compare(before: Option<&Version>, after: &Version) -> (i32, String) {
-    let is_replaced = before.is_some_and(|before| after.replaces_pods_of(before));
-    if !is_replaced && before.is_some_and(|before| before.has_same_inputs(after)) {
-        return unchanged(after);
-    }
-    if let Err(problems) = &after.observed {
-        return (EXIT_ERROR, described("rejected", problems));
-    }
+    let result = |status, action: &str, details: &[String]| {
+        let mut text = action.to_owned();
+        for line in details.iter().chain(&after.assumptions) {
+            // Writing to a `String` cannot fail.
+            let _ = write!(text, "\n  {line}");
+        }
+        (status, text)
+    };
+    let observed = match (&after.observed, before.map(|before| &before.observed)) {
+        (Ok(observed), _) => observed,
+        (Err(new), Some(Err(old))) if new == old => {
+            let action = "unknown\n  cannot compare the versions, because both have these errors:";
+            return result(EXIT_ERROR, action, new);
+        }
+        (Err(problems), _) => return result(EXIT_ERROR, "rejected", problems),
+    };
     let pod_action = match before {
         None => Some("start"),
-        Some(_) => is_replaced.then_some("restart\n  Kubernetes replaces the Pods"),
+        Some(before) => after
+            .replaces_pods_of(before)
+            .then_some("restart\n  the Pod template changes, so only new Pods get the change"),
     };
+    let unchanged = || {
+        if after.watches_mounts() {
+            let action = "unknown\n  the container watches mounted files, which kubesup diff does not compare";
+            result(EXIT_CHANGED, action, &[])
+        } else {
+            result(0, "none", &[])
+        }
+    };
+    if pod_action.is_none() && before.is_some_and(|before| before.has_same_inputs(after)) {
+        return unchanged();
+    }
+    let unpredicted = pod_action.unwrap_or("unknown");
     if after.user.package.is_none() && after.user.program.image != Image::Unused {
         let hint = "cannot render the files: the image may contain a package; set --package DIR";
-        let action = pod_action.unwrap_or("unknown");
-        return (EXIT_CHANGED, described(action, &[hint]));
+        return result(EXIT_CHANGED, unpredicted, &[hint.to_owned()]);
     }
     let new = match after.render() {
         Ok(new) => new,
-        Err(problems) => return (EXIT_ERROR, described("rejected", &problems)),
+        Err(problems) if after.assumptions.is_empty() || observed.is_malformed() => {
+            return result(EXIT_ERROR, "rejected", &problems);
+        }
+        Err(problems) => {
+            let action = "unknown\n  cannot render the files, possibly because of an assumption:";
+            return result(EXIT_ERROR, action, &problems);
+        }
     };
     let old = match before.map(Version::render).transpose() {
         Ok(old) => old,
         Err(problems) => {
             // The program runs with an even earlier revision, if it runs at all.
-            let action = pod_action.unwrap_or("unknown");
-            let text = format!("{action}\n  the edit replaces an invalid revision:");
-            return (EXIT_CHANGED, described(&text, &problems));
+            let action = format!("{unpredicted}\n  cannot render the previous version:");
+            return result(EXIT_CHANGED, &action, &problems);
         }
     };
+    let mut details = Vec::new();
     let action = if let (None, Some(old)) = (pod_action, &old) {
         let pending = old.settings.pending(new.settings);
         if !pending.is_empty() {
-            return (EXIT_CHANGED, described("unknown", &pending));
+            return result(EXIT_CHANGED, "unknown", &pending);
         }
         let by = kubesup_service::reconfigure_kind(new.settings);
         let (old, new) = (&old.config, &new.config);
+        let is_partial = after.is_partial() || before.is_some_and(Version::is_partial);
         match required_action(&started(old), &new.tracked, new.environment.digest(), by) {
-            Action::None => return unchanged(after),
-            Action::RenderOnly => "none",
+            Action::None if !is_partial => return unchanged(),
+            _ if observed.is_task() => {
+                "none\n  a running task ignores the edit, and the next run uses it"
+            }
+            Action::RenderOnly if !is_partial => "none",
+            Action::None | Action::RenderOnly => {
+                "unknown\n  the first Pod needs no action in this preview, but the result can depend on the member, \
+                 the leader, a bind or a Secret"
+            }
             Action::Reconfigure => "reload",
             Action::Restart(_) => "restart",
         }
     } else {
-        pod_action.unwrap_or_default()
+        unpredicted
     };
-    let mut text = action.to_owned();
     if new.config.package.hooks.contains_key(&Hook::Check) {
-        text.push_str("\n  the check hook did not run, and can still reject the change");
+        details.push("the check hook did not run, and can still reject the change".to_owned());
     }
+    let (status, text) = result(EXIT_CHANGED, action, &details);
     let text = format!("{text}\n{}", new.differences(old.as_ref()));
-    (EXIT_CHANGED, text.trim_end_matches('\n').to_owned())
-}
-
-/// Returns the result for a container whose rendered files and environment do not change.
-fn unchanged(version: &Version) -> (i32, String) {
-    if version.watches_mounts() {
-        let reason = "the container watches mounted files, which kubesup diff does not compare";
-        (EXIT_CHANGED, described("unknown", &[reason]))
-    } else {
-        (0, "none".to_owned())
-    }
+    (status, text.trim_end_matches('\n').to_owned())
 }
 
 /// Returns the state of a program that started with this configuration.
@@ -149,13 +189,4 @@ fn started(config: &RenderedConfig) -> Applied {
     let mut applied = Applied::default();
     applied.started(&config.tracked, config.environment.digest());
     applied
-}
-
-fn described(action: &str, details: &[impl AsRef<str>]) -> String {
-    let mut text = action.to_owned();
-    for line in details {
-        // Writing to a `String` cannot fail.
-        let _ = write!(text, "\n  {}", line.as_ref());
-    }
-    text
 }

@@ -214,7 +214,7 @@ fn read_error(path: &Path, source: io::Error) -> LoadError {
         } else if kustomize::is_kustomization(path) {
             "without kubectl, run kustomize build DIR | kubesup … -f -"
         } else {
-            "check the value of -f"
+            "check the path"
         },
     }
 }

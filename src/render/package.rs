@@ -22,7 +22,7 @@ pub mod service_files;
 pub mod shebang;
 pub(crate) mod value_path;
 pub mod values;
-pub(crate) mod variables;
+pub mod variables;
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;

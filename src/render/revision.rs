@@ -19,7 +19,7 @@ use crate::package::{
 };
 use crate::template::budget::{Budget, Limits};
 use crate::template::undefined::{self, UndefinedRef};
-use crate::template::{self, Bound, RenderCache, Rendered, Strictness, Templates, context};
+use crate::template::{self, Bound, Reach, RenderCache, Rendered, Strictness, Templates, context};
 
 /// A valid configuration and its rendered files.
 #[derive(Debug, Clone)]
@@ -268,6 +268,17 @@ impl Renderer {
         lines
     }
 
+    /// Returns the parts of the context that the templates can read, or `None` if they do not parse.
+    pub fn reach(
+        &mut self,
+        state: &ClusterState,
+        base: &Package,
+        settings: &Settings,
+    ) -> Option<Reach> {
+        let package = effective_package(base, state, settings).ok()?;
+        Some(self.parse(package, settings).ok()?.templates.reach())
+    }
+
     /// Returns whether the templates read the leader of a bound group, or `None` if they do not parse.
     pub fn reads_leaders(
         &mut self,
@@ -275,9 +286,7 @@ impl Renderer {
         base: &Package,
         settings: &Settings,
     ) -> Option<bool> {
-        let package = effective_package(base, state, settings).ok()?;
-        let parsed = self.parse(package, settings).ok()?;
-        Some(parsed.templates.reach().bind == Bound::Leaders)
+        Some(self.reach(state, base, settings)?.bind == Bound::Leaders)
     }
 
     /// Returns how the package uses the replica count, or `None` if the templates do not parse.

@@ -156,7 +156,7 @@ const FILES: &[(&str, &str, BlockKind)] = &[
     ("handlebars", "{{#if bind.db}}", BlockKind::Template),
     ("json", "{\n  \"id\": ", BlockKind::Change),
     ("text", "", BlockKind::Message),
-    ("yaml", "- name: Preview ", BlockKind::OtherTool),
+    ("yaml", "- uses: actions/checkout@", BlockKind::OtherTool),
     ("diff", "", BlockKind::Diff),
     ("yaml", "podLabels:\n", BlockKind::OtherTool),
     ("dockerfile", "", BlockKind::OtherTool),

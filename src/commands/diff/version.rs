@@ -7,15 +7,17 @@ use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::sync::Arc;
 
+use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt as _;
 use kubesup_common::Files;
 use kubesup_common::paths::Paths;
-use kubesup_common::settings::Settings;
+use kubesup_common::settings::{Keys, ObjectKind, OnExit, Settings};
 use kubesup_manifests::Objects;
-use kubesup_render::package::Environment;
 use kubesup_render::package::redaction::REDACTED;
+use kubesup_render::package::{Environment, Package, layers, variables};
 use kubesup_render::revision::{RenderedConfig, Renderer};
-use kubesup_state::{ClusterState, Inputs, Sensitivity};
+use kubesup_render::template::{Bound, Reach};
+use kubesup_state::{ClusterState, Inputs, References, Sensitivity};
 use similar::TextDiff;
 
 use crate::app::source::PackageSource;
@@ -30,22 +32,173 @@ const CHANGED: &str = "<redacted, changed>";
 /// The file name under which the diff shows the environment variables.
 const ENVIRONMENT: &str = "environment";
 
+/// The value of `pkg.path` in both versions. The local directories say nothing about the path in the image.
+const PACKAGE_PATH: &str = "/package";
+
 /// A container that runs kubesup, with the cluster state that it would observe.
 pub(super) struct Version {
     pub(super) user: Inspected,
-    /// The cluster state and the settings, or the reasons why kubesup cannot build them.
-    pub(super) observed: Result<(Arc<ClusterState>, Arc<Settings>), Vec<String>>,
+    /// The inputs of a render, or the reasons why kubesup cannot build them.
+    pub(super) observed: Result<Observed, Vec<String>>,
+    /// One line for each input that a placeholder replaces.
+    pub(super) assumptions: Vec<String>,
+}
+
+/// The inputs of a render.
+pub(super) struct Observed {
+    state: Arc<ClusterState>,
+    settings: Arc<Settings>,
+    package: Package,
+    /// The parts of the context that the templates read, or `None` if the templates do not parse.
+    reach: Option<Reach>,
+}
+
+impl Observed {
+    fn new(
+        user: &Inspected,
+        objects: Objects,
+        assumptions: &mut Vec<String>,
+    ) -> Result<Observed, Vec<String>> {
+        let container = container::read(&user.subject);
+        let mut observed = observe(user.store(), objects.scoped_to(user.subject.pod.clone()));
+        let errors = container.findings.into_iter().map(|error| error.message);
+        observed.problems.extend(errors);
+        let valid = observed.state.zip(observed.settings);
+        let valid = valid.filter(|_| observed.problems.is_empty());
+        let (state, settings) = valid.ok_or(observed.problems)?;
+        // Omit the caller's variables, which can be the credentials of a CI job.
+        let mut environment = container.environment;
+        let layer_names = [
+            variables::name(&settings.name),
+            variables::CFG_VARIABLE.to_owned(),
+        ];
+        let env = user.subject.manifest().and_then(|own| own.env.clone());
+        let env = env.into_iter().flatten();
+        let unresolved: Vec<String> = env
+            .filter_map(|variable| variable.value_from.and(Some(variable.name)))
+            .collect();
+        // A placeholder is not a valid configuration layer.
+        for name in unresolved.iter().filter(|name| !layer_names.contains(name)) {
+            environment.insert(name.clone(), REDACTED.to_owned());
+        }
+        let mut source = PackageSource {
+            directory: user.package.clone(),
+            command: user.program.command.clone(),
+            environment: environment.clone(),
+            ..PackageSource::default()
+        };
+        let mut package = Arc::unwrap_or_clone(kubesup_supervisor::apply_local_layers(
+            &source.read(),
+            &settings.name,
+            environment,
+            &kubesup_service::user_toml(&settings),
+        )?);
+        if user.package.is_some() {
+            PACKAGE_PATH.clone_into(&mut package.metadata.path);
+        }
+        let reach = Renderer::default().reach(&state, &package, &settings);
+        let reads_env = reach.is_some_and(|reach| reach.named.env);
+        for name in unresolved {
+            if reads_env || layer_names.contains(&name) {
+                assumptions.push(format!(
+                    "assuming that the value of {name} has no effect: kubesup diff does not resolve valueFrom"
+                ));
+            }
+        }
+        if reads_env && !state.pod.container.env_from.is_empty() {
+            assumptions.push(
+                "assuming that envFrom has no effect: kubesup diff does not resolve it".to_owned(),
+            );
+        }
+        Ok(Observed {
+            state,
+            settings,
+            package,
+            reach,
+        })
+    }
+
+    /// Returns whether a template or a configuration layer has an error that no further input can fix.
+    pub(super) fn is_malformed(&self) -> bool {
+        self.reach.is_none() || layers::merge(&self.package, &self.state.inputs.config).is_err()
+    }
+
+    /// Returns whether the program runs to completion, and therefore receives no updates.
+    pub(super) fn is_task(&self) -> bool {
+        let exits = self.settings.on_exit == OnExit::Exit;
+        self.settings.once || (exits && self.state.pod.container.is_task)
+    }
+
+    /// Returns the package without the local paths of its files.
+    fn package_content(&self) -> Package {
+        let mut package = self.package.clone();
+        let files = [
+            &mut package.default_toml,
+            &mut package.schema,
+            &mut package.install,
+        ];
+        let files = files.into_iter().flatten();
+        let files = files.chain(package.hooks.values_mut());
+        let files = files.chain(package.config.values_mut());
+        for file in files.chain(package.config_install.values_mut()) {
+            file.origin.clear();
+        }
+        package
+    }
 }
 
 impl Version {
     pub(super) fn new(user: Inspected, objects: Objects) -> Version {
-        let observed = observe(user.store(), objects.scoped_to(user.subject.pod.clone()));
-        let is_valid = observed.problems.is_empty();
-        let valid = observed.state.zip(observed.settings).filter(|_| is_valid);
+        let mut assumptions = Vec::new();
         Version {
+            observed: Observed::new(&user, objects, &mut assumptions),
             user,
-            observed: valid.ok_or(observed.problems),
+            assumptions,
         }
+    }
+
+    /// Creates a version with a placeholder for each referenced Secret that is not in `known`. Manifests in a
+    /// repository usually omit their Secrets.
+    pub(super) fn with_placeholders(
+        user: Inspected,
+        mut objects: Objects,
+        known: &[Secret],
+    ) -> Version {
+        let references = user.resolved.settings.as_ref().map(References::of);
+        let references = references.unwrap_or_default();
+        let secrets = references.iter();
+        let secrets = secrets.filter(|(_, kind, _)| *kind == ObjectKind::Secret);
+        let mut names: BTreeSet<&str> =
+            secrets.filter_map(|(_, _, object)| object.name()).collect();
+        for secret in known {
+            if secret
+                .namespace()
+                .is_none_or(|other| other == user.namespace)
+            {
+                names.remove(secret.name_any().as_str());
+            }
+        }
+        let mut assumptions = Vec::new();
+        for name in names {
+            let mut secret = Secret::default();
+            secret.metadata.name = Some(name.to_owned());
+            for variable in &references.env {
+                if let Keys::One { key, .. } = &variable.selection
+                    && (variable.kind, variable.object.name()) == (ObjectKind::Secret, Some(name))
+                {
+                    let data = secret.string_data.get_or_insert_default();
+                    data.insert(key.clone(), REDACTED.to_owned());
+                }
+            }
+            objects.secrets.push(secret);
+            assumptions.push(format!(
+                "assuming that Secret {}/{name} exists and has no effect: add it to both versions, with example values",
+                user.namespace
+            ));
+        }
+        let mut version = Version::new(user, objects);
+        version.assumptions.extend(assumptions);
+        version
     }
 
     pub(super) fn name(&self) -> String {
@@ -69,40 +222,44 @@ impl Version {
     /// Returns whether files outside the cluster state can also reload the program.
     pub(super) fn watches_mounts(&self) -> bool {
         let label = self.user.subject.pod.labels().get("kubesup.dev/inject");
-        let watches = |(_, settings): &(_, Arc<Settings>)| !settings.watch.is_empty();
+        let watches = |observed: &Observed| !observed.settings.watch.is_empty();
         label.is_some_and(|value| value != "false") || self.observed.as_ref().is_ok_and(watches)
     }
 
-    /// Returns whether both versions render the same files with any package.
+    /// Returns whether a real Pod can select template branches that the preview does not select.
+    pub(super) fn is_partial(&self) -> bool {
+        let varies =
+            |reach: Reach| reach.sys || reach.svc || reach.kube || reach.bind != Bound::Nothing;
+        let reach = self
+            .observed
+            .as_ref()
+            .ok()
+            .and_then(|observed| observed.reach);
+        !self.assumptions.is_empty() || reach.is_none_or(varies)
+    }
+
+    /// Returns whether both versions are valid, and render the same files in every Pod.
     pub(super) fn has_same_inputs(&self, other: &Version) -> bool {
-        let (Ok((one, _)), Ok((other, _))) = (&self.observed, &other.observed) else {
-            return self.observed.as_ref().err() == other.observed.as_ref().err();
+        let (Ok(one), Ok(other)) = (&self.observed, &other.observed) else {
+            return false;
         };
         // The revision IDs can differ, because they depend on the UIDs of Secrets.
-        let (ours, theirs) = (&one.inputs, &other.inputs);
-        one.has_same_cluster_state(other)
+        let (ours, theirs) = (&one.state.inputs, &other.state.inputs);
+        one.state.has_same_cluster_state(&other.state)
+            && one.package_content() == other.package_content()
             && (&ours.config, &ours.overlay) == (&theirs.config, &theirs.overlay)
             && (&ours.files, &ours.env) == (&theirs.files, &theirs.env)
     }
 
     pub(super) fn render(&self) -> Result<Render<'_>, Vec<String>> {
-        let (state, settings) = self.observed.as_ref().map_err(Clone::clone)?;
-        // Omit the caller's variables, which can be the credentials of a CI job.
-        let environment = container::read(&self.user.subject).environment;
-        let mut source = PackageSource {
-            directory: self.user.package.clone(),
-            command: self.user.program.command.clone(),
-            environment: environment.clone(),
-            ..PackageSource::default()
-        };
-        let base = kubesup_supervisor::apply_local_layers(
-            &source.read(),
-            &settings.name,
-            environment,
-            &kubesup_service::user_toml(settings),
-        )?;
+        let Observed {
+            state,
+            settings,
+            package,
+            ..
+        } = self.observed.as_ref().map_err(Clone::clone)?;
         let paths = kubesup_service::paths(settings, address(settings));
-        let config = Renderer::default().make(state, &base, settings, &paths)?;
+        let config = Renderer::default().make(state, package, settings, &paths)?;
         Ok(Render {
             state,
             settings,

@@ -193,6 +193,7 @@ fn render_context_matches_schema() {
         .snapshot();
     let service = snapshot.service.expect("a service");
     let reach = Reach {
+        sys: true,
         svc: true,
         kube: true,
         named: kubesup_render::template::NamedFields::default(),

@@ -121,6 +121,7 @@ pub(super) fn context_with(binds: std::collections::BTreeMap<String, BoundGroup>
     build(
         &input,
         Reach {
+            sys: true,
             svc: true,
             kube: true,
             bind: Bound::Leaders,
