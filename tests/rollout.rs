@@ -1,7 +1,6 @@
 //! Tests rolling rollouts with one kubesup process for each member, on a real API server.
-//!
-//! The tests of `kubesup-service` cover the cases that depend on long timeouts.
 
+mod failures;
 mod group;
 
 use group::{ANNOTATION, Group, STATE};

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use std::time::Duration;
 
 use kubesup_common::truncate;
-use kubesup_service::status_body::{CheckBody, RevisionBody, StatusBody, WatchBody};
+use kubesup_service::status_body::{CheckBody, RevisionBody, RolloutBody, StatusBody, WatchBody};
 
 use super::changes::Change;
 use super::table::{Cell, ColorMode, Tone, cell, labeled_line, plain, table};
@@ -288,6 +288,9 @@ pub fn single(status: &Status, now: u64, width: Width, color: ColorMode) -> Stri
         );
         labeled_line(&mut text, "known good", &line, Tone::Plain, color);
     }
+    if let Some(line) = status.rollout.as_ref().map(rollout_summary) {
+        labeled_line(&mut text, "rollout", &line, Tone::Plain, color);
+    }
     if let Some(change) = status.last_changes.first() {
         let summary = format!(
             "{} ago: {}",
@@ -301,6 +304,23 @@ pub fn single(status: &Status, now: u64, width: Width, color: ColorMode) -> Stri
         labeled_line(&mut text, "watches", &summary, tone, color);
     }
     text
+}
+
+/// Describes the rollout's phase, revisions and next step. The `rollout` check reports failures and errors.
+fn rollout_summary(rollout: &RolloutBody) -> String {
+    let revisions = [
+        ("stable", &rollout.stable),
+        ("target", &rollout.target),
+        ("this Pod", &rollout.revision),
+    ];
+    let revisions = revisions.into_iter();
+    let revisions = revisions.filter_map(|(name, id)| Some(format!(", {name} {}", id.as_ref()?)));
+    let waiting = rollout.waiting.iter().map(|step| format!("; {step}"));
+    let phase = rollout.phase.as_deref().unwrap_or("not joined").to_owned();
+    std::iter::once(phase)
+        .chain(revisions)
+        .chain(waiting)
+        .collect()
 }
 
 /// Describes the effect of restarting the program now.

@@ -115,7 +115,7 @@ impl HealthChecks {
 
     fn schedule_now(&mut self, now: Duration) {
         self.next = Some(now);
-        self.due = now;
+        self.due = self.due.min(now);
         self.was_healthy = false;
         self.extra_checks = 0;
     }
@@ -145,6 +145,11 @@ impl HealthChecks {
             self.due = self.due.min(now + VERIFICATION_INTERVAL);
             self.next = self.next.map(|next| next.min(self.due));
         }
+    }
+
+    /// Returns when the first regular check without a result is or was due.
+    pub(super) fn due(&self) -> Duration {
+        self.due
     }
 
     /// Returns the number of consecutive failures.

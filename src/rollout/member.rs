@@ -185,10 +185,11 @@ impl Member {
         self.stable.as_ref().map(|stable| stable.revision)
     }
 
-    /// Returns the last known entry of this member's variant.
+    /// Returns the last known entry of this member's Pod template, or else of its variant.
     pub fn entry(&self) -> Option<&Entry> {
-        let mut entries = self.state.entries.iter();
-        entries.find(|entry| entry.variant == self.config.variant)
+        let (entries, template) = (|| self.state.entries.iter(), self.config.template);
+        let shared = entries().find(|entry| template.is_some() && entry.template == template);
+        shared.or_else(|| entries().find(|entry| entry.variant == self.config.variant))
     }
 
     /// Returns whether the planned restart in [`Local::wants_restart`] may begin.

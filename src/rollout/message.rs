@@ -17,6 +17,9 @@ pub struct MemberConfig {
     pub name: String,
     /// This Pod's variant.
     pub variant: Variant,
+    /// The hash of this Pod's template, if known. Pods of one template share an entry even if their variants differ,
+    /// because an admission webhook can give each Pod its own `env`.
+    pub template: Option<Variant>,
     /// The names of the ConfigMaps that the Pod's annotations name, including optional ones.
     pub config_maps: Vec<String>,
     /// This member's settings.

@@ -118,6 +118,11 @@ impl Roster {
         has_new_slot
     }
 
+    /// Returns whether a Pod that has departed still counts as unavailable.
+    pub fn has_departures(&self) -> bool {
+        !self.departed.is_empty()
+    }
+
     /// Returns whether another member has restarted and still holds its slot.
     pub fn is_restarting(&self) -> bool {
         self.slots.values().any(|slot| slot.restarted)

@@ -28,6 +28,9 @@ pub struct State {
 pub struct Entry {
     /// The variant.
     pub variant: Variant,
+    /// The [`template`](crate::MemberConfig::template) of the member that created the entry.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub template: Option<Variant>,
     /// The names of the ConfigMaps that make up a revision, including optional ones.
     pub config_maps: Vec<String>,
     /// The last revision that the group verified.
@@ -40,6 +43,9 @@ pub struct Entry {
     pub failure: Option<Failure>,
     /// Whether members apply the target without slots or rollback.
     pub promoted: bool,
+    /// Whether a member cannot claim a slot, and counts a deleted Pod as unavailable. Only status output uses this.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub awaits_replacement: bool,
     /// The members that have joined.
     #[serde(with = "grouped")]
     pub rows: BTreeMap<PodId, Row>,

@@ -67,6 +67,8 @@ pub enum Wait {
     Slots(Vec<String>),
     /// These members are unavailable, and use up the budget.
     Unavailable(Vec<String>),
+    /// A Pod that has left the EndpointSlices uses up the budget.
+    Replacement,
     /// These members can claim a slot.
     Claim(Vec<String>),
     /// A member can make the target the stable revision.
@@ -78,6 +80,11 @@ impl fmt::Display for Wait {
         let (pods, condition) = match self {
             Wait::Join => return f.write_str("waiting for a member to become healthy and join"),
             Wait::Completion => return f.write_str("waiting for a member to complete the rollout"),
+            Wait::Replacement => {
+                return f.write_str(
+                    "waiting for the replacement of a deleted Pod, or for rollout-timeout after a scale-down",
+                );
+            }
             Wait::Slots(pods) => (pods, "finish updating or restarting"),
             Wait::Unavailable(pods) => (pods, "become available"),
             Wait::Claim(pods) => (pods, "start updating"),
@@ -174,6 +181,8 @@ fn wait(entry: &Entry, members: &[MemberSummary], budget: usize) -> Option<Wait>
         Some(Wait::Completion)
     } else if unavailable.len() >= budget {
         Some(Wait::Unavailable(unavailable))
+    } else if entry.awaits_replacement {
+        Some(Wait::Replacement)
     } else {
         Some(Wait::Claim(behind))
     }

@@ -131,6 +131,7 @@ impl Service {
                 window,
                 timeout,
                 condition: self.program_condition(),
+                check_due: self.lifecycle.check_due(),
                 has_applied: both
                     .is_some_and(|(job, selected)| job.revision.has_same_content(selected)),
             };

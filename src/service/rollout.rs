@@ -76,8 +76,9 @@ pub(super) struct Rollout {
     watch_error: Option<String>,
     /// The ID of the last request. A new member must not receive the response to its predecessor's request.
     request: u64,
-    /// The container's hash at startup. The Pod shows a new image before the kubelet replaces the container.
-    container: Option<Variant>,
+    /// The container's variant and template at startup. The Pod shows a new image before the kubelet replaces the
+    /// container.
+    container: Option<(Variant, Option<Variant>)>,
     /// The latest revision after the debounce period, and its named ConfigMaps.
     latest: Option<(Revision, Snapshot)>,
     /// The member's selection when the service last acted on it.
@@ -274,13 +275,16 @@ impl Service {
             let attempt = || Attempt::new(snapshot.clone());
             rollout.attempt.get_or_insert_with(attempt);
         } else {
-            let container = state.pod.container.variant;
-            rollout.container = rollout.container.or(container);
-            let parts = (rollout.container, &sources.references);
+            let container = &state.pod.container;
+            let hashes = container.variant.map(|it| (it, container.template));
+            rollout.container = rollout.container.or(hashes);
+            let (variant, template) = rollout.container.unzip();
+            let with_sources = |hash| Variant::of(serde_json::to_vec(&(hash, &sources.references)));
             let config = MemberConfig {
                 id: PodId::of(&state.pod.member_id()),
                 name: state.pod.name.clone(),
-                variant: Variant::of(serde_json::to_vec(&parts)),
+                variant: with_sources(variant),
+                template: template.flatten().map(|it| with_sources(Some(it))),
                 config_maps: sources::names(&sources.references),
                 settings: protocol::Settings {
                     max_unavailable: self.current.settings().rollout_max_unavailable,

@@ -51,6 +51,8 @@ pub(crate) struct Cause {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Observation {
     pub(crate) condition: Condition,
+    /// When the first health check without a result is or was due.
+    pub(crate) check_due: Option<Duration>,
     /// Whether the running program has loaded the selected revision.
     pub(crate) has_applied: bool,
     /// How long the program must stay healthy.
@@ -79,6 +81,8 @@ pub(crate) struct Verifier {
     has_reload_failed: bool,
     /// The end of the stability window, once it has begun.
     window_end: Option<Duration>,
+    /// Whether the window has ended, but a health check that was due during the window has no result yet.
+    awaits_check: bool,
     /// When a starting program must be healthy.
     startup_deadline: Option<Duration>,
     exits: u32,
@@ -205,7 +209,10 @@ impl Verifier {
         if !is_healthy || (self.is_verified && self.exits == 0) {
             return None;
         }
-        if now < *self.window_end.get_or_insert(now + observed.window) {
+        let end = *self.window_end.get_or_insert(now + observed.window);
+        // The last result can precede the change, and a change that makes the check hang must not pass.
+        self.awaits_check = end <= now && observed.check_due.is_some_and(|due| due < end);
+        if now < end || self.awaits_check {
             return None;
         }
         (self.is_verified, self.exits, self.window_end) = (true, 0, None);
@@ -215,7 +222,7 @@ impl Verifier {
     /// Returns when the next step can have a different result without a new observation.
     pub(crate) fn next_deadline(&self) -> Option<Duration> {
         match self.state {
-            ProgramState::Healthy => self.window_end,
+            ProgramState::Healthy => self.window_end.filter(|_| !self.awaits_check),
             ProgramState::Undecided => self.startup_deadline,
             ProgramState::Failing => None,
         }

@@ -88,6 +88,9 @@ pub struct Container {
     /// The hash of the image, command, arguments, `env` and mounts.
     #[serde(skip)]
     pub variant: Option<Variant>,
+    /// The hash of the image and of the label that identifies the Pod template, if the Pod has such a label.
+    #[serde(skip)]
+    pub template: Option<Variant>,
 }
 
 /// The readiness probe of a container.
@@ -144,6 +147,15 @@ fn variant(container: &ApiContainer) -> Variant {
         ..
     } = container;
     Variant::of(serde_json::to_vec(&(image, command, args, env, mounts)))
+}
+
+/// Hashes the controller's label for the Pod template. Includes the image, which can change without that label.
+fn template(pod: &Pod, container: &ApiContainer) -> Option<Variant> {
+    let mut labels = pod.metadata.labels.iter().flatten();
+    let label = labels.find(|(name, _)| {
+        *name == "controller-revision-hash" || name.ends_with("pod-template-hash")
+    })?;
+    Some(Variant::of(serde_json::to_vec(&(label, &container.image))))
 }
 
 /// Limits and requests as numbers.
@@ -296,6 +308,7 @@ fn container(pod: &Pod, identity: &PodIdentity) -> Result<Container, String> {
         probe_grace: probe_grace(found),
         readiness_probe: ReadinessProbe::of(found),
         variant: Some(variant(found)),
+        template: template(pod, found),
         env_from: env_from(found).collect(),
         inherited: BTreeMap::new(),
         is_task: is_task(pod, &found.name),

@@ -344,8 +344,10 @@ impl Store {
             .as_ref()
             .and_then(|settings| settings.lease_name());
         let lease = lease.map(|name| WatchKey::Lease { name });
-        self.watch_errors
-            .retain(|watch, _| required_watches.contains(watch) || Some(watch) == lease.as_ref());
+        self.watch_errors.retain(|watch, _| {
+            let is_rollout = matches!(watch, WatchKey::RolloutState { .. });
+            required_watches.contains(watch) || Some(watch) == lease.as_ref() || is_rollout
+        });
         self.watches
             .retain(|watch, _| required_watches.contains(watch));
         for watch in required_watches {

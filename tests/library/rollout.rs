@@ -62,12 +62,14 @@ fn entry(stable: &str, target: &str, rows: &[(&str, RowState)]) -> Entry {
     });
     Entry {
         variant: Variant::of(["image"]),
+        template: None,
         config_maps: vec![CONFIG.to_owned()],
         stable: revision(stable),
         snapshot_size: Some(snapshot(stable).size()),
         target: revision(target),
         failure: None,
         promoted: false,
+        awaits_replacement: false,
         rows: rows.collect(),
     }
 }

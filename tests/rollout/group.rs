@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use k8s_openapi::api::core::v1::{ConfigMap, Pod};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
@@ -13,30 +13,38 @@ use crate::support::api_server::{ApiServer, User};
 use crate::support::kubesup::{Kubesup, Outcome, command};
 use crate::support::namespace::{Namespace, SERVICE, minimal_rules};
 use crate::support::package::TestDir;
+use crate::support::tcp_proxy::TcpProxy;
 use crate::support::{block_on, wait_for, wait_until};
 
 pub const STATE: &str = "kubesup.demo.default.rollout";
 pub const ANNOTATION: &str = "kubesup.dev/rollout-state";
 
+/// The start of each hook. `listed FILE` tests `HOOK GREETING POD` against the shell patterns in a file.
+const PRELUDE: &str = r#"listed() {
+  while read -r pattern; do
+    case "HOOK $greeting {{kube.pod.name}}" in $pattern) return 0 ;; esac
+  done <JOURNALS/$1
+  return 1
+}
+if listed hold; then
+  echo "$pattern={{kube.pod.name}}" >>JOURNALS/held
+  while listed hold; do sleep 0.2; done
+fi"#;
+
 /// The greeting selects the behavior: `refused`, `crashing`, `unhealthy`, or any other word for a good edit.
 const HOOKS: [(&str, &str); 4] = [
-    (
-        "check",
-        "echo private output\ntest {{cfg.greeting}} != refused",
-    ),
+    ("check", "echo private output\ntest $greeting != refused"),
     (
         "health-check",
-        "test {{cfg.greeting}} != unhealthy || exit 2",
+        "test $greeting != unhealthy && ! listed fail || exit 2",
     ),
     (
         "run",
-        "read greeting <{{pkg.svc_config_path}}/greeting\necho \"$greeting\" >>JOURNAL\n\
-         test \"$greeting\" != crashing && exec sleep 1000",
+        "echo $greeting >>JOURNALS/{{kube.pod.name}}\ntest $greeting != crashing && exec sleep 1000",
     ),
     (
         "reconfigure",
-        "read greeting <{{pkg.svc_config_path}}/greeting\ntest \"$greeting\" != crashing || exit 3\n\
-         echo \"$greeting\" >>JOURNAL",
+        "test $greeting != crashing || exit 3\necho $greeting >>JOURNALS/{{kube.pod.name}}",
     ),
 ];
 
@@ -44,7 +52,14 @@ pub struct Group {
     pub namespace: Namespace<'static>,
     package: TestDir,
     journals: TestDir,
+    /// The annotations, labels and container of new Pods.
     pub annotations: Value,
+    pub labels: Value,
+    pub container: Value,
+    /// The proxy through which new containers connect to the API server.
+    pub proxy: Option<TcpProxy>,
+    /// The Pod whose kubesup is suspended. Its endpoint stays ready.
+    pub suspended: Option<u8>,
     /// The UID and the container of each Pod.
     pub pods: BTreeMap<u8, (String, Option<Kubesup>)>,
     /// Additional endpoints without a Pod.
@@ -68,21 +83,27 @@ impl Group {
                 "kubesup.dev/health-check-interval": "2s",
                 "kubesup.dev/drain-timeout": "0s",
             }),
+            labels: json!({"app.kubernetes.io/name": "demo"}),
+            container: json!({"name": "demo", "image": "demo"}),
+            proxy: None,
+            suspended: None,
             pods: BTreeMap::new(),
             strangers: 0,
             published: Vec::new(),
         };
-        let journal = format!("{}/{{{{kube.pod.name}}}}", group.journals.path().display());
+        let journals = group.journals.path().display().to_string();
         for (name, text) in HOOKS {
-            let text = format!("#!/bin/sh\n{}\n", text.replace("JOURNAL", &journal));
-            // The hooks must not depend on the greeting, or an edit would restart the program.
-            let read = "$(cat {{pkg.svc_config_path}}/greeting)";
-            let text = match name {
-                "check" => text,
-                _ => text.replace("{{cfg.greeting}}", read),
+            // The other hooks must not depend on the greeting, or an edit would restart the program.
+            let greeting = match name {
+                "check" => "greeting={{cfg.greeting}}",
+                _ => "read greeting <{{pkg.svc_config_path}}/greeting",
             };
+            let text = format!("#!/bin/sh\n{greeting}\n{PRELUDE}\n{text}\n");
+            let text = text.replace("HOOK", name).replace("JOURNALS", &journals);
             group.package.write(&format!("hooks/{name}"), &text);
         }
+        group.release();
+        group.fail(&[]);
         group.package.write("config/greeting", "{{cfg.greeting}}\n");
         group.namespace.endpoints(&[]);
         group.create_state();
@@ -93,10 +114,46 @@ impl Group {
 
     /// Returns a group whose members have all joined.
     pub fn new(members: u8) -> Group {
-        let mut group = Group::empty();
-        (0..members).for_each(|number| group.add(number));
-        group.settle("Complete", "old");
-        group
+        Group::empty().with_members(members)
+    }
+
+    /// Adds members, and waits until they have joined.
+    pub fn with_members(mut self, members: u8) -> Group {
+        (0..members).for_each(|number| self.add(number));
+        self.settle("Complete", "old");
+        self
+    }
+
+    fn set_patterns(&self, file: &str, patterns: &[&str]) {
+        let lines: Vec<_> = patterns.iter().map(|it| format!("{it}\n")).collect();
+        let path = |name| self.journals.path().join(name);
+        std::fs::write(path("next"), lines.concat()).expect("a file");
+        std::fs::rename(path("next"), path(file)).expect("renamed");
+    }
+
+    /// Makes the health checks fail whose `HOOK GREETING POD` matches one of these shell patterns.
+    pub fn fail(&self, patterns: &[&str]) {
+        self.set_patterns("fail", patterns);
+    }
+
+    /// Blocks only the hooks whose `HOOK GREETING POD` matches the shell pattern, and then makes an edit. Returns the
+    /// first Pod in which a hook blocks. Use each pattern once.
+    pub fn hold(&mut self, pattern: &str, edit: &str) -> u8 {
+        self.set_patterns("hold", &[pattern]);
+        self.edit(edit);
+        let prefix = format!("{pattern}=demo-");
+        let held = |group: &Group| {
+            let text = std::fs::read_to_string(group.journals.path().join("held")).ok()?;
+            let mut lines = text.lines();
+            lines.find_map(|line| line.strip_prefix(&prefix)?.parse().ok())
+        };
+        self.until(pattern, held, Option::is_some);
+        held(self).expect("a Pod")
+    }
+
+    /// Lets all hooks continue.
+    pub fn release(&self) {
+        self.set_patterns("hold", &[]);
     }
 
     pub fn create_state(&self) {
@@ -133,7 +190,14 @@ impl Group {
 
     /// Creates a Pod and starts its container.
     pub fn add(&mut self, number: u8) {
-        let pod = self.namespace.member(number, self.annotations.clone());
+        let name = format!("demo-{number}");
+        self.namespace.put::<Pod>(json!({
+            "metadata": {"name": name, "labels": self.labels, "annotations": self.annotations},
+            "spec": {"nodeName": "node", "hostname": name, "subdomain": SERVICE, "containers": [self.container]},
+        }));
+        let pod = self
+            .namespace
+            .address(&name, &format!("10.1.0.{}", number + 1));
         let uid = pod.metadata.uid.expect("a UID");
         self.pods.insert(number, (uid, None));
         self.restart(number);
@@ -142,7 +206,11 @@ impl Group {
     /// Kills the container of a Pod, and starts another container with the same root directory.
     pub fn restart(&mut self, number: u8) {
         let container = &mut self.pods.get_mut(&number).expect("a Pod").1;
-        let mut builder = self.namespace.kubesup().package(self.package.path());
+        let builder = match &self.proxy {
+            Some(proxy) => self.namespace.kubesup_via(proxy),
+            None => self.namespace.kubesup(),
+        };
+        let mut builder = builder.package(self.package.path());
         if let Some(mut previous) = container.take() {
             previous.kill_all();
             builder = builder.root(previous.into_root());
@@ -212,7 +280,8 @@ impl Group {
             })
         };
         let pods = self.pods.iter().map(|(number, (uid, _))| {
-            let ready = matches!(self.kubesup(*number).try_get("/readyz"), Ok((200, _)));
+            let ready = self.suspended == Some(*number)
+                || matches!(self.kubesup(*number).try_get("/readyz"), Ok((200, _)));
             endpoint(*number, 1, uid, ready)
         });
         let strangers = (0..self.strangers).map(|it| endpoint(it, 2, &format!("{it:08}"), true));
@@ -242,6 +311,26 @@ impl Group {
             let last = self.pods.keys().last().map(|it| self.kubesup(*it).log());
             Err((observed, self.running(), last))
         });
+    }
+
+    /// Checks that no program loads anything for several seconds. A member that may update does so much sooner.
+    pub fn assert_no_loads(&mut self) {
+        let journals =
+            |group: &Group| Vec::from_iter(group.pods.keys().map(|it| group.journal(*it)));
+        let (before, start) = (journals(self), Instant::now());
+        self.until("time passes", journals, |now| {
+            assert_eq!(*now, before);
+            start.elapsed() > Duration::from_secs(4)
+        });
+    }
+
+    /// Waits until `kubesup rollout status` prints this text.
+    pub fn expect_status(&mut self, text: &str) {
+        self.until(
+            text,
+            |it| it.command(&["status"]),
+            |it| it.stdout.contains(text),
+        );
     }
 
     /// Waits until the rollout has this phase, and all members have verified this greeting.

@@ -1,5 +1,7 @@
 //! Delays starting the program during a write, a rollback or the first check.
 
+use std::time::Duration;
+
 use kubesup_common::Hook;
 
 use super::super::{Command, Files, Now, Verification};
@@ -23,6 +25,11 @@ impl Lifecycle {
             (true, false) => Condition::Healthy,
             (true, true) => self.checks.condition(),
         }
+    }
+
+    /// Returns when the first health check without a result is or was due, if the program has a health check.
+    pub fn check_due(&self) -> Option<Duration> {
+        self.has_check().then(|| self.checks.due())
     }
 
     /// Sets whether the main process waits for the `check` hook after `init` has run.

@@ -5,14 +5,14 @@ use std::time::Duration;
 use super::{Member, Safeguard};
 use crate::{
     Entry, Event, Failure, Health, MAX_MEMBERS, MAX_SNAPSHOT_BYTES, Patch, Phase, PodId, Progress,
-    Revision, Row, RowState, Snapshot, State,
+    Revision, Row, RowState, Snapshot, State, Variant,
 };
 
 impl Member {
     /// Returns the write and its events, or `None` if the state needs no change.
     pub(super) fn plan(&self, now: Duration) -> Option<(Patch, Vec<Event>)> {
         let (mut next, mut events, mut store) = (self.state.clone(), Vec::new(), None);
-        let (me, variant) = (self.config.id, self.config.variant);
+        let (me, variant) = (self.config.id, self.variant());
         for entry in &mut next.entries {
             self.record_failures(entry, now, &mut events);
             // A Pod changes its variant if its image or annotations are changed in place.
@@ -34,6 +34,8 @@ impl Member {
                     let entry = next.entries.get_mut(index)?;
                     entry.rows.insert(me, row);
                     events.extend(self.complete(entry));
+                    let awaits = self.awaits_replacement(&next, next.entries.get(index)?);
+                    next.entries.get_mut(index)?.awaits_replacement = awaits;
                     next.entries.retain(|entry| !entry.rows.is_empty());
                     store = self.store_snapshot(&mut next);
                 }
@@ -49,6 +51,12 @@ impl Member {
         let mut patch = Patch::new(self.view.version.as_ref()?, &self.state, next);
         patch.store = store;
         Some((patch, events))
+    }
+
+    /// Returns the variant of the entry that this member uses or would create.
+    fn variant(&self) -> Variant {
+        self.entry()
+            .map_or(self.config.variant, |entry| entry.variant)
     }
 
     /// Records this member's failure and those of silent or vanished slot holders. Removes the rows of vanished Pods.
@@ -68,7 +76,7 @@ impl Member {
                 .get(id)
                 .map_or_else(|| id.to_string(), |peer| peer.name.clone())
         };
-        let is_own = entry.variant == self.config.variant;
+        let is_own = entry.variant == self.variant();
         let own = self
             .failed
             .as_ref()
@@ -128,12 +136,14 @@ impl Member {
         let stable = known.unwrap_or(own);
         Some(Entry {
             variant: self.config.variant,
+            template: self.config.template,
             config_maps: self.config.config_maps.clone(),
             stable,
             snapshot_size: None,
             target: stable,
             failure: None,
             promoted: false,
+            awaits_replacement: false,
             rows: [].into(),
         })
     }
@@ -213,6 +223,19 @@ impl Member {
             && (goal == entry.stable || (is_newest && !has_canary))
     }
 
+    /// Returns the next value of [`Entry::awaits_replacement`]. Members observe departures at different times, so only
+    /// a change of the shared state clears the flag. Otherwise, they would overwrite each other's value.
+    fn awaits_replacement(&self, state: &State, entry: &Entry) -> bool {
+        let goal = entry.goal();
+        let is_stalled = !entry.promoted
+            && !state.rows().any(|(_, row)| row.holds_slot())
+            && entry.rows.values().any(|row| row.revision != goal);
+        let is_blocked = self.roster.has_departures()
+            && self.selected.as_ref().map(Snapshot::revision) != Some(goal)
+            && self.may_update(state, entry);
+        is_stalled && (entry.awaits_replacement || is_blocked)
+    }
+
     fn complete(&self, entry: &mut Entry) -> Option<Event> {
         let is_done = |(id, row): (&PodId, &Row)| {
             let is_serving = self.roster.get(*id).is_none_or(|peer| peer.serving);
@@ -236,7 +259,7 @@ impl Member {
         let mut sizes = state.snapshots();
         let mut entries = state.entries.iter_mut();
         let entry = entries
-            .find(|entry| entry.variant == self.config.variant && entry.snapshot_size.is_none())?;
+            .find(|entry| entry.variant == self.variant() && entry.snapshot_size.is_none())?;
         let snapshot = self.contents(entry.stable)?;
         sizes.insert(entry.stable, snapshot.size());
         (sizes.into_values().fold(0, usize::saturating_add) <= MAX_SNAPSHOT_BYTES).then(|| {

@@ -15,12 +15,14 @@ fn state() -> State {
     };
     State::new(vec![Entry {
         variant: Variant::of(["image"]),
+        template: None,
         config_maps: vec!["web".into()],
         stable,
         snapshot_size: Some(10),
         target,
         failure: None,
         promoted: false,
+        awaits_replacement: false,
         rows: [
             (PodId::of("a"), row(target, RowState::Updating)),
             (PodId::of("b"), row(stable, RowState::Verified)),

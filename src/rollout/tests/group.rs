@@ -495,6 +495,7 @@ impl Group {
             id: PodId::of(&format!("{index:03}")),
             name: format!("web-{index:03}"),
             variant: Variant::of([image]),
+            template: None,
             config_maps: Vec::new(),
             settings: Settings {
                 max_unavailable,

@@ -291,11 +291,13 @@ fn vanished_member_counts_until_replaced_or_timeout() {
         scenario.fault(Fault::Delete, 0, 10);
         scenario.edit(if is_replaced { 10 } else { 280 });
         assert!(scenario.selectors(Good).is_empty());
+        assert_eq!(scenario.waiting(), Some(Wait::Replacement));
         if is_replaced {
             scenario.fault(Fault::ScaleUp, 0, SETTINGS.stability_window.as_secs());
         }
         scenario.run(15);
         assert_eq!(scenario.selectors(Good).len(), 1);
+        assert!(!scenario.entry().awaits_replacement);
     }
 }
 

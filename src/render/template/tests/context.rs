@@ -80,6 +80,7 @@ pub(super) fn context_with(binds: std::collections::BTreeMap<String, BoundGroup>
                 probe_grace: None,
                 readiness_probe: None,
                 variant: None,
+                template: None,
                 variables: std::collections::BTreeSet::new(),
                 secret_variables: std::collections::BTreeSet::new(),
                 env_from: Vec::new(),
