@@ -153,7 +153,7 @@ async fn wait(
                 }
                 Ok(report) => {
                     let lines = report.warnings().chain([report.progress()]).collect();
-                    (lines, report.phase() == Phase::Complete)
+                    (lines, report.is_finished())
                 }
                 Err(error) if error.kind == ErrorKind::Unknown => {
                     (vec![format!("warning: {error}")], false)
@@ -189,7 +189,13 @@ async fn change(
     let mut attempts = 1;
     let message = loop {
         let (state, version) = read(rollout).await?;
-        let next = match command(&state) {
+        // Directly after an edit, the recorded target is still the previous revision.
+        let mut proposed = state.clone();
+        if let Some(entry) = proposed.entries.last_mut() {
+            let latest = rollout.read_config_maps(&entry.config_maps).await?;
+            entry.propose(latest.revision());
+        }
+        let next = match command(&proposed) {
             Ok(next) => next,
             Err(error @ CommandError::NotFailed(_)) => break error.to_string(),
             Err(error) => {

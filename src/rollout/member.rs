@@ -51,6 +51,8 @@ pub struct Member {
     selected: Option<Snapshot>,
     /// Whether the program was already failing when the revision was selected.
     excused: bool,
+    /// Whether the member selected its revision without a slot, and may need the next edit to finish starting.
+    may_need_fix: bool,
     /// The last known stable revision, which outlives a reset of the state.
     stable: Option<Stable>,
     /// A failure on this member that the state does not reflect yet.
@@ -123,6 +125,7 @@ impl Member {
             view: View::default(),
             selected: None,
             excused: false,
+            may_need_fix: false,
             stable: None,
             failed: None,
             restart_since: None,
@@ -197,7 +200,7 @@ impl Member {
         self.local.wants_restart
             && (self.restart_forced
                 || self.slot().is_some()
-                || self.local.health == Health::Failing
+                || self.is_failing()
                 || self.failed.is_some()
                 || !self.roster.has_served(self.config.id, &self.state))
     }
@@ -369,7 +372,7 @@ impl Member {
             .filter(|_| !matches!(self.watch, Watch::Broken(_)));
         let goal = entry.map(Entry::goal).or(self.latest());
         let has_slot = |goal| self.slot().is_some_and(|row| row.is_updating_to(goal));
-        let is_failing = self.local.health == Health::Failing && self.has(Safeguard::FailingFirst);
+        let is_failing = self.is_failing() && self.has(Safeguard::FailingFirst);
         let is_promoted = entry.is_some_and(|entry| entry.promoted);
         let has_observed = self.view.version.is_some() || self.watch != Watch::Disconnected;
 
@@ -396,10 +399,12 @@ impl Member {
                 .filter(|_| has_observed)
                 .and_then(usable)
         };
-        if next != self.selected.as_ref() {
-            let next = next.cloned();
+        let next = next.cloned();
+        self.may_need_fix &= is_promoted || self.local.health != Health::Healthy;
+        if next != self.selected {
             // A slot holder must report the result, or it could use up the budget without ever failing the target.
             self.excused = is_failing && !self.is_updating();
+            self.may_need_fix = self.excused || is_promoted;
             let is_adopted = self.selected.is_none() && self.running() == next.as_ref();
             self.local.attempt.take_if(|_| !is_adopted);
             self.selected = next;
@@ -572,6 +577,12 @@ impl Member {
 
     fn row(&self) -> Option<&Row> {
         self.entry()?.rows.get(&self.config.id)
+    }
+
+    /// Returns whether the program is failing, or has not finished starting with a revision that cannot roll back.
+    fn is_failing(&self) -> bool {
+        let health = self.local.health;
+        health == Health::Failing || (self.may_need_fix && health == Health::Starting)
     }
 
     fn is_updating(&self) -> bool {

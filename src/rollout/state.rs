@@ -77,6 +77,8 @@ pub struct Row {
 pub enum RowState {
     /// This is the last revision that the member verified.
     Verified,
+    /// The member has selected the revision without a slot, and has not verified it yet.
+    Unverified,
     /// The member holds a slot to apply the revision.
     Updating,
     /// The member has verified the revision, and holds a slot for a planned restart.
@@ -234,6 +236,16 @@ impl Entry {
         }
     }
 
+    /// Makes `latest` the target, and returns whether the target has changed. The caller must have read `latest` after
+    /// it observed this entry.
+    pub fn propose(&mut self, latest: Revision) -> bool {
+        let is_new = self.target != latest;
+        if is_new {
+            (self.target, self.failure, self.promoted) = (latest, None, false);
+        }
+        is_new
+    }
+
     /// Returns the phase of the target.
     pub fn phase(&self) -> Phase {
         match self.failure {
@@ -261,15 +273,16 @@ impl Entry {
 impl Row {
     /// Returns whether the member holds a slot.
     pub fn holds_slot(&self) -> bool {
-        self.state != RowState::Verified
+        matches!(self.state, RowState::Updating | RowState::Restarting)
     }
 
     pub(crate) fn is_updating_to(&self, revision: Revision) -> bool {
         self.revision == revision && self.state == RowState::Updating
     }
 
-    pub(crate) fn has_verified(&self, revision: Revision) -> bool {
-        self.revision == revision && self.state != RowState::Updating
+    /// Returns whether the member has verified `revision` and still uses it.
+    pub fn has_verified(&self, revision: Revision) -> bool {
+        self.revision == revision && matches!(self.state, RowState::Verified | RowState::Restarting)
     }
 }
 

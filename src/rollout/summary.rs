@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use crate::{
-    Entry, Phase, PodId, Revision, Row, Settings, SnapshotError, State, StateError, Variant,
+    Entry, Phase, PodId, Revision, Row, RowState, Settings, SnapshotError, State, StateError,
+    Variant,
 };
 
 /// The maximum number of members in a group that uses `rollout: rolling`.
@@ -39,7 +40,8 @@ pub struct Summary {
     pub entry: Option<Entry>,
     /// The peers and the members that have a row, in all variants, sorted by name.
     pub members: Vec<MemberSummary>,
-    /// The next step of the rollout or rollback, or `None` if every member of the entry has verified the goal.
+    /// The next step of the rollout or rollback, or `None` if every peer has joined and every member of the entry has
+    /// verified the goal.
     pub waiting: Option<Wait>,
     /// The problems that the state and the peers reveal.
     pub problems: Vec<Problem>,
@@ -63,7 +65,9 @@ pub struct MemberSummary {
 pub enum Wait {
     /// No member has joined.
     Join,
-    /// These members hold slots.
+    /// These Pods have not joined, so their revision is unknown.
+    Newcomers(Vec<String>),
+    /// These members hold slots, or are verifying a revision without a slot.
     Slots(Vec<String>),
     /// These members are unavailable, and use up the budget.
     Unavailable(Vec<String>),
@@ -85,6 +89,7 @@ impl fmt::Display for Wait {
                     "waiting for the replacement of a deleted Pod, or for rollout-timeout after a scale-down",
                 );
             }
+            Wait::Newcomers(pods) => (pods, "become healthy and join"),
             Wait::Slots(pods) => (pods, "finish updating or restarting"),
             Wait::Unavailable(pods) => (pods, "become available"),
             Wait::Claim(pods) => (pods, "start updating"),
@@ -149,9 +154,12 @@ impl Summary {
         members.sort_by(|a, b| a.name.cmp(&b.name));
         let entry = state.newest();
         let budget = state.budget(peers.len());
+        let is_new = |peer: &&Peer| !peer.terminating && state.row(peer.id).is_none();
+        let newcomers = Vec::from_iter(peers.iter().filter(is_new).map(|peer| peer.name.clone()));
+        let waiting = entry.map_or(Some(Wait::Join), |entry| wait(entry, &members, budget));
         Summary {
             entry: entry.cloned(),
-            waiting: entry.map_or(Some(Wait::Join), |entry| wait(entry, &members, budget)),
+            waiting: waiting.or((!newcomers.is_empty()).then_some(Wait::Newcomers(newcomers))),
             members,
             problems: problems(state, entry, peers.len()),
         }
@@ -169,7 +177,12 @@ fn wait(entry: &Entry, members: &[MemberSummary], budget: usize) -> Option<Wait>
                 .row
                 .is_some_and(|row| !row.has_verified(entry.goal()))
     });
-    let slots = names(&|member| member.row.is_some_and(|row| row.holds_slot()));
+    let slots = names(&|member| {
+        let is_verifying = |row: Row| row.state == RowState::Unverified && member.available;
+        member
+            .row
+            .is_some_and(|row| row.holds_slot() || is_verifying(row))
+    });
     let unavailable = names(&|member| !member.available);
     if behind.is_empty() && entry.phase() != Phase::Progressing {
         None

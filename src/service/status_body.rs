@@ -140,7 +140,7 @@ pub struct RolloutMemberBody {
     pub pod: String,
     /// The revision that `state` refers to, or `null` if the member has not joined.
     pub revision: Option<String>,
-    /// `joining`, `verified`, `updating` or `restarting`.
+    /// `joining`, `verified`, `unverified`, `updating` or `restarting`.
     pub state: String,
     /// Whether the Pod is serving and not terminating.
     pub available: bool,

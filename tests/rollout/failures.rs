@@ -344,3 +344,24 @@ fn status_names_scale_down_that_delays_edit() {
     assert_outcome(&group.command(&["promote"]), 0, "promoted");
     group.settle("Complete", "new");
 }
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn fix_reaches_program_that_never_became_healthy_after_restart() {
+    let mut group = Group::new(2);
+    group.fail(&["* restart* *"]);
+    group.edit("restart-canary");
+    let canary = group.wait_for_canary("restart-canary");
+    group.edit("fixed");
+    group.settle("Complete", "fixed");
+    assert_eq!(group.reached("restart-canary"), [canary]);
+
+    group.edit("restart-all");
+    assert_outcome(&group.command(&["promote"]), 0, "promoted");
+    group.until("all members restart", Group::running, |it| {
+        it == &["restart-all"; 2]
+    });
+    group.expect_status("  unverified");
+    group.edit("fixed");
+    group.settle("Complete", "fixed");
+}

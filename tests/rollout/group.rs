@@ -31,7 +31,8 @@ if listed hold; then
   while listed hold; do sleep 0.2; done
 fi"#;
 
-/// The greeting selects the behavior: `refused`, `crashing`, `unhealthy`, or any other word for a good edit.
+/// The greeting selects the behavior: `refused`, `crashing`, `unhealthy`, or any other word for a good edit. A greeting
+/// that starts with `restart` restarts the program.
 const HOOKS: [(&str, &str); 4] = [
     ("check", "echo private output\ntest $greeting != refused"),
     (
@@ -44,7 +45,7 @@ const HOOKS: [(&str, &str); 4] = [
     ),
     (
         "reconfigure",
-        "test $greeting != crashing || exit 3\necho $greeting >>JOURNALS/{{kube.pod.name}}",
+        "case $greeting in crashing | restart*) exit 3 ;; esac\necho $greeting >>JOURNALS/{{kube.pod.name}}",
     ),
 ];
 

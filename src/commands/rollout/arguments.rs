@@ -41,7 +41,7 @@ Examples:
 
 const STATUS: &str = "\
 Exit status: 1 if the rollout failed or --timeout expired, 2 if the rollout state cannot be read,
-otherwise 0. With --wait, 0 means that the current content of the ConfigMaps is the stable revision.
+otherwise 0. With --wait, 0 means that the Pods have verified the current content of the ConfigMaps.
 
 Examples:
   # Show the revision of each Pod of the Service web in the namespace shop
@@ -88,7 +88,7 @@ pub(in crate::commands) enum RolloutCommand {
     /// Try a failed revision on a canary again
     #[command(after_help = RETRY)]
     Retry(GroupFlags),
-    /// Make all members apply the target revision now, even if it has failed
+    /// Make all members apply the latest revision now, even if it has failed
     #[command(after_help = PROMOTE)]
     Promote(GroupFlags),
 }

@@ -22,6 +22,11 @@ impl Report {
         })
     }
 
+    /// Returns whether the latest revision is stable, and no Pod has yet to verify it.
+    pub(super) fn is_finished(&self) -> bool {
+        self.phase() == Phase::Complete && self.summary.waiting.is_none()
+    }
+
     /// Returns one line with the result of the latest revision, or with the next step.
     pub(super) fn progress(&self) -> String {
         let Some(entry) = &self.summary.entry else {
@@ -42,12 +47,11 @@ impl Report {
                  edit, or run kubesup rollout retry",
                 failure.pod, failure.reason
             )
-        } else if latest == stable {
-            format!("revision {latest} successfully rolled out{waiting}")
+        } else if self.is_finished() {
+            format!("revision {latest} successfully rolled out")
         } else {
             let rows = entry.rows.values();
-            let updated =
-                rows.filter(|row| row.revision == latest && row.state != RowState::Updating);
+            let updated = rows.filter(|row| row.has_verified(latest));
             let (updated, members) = (updated.count(), entry.rows.len());
             format!("revision {latest}: {updated} of {members} members updated{waiting}")
         };
@@ -134,6 +138,7 @@ fn is_newest(member: &MemberSummary, newest: Option<&Entry>) -> bool {
 fn member_state(member: &MemberSummary) -> Option<&'static str> {
     member.row.map(|row| match row.state {
         RowState::Verified => "verified",
+        RowState::Unverified => "unverified",
         RowState::Updating => "updating",
         RowState::Restarting => "restarting",
     })

@@ -139,7 +139,7 @@ const ACTIONS = {
 };
 const LEADERSHIP_EVENTS = {acquired: 'Acquired leadership', stepped_down: 'Stepped down', lost: 'Lost leadership', new_leader: 'New leader'};
 const RESULT_STYLES = {applied: 'good', signaled: 'good', failed: 'bad', rejected: 'bad', rolled_back: 'bad', pending: 'warn', superseded: 'muted'};
-const ROLLOUT_STYLES = {Complete: 'good', Progressing: 'warn', Failed: 'bad', verified: 'good', updating: 'warn', restarting: 'warn'};
+const ROLLOUT_STYLES = {Complete: 'good', Progressing: 'warn', Failed: 'bad', verified: 'good', unverified: 'warn', updating: 'warn', restarting: 'warn'};
 const HEALTH_STYLES = {OK: 'good', WARNING: 'warn', CRITICAL: 'bad', UNKNOWN: 'warn', unchecked: 'muted'};
 
 function render() {

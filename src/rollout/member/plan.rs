@@ -154,9 +154,8 @@ impl Member {
             .reads
             .latest
             .filter(|read| Some(*read) == self.latest());
-        entry.target = confirmed.filter(|latest| *latest != entry.target)?;
-        (entry.failure, entry.promoted) = (None, false);
-        (entry.target != entry.stable).then_some(Event::Started(entry.target))
+        (entry.propose(confirmed?) && entry.target != entry.stable)
+            .then_some(Event::Started(entry.target))
     }
 
     /// Returns the row that this member should have, or `None` if it cannot join yet.
@@ -194,14 +193,22 @@ impl Member {
                 _ => row(old.revision, old.state),
             };
         }
-        let revision = self.verified().unwrap_or(old.revision);
+        let revision = self
+            .selected
+            .as_ref()
+            .map_or(old.revision, Snapshot::revision);
+        let (idle, busy) = if self.verified().is_some() || old.has_verified(revision) {
+            (RowState::Verified, RowState::Restarting)
+        } else {
+            (RowState::Unverified, RowState::Updating)
+        };
         let needs_slot = self.local.wants_restart && !self.may_restart();
         if may_update && self.roster.has_room(me, state, false) {
             row(goal, RowState::Updating)
         } else if needs_slot && self.roster.has_room(me, state, true) {
-            row(revision, RowState::Restarting)
+            row(revision, busy)
         } else {
-            row(revision, RowState::Verified)
+            row(revision, idle)
         }
     }
 
@@ -214,7 +221,8 @@ impl Member {
         let has_canary = self.has(Safeguard::SingleCanary)
             && !entry.is_target_verified()
             && entry.rows.values().any(|row| row.is_updating_to(goal));
-        self.local.health == Health::Healthy
+        // A slot holder whose program is still starting must be able to switch to a fix.
+        (self.local.health == Health::Healthy || self.is_updating())
             && self.contents(goal).is_some()
             // Otherwise, either the target is about to change or this member's watch is stale.
             && self.latest().is_none_or(|latest| latest == entry.target)
@@ -239,7 +247,7 @@ impl Member {
     fn complete(&self, entry: &mut Entry) -> Option<Event> {
         let is_done = |(id, row): (&PodId, &Row)| {
             let is_serving = self.roster.get(*id).is_none_or(|peer| peer.serving);
-            !row.holds_slot() && (row.revision == entry.target || !is_serving)
+            !row.holds_slot() && (row.has_verified(entry.target) || !is_serving)
         };
         if entry.failure.is_some()
             || self.verified() != Some(entry.target)

@@ -54,6 +54,7 @@ fn member_body(member: MemberSummary) -> RolloutMemberBody {
     let state = match member.row.map(|row| row.state) {
         None => "joining",
         Some(RowState::Verified) => "verified",
+        Some(RowState::Unverified) => "unverified",
         Some(RowState::Updating) => "updating",
         Some(RowState::Restarting) => "restarting",
     };

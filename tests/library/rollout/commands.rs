@@ -208,6 +208,7 @@ fn retry_and_promote_change_only_their_fields() {
     for action in ["retry", "promote"] {
         assert_outcome(&group.run(&[action]), 1, "no member has joined");
     }
+    group.edit("new");
     group.store(failed());
     let snapshots = group.object().binary_data;
     let retried = Entry {
@@ -238,6 +239,49 @@ fn retry_and_promote_change_only_their_fields() {
         }
     );
     assert_eq!(group.object().binary_data, snapshots);
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn retry_and_promote_use_edit_that_no_member_has_proposed() {
+    let group = Group::new();
+    group.store(failed());
+    group.edit("fixed");
+    let fixed = revision("fixed");
+    assert_outcome(
+        &group.run(&["retry"]),
+        0,
+        &format!("{fixed} has not failed"),
+    );
+    assert_eq!(group.stored(), failed());
+    assert_outcome(
+        &group.run(&["promote"]),
+        0,
+        &format!("promoted revision {fixed}"),
+    );
+    let promoted = Entry {
+        promoted: true,
+        ..entry("old", "fixed", &[OLD; 3])
+    };
+    assert_eq!(group.stored(), promoted);
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn wait_does_not_succeed_before_each_pod_has_verified() {
+    let group = Group::new();
+    for (rows, reason) in [
+        (
+            &[OLD, OLD][..],
+            "waiting for demo-2 to become healthy and join",
+        ),
+        (&[OLD, OLD, NEW], "waiting for demo-2 to start updating"),
+    ] {
+        group.store(entry("old", "old", rows));
+        assert_outcome(&group.run(&["status"]), 0, reason);
+        let waited = group.run(&["status", "--wait", "--timeout", "3s"]);
+        assert_outcome(&waited, 1, "did not finish");
+    }
 }
 
 #[test]
@@ -311,6 +355,7 @@ fn commands_use_service_account_in_member_and_job() {
             log: String::from_utf8_lossy(&output.stderr).into_owned(),
         }
     };
+    group.edit("new");
     group.store(failed());
     let retried = wait_until(
         "the RoleBinding is in effect",
@@ -318,6 +363,7 @@ fn commands_use_service_account_in_member_and_job() {
         |outcome| outcome.code != Some(2),
     );
     assert_outcome(&retried, 0, "retrying revision");
+    group.edit("old");
     group.store(entry("old", "old", &[OLD; 3]));
     assert_outcome(
         &exec("job", &["status", "--service", "demo", "--wait"]),
