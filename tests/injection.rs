@@ -210,6 +210,46 @@ fn assert_mistakes_warn(admission: &Admission) {
     }
 }
 
+fn assert_unusual_pods_are_admitted(admission: &Admission) {
+    let (injected, _) = admission.admit(&pod(&[("/spec/volumes/2 projected", json!({}))]));
+    assert_eq!(mounts(&injected)[0], "/etc/web,/etc/tls,/etc/ca");
+
+    let watch = (
+        "/metadata/annotations kubesup.dev/watch",
+        json!("relative, /a, /, /kubesup/svc"),
+    );
+    let (injected, warnings) = admission.admit(&pod(&[watch]));
+    assert_eq!(mounts(&injected)[0], "/a");
+    assert!(warnings.contains("must be absolute"), "{warnings}");
+
+    let names = (0..600).map(|number| format!("v{number}"));
+    let volume = |name| json!({"name": name, "configMap": {"name": "web"}});
+    let mount = |name| json!({"name": name, "mountPath": format!("/{name}")});
+    let (injected, _) = admission.admit(&pod(&[
+        ("/spec volumes", names.clone().map(volume).collect()),
+        (
+            "/spec/containers/0 volumeMounts",
+            names.map(mount).collect(),
+        ),
+    ]));
+    let watched = mounts(&injected)[0].as_str().expect("an annotation");
+    assert_eq!(watched.split(',').count(), 600);
+
+    let device = pod(&[
+        ("/spec/volumes/5 emptyDir", Value::Null),
+        (
+            "/spec/volumes/5 persistentVolumeClaim",
+            json!({"claimName": "disk"}),
+        ),
+        ("/spec/containers/0 volumeMounts", Value::Null),
+        (
+            "/spec/containers/0 volumeDevices",
+            json!([{"name": "tmp", "devicePath": "/kubesup"}]),
+        ),
+    ]);
+    admission.assert_skipped(&device, "already has a volume or a mount path");
+}
+
 fn assert_injected_command_runs(admission: &Admission) {
     let entrypoint = r#"/bin/sh -c 'printf "[%s]" "$@"; [ $$ -gt 0 ] && exit 7' sh "a b" c\ d"#;
     let changes = [(COMMAND, Value::Null), (ENTRYPOINT, json!(entrypoint))];
@@ -259,6 +299,7 @@ fn policy_injects_since_1_36_and_is_unknown_before() {
     assert_wraps_command(&admission);
     assert_options_apply(&admission);
     assert_mistakes_warn(&admission);
+    assert_unusual_pods_are_admitted(&admission);
     assert_injected_command_runs(&admission);
 }
 

@@ -23,7 +23,8 @@ spec:
     - name: names-and-paths-are-free
       expression: >-
         !object.spec.?volumes.orValue([]).exists(v, v.name in ['kubesup', 'kubesup-image']) &&
-        !object.spec.containers.exists(c, c.?volumeMounts.orValue([]).exists(m, m.mountPath.matches('^/kubesup(-image)?/?$')))
+        !object.spec.containers.exists(c, c.?volumeMounts.orValue([]).exists(m, m.mountPath.matches('^/kubesup(-image)?/?$')) ||
+        c.?volumeDevices.orValue([]).exists(d, d.devicePath.matches('^/kubesup(-image)?/?$')))
     - name: linux
       expression: "object.spec.?os.?name.orValue('linux') == 'linux'"
   variables:
@@ -48,23 +49,34 @@ spec:
     # Admission cannot read the image's ENTRYPOINT.
     - name: injects
       expression: "variables.index >= 0 && (variables.command.size() > 0 || variables.entrypoint != '')"
+    # A search in a list of names costs less than a nested loop, which exceeds the CEL cost limit with 600 mounts.
+    - name: volumes
+      expression: "object.spec.?volumes.orValue([]).filter(v, has(v.configMap) || has(v.secret) || has(v.projected))"
+    - name: volumeNames
+      expression: "variables.volumes.map(v, v.name)"
+    # The sources of `projected: {}` are null.
+    - name: tokenVolumeNames
+      expression: >-
+        variables.volumes.filter(v, dyn(v.?projected.?sources.orValue([])) != null &&
+        v.?projected.?sources.orValue([]).exists(s, has(s.serviceAccountToken))).map(v, v.name)
     # The mounts of ConfigMap, Secret and projected volumes, except the automatic service account volume.
     - name: mounts
       expression: >-
-        variables.container.?volumeMounts.orValue([]).filter(m, !m.name.startsWith('kube-api-access-') &&
-        object.spec.?volumes.orValue([]).exists(v, v.name == m.name && (has(v.configMap) || has(v.secret) || has(v.projected))))
+        variables.container.?volumeMounts.orValue([])
+        .filter(m, !m.name.startsWith('kube-api-access-') && m.name in variables.volumeNames)
     # The kubelet never updates a subPath mount. A token would cause a reload at each rotation. The watch setting cannot
     # express a comma or a relative path, and rejects paths in kubesup's root directory.
     - name: watchable
       expression: >-
         variables.mounts.filter(m, m.?subPath.orValue('') == '' && m.?subPathExpr.orValue('') == '' &&
-        m.mountPath.matches('^/[^,]+$') && !m.mountPath.startsWith('/kubesup/') &&
-        !object.spec.volumes.exists(v, v.name == m.name && v.?projected.?sources.orValue([]).exists(s, has(s.serviceAccountToken))))
+        m.mountPath.matches('^/[^,]+$') && !m.mountPath.startsWith('/kubesup/') && !(m.name in variables.tokenVolumeNames))
         .map(m, string(m.mountPath))
+    # kubesup would not start with a path that is relative or overlaps its root directory.
     - name: watched
       expression: >-
         variables.reconfigure == '' ? [] : !('kubesup.dev/watch' in variables.annotations) ? variables.watchable :
-        variables.annotations['kubesup.dev/watch'].split(',').map(path, path.trim()).filter(path, path != '')
+        variables.annotations['kubesup.dev/watch'].split(',').map(path, path.trim())
+        .filter(path, path.startsWith('/') && !path.matches('^/+(kubesup(/.*)?)?$'))
     - name: unwatched
       expression: >-
         variables.mounts.map(m, string(m.mountPath)).filter(path, !(path in variables.watched && path in variables.watchable))
@@ -166,7 +178,8 @@ spec:
     - expression: >-
         'inject.kubesup.dev/watched' in variables.annotations ||
         !variables.pod.spec.?volumes.orValue([]).exists(v, v.name in ['kubesup', 'kubesup-image']) &&
-        !variables.pod.spec.containers.exists(c, c.?volumeMounts.orValue([]).exists(m, m.mountPath.matches('^/kubesup(-image)?/?$')))
+        !variables.pod.spec.containers.exists(c, c.?volumeMounts.orValue([]).exists(m, m.mountPath.matches('^/kubesup(-image)?/?$')) ||
+        c.?volumeDevices.orValue([]).exists(d, d.devicePath.matches('^/kubesup(-image)?/?$')))
       message: >-
         kubesup is not injected: the Pod already has a volume or a mount path named kubesup or kubesup-image; rename it,
         or remove the label kubesup.dev/inject
@@ -176,6 +189,11 @@ spec:
       message: >-
         kubesup watches no files: the Pod has no annotation kubesup.dev/reconfigure; set it to signal:HUP,
         http://:PORT/PATH, exec:COMMAND, restart or none
+    - expression: >-
+        variables.annotations[?'kubesup.dev/watch'].orValue('').split(',').map(path, path.trim())
+        .all(path, path == '' || path.startsWith('/') && !path.matches('^/+(kubesup(/.*)?)?$'))
+      message: >-
+        kubesup ignores a path in kubesup.dev/watch: each path must be absolute and must not overlap /kubesup
     - expression: "variables.ignored.size() == 0"
       messageExpression: >-
         'kubesup ignores the annotation ' + string(variables.ignored[0]) + ': an injected kubesup does not read its Pod; ' +
