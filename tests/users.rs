@@ -34,6 +34,14 @@ fn program_has_user_ids_and_can_reopen_stdout() {
 
 #[test]
 #[ignore = "needs root: run make test"]
+fn user_without_passwd_entry_is_not_in_root_group() {
+    let package = demo_package();
+    package.write("hooks/run", PRINT_IDS);
+    start(&package, "4242").wait_printed("4242:4242:4242\nagain\n");
+}
+
+#[test]
+#[ignore = "needs root: run make test"]
 fn unknown_user_is_reported_and_blocks_startup() {
     let package = demo_package();
     package.write("hooks/run", PRINT_IDS);

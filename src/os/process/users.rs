@@ -73,8 +73,8 @@ fn find_in(user: &str, group: Option<&str>, passwd: &str, groups: &str) -> Resul
     });
     let (name, uid, primary_gid) = match (entry, number) {
         (Some(entry), _) => entry,
-        // A numeric ID needs no entry, as in OpenShift. Kubernetes assigns group 0 to such users.
-        (None, Some(uid)) => (String::new(), uid, 0),
+        // A numeric ID needs no entry, as in Kubernetes. Its default of group 0 would give access to root's files.
+        (None, Some(uid)) => (String::new(), uid, uid),
         (None, None) => {
             return Err(UserError::NoUser {
                 user: user.to_owned(),
@@ -198,7 +198,7 @@ mod tests {
     #[test]
     fn numeric_ids_work_with_or_without_entry() {
         assert_eq!(found("65534", None), Ok((65534, 65534, vec![5, 24, 65534])));
-        assert_eq!(found("1234", None), Ok((1234, 0, vec![0])));
+        assert_eq!(found("1234", None), Ok((1234, 1234, vec![1234])));
         assert_eq!(found("1234", Some("99")), Ok((1234, 99, vec![99])));
         assert_eq!(
             found("1000", None),
