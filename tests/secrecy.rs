@@ -266,6 +266,56 @@ fn configuration_from_secret_key_ref_is_redacted() {
 }
 
 #[test]
+fn configuration_variable_is_redacted_if_secret_can_provide_it() {
+    let reference = "{name: REF, valueFrom: {secretKeyRef: {name: other, key: k}}}";
+    let expands = |name: &str| format!("{{name: KUBESUP_CFG, value: 'greeting = \"$({name})\"'}}");
+    let (from_ref, from_url) = (expands("REF"), expands("URL"));
+    let env_from = "envFrom: [{secretRef: {name: other}}]";
+    let (hidden, shown) = ("<redacted>", "swordfish");
+    for (fields, expected) in [
+        (format!("env: [{reference}, {from_ref}]"), hidden),
+        (
+            format!("env: [{reference}, {{name: URL, value: 'a:$(REF)'}}, {from_url}]"),
+            hidden,
+        ),
+        (format!("{env_from}, env: [{from_ref}]"), hidden),
+        (env_from.to_owned(), hidden),
+        (
+            format!("{env_from}, env: [{reference}, {{name: URL, value: a}}, {from_url}]"),
+            shown,
+        ),
+        (
+            "envFrom: [{secretRef: {name: other}, prefix: DB_}, {configMapRef: {name: a}}]"
+                .to_owned(),
+            shown,
+        ),
+    ] {
+        let dir = demo_package();
+        let container = format!("[{{name: demo, {fields}}}]");
+        dir.write("pod.yaml", &SECRET.replace("[{name: demo}]", &container));
+        let kubesup = Kubesup::builder()
+            .manifests(dir.path())
+            .flag("--name", "demo");
+        // The test expands the variable in place of the kubelet.
+        let kubesup = kubesup.env("KUBESUP_CFG", "greeting = 'swordfish'").start();
+        kubesup.wait_ready();
+        assert!(kubesup.read("config/app.conf").contains("swordfish"));
+        assert_eq!(kubesup.config()["greeting"], expected, "{fields}");
+    }
+}
+
+#[test]
+fn configuration_variable_is_redacted_without_cluster() {
+    let kubesup = Kubesup::builder()
+        .args(&["--no-cluster", "--name=demo"])
+        .env("KUBESUP_CFG", "greeting = 'swordfish'")
+        .command(&["sleep", "1000"])
+        .start();
+    kubesup.wait_ready();
+    assert_eq!(kubesup.config()["greeting"], "<redacted>");
+}
+
+#[test]
 fn modes_match_habitat_without_secrets() {
     let dir = package();
     let kubesup = Kubesup::builder()

@@ -70,15 +70,14 @@ impl RecentSecrets {
 }
 
 impl Service {
-    /// Records which variables of kubesup's environment come from a `secretKeyRef`.
+    /// Records which variables of kubesup's environment come from Secrets.
     pub(super) fn record_secret_variables(&mut self) {
         let restored = self.observed.state.as_ref().map(|state| &state.pod);
         let Some(pod) = self.observed.pod.as_deref().or(restored) else {
             return;
         };
-        let names = &pod.container.secret_variables;
-        if self.local_layers.secret_variables != *names {
-            self.local_layers.secret_variables.clone_from(names);
+        if self.local_layers.container != pod.container {
+            self.local_layers.container.clone_from(&pod.container);
             self.recent_secrets.variables = self.local_layers.secrets();
             self.recent_secrets.join();
         }

@@ -79,7 +79,7 @@ pub struct Container {
     pub inherited: BTreeMap<String, Part>,
     /// Whether the container runs to completion, as in a Job or an ordinary init container.
     pub is_task: bool,
-    /// The names of the variables that come from a `secretKeyRef`.
+    /// The names of the variables in `env` that come from a `secretKeyRef`, or that expand a possibly secret variable.
     #[serde(skip)]
     pub secret_variables: BTreeSet<String>,
     /// The readiness probe.
@@ -91,6 +91,41 @@ pub struct Container {
     /// The hash of the image and of the label that identifies the Pod template, if the Pod has such a label.
     #[serde(skip)]
     pub template: Option<Variant>,
+}
+
+impl Container {
+    /// Returns whether the value of an environment variable can come from a Secret.
+    pub fn may_be_secret(&self, name: &str) -> bool {
+        let provides = |(part, prefix): &(Part, String)| {
+            matches!(part, Part::Secret(_)) && name.starts_with(prefix)
+        };
+        self.secret_variables.contains(name)
+            || !self.variables.contains(name) && self.env_from.iter().any(provides)
+    }
+
+    /// Returns a value that describes only the container's environment.
+    pub(crate) fn with_environment(found: &ApiContainer) -> Container {
+        let mut container = Container {
+            env_from: env_from(found).collect(),
+            ..Container::default()
+        };
+        // The kubelet expands `$(NAME)` from `envFrom` and from earlier entries.
+        for variable in found.env.iter().flatten() {
+            let source = variable.value_from.as_ref();
+            let references = variable
+                .value
+                .iter()
+                .flat_map(|text| text.split("$(").skip(1));
+            let mut names = references.filter_map(|text| Some(text.split_once(')')?.0));
+            if source.is_some_and(|source| source.secret_key_ref.is_some())
+                || names.any(|name| container.may_be_secret(name))
+            {
+                container.secret_variables.insert(variable.name.clone());
+            }
+            container.variables.insert(variable.name.clone());
+        }
+        container
+    }
 }
 
 /// The readiness probe of a container.
@@ -295,12 +330,7 @@ fn container(pod: &Pod, identity: &PodIdentity) -> Result<Container, String> {
         let mut statuses = statuses.into_iter().flatten().flatten();
         statuses.find(|status| status.name == found.name)
     });
-    let from_secrets = found.env.iter().flatten().filter(|variable| {
-        let source = variable.value_from.as_ref();
-        source.is_some_and(|source| source.secret_key_ref.is_some())
-    });
     Ok(Container {
-        secret_variables: from_secrets.map(|variable| variable.name.clone()).collect(),
         name: found.name.clone(),
         ports: ports(found),
         resources: resources(found, status, spec.and_then(|spec| spec.resources.as_ref())),
@@ -309,15 +339,8 @@ fn container(pod: &Pod, identity: &PodIdentity) -> Result<Container, String> {
         readiness_probe: ReadinessProbe::of(found),
         variant: Some(variant(found)),
         template: template(pod, found),
-        env_from: env_from(found).collect(),
-        inherited: BTreeMap::new(),
         is_task: is_task(pod, &found.name),
-        variables: found
-            .env
-            .iter()
-            .flatten()
-            .map(|variable| variable.name.clone())
-            .collect(),
+        ..Container::with_environment(found)
     })
 }
 

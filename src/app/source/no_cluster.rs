@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use k8s_openapi::api::core::v1::{Container, Pod, PodSpec, PodStatus};
+use k8s_openapi::api::core::v1::{
+    Container, EnvFromSource, Pod, PodSpec, PodStatus, SecretEnvSource,
+};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kubesup_common::settings::keys::KeyScope;
 use kubesup_common::settings::{Key, POST_STOP_SHARE, Settings, Topology};
@@ -69,6 +71,11 @@ pub(super) fn pod(
         spec: Some(PodSpec {
             containers: vec![Container {
                 name: identity.container.unwrap_or_else(|| "main".to_owned()),
+                // Without the real Pod, any variable could come from a Secret.
+                env_from: Some(vec![EnvFromSource {
+                    secret_ref: Some(SecretEnvSource::default()),
+                    ..EnvFromSource::default()
+                }]),
                 ..Container::default()
             }],
             termination_grace_period_seconds: Some(grace.max(DEFAULT_GRACE_SECONDS)),

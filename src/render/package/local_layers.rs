@@ -1,7 +1,9 @@
 //! Adds the container's local configuration layers to a package: environment variables and `user.toml`.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
+
+use kubesup_state::Container;
 
 use super::redaction::Secrets;
 use super::{Package, Source, variables};
@@ -16,8 +18,8 @@ pub type UserToml = Result<Option<Source>, String>;
 #[derive(Debug)]
 pub struct LocalLayers {
     environment: Arc<BTreeMap<String, String>>,
-    /// The names of the environment variables that come from Secrets.
-    pub secret_variables: BTreeSet<String>,
+    /// This container, which determines the environment variables that come from Secrets.
+    pub container: Container,
     /// The `user.toml` layer, or `None` until the file has been read.
     pub user: Option<UserToml>,
 }
@@ -27,7 +29,7 @@ impl LocalLayers {
     pub fn new(environment: BTreeMap<String, String>) -> Self {
         LocalLayers {
             environment: Arc::new(environment),
-            secret_variables: BTreeSet::new(),
+            container: Container::default(),
             user: None,
         }
     }
@@ -35,7 +37,7 @@ impl LocalLayers {
     /// Returns the values of the environment variables that come from Secrets.
     pub fn secrets(&self) -> Secrets {
         let mut secrets = Secrets::default();
-        let names = self.secret_variables.iter();
+        let names = self.container.secret_variables.iter();
         for value in names.filter_map(|name| self.environment.get(name)) {
             secrets.add(value);
         }
@@ -58,7 +60,7 @@ impl LocalLayers {
         } else {
             name
         };
-        let variables = variables::layers(name, &self.environment, &self.secret_variables);
+        let variables = variables::layers(name, &self.environment, &self.container);
         if self.environment.is_empty() && user.is_none() {
             return base.clone();
         }

@@ -1,8 +1,8 @@
 //! Selects the environment variables that are configuration layers: `HAB_<PACKAGE>`, as in Habitat, and `KUBESUP_CFG`.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use kubesup_state::Sensitivity;
+use kubesup_state::{Container, Sensitivity};
 
 use super::Source;
 
@@ -14,19 +14,18 @@ pub fn name(package: &str) -> String {
     format!("HAB_{}", package.to_ascii_uppercase().replace('-', "_"))
 }
 
-/// Returns the layers that are set, in order of increasing precedence. `secret` names the variables that come from
-/// Secrets.
+/// Returns the layers that are set, in order of increasing precedence.
 pub fn layers(
     package: &str,
     environment: &BTreeMap<String, String>,
-    secret: &BTreeSet<String>,
+    container: &Container,
 ) -> Vec<(Source, Sensitivity)> {
     [name(package), CFG_VARIABLE.to_owned()]
         .into_iter()
         .filter_map(|name| {
             let text = environment.get(&name)?.clone();
             let origin = format!("environment variable {name}");
-            let sensitivity = if secret.contains(&name) {
+            let sensitivity = if container.may_be_secret(&name) {
                 Sensitivity::Secret
             } else {
                 Sensitivity::Public
@@ -46,7 +45,7 @@ mod tests {
         let environment = ["HAB_MY_APP", "HAB_OTHER", "KUBESUP_CFG"]
             .map(|name| (name.to_owned(), name.to_owned()))
             .into();
-        let origins: Vec<_> = layers("my-app", &environment, &BTreeSet::new())
+        let origins: Vec<_> = layers("my-app", &environment, &Container::default())
             .into_iter()
             .map(|(source, _)| source.origin)
             .collect();

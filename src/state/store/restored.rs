@@ -4,10 +4,10 @@
 
 use std::sync::Arc;
 
-use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::api::core::v1::{Pod, SecretKeySelector};
 
 use super::{PodState, Store};
-use crate::pod::CONTAINER_VARIABLE;
+use crate::pod::{CONTAINER_VARIABLE, Container};
 use crate::{CachedState, Change, ClusterState, Delta, Election, LocalPod, Part, WatchKey};
 
 /// Metadata for a state that was restored from the cache.
@@ -42,9 +42,14 @@ pub(super) fn reduced(pod: &Pod) -> Pod {
         first.chain(&mut spec.containers)
     });
     for container in containers {
+        let secret = Container::with_environment(container).secret_variables;
         let variables = container.env.iter_mut().flatten();
         for variable in variables.filter(|variable| variable.name != CONTAINER_VARIABLE) {
-            variable.value = None;
+            // Without its value, a variable that expands a Secret would appear public after an offline start.
+            if variable.value.take().is_some() && secret.contains(&variable.name) {
+                variable.value_from.get_or_insert_default().secret_key_ref =
+                    Some(SecretKeySelector::default());
+            }
         }
     }
     pod.metadata.managed_fields = None;
@@ -133,5 +138,27 @@ impl Store {
         if let Some(restored) = &mut self.restored {
             restored.allow_partial = true;
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn reduced_pod_remembers_variables_that_expand_secrets() {
+        let pod = json!({"spec": {"containers": [{"name": "a", "env": [
+            {"name": "REF", "valueFrom": {"secretKeyRef": {"name": "a", "key": "a"}}},
+            {"name": "URL", "value": "hunter2:$(REF)"},
+            {"name": "PORT", "value": "80"},
+        ]}]}});
+        let cached =
+            serde_json::to_string(&reduced(&serde_json::from_value(pod).unwrap())).unwrap();
+        assert!(!cached.contains("hunter2"), "{cached}");
+        let spec = serde_json::from_str::<Pod>(&cached).unwrap().spec.unwrap();
+        let secret = Container::with_environment(&spec.containers[0]).secret_variables;
+        assert_eq!(Vec::from_iter(secret), ["REF", "URL"]);
     }
 }
