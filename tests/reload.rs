@@ -145,8 +145,9 @@ fn reply_with_tls(listener: &TcpListener) -> String {
 
 #[test]
 fn https_request_has_credentials_from_secret_or_file() {
-    let dir = demo_package();
-    dir.write("token", "abc.def\n").write(
+    let (dir, mount) = (demo_package(), TestDir::in_tmp());
+    mount.write("token", "abc.def\n");
+    dir.write(
         "secret.yaml",
         "apiVersion: v1\nkind: Secret\nmetadata: {name: s}\nstringData: {login: 'admin:hunter2'}\n",
     );
@@ -155,7 +156,7 @@ fn https_request_has_credentials_from_secret_or_file() {
         "apiVersion: v1\nkind: Pod\nmetadata: {name: demo, annotations: {kubesup.dev/files: secret/s}}\n\
          spec: {containers: [{name: demo}]}\n",
     );
-    let token = dir.path().join("token").display().to_string();
+    let token = mount.path().join("token").display().to_string();
     for (credentials, expected) in [
         ("files/login", "Basic YWRtaW46aHVudGVyMg=="),
         (token.as_str(), "Bearer abc.def"),

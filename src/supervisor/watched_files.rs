@@ -16,6 +16,7 @@ use futures::stream::{self, BoxStream};
 use kubesup_common::Files;
 use kubesup_common::ignored_files::is_ignored_file;
 use kubesup_os::blocking::Blocking;
+use kubesup_os::files::trust;
 use kubesup_os::files::watcher::DirWatcher;
 use rustix::fs::{Mode, OFlags};
 use tokio::runtime::Handle;
@@ -173,7 +174,22 @@ impl Scan {
         };
         let walk = WalkDir::new(path).follow_links(true).sort_by_file_name();
         let mut entries = walk.into_iter().filter_entry(is_visible);
-        for entry in entries.by_ref().take(MAX_WATCHED_ENTRIES) {
+        for _ in 0..MAX_WATCHED_ENTRIES {
+            let Some(entry) = entries.next() else { return };
+            // The names are public, so the program must not choose which directories root lists.
+            if let Ok(entry) = &entry
+                && let Err(shared) = trust::check_confined(entry.path())
+            {
+                self.warnings.insert(format!(
+                    "{} does not resolve inside {}, which a user other than root can modify",
+                    entry.path().display(),
+                    shared.display()
+                ));
+                if entry.file_type().is_dir() {
+                    entries.skip_current_dir();
+                }
+                continue;
+            }
             match entry.and_then(|entry| Ok((entry.metadata()?, entry.into_path()))) {
                 Ok((metadata, path)) if metadata.is_dir() => self.directories.push(path),
                 Ok((metadata, path)) if metadata.is_file() => {

@@ -13,6 +13,13 @@ impl TestDir {
         TestDir(tempfile::tempdir().expect("a directory"))
     }
 
+    /// Creates a directory that no other user can modify or replace, regardless of `TMPDIR` and the umask.
+    pub fn in_tmp() -> Self {
+        let mut builder = tempfile::Builder::new();
+        builder.permissions(std::fs::Permissions::from_mode(0o755));
+        TestDir(builder.tempdir_in("/tmp").expect("a directory"))
+    }
+
     /// Creates a directory with a copy of the contents of `source`.
     #[expect(clippy::disallowed_methods, reason = "cp is a child of the test")]
     pub fn copy_of(source: &Path) -> Self {

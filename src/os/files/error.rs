@@ -48,10 +48,11 @@ pub enum FilesError {
         /// The UID of kubesup.
         own: u32,
     },
-    /// The service user can modify a path that kubesup trusts.
+    /// The service user, or any user other than root, can modify a path that kubesup trusts.
     #[error(
-        "cannot run the program as user {user}: kubesup relies on {}, but that user can modify {}; remove the \
-         user's ownership and write permission, mount the volume read-only, or use another path",
+        "{}: kubesup relies on {}, but that user can modify {}; remove the user's ownership and write permission, \
+         mount the volume read-only, or use another path",
+        user.map_or("another user could gain root access".to_owned(), |uid| format!("cannot run the program as user {uid}")),
         path.display(),
         through.display()
     )]
@@ -60,8 +61,8 @@ pub enum FilesError {
         path: PathBuf,
         /// The file or directory that the user can modify.
         through: PathBuf,
-        /// The UID of the service user.
-        user: u32,
+        /// The UID of the service user, if the program does not start as root.
+        user: Option<u32>,
     },
     /// Another kubesup process has locked the directory.
     #[error(

@@ -3,13 +3,17 @@
 //! kubesup is more privileged than a program that runs as another user. No process starts as that user until the user
 //! cannot write, create or rename any trusted path. The program therefore cannot influence a later read either, even in
 //! the next container.
+//!
+//! A program that starts as root can switch to any user. In this module, the user `None` therefore means every user
+//! except root.
 
 use std::fs::{self, DirBuilder, Metadata, Permissions};
 use std::io;
+use std::os::fd::{AsRawFd as _, OwnedFd};
 use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, PermissionsExt as _, chown};
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{Mode, StatVfsMountFlags, statvfs};
+use rustix::fs::{Mode, OFlags, StatVfsMountFlags, statvfs};
 
 use super::{FilesError, SUPERVISOR_DIRECTORY, symlinks};
 use crate::process::Ids;
@@ -22,7 +26,8 @@ const SHARED_WRITE: u32 = Mode::WGRP.union(Mode::WOTH).bits();
 /// A path that kubesup relies on.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Trusted {
-    /// A directory that belongs to kubesup. kubesup creates it and removes the write access of other users.
+    /// A directory that belongs to kubesup. kubesup removes the write access of other users. With a service user,
+    /// kubesup also creates the directory.
     Directory(PathBuf),
     /// The kubesup binary. If the user can replace it, kubesup removes the write access to it and to its directory.
     Binary(PathBuf),
@@ -34,13 +39,13 @@ pub enum Trusted {
 
 impl Trusted {
     /// Ensures that `user` cannot modify the path.
-    pub fn protect(&self, user: &Ids) -> Result<(), FilesError> {
+    pub fn protect(&self, user: Option<&Ids>) -> Result<(), FilesError> {
         let (Self::Directory(path) | Self::Binary(path) | Self::Input(path) | Self::Output(path)) =
             self;
         let exposed = |through| FilesError::Exposed {
             path: path.clone(),
             through,
-            user: user.uid,
+            user: user.map(|user| user.uid),
         };
         let own = |path: &Path| {
             check_location(path, user).map_err(exposed)?;
@@ -52,11 +57,15 @@ impl Trusted {
         };
         match self {
             Self::Directory(_) => {
-                let mut builder = DirBuilder::new();
-                let created = builder.recursive(true).mode(SUPERVISOR_DIRECTORY);
-                let owners = [0, rustix::process::geteuid().as_raw(), user.uid];
+                if user.is_some() {
+                    let mut builder = DirBuilder::new();
+                    builder.recursive(true).mode(SUPERVISOR_DIRECTORY);
+                    drop(builder.create(path));
+                }
+                let service_user = user.map_or(0, |user| user.uid);
+                let owners = [0, rustix::process::geteuid().as_raw(), service_user];
                 // A missing directory, or that of an unrelated user, must already be safe.
-                let found = created.create(path).and_then(|()| path.metadata());
+                let found = path.metadata();
                 if found.is_ok_and(|found| owners.contains(&found.uid())) {
                     own(path)?;
                 }
@@ -80,6 +89,32 @@ impl Trusted {
     }
 }
 
+/// Checks that only root can modify the path, if kubesup runs as root. The error is the path that is exposed.
+pub fn check_root_only(path: &Path) -> Result<(), PathBuf> {
+    if rustix::process::geteuid().is_root() {
+        check(path, None)?;
+    }
+    Ok(())
+}
+
+/// Checks that other users cannot redirect a kubesup that runs as root. If they can modify a directory in `path`, the
+/// path must resolve inside that directory. The error is that directory.
+pub fn check_confined(path: &Path) -> Result<(), PathBuf> {
+    if !rustix::process::geteuid().is_root() {
+        return Ok(());
+    }
+    let Err(shared) = check_location(path, None) else {
+        return Ok(());
+    };
+    // Unlike `canonicalize`, a descriptor names the file that was found, even if a link changes meanwhile.
+    let file = rustix::fs::open(path, OFlags::PATH | OFlags::CLOEXEC, Mode::empty()).ok();
+    let link = |file: &OwnedFd| fs::read_link(format!("/proc/self/fd/{}", file.as_raw_fd())).ok();
+    match file.as_ref().and_then(link) {
+        Some(target) if target.starts_with(&shared) => Ok(()),
+        _ => Err(shared),
+    }
+}
+
 /// Returns whether a user other than kubesup's user and root can write to a file or directory.
 pub fn is_shared(found: &Metadata) -> bool {
     let owners = [0, rustix::process::geteuid().as_raw()];
@@ -97,7 +132,7 @@ pub fn restrict(path: &Path) -> io::Result<()> {
 }
 
 /// Checks the location and the content. The error is the path that the user can modify.
-fn check(path: &Path, user: &Ids) -> Result<(), PathBuf> {
+fn check(path: &Path, user: Option<&Ids>) -> Result<(), PathBuf> {
     let end = check_location(path, user)?;
     // A device, such as `/dev/null`, stores nothing.
     let found = end.metadata().ok();
@@ -110,7 +145,7 @@ fn check(path: &Path, user: &Ids) -> Result<(), PathBuf> {
 
 /// Checks that the user cannot create or replace any entry that the resolution of `path` visits, and returns the
 /// resolved path. The error is the path that the user can modify.
-fn check_location(path: &Path, user: &Ids) -> Result<PathBuf, PathBuf> {
+fn check_location(path: &Path, user: Option<&Ids>) -> Result<PathBuf, PathBuf> {
     let mut visited = Vec::new();
     let resolved = symlinks::resolve(path, |entry| {
         visited.push(entry.to_owned());
@@ -122,10 +157,10 @@ fn check_location(path: &Path, user: &Ids) -> Result<PathBuf, PathBuf> {
             continue;
         };
         let found = entry.symlink_metadata().ok();
-        let is_users = found.as_ref().map(|found| found.uid() == user.uid);
+        let is_users = found.as_ref().map(|found| owns(user, found));
         // The sticky bit, as on `/tmp`, protects only an existing entry of another user.
         let is_pinned = directory.mode() & Mode::SVTX.bits() != 0
-            && directory.uid() != user.uid
+            && !owns(user, &directory)
             && is_users == Some(false);
         if can_write(user, parent, &directory) && !is_pinned {
             return Err(parent.to_owned());
@@ -139,10 +174,19 @@ fn check_location(path: &Path, user: &Ids) -> Result<PathBuf, PathBuf> {
 }
 
 /// Returns whether the user has write permission, or owns the path and can grant that permission.
-fn can_write(user: &Ids, path: &Path, found: &Metadata) -> bool {
-    let is_member = found.gid() == user.gid || user.groups.contains(&found.gid());
-    let bit = if is_member { Mode::WGRP } else { Mode::WOTH };
-    (found.uid() == user.uid || found.mode() & bit.bits() != 0) && !is_read_only(path)
+fn can_write(user: Option<&Ids>, path: &Path, found: &Metadata) -> bool {
+    let bits = match user {
+        None => SHARED_WRITE,
+        Some(user) if user.gid == found.gid() || user.groups.contains(&found.gid()) => {
+            Mode::WGRP.bits()
+        }
+        Some(_) => Mode::WOTH.bits(),
+    };
+    (owns(user, found) || found.mode() & bits != 0) && !is_read_only(path)
+}
+
+fn owns(user: Option<&Ids>, found: &Metadata) -> bool {
+    user.map_or(found.uid() != 0, |user| found.uid() == user.uid)
 }
 
 /// Returns whether the mount is read-only. A ConfigMap volume has mode 0777, but is always mounted read-only.
@@ -189,7 +233,7 @@ mod tests {
             gid: 42,
             groups: vec![2000],
         };
-        let through = |trusted: Trusted| match trusted.protect(&user) {
+        let through = |trusted: Trusted| match trusted.protect(Some(&user)) {
             Ok(()) => None,
             Err(FilesError::Exposed { through, .. }) => Some(through),
             Err(error) => panic!("{error}"),

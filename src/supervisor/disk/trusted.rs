@@ -1,27 +1,39 @@
-//! Lists the paths that kubesup relies on, and protects them before any process runs as the service user.
+//! Lists the paths that kubesup relies on, and protects them before any process runs.
 
-use kubesup_common::settings::TerminationLog;
+use kubesup_common::settings::{Credentials, TerminationLog};
 use kubesup_os::files::trust::Trusted;
 use kubesup_service::Write;
+use tracing::info;
 
 use super::Disk;
 
 impl Disk {
     /// Ensures that a service user other than root or kubesup's user cannot modify any trusted path.
+    ///
+    /// A program that starts as root can drop privileges itself, so kubesup then protects its own directories from all
+    /// other users. If that fails, the program still starts, because it might never switch users.
     pub(super) fn protect(&self, write: &Write) -> Result<(), Vec<String>> {
-        let privileged = [0, rustix::process::geteuid().as_raw()];
+        let own = rustix::process::geteuid().as_raw();
         let user = self.user.as_ref();
-        let Some(user) = user.filter(|user| !privileged.contains(&user.uid)) else {
+        let user = user.filter(|user| ![0, own].contains(&user.uid));
+        if user.is_none() && own != 0 {
             return Ok(());
-        };
-        let results = self.trusted(write).map(|path| path.protect(user));
-        let errors = results.filter_map(Result::err);
-        let errors: Vec<String> = errors.map(|error| error.to_string()).collect();
-        if errors.is_empty() {
-            Ok(())
-        } else {
-            Err(errors)
         }
+        let paths = self.trusted(write).filter(|path| match path {
+            Trusted::Directory(_) => true,
+            // Elsewhere, the program may need to write to the directory of the binary, such as `/app`.
+            Trusted::Binary(path) if path.starts_with(&write.paths.root) => true,
+            _ => user.is_some(),
+        });
+        let errors = paths.filter_map(|path| path.protect(user).err());
+        let errors: Vec<String> = errors.map(|error| error.to_string()).collect();
+        if user.is_some() && !errors.is_empty() {
+            return Err(errors);
+        }
+        if let Some(error) = errors.first() {
+            info!(%error, "kubesup is not protected if the program switches users");
+        }
+        Ok(())
     }
 
     /// Returns the trusted paths. Each directory of kubesup precedes the paths that it can contain.
@@ -43,6 +55,9 @@ impl Disk {
                     .chain(&tls.ca_certs)
                     .cloned(),
             );
+        }
+        if let Some(Credentials::File(path)) = &settings.reconfigure_credentials {
+            inputs.push(path.clone());
         }
         let mut outputs = vec![paths.svc.join("logs")];
         if let TerminationLog::At(path) = &settings.termination_log {

@@ -3,7 +3,7 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use kubesup_common::settings::Credentials;
-use kubesup_os::files::watched_file;
+use kubesup_os::files::{trust, watched_file};
 use kubesup_state::Inputs;
 
 use crate::blocking::Blocking;
@@ -21,7 +21,16 @@ pub(super) async fn authorization(
         }
         Credentials::File(path) => {
             let name = path.display().to_string();
-            let read = move || watched_file::read(&path).map_err(|error| error.to_string());
+            let read = move || {
+                // The program receives the content, and may have dropped privileges itself.
+                trust::check_root_only(&path).map_err(|shared| {
+                    let shared = shared.display();
+                    format!(
+                        "a user other than root can modify {shared}, so mount the volume read-only"
+                    )
+                })?;
+                watched_file::read(&path).map_err(|error| error.to_string())
+            };
             let read = Blocking::spawn("credentials", read).wait().await;
             let read = read.transpose().map_err(|error| error.to_string());
             (name, read.and_then(|read| read.unwrap_or(Ok(None))))
