@@ -1,5 +1,8 @@
 //! Tests the commands that query Pods from outside the cluster.
 
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::net::TcpListener;
+
 use k8s_openapi::api::core::v1::Service;
 use serde_json::{Value, json};
 
@@ -123,6 +126,47 @@ fn group_status_marks_differing_and_unreachable_pods() {
             "{merged:#}"
         );
     }
+}
+
+#[test]
+fn token_goes_to_kubesup_instead_of_probed_sidecar() {
+    let running = supervisor("a", Some(TOKEN.1));
+    let server = PortForwardServer::start(vec![pod("demo-0", Some(&running))]);
+    let status = run_command(&server, &["status", "-l", "app=demo"], &[TOKEN]);
+    assert_eq!(status.code, Some(0), "{status:#?}");
+}
+
+#[test]
+fn group_history_escapes_terminal_controls() {
+    let changed = json!([{"object": "c", "key": "k", "change": "\u{1b}]0;title\u{7}"}]);
+    let body = json!({"changes": [{"cause": "edit", "changed": changed}]}).to_string();
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let hostile = ForwardedPod {
+        address: Some(listener.local_addr().expect("an address").to_string()),
+        ..pod("demo-0", None)
+    };
+    std::thread::spawn(move || {
+        let (mut stream, _) = listener.accept().expect("a connection");
+        let mut headers = BufReader::new(&stream).lines().map_while(Result::ok);
+        headers.find(String::is_empty).expect("a request");
+        let length = body.len();
+        write!(
+            stream,
+            "HTTP/1.1 200 OK\r\nContent-Length: {length}\r\n\r\n{body}"
+        )
+        .expect("a response");
+    });
+    let server = PortForwardServer::start(vec![hostile]);
+    let history = run_command(
+        &server,
+        &["history", "-l", "app=demo", "--port", "9631"],
+        &[],
+    );
+    assert!(history.stdout.contains("title"), "{history:#?}");
+    assert!(
+        !history.stdout.contains(['\u{1b}', '\u{7}']),
+        "{history:#?}"
+    );
 }
 
 #[test]

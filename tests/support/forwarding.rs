@@ -83,8 +83,10 @@ fn handle_connection(mut stream: TcpStream, pods: &[ForwardedPod]) {
         let named = target.split("metadata.name%3D").nth(1);
         named.is_none_or(|named| named.split('&').next() == Some(pod.name))
     };
-    let spec =
-        json!({"containers": [{"name": "proxy"}, {"name": "app", "command": [BINARY, "run"]}]});
+    // A client that uses the port of the proxy's probe is refused.
+    let proxy =
+        json!({"name": "proxy", "readinessProbe": {"httpGet": {"path": "/readyz", "port": 15021}}});
+    let spec = json!({"containers": [proxy, {"name": "app", "command": [BINARY, "run"]}]});
     let items: Vec<Value> = pods
         .iter()
         .filter(is_selected)
@@ -153,6 +155,7 @@ fn forward(mut stream: TcpStream, head: &str, pod: &ForwardedPod) {
     let Some(mut upstream) = pod
         .address
         .as_ref()
+        .filter(|_| head.contains("ports=9631"))
         .and_then(|address| TcpStream::connect(address).ok())
     else {
         send(&mut stream, 1, b"connection refused");
