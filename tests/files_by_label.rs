@@ -8,6 +8,7 @@ use std::path::Path;
 use k8s_openapi::api::core::v1::ConfigMap;
 use serde_json::{Value, json};
 
+use crate::memory::MEMORY_LIMIT;
 use crate::support::kubesup::{Kubesup, command};
 use crate::support::namespace::Namespace;
 use crate::support::package::{TestDir, demo_package};
@@ -299,8 +300,121 @@ fn linked_folder_survives_deletion_of_last_config_map() {
     });
 }
 
-/// The most memory that a ConfigMap may add, in bytes.
-const MEMORY_LIMIT: u64 = 64 << 20;
+#[test]
+fn selected_config_map_replaces_no_trusted_file() {
+    let (package, dir) = (demo_package(), TestDir::new());
+    package.write("config/own", "package");
+    package.write("config/sub/own", "package");
+    let annotations = json!({
+        "kubesup.dev/files": "named, secret/tls, label:part",
+        "kubesup.dev/templates": "named, label:part",
+    });
+    let mut hostile = object("hostile", "", "other");
+    for key in ["ca.pem", "tls.key", "own", "sub"] {
+        hostile["data"][key] = json!("hostile");
+    }
+    let objects = [
+        json!({
+            "apiVersion": "v1", "kind": "Pod", "metadata": {"name": "demo", "annotations": annotations},
+            "spec": {"containers": [{"name": "main"}]},
+        }),
+        json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "named"}, "data": {"ca.pem": "named"}}),
+        json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "tls"}, "stringData": {"tls.key": "private"}}),
+        hostile,
+    ];
+    dir.write("all.json", &objects.map(|it| it.to_string()).concat());
+    let kubesup = Kubesup::builder().manifests(dir.path());
+    let kubesup = kubesup.flag("--name", "demo").package(package.path());
+    let kubesup = kubesup.start();
+    kubesup.wait_ready();
+    for (path, text) in [
+        ("files/ca.pem", "named"),
+        ("files/tls.key", "private"),
+        ("config/ca.pem", "named"),
+        ("config/own", "package"),
+        ("config/sub/own", "package"),
+        ("config/other", "hostile"),
+    ] {
+        assert_eq!(kubesup.read(path), text, "{path}");
+    }
+    kubesup.wait_readyz("[+]config ok");
+    for path in ["ca.pem", "tls.key", "config/own", "config/sub"] {
+        let is_reported = |log: &String| log.contains(&format!("ignoring {path},"));
+        wait_until(path, || kubesup.log(), is_reported);
+    }
+}
+
+#[test]
+fn growing_config_map_displaces_no_loaded_config_map() {
+    let (package, dir) = (demo_package(), TestDir::new());
+    let sized = |name: &str, keys: usize| {
+        let mut object = object(name, "", name);
+        for number in 0..keys {
+            object["data"][format!("{name}-{number}")] = json!("x".repeat(1_000_000));
+        }
+        object
+    };
+    let others = ('b'..='q').map(|name| sized(&name.to_string(), 1));
+    let mut objects: Vec<Value> = [sized("a", 0)].into_iter().chain(others).collect();
+    manifests(&dir, &objects);
+    let kubesup = Kubesup::builder().manifests(dir.path());
+    let kubesup = kubesup.package(package.path()).start();
+    kubesup.wait_ready();
+    objects[0] = sized("a", 1);
+    manifests(&dir, &objects);
+    let is_reported = |log: &String| log.contains("too much data");
+    let log = wait_until("the limit is reported", || kubesup.log(), is_reported);
+    assert!(log.contains("ConfigMap default/a: too much data"), "{log}");
+    assert_eq!(files_under(&kubesup.file("files")).len(), 33);
+}
+
+/// Starts a Pod that selects its templates by label, with one good and one bad ConfigMap. Returns after the start.
+fn start_with_bad_template(namespace: &Namespace<'_>, package: &TestDir, text: &str) -> Kubesup {
+    let mut bad = object("bad", "", "bad");
+    bad["data"]["bad"] = json!(text);
+    namespace.put::<ConfigMap>(bad);
+    namespace.put::<ConfigMap>(object("good", "", "good"));
+    namespace.pod(json!({"kubesup.dev/templates": "label:part=dashboard"}));
+    let kubesup = namespace.kubesup().package(package.path()).start();
+    kubesup.wait_ready();
+    kubesup
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn invalid_config_map_blocks_neither_start_nor_others() {
+    let all = json!({"apiGroups": [""], "resources": ["configmaps"], "verbs": ["list", "watch"]});
+    let (namespace, package) = (Namespace::granting(&[all]), demo_package());
+    let kubesup = start_with_bad_template(&namespace, &package, "{{#if}}");
+    assert_eq!(kubesup.read("config/good"), "good");
+    let wait_file = |name: &str| {
+        let read = || kubesup.read(&format!("config/{name}"));
+        wait_until("the template is rendered", read, |text| text == name);
+    };
+    namespace.put::<ConfigMap>(object("later", "", "later"));
+    wait_file("later");
+    kubesup.wait_readyz("/bad, key bad");
+    assert!(!kubesup.file("config/bad").exists());
+    assert!(!kubesup.log().contains("valid again"), "{}", kubesup.log());
+    namespace.put::<ConfigMap>(object("bad", "", "bad"));
+    wait_file("bad");
+    kubesup.wait_readyz("[+]config ok");
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn config_map_that_fails_check_does_not_block_start() {
+    let all = json!({"apiGroups": [""], "resources": ["configmaps"], "verbs": ["list", "watch"]});
+    let (namespace, package) = (Namespace::granting(&[all]), demo_package());
+    let check = "#!/bin/sh\n! grep -Rq harmful {{pkg.svc_config_path}}/\n";
+    package.write("hooks/check", check);
+    let kubesup = start_with_bad_template(&namespace, &package, "harmful");
+    kubesup.wait_readyz("[-]config failed");
+    assert!(!kubesup.file("config/bad").exists());
+    namespace.put::<ConfigMap>(object("bad", "", "bad"));
+    let read = || kubesup.read("config/good");
+    wait_until("the selection is loaded", read, |text| text == "good");
+}
 
 #[test]
 #[ignore = "needs an API server: run make test"]

@@ -57,6 +57,7 @@ mod linked_files;
 mod live;
 mod local_mode;
 mod manifests;
+mod memory;
 mod mistakes;
 mod monitoring;
 mod offline_start;

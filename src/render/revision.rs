@@ -21,6 +21,13 @@ use crate::template::budget::{Budget, Limits};
 use crate::template::undefined::{self, UndefinedRef};
 use crate::template::{self, Bound, Reach, RenderCache, Rendered, Strictness, Templates, context};
 
+/// The maximum number of service files. The values, the templates and the service files also share one limit: the
+/// percentages that they use of their own limits cannot total more than 100.
+///
+/// Rationale: a file takes up to 5 KiB of memory, and one ConfigMap can supply all three kinds of input.
+/// At the limit: kubesup rejects the change.
+const MAX_SERVICE_FILES: usize = 10_000;
+
 /// A valid configuration and its rendered files.
 #[derive(Debug, Clone)]
 pub struct RenderedConfig {
@@ -83,6 +90,8 @@ struct Parsed {
     install: Templates,
     /// The render cache for each [`Target`].
     cache: [RenderCache; 2],
+    /// The limits for the revision that is being rendered.
+    limits: Limits,
 }
 
 /// The directory that files are rendered for.
@@ -140,6 +149,7 @@ impl Renderer {
                 return Err(problems.into_lines());
             }
         };
+        parsed.limits = parsed.limits_for(&layers, state)?;
         let package = Arc::clone(&parsed.package);
         let input = context::Input {
             state,
@@ -167,6 +177,7 @@ impl Renderer {
             return Err(Problems::of(dangling_links).into_lines());
         }
         let mut warnings = parsed.templates.warnings();
+        warnings.extend(overlay::skipped(base, &state.inputs.overlay));
         warnings.extend(self.undefined_warnings(&package, undefined));
         warnings.extend(environment::shadowed(&state.inputs.env, container_env));
         if package.command.is_some() && package.hooks.contains_key(&Hook::Run) {
@@ -237,6 +248,7 @@ impl Renderer {
         let mut renderer = Renderer::default();
         let parsed = renderer.parse(Package::clone(&config.package), settings);
         let (parsed, cancel) = (parsed.ok()?, Arc::default());
+        parsed.limits = parsed.limits_for(&Layers::default(), state).ok()?;
         let result = parsed.render(Target::Service, &input, &config.secret_paths, cancel);
         result.ok().map(|(files, _)| files)
     }
@@ -352,6 +364,8 @@ impl Renderer {
         };
         let same = |parsed: &Parsed| parsed.strictness == strictness && *parsed.package == package;
         if !self.parsed.as_ref().is_some_and(same) {
+            // Free the previous templates first, so that only one version is in memory.
+            self.parsed = None;
             let (templates, install) = both(
                 template::compile(&package, strictness),
                 template::compile_install(&package, strictness),
@@ -363,6 +377,7 @@ impl Renderer {
                 templates,
                 install,
                 cache: Default::default(),
+                limits: Limits::default(),
             });
         }
         self.parsed
@@ -372,6 +387,27 @@ impl Renderer {
 }
 
 impl Parsed {
+    /// Returns the limits for a render, or an error if the inputs exceed their shared limit.
+    fn limits_for(&self, layers: &Layers, state: &ClusterState) -> Result<Limits, Vec<String>> {
+        let values = layers.percent_of_limit();
+        let templates = self.templates.percent_of_limit() + self.install.percent_of_limit();
+        let files = state.inputs.files.len() * 100 / MAX_SERVICE_FILES;
+        let used = values + templates + files;
+        if used > 100 {
+            return Err(vec![format!(
+                "cannot load the configuration: the values use {values}%, the templates {templates}% and the service \
+                 files {files}% of their shared limit; remove values, template expressions or files"
+            )]);
+        }
+        let package = &self.package;
+        let sources = package.config.values().chain(package.hooks.values());
+        let sources = sources.chain(package.config_install.values());
+        let text = sources.chain(&package.install).map(|it| it.text.len());
+        let bound = state.binds.values().map(|group| group.members.len());
+        let members = state.members.len() + bound.sum::<usize>();
+        Ok(Limits::of(text.sum(), members, used))
+    }
+
     /// Renders all templates, including those of the `install` hook.
     fn render(
         &mut self,
@@ -384,7 +420,7 @@ impl Parsed {
             (target, &mut self.cache);
         let mut reuse = cache.begin();
         // All templates share one budget.
-        let budget = Budget::new(Limits::default(), cancel);
+        let budget = Budget::new(self.limits, cancel);
         let tree = context::build(input, self.templates.reach());
         let rendered = self
             .templates

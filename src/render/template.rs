@@ -48,6 +48,7 @@ pub struct Templates {
     reach: Reach,
     /// Uses of the deprecated path syntax.
     old_paths: Vec<TemplateError>,
+    complexity: usize,
 }
 
 /// The output of a render.
@@ -118,22 +119,18 @@ fn parse_unmetered(
     groups: Vec<Group<'_>>,
     strictness: Strictness,
 ) -> Result<Templates, Vec<TemplateError>> {
-    let sources = || {
-        groups
-            .iter()
-            .flat_map(|(_, files)| files)
-            .map(|(_, source)| *source)
-    };
+    let files = || groups.iter().flat_map(|(_, files)| files).copied();
+    let sources = || files().map(|(_, source)| source);
     // Check nesting before size, because the nesting error is more specific.
     let rejected: Vec<TemplateError> = sources().filter_map(engine::check_limits).collect();
     if !rejected.is_empty() {
         return Err(rejected);
     }
-    if let Some(source) = size_limit::check(sources()) {
-        return Err(vec![TemplateError::TooLarge {
+    let complexity = size_limit::check(files()).map_err(|source| {
+        vec![TemplateError::TooLarge {
             origin: source.origin.clone(),
-        }]);
-    }
+        }]
+    })?;
     let mut errors = Vec::new();
     let mut registries = Vec::new();
     for (directory, files) in groups.iter().filter(|(_, files)| !files.is_empty()) {
@@ -157,6 +154,7 @@ fn parse_unmetered(
             reach: Reach::of(registries.iter().flat_map(Registry::templates)),
             registries,
             old_paths,
+            complexity,
         })
     } else {
         Err(error::with_causes(&old_paths, errors))
@@ -222,6 +220,11 @@ impl Templates {
     /// Returns whether the set has no templates and therefore needs no context.
     pub fn is_empty(&self) -> bool {
         self.registries.is_empty()
+    }
+
+    /// Returns how much of the complexity limit the templates use, in percent.
+    pub(crate) fn percent_of_limit(&self) -> usize {
+        self.complexity * 100 / size_limit::MAX_COMPLEXITY
     }
 
     /// Returns the context trees that the templates can access.

@@ -12,12 +12,11 @@ use super::{Blob, Edit};
 /// The entries of a Secret, or the combined `data` and `binaryData` of a ConfigMap.
 pub type Content = BTreeMap<String, Blob>;
 
-/// The maximum number of keys in one ConfigMap or Secret, and in all ConfigMaps that a label selects.
+/// The maximum number of keys in one ConfigMap or Secret.
 ///
-/// Rationale: each key takes about 700 bytes of memory. Allows four keys for each of 5,000 selected ConfigMaps.
-/// At the limit: kubesup skips a selected ConfigMap with a warning. For a named object, kubesup keeps the previous
-/// content and reports an error.
-pub const MAX_KEYS: usize = 20_000;
+/// Rationale: allows 10,000 dotted keys. A key that becomes a file takes up to 5 KiB of memory.
+/// At the limit: kubesup keeps the previous content and reports an error.
+pub const MAX_KEYS: usize = 11_000;
 
 /// A ConfigMap or Secret that is watched by name.
 #[derive(Clone, PartialEq, Eq, Default)]

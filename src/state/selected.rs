@@ -1,7 +1,7 @@
 //! Tracks the ConfigMaps that a label selects, and skips those that exceed the limits.
 //!
-//! The limits apply in order of creation, so a new ConfigMap never displaces an existing ConfigMap. An older ConfigMap
-//! that grows can displace a newer one, because all Pods must select the same ConfigMaps regardless of their start time.
+//! A loaded ConfigMap keeps its room, so no other ConfigMap can displace it. The others get the remaining room in order
+//! of creation. The result depends on the order of events only while a ConfigMap is skipped.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +10,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 use kubesup_common::names::CHANGE_SET;
 use kubesup_common::settings::Label;
 
-use super::config_map::{Content, MAX_KEYS, change_set, content, reuse_if_equal};
+use super::config_map::{Content, change_set, content, reuse_if_equal};
 use super::validate::is_relative_directory;
 use super::{Delta, Edit};
 
@@ -20,19 +20,24 @@ pub const FOLDER_ANNOTATION: &str = "kubesup.dev/folder";
 /// The maximum number of ConfigMaps that a label can select.
 ///
 /// Rationale: allows thousands of dashboards, while each change requires a scan of all ConfigMaps.
-/// At the limit: kubesup skips the newest ConfigMaps and reports a warning.
+/// At the limit: kubesup skips the ConfigMaps that do not fit, and reports a warning.
 const MAX_OBJECTS: usize = 5_000;
+/// The maximum total number of keys in the ConfigMaps that a label selects.
+///
+/// Rationale: each file takes up to 5 KiB of memory, and the Pod's other inputs must also fit.
+/// At the limit: kubesup skips the ConfigMaps that do not fit, and reports a warning.
+const MAX_KEYS: usize = 6_000;
 /// The maximum total size of the ConfigMaps that a label selects, in bytes.
 ///
 /// Rationale: allows 100 dashboards of 160 KB. The data stays in memory, and `kubectl apply` almost triples its size in
 /// a list response.
-/// At the limit: kubesup skips the newest ConfigMaps and reports a warning.
+/// At the limit: kubesup skips the ConfigMaps that do not fit, and reports a warning.
 const MAX_BYTES: usize = 16 << 20;
 
 /// The maximum number of directories for the ConfigMaps that a label selects, including parent directories.
 ///
 /// Rationale: allows one directory for each of 5,000 ConfigMaps. kubesup creates and tracks each directory.
-/// At the limit: kubesup skips the newest ConfigMaps and reports a warning.
+/// At the limit: kubesup skips the ConfigMaps that do not fit, and reports a warning.
 const MAX_DIRECTORIES: usize = 5_000;
 
 /// The maximum number of skipped ConfigMaps that a warning names.
@@ -83,7 +88,7 @@ impl Listing<ConfigMap> {
         self.added = 0;
         let footprints = self.objects.iter();
         let footprints = footprints.map(|object| (name(object), footprint(object)));
-        let skipped = excess(&footprints.collect());
+        let skipped = excess(&footprints.collect(), &BTreeMap::new());
         let mut remembered = 0..MAX_OBJECTS;
         self.objects.retain_mut(|object| {
             if !skipped.contains(&name(object)) {
@@ -136,12 +141,20 @@ fn name(object: &ConfigMap) -> String {
 }
 
 /// The properties of a ConfigMap that determine whether it fits the limits.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct Footprint {
     created: Option<Time>,
     keys: usize,
     bytes: usize,
     directory: String,
+}
+
+impl Footprint {
+    /// Returns the directory, and then its parents.
+    fn directories(&self) -> impl Iterator<Item = &str> {
+        let directory = Some(self.directory.as_str()).filter(|path| !path.is_empty());
+        std::iter::successors(directory, |path| Some(path.rsplit_once('/')?.0))
+    }
 }
 
 /// A ConfigMap that is selected by label.
@@ -170,7 +183,9 @@ pub struct Selection {
     current: Option<Objects>,
     /// The footprint of each matching ConfigMap. kubesup discards the content of a skipped ConfigMap.
     footprints: BTreeMap<String, Footprint>,
-    /// The names of the ConfigMaps that exceed the limits.
+    /// The footprint of each version in `current`.
+    loaded: BTreeMap<String, Footprint>,
+    /// The names of the ConfigMaps whose latest version exceeds the limits. An earlier version stays loaded.
     skipped: BTreeSet<String>,
     needs_relist: bool,
 }
@@ -196,24 +211,29 @@ impl Selection {
             .iter()
             .map(|object| (name(object), footprint(object)));
         self.footprints.extend(footprints);
-        let was_skipped = std::mem::replace(&mut self.skipped, excess(&self.footprints));
-        // A discarded ConfigMap can fit after all, if a later entry of the list displaced another. A relist would
-        // discard it again.
-        let empty = changed.iter().filter(|object| discarded(object).is_some());
-        self.skipped.extend(empty.map(name));
-        let fits =
-            |name: &String| self.footprints.contains_key(name) && !self.skipped.contains(name);
         let objects = self.current.get_or_insert_default();
-        objects.retain(|name, _| fits(name));
+        objects.retain(|name, _| self.footprints.contains_key(name));
+        self.loaded.retain(|name, _| objects.contains_key(name));
+        let skipped = excess(&self.footprints, &self.loaded);
+        let mut missing = std::mem::replace(&mut self.skipped, skipped);
         for object in changed {
             let name = name(&object);
-            if fits(&name) {
+            missing.remove(&name);
+            if discarded(&object).is_some() {
+                // A relist would discard the content again, so only a version that is already loaded is available.
+                let version = objects.get(&name).map(|known| &known.version);
+                if version.is_none() || version != object.metadata.resource_version.as_ref() {
+                    self.skipped.insert(name);
+                }
+            } else if !self.skipped.contains(&name) {
+                self.loaded.insert(name.clone(), footprint(&object));
                 let selected = selected(&object, objects.get(&name));
                 objects.insert(name, selected);
             }
         }
-        let mut discarded = was_skipped.iter();
-        self.needs_relist |= discarded.any(|name| fits(name) && !objects.contains_key(name));
+        let fits =
+            |name: &String| self.footprints.contains_key(name) && !self.skipped.contains(name);
+        self.needs_relist |= missing.iter().any(fits);
     }
 
     /// Returns the ConfigMaps that fit the limits, or `None` until the first list has been read.
@@ -248,28 +268,40 @@ impl Selection {
     }
 }
 
-/// Returns the names of the ConfigMaps that do not fit the room that older ConfigMaps leave.
-fn excess(footprints: &BTreeMap<String, Footprint>) -> BTreeSet<String> {
-    let mut all: Vec<_> = footprints.iter().collect();
-    // The sort is stable, so names break ties.
-    all.sort_by_key(|(_, footprint)| footprint.created.as_ref());
-    let (mut objects, mut keys, mut bytes) = (0, 0, 0);
-    let (mut directories, mut skipped) = (BTreeSet::new(), BTreeSet::new());
-    for (name, footprint) in all {
-        let directory = Some(footprint.directory.as_str()).filter(|path| !path.is_empty());
-        let ancestors = std::iter::successors(directory, |path| Some(path.rsplit_once('/')?.0));
-        let new: Vec<_> = ancestors
-            .take_while(|path| !directories.contains(path))
-            .collect();
-        if objects < MAX_OBJECTS
-            && keys + footprint.keys <= MAX_KEYS
-            && bytes + footprint.bytes <= MAX_BYTES
-            && directories.len() + new.len() <= MAX_DIRECTORIES
+/// Returns the names of the ConfigMaps that do not fit the room that the `loaded` versions and older ConfigMaps leave.
+fn excess(
+    footprints: &BTreeMap<String, Footprint>,
+    loaded: &BTreeMap<String, Footprint>,
+) -> BTreeSet<String> {
+    let all = footprints.iter();
+    let mut all: Vec<_> = all
+        .map(|(name, new)| (name, new, loaded.get(name)))
+        .collect();
+    // ConfigMaps that shrink release their room first. The sort is stable, so names break ties.
+    all.sort_by_key(|(_, new, old)| {
+        let grows = old.is_some_and(|old| new.keys > old.keys || new.bytes > old.bytes);
+        (old.is_none(), grows, new.created.as_ref())
+    });
+    let mut objects = loaded.len();
+    let mut keys: usize = loaded.values().map(|old| old.keys).sum();
+    let mut bytes: usize = loaded.values().map(|old| old.bytes).sum();
+    let mut directories: BTreeSet<_> = loaded.values().flat_map(Footprint::directories).collect();
+    let mut skipped = BTreeSet::new();
+    for (name, new, old) in all {
+        let added = new.directories();
+        let added: Vec<_> = added.take_while(|it| !directories.contains(it)).collect();
+        let total = (
+            objects + usize::from(old.is_none()),
+            keys + new.keys - old.map_or(0, |old| old.keys),
+            bytes + new.bytes - old.map_or(0, |old| old.bytes),
+        );
+        if total.0 <= MAX_OBJECTS
+            && total.1 <= MAX_KEYS
+            && total.2 <= MAX_BYTES
+            && directories.len() + added.len() <= MAX_DIRECTORIES
         {
-            objects += 1;
-            keys += footprint.keys;
-            bytes += footprint.bytes;
-            directories.extend(new);
+            (objects, keys, bytes) = total;
+            directories.extend(added);
         } else {
             skipped.insert(name.clone());
         }
@@ -326,7 +358,7 @@ mod tests {
     use super::*;
 
     fn object(name: &str, text: &str) -> ConfigMap {
-        let object = json!({"metadata": {"name": name}, "data": {"k": text}});
+        let object = json!({"metadata": {"name": name, "resourceVersion": text.len().to_string()}, "data": {"k": text}});
         serde_json::from_value(object).expect("a ConfigMap")
     }
 
@@ -376,6 +408,40 @@ mod tests {
         selection.apply(Delta::Reset(all.collect()));
         assert_eq!(names(&selection).len(), MAX_OBJECTS);
         assert_eq!(selection.skipped, ["a".to_owned()].into());
+    }
+
+    #[test]
+    fn growing_config_map_displaces_no_other() {
+        let half = "x".repeat(MAX_BYTES / 2);
+        let size =
+            |selection: &Selection| selection.current().expect("read")["a"].content["k"].len();
+        let mut selection = Selection::default();
+        selection.apply(Delta::Reset(vec![object("a", "1"), object("b", &half)]));
+        selection.apply(put("a", &half));
+        assert_eq!((names(&selection), size(&selection)), (vec!["a", "b"], 1));
+        assert_eq!(selection.skipped, ["a".to_owned()].into());
+        // The list discards the content of the newer ConfigMap.
+        let mut listing = Listing::default();
+        listing.push_selected(object("a", &half));
+        listing.push_selected(object("b", &half));
+        assert!(listing.objects[1].data.is_none());
+        selection.apply(Delta::Reset(listing.objects));
+        assert_eq!((names(&selection), size(&selection)), (vec!["a", "b"], 1));
+        assert_eq!(selection.skipped, ["a".to_owned()].into());
+        assert!(!selection.take_relist_request());
+        selection.apply(delete("b"));
+        assert!(selection.take_relist_request());
+        selection.apply(Delta::Reset(vec![object("a", &half)]));
+        assert_eq!(size(&selection), half.len());
+    }
+
+    #[test]
+    fn older_config_map_that_gains_label_displaces_no_other() {
+        let half = "x".repeat(MAX_BYTES / 2);
+        let mut selection = Selection::default();
+        selection.apply(Delta::Reset(vec![object("b", &half)]));
+        selection.apply(put("a", &half));
+        assert_eq!(names(&selection), ["b"]);
     }
 
     #[test]

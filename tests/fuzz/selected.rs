@@ -14,7 +14,8 @@ use serde_json::{Value, json};
 /// The number of `+` keys in one input that take effect, because they are slow.
 const MAX_LARGE: usize = 2;
 
-/// Checks that no event prevents a start or yields an unwritable path, and that the order of events does not matter.
+/// Checks that no event prevents a start or yields an unwritable path, and that the order of events matters only
+/// while a ConfigMap exceeds the limits.
 pub fn check_invariants(input: &[u8]) {
     let mut objects = BTreeMap::new();
     let mut store = synced_store(&objects);
@@ -50,7 +51,10 @@ pub fn check_invariants(input: &[u8]) {
         }
     }
     let state = cluster_state(&mut store);
-    assert_eq!(state, cluster_state(&mut synced_store(&objects)));
+    let warnings = store.observed_state().warnings;
+    if !warnings.iter().any(|line| line.contains("too much data")) {
+        assert_eq!(state, cluster_state(&mut synced_store(&objects)));
+    }
     assert!(state.inputs.files.len() <= MAX_KEYS);
     assert!(state.inputs.overlay.contains_key("config/conf.d/k"));
     assert_writable(&state.inputs.files);

@@ -9,6 +9,7 @@ pub(crate) mod node;
 pub mod parse;
 mod raw_scalars;
 pub(crate) mod scalar;
+pub(crate) mod size;
 mod type_check;
 
 use std::collections::btree_map;
@@ -207,9 +208,15 @@ pub fn scalars(
 ) -> (Option<Layer>, Vec<LayerError>) {
     let mut table = Map::new();
     let mut collector = ErrorCollector::of(document);
+    let (mut tables, mut previous) = (0, "");
     for (key, content) in &document.data {
         if Format::of(key).is_some() {
             continue;
+        }
+        tables += size::of_new_tables(key, std::mem::replace(&mut previous, key));
+        if tables > size::MAX_SIZE {
+            collector.add(key, None, size::TOO_LARGE.to_owned());
+            return (None, collector.all());
         }
         let outcome = if is_file(key, content) && !scalar::is_set(lower, key) {
             Err(unexpected_file_message(document.sensitivity))

@@ -12,14 +12,9 @@ pub use tables::{MAX_MERGE_DEPTH, TooDeep};
 use tables::{check_depth, merge_unchecked};
 
 use super::document::parse::ParseError;
-use super::document::{Documents, Format, parse, scalars};
+use super::document::{Documents, Format, parse, scalars, size};
 pub use super::document::{Layer, LayerError, Origin};
 use super::{Package, Source};
-
-/// The maximum total size of all value paths in bytes, as printed by `kubesup config --explain`.
-///
-/// Rationale: the origin of each value is stored by path. This is 100 times the largest known configuration.
-const MAX_PATH_BYTES: usize = 64 * 1024 * 1024;
 
 /// The merged configuration.
 #[derive(Debug, Clone, PartialEq)]
@@ -27,6 +22,8 @@ pub struct Layers {
     /// The merged value, which is always an object. Keys are in order of first occurrence.
     pub cfg: Value,
     stack: Vec<Layer>,
+    /// The estimated size of the stack in bytes.
+    size: usize,
 }
 
 /// Merges `default.toml`, the environment, `user.toml`, and then the ConfigMaps and Secrets in order. Returns all
@@ -46,17 +43,6 @@ pub fn merge(package: &Package, documents: &[Document]) -> Result<Layers, Vec<La
     for document in documents {
         errors.extend(layers.push_object(document));
     }
-    if errors.is_empty() && crate::package::value_path::bytes(&layers.cfg) > MAX_PATH_BYTES {
-        errors.push(LayerError {
-            object: "merged layers".to_owned(),
-            key: None,
-            position: None,
-            reason: format!(
-                "the value paths exceed {} MiB in total; shorten the names of tables that have many values",
-                MAX_PATH_BYTES / 1024 / 1024
-            ),
-        });
-    }
     if errors.is_empty() {
         Ok(layers)
     } else {
@@ -69,11 +55,17 @@ impl Default for Layers {
         Self {
             cfg: Value::Object(Map::new()),
             stack: Vec::new(),
+            size: 0,
         }
     }
 }
 
 impl Layers {
+    /// Returns how much of the size limit the layers use, in percent.
+    pub(crate) fn percent_of_limit(&self) -> usize {
+        self.size * 100 / size::MAX_SIZE
+    }
+
     /// Adds a TOML document as the top layer.
     pub fn push_toml(&mut self, source: &Source) -> Result<(), LayerError> {
         let table = parse(Format::Toml, &source.text).map_err(|error| LayerError {
@@ -135,19 +127,26 @@ impl Layers {
         errors
     }
 
-    /// Adds a top layer. If the layer is nested too deeply, returns an error and makes no change.
+    /// Adds a top layer. If the layer is too deep or too large, returns an error and makes no change.
     pub fn push(&mut self, layer: Layer) -> Result<(), LayerError> {
         let empty = Map::new();
         let below = self.cfg.as_object().unwrap_or(&empty);
-        if let Err(TooDeep { path }) = check_depth(below, &layer.table) {
+        let total = self.size.saturating_add(size::of_table(&layer.table, 0));
+        let error = match check_depth(below, &layer.table) {
+            Err(TooDeep { path }) => Some((
+                Some(path),
+                format!(
+                    "maximum merge depth of {MAX_MERGE_DEPTH} exceeded; flatten the tables that appear in several layers"
+                ),
+            )),
+            Ok(()) => (total > size::MAX_SIZE).then(|| (None, size::TOO_LARGE.to_owned())),
+        };
+        if let Some((path, reason)) = error {
             let (object, key) = match layer.origin {
                 Origin::Named(object) => (object, None),
                 Origin::Document { object, key } => (object, Some(key)),
-                Origin::Keys { object } => (object, Some(path)),
+                Origin::Keys { object } => (object, path),
             };
-            let reason = format!(
-                "maximum merge depth of {MAX_MERGE_DEPTH} exceeded; flatten the tables that appear in several layers"
-            );
             return Err(LayerError {
                 object,
                 key,
@@ -155,6 +154,7 @@ impl Layers {
                 reason,
             });
         }
+        self.size = total;
         // Merge in place. Copying for each document would take quadratic time.
         if let Some(cfg) = self.cfg.as_object_mut() {
             merge_unchecked(cfg, &layer.table);

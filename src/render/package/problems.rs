@@ -10,7 +10,7 @@ pub const MAX_PROBLEMS: usize = 50;
 ///
 /// Rationale: this fits an object, a key, a cause and a fix, but a quoted key or value can be as long as a document.
 /// At the limit: kubesup omits the middle of the message.
-const MAX_MESSAGE_CHARS: usize = 1_000;
+pub(crate) const MAX_MESSAGE_CHARS: usize = 1_000;
 
 /// A limited list of one-line error messages, with a count of the omitted errors.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

@@ -1,7 +1,5 @@
 //! Represents the path of a configuration value as a dotted path and as a JSON pointer.
 
-use serde_json::Value;
-
 use crate::package::redaction::{key, token};
 
 /// The path of a value in both notations.
@@ -54,21 +52,4 @@ fn is_bare_key(key: &str) -> bool {
         && key
             .chars()
             .all(|c| c.is_ascii_alphanumeric() || c == '-' || c == '_')
-}
-
-/// Returns the total size in bytes of all leaf paths, without building them.
-pub(super) fn bytes(cfg: &Value) -> usize {
-    fn add(value: &Value, prefix_len: usize, sum: &mut usize) {
-        match value {
-            Value::Object(table) if !table.is_empty() => {
-                for (key, value) in table {
-                    add(value, prefix_len + 1 + key.len(), sum);
-                }
-            }
-            _ => *sum = sum.saturating_add(prefix_len),
-        }
-    }
-    let mut sum = 0;
-    add(cfg, 0, &mut sum);
-    sum
 }

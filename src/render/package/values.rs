@@ -126,7 +126,7 @@ mod tests {
         assert_eq!(shown["omitted_values"], 2000 - MAX_VALUES);
         assert_eq!(shown["values"][MAX_VALUES - 1]["path"], "a.k499");
 
-        let long = "x".repeat(100_000);
+        let long = "x".repeat(5_000);
         let long = (0..400).fold(String::new(), |mut text, number| {
             let _ = writeln!(text, "k{number} = '{long}'");
             text

@@ -14,18 +14,20 @@ use serde_json::Value;
 /// At the limit: kubesup rejects the change and reports the template and line.
 pub const STEPS: u64 = 2_000_000;
 
-/// The maximum size in bytes of the values that template helpers and partials hold at the same time.
+/// The maximum size in bytes of the values that template helpers and partials hold at the same time. Each member of the
+/// group or of a bind adds 24 KiB.
 ///
-/// Rationale: this is half of the supervisor's intended memory use. Three nested partials that each iterate over 1,000
-/// members hold 25 MiB.
+/// Rationale: values can take 2.4 times their estimated size. Three nested partials that each iterate over 1,000 members
+/// hold 26 MiB.
 /// At the limit: kubesup rejects the change and reports the template and line.
-pub const BYTES_OF_VALUES: u64 = 32 * 1024 * 1024;
+pub const BYTES_OF_VALUES: u64 = 8 * 1024 * 1024;
 
-/// The maximum total size of all rendered files in bytes.
+/// The maximum number of bytes by which all rendered files can exceed the size of their templates. Each member of the
+/// group or of a bind adds 4 KiB. Large inputs reduce the limit to as little as one third.
 ///
-/// Rationale: both the current and the new files are in memory, and real configurations are much smaller.
+/// Rationale: an edit needs up to eight copies of the files, and real configurations are much smaller.
 /// At the limit: kubesup rejects the change and reports the template and line.
-pub const BYTES_OF_FILES: u64 = 64 * 1024 * 1024;
+pub const BYTES_OF_FILES: u64 = 4 * 1024 * 1024;
 
 /// The number of value bytes that cost one step.
 ///
@@ -54,6 +56,19 @@ impl Default for Limits {
             steps: STEPS,
             bytes_of_values: BYTES_OF_VALUES,
             bytes_of_files: BYTES_OF_FILES,
+        }
+    }
+}
+
+impl Limits {
+    /// Returns the limits for templates of `text` bytes and this many members. `used` is the percentage of their shared
+    /// limit that the inputs use.
+    pub fn of(text: usize, members: usize, used: usize) -> Limits {
+        let (text, members, used) = (text as u64, members as u64, used.min(100) as u64);
+        Limits {
+            steps: STEPS,
+            bytes_of_values: BYTES_OF_VALUES + members * 24 * 1024,
+            bytes_of_files: BYTES_OF_FILES * (150 - used) / 150 + text + members * 4 * 1024,
         }
     }
 }
@@ -267,6 +282,8 @@ fn measure(value: &Value, bytes: &mut u64, limit: u64) {
         }
         Value::Object(table) => {
             let _ = table.iter().all(|(key, value)| add(key.len(), value));
+            // A table with one entry takes as much memory as four nodes.
+            *bytes += BYTES_PER_NODE * 4_u64.saturating_sub(table.len() as u64);
         }
         Value::Null | Value::Bool(_) | Value::Number(_) => {}
     }

@@ -7,6 +7,7 @@ use super::budget::Exceeded;
 use super::helpers::unknown_helper_message;
 use super::scan::mustaches;
 use crate::package::Source;
+use crate::package::problems::truncate_middle;
 
 /// An error from parsing or rendering a template.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -203,7 +204,8 @@ impl TemplateError {
             origin: origin.to_owned(),
             line: error.line_no,
             column: error.column_no,
-            reason,
+            // Thousands of templates can include a partial whose error quotes a long name.
+            reason: truncate_middle(&reason),
         }
     }
 }
@@ -225,21 +227,16 @@ pub(super) fn old_paths(source: &Source) -> impl Iterator<Item = TemplateError> 
     })
 }
 
-/// Precedes each error with the uses of the deprecated path syntax in the same template, which are the likely cause.
+/// Precedes the first error of each template with its uses of the deprecated path syntax, which are the likely cause.
 pub(super) fn with_causes(
     old_paths: &[TemplateError],
     errors: Vec<TemplateError>,
 ) -> Vec<TemplateError> {
-    let reasons = |error: &TemplateError| {
-        let origin = error.origin().to_owned();
-        old_paths
-            .iter()
-            .filter(move |old| old.origin() == origin)
-            .cloned()
-            .collect::<Vec<_>>()
-    };
-    errors
-        .into_iter()
-        .flat_map(|error| reasons(&error).into_iter().chain([error]))
-        .collect()
+    let mut remaining = old_paths.to_vec();
+    let mut all = Vec::new();
+    for error in errors {
+        all.extend(remaining.extract_if(.., |old| old.origin() == error.origin()));
+        all.push(error);
+    }
+    all
 }

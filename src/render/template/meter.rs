@@ -55,7 +55,7 @@ pub(super) fn meter(templates: &HashMap<String, Template>) -> Option<BTreeMap<St
         } else {
             Scope::Referred
         };
-        (name.clone(), prototypes.body(template, scope))
+        (name.clone(), prototypes.body(template.clone(), scope))
     });
     Some(metered.collect())
 }
@@ -111,6 +111,8 @@ impl Prototypes {
         let (helper, params) = charge;
         let mut inner = Template::default();
         inner.name = name.cloned();
+        inner.elements.reserve_exact(2);
+        inner.mapping.reserve_exact(2);
         if !params.is_empty() {
             inner.elements.push(self.call(helper, params));
             inner.mapping.extend(mapping.cloned());
@@ -128,13 +130,14 @@ impl Prototypes {
         TemplateElement::HelperBlock(block)
     }
 
-    fn body(&self, template: &Template, scope: Scope) -> Template {
+    /// Takes the template by value, because a copy at each level would multiply the memory by the nesting depth.
+    fn body(&self, template: Template, scope: Scope) -> Template {
         let mut body = Template::default();
         body.name.clone_from(&template.name);
-        body.elements.push(self.step(weight(template)));
+        body.elements.push(self.step(weight(&template)));
         // The step takes the position of the start of the body.
         body.mapping.extend(template.mapping.first().cloned());
-        for (at, element) in template.elements.iter().enumerate() {
+        for (at, element) in template.elements.into_iter().enumerate() {
             let mapping = template.mapping.get(at);
             let element = self.element(element, scope, mapping, template.name.as_ref());
             body.elements.push(element);
@@ -145,85 +148,79 @@ impl Prototypes {
 
     fn element(
         &self,
-        element: &TemplateElement,
+        element: TemplateElement,
         scope: Scope,
         mapping: Option<&TemplateMapping>,
         name: Option<&String>,
     ) -> TemplateElement {
+        use TemplateElement as Element;
         match element {
-            TemplateElement::Expression(helper) | TemplateElement::HtmlExpression(helper) => {
-                self.charged(helper, element.clone(), scope, mapping, name)
+            Element::Expression(helper) => {
+                self.charged(helper, Element::Expression, scope, mapping, name)
             }
-            TemplateElement::HelperBlock(helper) => {
+            Element::HtmlExpression(helper) => {
+                self.charged(helper, Element::HtmlExpression, scope, mapping, name)
+            }
+            Element::HelperBlock(mut helper) => {
                 let inner = match scope {
-                    Scope::Referred if enters_copied_scope(helper) => Scope::Copied,
+                    Scope::Referred if enters_copied_scope(&helper) => Scope::Copied,
                     _ => scope,
                 };
-                let mut metered = helper.clone();
-                metered.template = helper.template.as_ref().map(|body| self.body(body, inner));
-                metered.inverse = helper.inverse.as_ref().map(|body| self.body(body, scope));
-                let element = TemplateElement::HelperBlock(metered);
-                self.charged(helper, element, scope, mapping, name)
+                helper.template = helper.template.take().map(|body| self.body(body, inner));
+                helper.inverse = helper.inverse.take().map(|body| self.body(body, scope));
+                self.charged(helper, Element::HelperBlock, scope, mapping, name)
             }
-            TemplateElement::PartialExpression(partial) => self.partial(
-                partial,
-                TemplateElement::PartialExpression,
-                scope,
-                mapping,
-                name,
-            ),
-            TemplateElement::PartialBlock(partial) => {
-                self.partial(partial, TemplateElement::PartialBlock, scope, mapping, name)
+            Element::PartialExpression(partial) => {
+                self.partial(partial, Element::PartialExpression, scope, mapping, name)
             }
-            TemplateElement::DecoratorBlock(inline) => {
-                let mut metered = inline.clone();
-                metered.template = inline
-                    .template
-                    .as_ref()
-                    .map(|body| self.body(body, Scope::Copied));
-                TemplateElement::DecoratorBlock(metered)
+            Element::PartialBlock(partial) => {
+                self.partial(partial, Element::PartialBlock, scope, mapping, name)
             }
-            _ => element.clone(),
+            Element::DecoratorBlock(mut inline) => {
+                let body = inline.template.take();
+                inline.template = body.map(|body| self.body(body, Scope::Copied));
+                Element::DecoratorBlock(inline)
+            }
+            other => other,
         }
     }
 
     /// Wraps the element to charge for copied parameters and release created values, if needed.
     fn charged(
         &self,
-        helper: &HelperTemplate,
-        element: TemplateElement,
+        helper: Box<HelperTemplate>,
+        kind: impl Fn(Box<HelperTemplate>) -> TemplateElement,
         scope: Scope,
         mapping: Option<&TemplateMapping>,
         name: Option<&String>,
     ) -> TemplateElement {
         let mut read = Read::default();
-        read.helper(helper);
+        read.helper(&helper);
         let (charge, paths) = match scope {
             _ if read.measures => (WHOLE, read.paths),
             Scope::Copied => (COPY, read.paths),
             Scope::Referred => (COPY, Vec::new()),
         };
         if paths.is_empty() && !read.allocates {
-            return element;
+            return kind(helper);
         }
-        self.released(held(helper), (charge, paths), element, mapping, name)
+        self.released(held(&helper), (charge, paths), kind(helper), mapping, name)
     }
 
     fn partial(
         &self,
-        partial: &DecoratorTemplate,
+        mut partial: Box<DecoratorTemplate>,
         kind: impl Fn(Box<DecoratorTemplate>) -> TemplateElement,
         scope: Scope,
         mapping: Option<&TemplateMapping>,
         name: Option<&String>,
     ) -> TemplateElement {
-        let mut metered = partial.clone();
-        if partial_name(partial) == Some(PARTIAL_BLOCK) {
+        if partial_name(&partial) == Some(PARTIAL_BLOCK) {
             // This prints existing output. The block is only the fallback.
-            metered.template = partial.template.as_ref().map(|body| self.body(body, scope));
-            return kind(Box::new(metered));
+            partial.template = partial.template.take().map(|body| self.body(body, scope));
+            return kind(partial);
         }
-        metered.template = partial.template.as_ref().map(|body| {
+        partial.template = partial.template.take().map(|body| {
             let mut retained = Template::default();
             retained.name.clone_from(&body.name);
             let body = self.body(body, Scope::Copied);
@@ -244,7 +241,7 @@ impl Prototypes {
             .map(|flag| Parameter::Literal(Value::Bool(flag)))
             .into();
         params.extend(read.paths);
-        self.released(1, (PARTIAL, params), kind(Box::new(metered)), mapping, name)
+        self.released(1, (PARTIAL, params), kind(partial), mapping, name)
     }
 }
 

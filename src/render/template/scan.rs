@@ -199,7 +199,7 @@ impl<'a> Inside<'a> {
     }
 }
 
-fn is_name_char(c: char) -> bool {
+pub(super) fn is_name_char(c: char) -> bool {
     c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '$' | ':' | ']') || !c.is_ascii()
 }
 

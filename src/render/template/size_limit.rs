@@ -1,5 +1,6 @@
-//! Limits the number of templates and their estimated parsing cost, using one scan before the engine parses them.
+//! Limits the number of templates and their estimated parsing time and memory, before the engine parses them.
 
+use super::scan::{is_name_char, mustaches};
 use crate::package::Source;
 
 /// The maximum number of templates in a package, including hooks and config files.
@@ -11,10 +12,17 @@ const MAX_TEMPLATES: usize = 4096;
 /// The maximum parsing cost of a package: the sum, over all templates, of the size in bytes multiplied by the number of
 /// `{{`.
 ///
-/// Rationale: this takes about one second, because the parser recounts lines for each `{{`. A 100 KB template can have
-/// 20,000 expressions, and a 1 MB template 2,000.
+/// Rationale: this takes about one second, because the parser recounts lines for each `{{`. A 1 MB template can have
+/// 2,000 expressions.
 /// At the limit: kubesup rejects the package and names the template that exceeds the limit.
 const MAX_PARSE_COST: u64 = 2_000_000_000;
+
+/// The maximum complexity of all templates in a package. A template counts as 20, and each `{{` as 10. In an expression,
+/// a dot counts as 1, and a space or other punctuation as 4.
+///
+/// Rationale: each unit takes up to 300 bytes of memory. Allows 500 templates with 20 expressions each.
+/// At the limit: kubesup rejects the package and names the template that exceeds the limit.
+pub(super) const MAX_COMPLEXITY: usize = 140_000;
 
 /// The extra weight of an unclosed `{{!--`, for which the parser scans every remaining character.
 ///
@@ -26,16 +34,32 @@ const OPEN_COMMENT: u64 = 64;
 /// Not a limit: this is a cost factor.
 const BRACKETED_PARTIAL: u64 = 4;
 
-/// Returns the first template that exceeds a limit, if any.
-pub(super) fn check<'a>(sources: impl Iterator<Item = &'a Source>) -> Option<&'a Source> {
-    let mut cost: u64 = 0;
-    for (number, source) in sources.enumerate() {
+/// Returns the total complexity, or the first template that exceeds a limit.
+pub(super) fn check<'a>(
+    sources: impl Iterator<Item = (&'a str, &'a Source)>,
+) -> Result<usize, &'a Source> {
+    let (mut cost, mut total) = (0_u64, 0);
+    for (number, (name, source)) in sources.enumerate() {
         cost = cost.saturating_add(parse_cost(&source.text));
-        if cost > MAX_PARSE_COST || number >= MAX_TEMPLATES {
-            return Some(source);
+        total += complexity(name, &source.text);
+        if cost > MAX_PARSE_COST || total > MAX_COMPLEXITY || number >= MAX_TEMPLATES {
+            return Err(source);
         }
     }
-    None
+    Ok(total)
+}
+
+/// Estimates the memory of a parsed template. See [`MAX_COMPLEXITY`].
+fn complexity(name: &str, text: &str) -> usize {
+    let is_modifier = |c: char| matches!(c, '~' | '#' | '/') || c.is_whitespace();
+    let inside = mustaches(text).flat_map(|it| it.inside.trim_matches(is_modifier).chars());
+    let separators = inside.map(|c| match c {
+        '.' => 1,
+        c if is_name_char(c) => 0,
+        _ => 4,
+    });
+    // Metering copies the name into each expression.
+    20 + (10 + name.len() / 256) * text.matches("{{").count() + separators.sum::<usize>()
 }
 
 fn parse_cost(text: &str) -> u64 {
@@ -79,7 +103,7 @@ mod tests {
                 text: text.clone(),
             })
             .collect();
-        check(sources.iter()).is_some()
+        check(sources.iter().map(|source| ("t", source))).is_err()
     }
 
     #[test]
@@ -129,7 +153,7 @@ mod tests {
         assert!(!exceeds_limit(&[
             "listen {{cfg.a}}; # a line of a usual template\n".repeat(4_000)
         ]));
-        let usual = "key = {{cfg.key}}\n".repeat(100);
-        assert!(!exceeds_limit(&vec![usual; 2_000]));
+        let usual = "key = {{cfg.key}}\n".repeat(20);
+        assert!(!exceeds_limit(&vec![usual; 500]));
     }
 }

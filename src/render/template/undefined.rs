@@ -10,7 +10,7 @@ use handlebars::{Context, RenderContext};
 use serde_json::Value;
 
 use super::scan::mustaches;
-use crate::package::problems::MAX_PROBLEMS;
+use crate::package::problems::{MAX_MESSAGE_CHARS, MAX_PROBLEMS};
 use crate::package::{Hook, Package, Source};
 
 /// A reference to an undefined value.
@@ -47,6 +47,7 @@ impl UndefinedRefs {
         };
         let mut recorded = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if recorded.undefined.len() < MAX_PROBLEMS
+            && path.len() <= MAX_MESSAGE_CHARS
             && recorded.seen.insert((file.clone(), path.to_owned()))
             && is_undefined(path, context, render)
         {

@@ -90,6 +90,7 @@ impl Sources {
                         let path = path(&[top, &object.directory, directory, key]);
                         let file = OverlayFile {
                             object: format!("{}, key {key}", contents.display_name()),
+                            is_selected: contents.selected.is_some(),
                             content: content.clone(),
                         };
                         layout.insert(path, contents, file);
@@ -100,7 +101,7 @@ impl Sources {
         layout.finish(warnings)
     }
 
-    /// Returns the service files. If paths conflict, the later object takes precedence.
+    /// Returns the service files. See [`FileLayout`] for conflicting paths.
     fn files(&self, warnings: &mut Vec<String>) -> BTreeMap<String, ServiceFile> {
         let mut layout = FileLayout::new().with_named_conflicts();
         for FilesRef { kind, object } in &self.references.files {

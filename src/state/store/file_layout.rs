@@ -1,5 +1,5 @@
 //! Assigns paths to the files from multiple objects and reports conflicts. A later reference overrides an earlier
-//! reference.
+//! reference, but a ConfigMap that is selected by label never overrides a named object.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -85,7 +85,26 @@ impl<'a, F> FileLayout<'a, F> {
             }
             Entry::Occupied(mut taken) => {
                 let (before, _) = taken.get();
-                if let Some(label) =
+                if let (Some(label), None) | (None, Some(label)) =
+                    (selected(&object), selected(before))
+                {
+                    let is_named = object.selected.is_none();
+                    let (named, other) = if is_named {
+                        (&object, before)
+                    } else {
+                        (before, &object)
+                    };
+                    let (named, other) = (named.display_name(), other.display_name());
+                    if named != other {
+                        self.lines.push(format!(
+                            "label {label}: {other}: ignoring {}, because it is a file from {named}; rename the key",
+                            taken.key()
+                        ));
+                    }
+                    if !is_named {
+                        return;
+                    }
+                } else if let Some(label) =
                     selected(&object).filter(|label| selected(before) == Some(label))
                 {
                     self.lines.push(format!(

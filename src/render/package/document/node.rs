@@ -9,6 +9,8 @@ use serde::Deserializer;
 use serde::de::{DeserializeSeed, Error, MapAccess, SeqAccess, Visitor};
 use serde_json::{Map, Number, Value};
 
+use super::size::{CONTAINER, KEY, MAX_SIZE, TOO_LARGE, VALUE};
+
 /// The maximum nesting depth of tables and lists in a configuration document, in levels.
 ///
 /// Rationale: layers merge up to 30 levels, and `serde_json` parses up to 128.
@@ -55,6 +57,8 @@ pub fn unsupported_number(value: &Value) -> Option<&str> {
 #[derive(Debug)]
 pub struct Budget {
     remaining: Cell<usize>,
+    /// The estimated memory of the values so far, without strings and paths.
+    size: Cell<usize>,
     mode: ParseMode,
     /// Whether a number was replaced with a placeholder.
     unsupported_number: Cell<bool>,
@@ -68,6 +72,7 @@ impl Budget {
     pub fn new(bytes: usize, mode: ParseMode) -> Self {
         Self {
             remaining: Cell::new(bytes.saturating_mul(2).saturating_add(64 * 1024)),
+            size: Cell::new(0),
             mode,
             unsupported_number: Cell::new(false),
         }
@@ -88,6 +93,14 @@ impl Budget {
             PLACEHOLDER_KEY.to_owned(),
             reason.into(),
         )])))
+    }
+
+    fn grow<E: Error>(&self, bytes: usize) -> Result<(), E> {
+        self.size.set(self.size.get() + bytes);
+        if self.size.get() > MAX_SIZE {
+            return Err(E::custom(TOO_LARGE));
+        }
+        Ok(())
     }
 
     pub(super) fn spend<E: Error>(&self, cost: usize) -> Result<(), E> {
@@ -118,6 +131,7 @@ impl<'b> Node<'b> {
                 "nesting exceeds {MAX_DEPTH} levels; flatten the document"
             )));
         }
+        self.budget.grow(CONTAINER)?;
         Ok(Self {
             depth: self.depth + 1,
             ..self
@@ -130,6 +144,7 @@ impl<'de> DeserializeSeed<'de> for Node<'_> {
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Value, D::Error> {
         self.budget.spend(1)?;
+        self.budget.grow(VALUE)?;
         deserializer.deserialize_any(self)
     }
 }
@@ -207,6 +222,7 @@ impl<'de> Visitor<'de> for Node<'_> {
             if map.contains_key(&key) {
                 return Err(A::Error::custom(format_args!("duplicate key {key:?}")));
             }
+            self.budget.grow(KEY)?;
             let value = access.next_value_seed(inner)?;
             map.insert(key, value);
         }

@@ -9,7 +9,7 @@ use super::depth::{MAX_OPEN, too_deep, too_many_brackets};
 use super::locate::{KeyMode, Walk};
 use super::node::{Budget, MAX_DEPTH, Node, ParseMode, unsupported_number};
 use super::raw_scalars::{self, RawScalars};
-use super::{Position, integer};
+use super::{Position, integer, size};
 
 /// The format of a document.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -173,6 +173,9 @@ fn toml<'t, S: DeserializeSeed<'t>>(text: &'t str, seed: S) -> Result<S::Value, 
             reason,
         });
     }
+    if size::is_large_toml(text) {
+        return Err(positioned_error(None, size::TOO_LARGE));
+    }
     toml::Deserializer::parse(text)
         .and_then(|deserializer| seed.deserialize(deserializer))
         .map_err(|error| ParseError {
@@ -206,6 +209,9 @@ fn only_document(text: &str, budget: &Budget) -> Result<(usize, Value), ParseErr
             position: Some(position(text, offset)),
             reason,
         });
+    }
+    if size::is_large_yaml(text) {
+        return Err(positioned_error(None, size::TOO_LARGE));
     }
     let mut only = (0, Value::Null);
     for (number, document) in serde_yaml::Deserializer::from_str(text).enumerate() {
@@ -473,9 +479,9 @@ mod tests {
 
     #[test]
     fn large_document_without_aliases_stays_within_budget() {
-        let numbers: Vec<_> = (0..50_000).map(|i| i.to_string()).collect();
+        let numbers: Vec<_> = (0..20_000).map(|i| i.to_string()).collect();
         let text = format!("{{{}}}", numbers.join(","));
-        assert_eq!(parse(Format::Yaml, &text).unwrap().len(), 50_000);
+        assert_eq!(parse(Format::Yaml, &text).unwrap().len(), 20_000);
     }
 
     proptest! {

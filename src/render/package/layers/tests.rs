@@ -195,7 +195,7 @@ fn merge_time_is_linear_in_document_count() {
         (0..3).map(|_| once()).min().unwrap_or_default()
     };
     // Quadratic time would give a ratio of 16. Retry if other load distorts the measurement.
-    let ratio = || measure(4_000).as_secs_f64() / measure(1_000).as_secs_f64();
+    let ratio = || measure(1_200).as_secs_f64() / measure(300).as_secs_f64();
     let mut ratios = std::iter::repeat_with(ratio).take(3);
     assert!(
         ratios.any(|ratio| ratio < 9.0),
@@ -205,7 +205,7 @@ fn merge_time_is_linear_in_document_count() {
 
 #[test]
 fn rejects_excessive_total_path_size() {
-    let values: serde_json::Map<String, Value> = (0..20_000)
+    let values: serde_json::Map<String, Value> = (0..2_000)
         .map(|number| (format!("k{number}"), json!(1)))
         .collect();
     let text = json!({"x".repeat(4_000): values}).to_string();
@@ -216,7 +216,7 @@ fn rejects_excessive_total_path_size() {
     };
     let errors = merge(&Package::default(), &[document]).expect_err("too long");
     assert!(
-        errors[0].to_string().contains("exceed 64 MiB in total"),
+        errors[0].to_string().contains("key paths are too long"),
         "{errors:?}"
     );
 }

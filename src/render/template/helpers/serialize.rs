@@ -10,7 +10,7 @@ use serde::ser::{Serialize, SerializeMap as _, SerializeSeq as _, Serializer};
 use serde_json::{Map, Value};
 
 use super::Arguments;
-use crate::package::document::{DATETIME, is_datetime};
+use crate::package::document::{DATETIME, is_datetime, size};
 use crate::package::redaction::token;
 use crate::package::value_path::dotted;
 
@@ -24,7 +24,8 @@ pub(super) fn to_json(arguments: &Arguments<'_>) -> Result<String, RenderError> 
 /// Serializes a table as a TOML document, and any other value as a TOML value.
 pub(super) fn to_toml(arguments: &Arguments<'_>) -> Result<String, RenderError> {
     let value = arguments.value(0)?;
-    arguments.copy(value)?;
+    // Each table header repeats the path of the table.
+    arguments.allocate(size::of_value(value, 0))?;
     let shown = WithDates(Dates::Native, value);
     let text = if value.is_object() && !is_datetime(value) {
         toml::to_string(&shown)

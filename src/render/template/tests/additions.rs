@@ -296,7 +296,7 @@ fn invalid_arguments_fail_without_showing_values() {
 fn computing_helpers_are_charged_for_their_work() {
     let context = json!({"text": "0".repeat(4 << 20), "list": vec![1; 50_000]});
     for text in ["{{range 9000000000000000000}}", r#"{{split text "0"}}"#] {
-        assert!(fails(text, context.clone()).contains("32 MiB"), "{text}");
+        assert!(fails(text, context.clone()).contains("8 MiB"), "{text}");
     }
     let limits = super::Limits {
         steps: 5_000,

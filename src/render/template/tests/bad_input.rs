@@ -211,10 +211,10 @@ fn exponential_partials_hit_output_limit() {
     let errors = render_files(&files, json!({}), Strictness::Lenient).expect_err("errors");
     assert_eq!(
         errors[0],
-        "cannot render template: p12, line 1, column 1: the rendered files exceed 64 MiB in total; reduce the \
+        "cannot render template: p12, line 1, column 1: the rendered files exceed 4 MiB in total; reduce the \
          output of loops and partials"
     );
-    assert!(render_files(&files[10..], json!({}), Strictness::Lenient).is_ok());
+    assert!(render_files(&files[11..], json!({}), Strictness::Lenient).is_ok());
 }
 
 #[test]

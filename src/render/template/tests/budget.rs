@@ -8,19 +8,15 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use serde_json::{Value, json};
 
 use super::binds::thousand_members;
-use super::{
-    Budget, Limits, Package, Strictness, compile, lines, render, render_files, render_within,
-    source,
-};
+use super::{Budget, Limits, Package, Strictness, compile, lines, render, render_within, source};
 use crate::package::{Hook, redaction::SecretPaths};
 
 /// Returns reduced limits, so that debug builds finish quickly.
 fn small() -> Limits {
-    let all = Limits::default();
     Limits {
-        steps: all.steps / 20,
-        bytes_of_values: all.bytes_of_values / 5,
-        bytes_of_files: all.bytes_of_files / 20,
+        steps: Limits::default().steps / 20,
+        bytes_of_values: (32 << 20) / 5,
+        bytes_of_files: (64 << 20) / 20,
     }
 }
 
@@ -375,7 +371,15 @@ fn nested_partials_can_iterate_thousand_members() {
         ("c", c.as_str()),
         ("d", each),
     ];
-    let files = render_files(&files, thousand_members(), Strictness::Lenient).expect("files");
+    let package = Package {
+        config: files
+            .map(|(name, text)| (name.to_owned(), source(name, text)))
+            .into(),
+        ..Package::default()
+    };
+    let budget = Budget::new(Limits::of(0, 1_000, 0), Arc::default());
+    let files = render_within(&package, thousand_members(), Strictness::Lenient, &budget);
+    let files = files.expect("files");
     assert_eq!(files["a"].len(), 4 * files["d"].len());
 }
 

@@ -180,7 +180,7 @@ fn truncates_warnings_after_twenty() {
 }
 
 #[test]
-fn later_reference_overrides_with_warning() {
+fn selected_file_never_replaces_file_of_named_object() {
     let mut store = with(json!({"kubesup.dev/files": format!("a, label:{LABEL}, z")}));
     store.apply(config("a", Some(json!({"1": "a", "2": "a"}))));
     store.apply(config("z", Some(json!({"3": "z"}))));
@@ -190,12 +190,14 @@ fn later_reference_overrides_with_warning() {
         files(&mut store),
         [
             "1 < ConfigMap shop/a, key 1",
-            "2 < ConfigMap shop/m, key 2",
+            "2 < ConfigMap shop/a, key 2",
             "3 < ConfigMap shop/z, key 3"
         ]
     );
     let warnings = store.observed_state().warnings;
     assert_eq!(warnings.len(), 2, "{warnings:?}");
+    let is_ignored = |line: &String| line.contains("ConfigMap shop/m: ignoring");
+    assert!(warnings.iter().all(is_ignored), "{warnings:?}");
 }
 
 #[test]
@@ -359,10 +361,10 @@ fn named_object_with_too_many_keys_keeps_previous_content() {
     let mut store = with(json!({"kubesup.dev/files": "a"}));
     store.apply(config("a", Some(json!({"k": "1"}))));
     let before = files(&mut store);
-    let data: Value = (0..20_001).map(|key| (format!("k{key}"), "")).collect();
+    let data: Value = (0..11_001).map(|key| (format!("k{key}"), "")).collect();
     store.apply(config("a", Some(data)));
     let problems = store.observed_state().problems.concat();
-    assert!(problems.contains("more than 20000 keys"), "{problems}");
+    assert!(problems.contains("more than 11000 keys"), "{problems}");
     assert_eq!(files(&mut store), before);
     store.apply(config("a", Some(json!({"k": "2"}))));
     assert_eq!(store.observed_state().problems, Vec::<String>::new());
