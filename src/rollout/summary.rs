@@ -155,7 +155,8 @@ impl Summary {
         let entry = state.newest();
         let budget = state.budget(peers.len());
         let is_new = |peer: &&Peer| !peer.terminating && state.row(peer.id).is_none();
-        let newcomers = Vec::from_iter(peers.iter().filter(is_new).map(|peer| peer.name.clone()));
+        let newcomers = peers.iter().filter(is_new);
+        let newcomers: Vec<_> = newcomers.map(|peer| peer.name.clone()).collect();
         let waiting = entry.map_or(Some(Wait::Join), |entry| wait(entry, &members, budget));
         Summary {
             entry: entry.cloned(),

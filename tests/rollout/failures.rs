@@ -1,12 +1,13 @@
 //! Tests failures during a rollout. Hooks block at chosen steps, and the journals show what each program loaded.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::Api;
 use kube::api::{Patch, PatchParams};
 use rustix::process::Signal;
 use serde_json::{Value, json};
+use tokio::time::Instant;
 
 use super::assert_outcome;
 use super::group::{Group, STATE};

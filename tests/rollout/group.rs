@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use k8s_openapi::api::core::v1::{ConfigMap, Pod};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube::api::{Patch, PatchParams};
 use serde_json::{Value, json};
+use tokio::time::Instant;
 
 use crate::support::api_server::{ApiServer, User};
 use crate::support::kubesup::{Kubesup, Outcome, command};
@@ -316,8 +317,13 @@ impl Group {
 
     /// Checks that no program loads anything for several seconds. A member that may update does so much sooner.
     pub fn assert_no_loads(&mut self) {
-        let journals =
-            |group: &Group| Vec::from_iter(group.pods.keys().map(|it| group.journal(*it)));
+        let journals = |group: &Group| {
+            group
+                .pods
+                .keys()
+                .map(|it| group.journal(*it))
+                .collect::<Vec<_>>()
+        };
         let (before, start) = (journals(self), Instant::now());
         self.until("time passes", journals, |now| {
             assert_eq!(*now, before);
