@@ -173,6 +173,19 @@ fn object(name: &str, dir: &str, key: &str) -> Value {
 }
 
 #[test]
+fn long_key_and_many_wildcards_do_not_block_start() {
+    let (package, dir, key) = (demo_package(), TestDir::new(), "a".repeat(250));
+    manifests(&dir, &[object("long", "", &key)]);
+    let kubesup = Kubesup::builder()
+        .manifests(dir.path())
+        .package(package.path())
+        .flag("--file-modes", "*a*a*a*a*a*a*a*b=0600")
+        .start();
+    kubesup.wait_ready();
+    assert_eq!(kubesup.read(&format!("files/{key}")), "long");
+}
+
+#[test]
 fn local_manifests_update_files_and_report_conflicts() {
     let (package, dir) = (demo_package(), TestDir::new());
     manifests(
