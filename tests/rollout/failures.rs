@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::Api;
-use kube::api::{Patch, PatchParams};
+use kube::api::{ListParams, Patch, PatchParams};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use tokio::time::Instant;
@@ -49,6 +50,14 @@ impl Group {
             |group| group.journal(number),
             |journal| journal == expected,
         );
+    }
+
+    /// Returns the Pod that holds the Lease.
+    fn leader(&self) -> Option<u8> {
+        let leases = block_on(self.namespace.api::<Lease>().list(&ListParams::default()));
+        let holder = leases.expect("Leases").items.pop()?.spec?.holder_identity?;
+        let mut numbers = self.pods.keys().copied();
+        numbers.find(|number| holder.starts_with(&format!("demo-{number}")))
     }
 
     /// Returns how many times any program has loaded this greeting.
@@ -365,4 +374,31 @@ fn fix_reaches_program_that_never_became_healthy_after_restart() {
     group.expect_status("  unverified");
     group.edit("fixed");
     group.settle("Complete", "fixed");
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn leader_fails_over_while_canary_tries_bad_edit() {
+    let mut group = Group::empty();
+    group.annotations["kubesup.dev/topology"] = json!("leader");
+    group.grant(&["list", "watch", "patch"]);
+    // The removed leader uses up one slot.
+    group.annotations["kubesup.dev/rollout-max-unavailable"] = json!("2");
+    let mut group = group.with_members(3);
+    let canary = group.hold("health-check unhealthy *", "unhealthy");
+    group.until("a member is the leader", Group::leader, Option::is_some);
+    let leader = group.leader().expect("a leader");
+    // The leader claims a slot last, but it can still be first on a busy machine.
+    let expected: &[u8] = if canary == leader { &[] } else { &[canary] };
+    group.remove(leader);
+    group.release();
+    group.settle("Failed", "old");
+    group.until(
+        "another member is the leader",
+        Group::leader,
+        Option::is_some,
+    );
+    assert_eq!(group.reached("unhealthy"), expected);
+    group.edit("new");
+    group.settle("Complete", "new");
 }

@@ -172,6 +172,9 @@ impl Group {
             json!({"apiGroups": ["events.k8s.io"], "resources": ["events"], "verbs": ["create", "patch"]}),
         ];
         rules.extend((!verbs.is_empty()).then(|| rule("configmaps", STATE, verbs)));
+        if self.annotations["kubesup.dev/topology"] == "leader" {
+            rules.push(json!({"apiGroups": ["coordination.k8s.io"], "resources": ["leases"], "verbs": ["get", "list", "watch", "create", "update", "patch"]}));
+        }
         self.namespace.role(minimal_rules(&rules));
     }
 
