@@ -51,7 +51,7 @@ pub struct Member {
     selected: Option<Snapshot>,
     /// Whether the program was already failing when the revision was selected.
     excused: bool,
-    /// Whether the member selected its revision without a slot, and may need the next edit to finish starting.
+    /// Whether the member selected its revision without a slot, and the program may fail to start with it.
     may_need_fix: bool,
     /// The last known stable revision, which outlives a reset of the state.
     stable: Option<Stable>,

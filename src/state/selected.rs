@@ -1,6 +1,6 @@
 //! Tracks the ConfigMaps that a label selects, and skips those that exceed the limits.
 //!
-//! A loaded ConfigMap keeps its room, so no other ConfigMap can displace it. The others get the remaining room in order
+//! Loaded ConfigMaps count toward the limits first, so no other ConfigMap can displace them. The others follow in order
 //! of creation. The result depends on the order of events only while a ConfigMap is skipped.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,24 +20,24 @@ pub const FOLDER_ANNOTATION: &str = "kubesup.dev/folder";
 /// The maximum number of ConfigMaps that a label can select.
 ///
 /// Rationale: allows thousands of dashboards, while each change requires a scan of all ConfigMaps.
-/// At the limit: kubesup skips the ConfigMaps that do not fit, and reports a warning.
+/// At the limit: kubesup skips the ConfigMaps that would exceed the limit, and reports a warning.
 const MAX_OBJECTS: usize = 5_000;
 /// The maximum total number of keys in the ConfigMaps that a label selects.
 ///
 /// Rationale: each file takes up to 5 KiB of memory, and the Pod's other inputs must also fit.
-/// At the limit: kubesup skips the ConfigMaps that do not fit, and reports a warning.
+/// At the limit: kubesup skips the ConfigMaps that would exceed the limit, and reports a warning.
 const MAX_KEYS: usize = 6_000;
 /// The maximum total size of the ConfigMaps that a label selects, in bytes.
 ///
 /// Rationale: allows 100 dashboards of 160 KB. The data stays in memory, and `kubectl apply` almost triples its size in
 /// a list response.
-/// At the limit: kubesup skips the ConfigMaps that do not fit, and reports a warning.
+/// At the limit: kubesup skips the ConfigMaps that would exceed the limit, and reports a warning.
 const MAX_BYTES: usize = 16 << 20;
 
 /// The maximum number of directories for the ConfigMaps that a label selects, including parent directories.
 ///
 /// Rationale: allows one directory for each of 5,000 ConfigMaps. kubesup creates and tracks each directory.
-/// At the limit: kubesup skips the ConfigMaps that do not fit, and reports a warning.
+/// At the limit: kubesup skips the ConfigMaps that would exceed the limit, and reports a warning.
 const MAX_DIRECTORIES: usize = 5_000;
 
 /// The maximum number of skipped ConfigMaps that a warning names.
@@ -268,7 +268,7 @@ impl Selection {
     }
 }
 
-/// Returns the names of the ConfigMaps that do not fit the room that the `loaded` versions and older ConfigMaps leave.
+/// Returns the names of the ConfigMaps that exceed the limits. The `loaded` versions and older ConfigMaps count first.
 fn excess(
     footprints: &BTreeMap<String, Footprint>,
     loaded: &BTreeMap<String, Footprint>,
