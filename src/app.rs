@@ -15,15 +15,13 @@ use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
 pub use arguments::Arguments;
-use kubesup_common::settings::{
-    Key, Layer, Layers, LogFormat, Origin, Problem, Settings, load, resolve,
-};
 use kubesup_manifests::Piped;
 use kubesup_os::metrics::Metrics;
 use kubesup_os::process::{Processes, Signals};
 use kubesup_os::stdio;
 use kubesup_render::package::problems::Problems;
 use kubesup_service::{DrainMode, ElectionMode, ServiceParams};
+use kubesup_settings::{Key, Layer, Layers, LogFormat, Origin, Problem, Settings, load, resolve};
 use kubesup_state::Store;
 use kubesup_supervisor::cache_dir::Cache;
 use kubesup_supervisor::package as package_at;
@@ -379,10 +377,7 @@ fn package_layer(directory: PathBuf) -> Option<Layer> {
 }
 
 /// Builds a layer from key-value pairs.
-fn layer(
-    origin: kubesup_common::settings::Origin,
-    values: &[(kubesup_common::settings::Key, String)],
-) -> Layer {
+fn layer(origin: kubesup_settings::Origin, values: &[(kubesup_settings::Key, String)]) -> Layer {
     values
         .iter()
         .fold(Layer::new(origin), |layer, (key, value)| {

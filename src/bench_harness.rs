@@ -8,9 +8,6 @@ use std::time::Duration;
 
 use k8s_openapi::api::core::v1::{ConfigMap, Pod};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
-use kubesup_common::EnvironmentDigest;
-use kubesup_common::Hook;
-use kubesup_common::settings::{Key, Layer, Layers, Origin, load, resolve};
 use kubesup_election::Moment;
 use kubesup_http::services::Item;
 use kubesup_lifecycle::action::{Action, Applied, required_action};
@@ -22,6 +19,9 @@ use kubesup_service::snapshot::Snapshot;
 use kubesup_service::{
     Clocks, DrainMode, ElectionMode, Input, Output, Request, Service, ServiceParams, WriteReport,
 };
+use kubesup_settings::EnvironmentDigest;
+use kubesup_settings::Hook;
+use kubesup_settings::{Key, Layer, Layers, Origin, load, resolve};
 use kubesup_state::{Change, Delta, PodIdentity, Store, WatchKey};
 
 /// The name of both the service and its Kubernetes Service.

@@ -24,8 +24,8 @@ use std::path::{Path, PathBuf};
 
 use clap::error::ErrorKind;
 use clap::{ArgMatches, CommandFactory as _, FromArgMatches as _, Parser};
-use kubesup_common::printable::one_line;
-use kubesup_common::settings::keys;
+use kubesup_settings::keys;
+use kubesup_settings::printable::one_line;
 
 use crate::app;
 
@@ -262,7 +262,7 @@ fn starts_with_dash(argument: &OsStr) -> bool {
 #[cfg(test)]
 mod tests {
     use kubesup_cluster::port_forward::PodSelection;
-    use kubesup_common::settings::Key;
+    use kubesup_settings::Key;
 
     use super::*;
 

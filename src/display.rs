@@ -8,7 +8,7 @@ pub mod table;
 
 use std::time::Duration;
 
-use kubesup_common::printable;
+use kubesup_settings::printable;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 

@@ -7,9 +7,9 @@ use std::process::ExitCode;
 
 use kubesup::app::{self, ProcessEnv, StartError};
 use kubesup::commands::{self, Invocation, diff};
-use kubesup_common::printable;
 use kubesup_http::auth::TOKEN_VARIABLE;
 use kubesup_os::{log, process, stdio};
+use kubesup_settings::printable;
 use rustix::process::DumpableBehavior;
 
 fn main() -> ExitCode {

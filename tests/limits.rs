@@ -43,7 +43,7 @@ const SECTIONS: [(&str, &[&str]); 8] = [
     ("Kubernetes API", &["cluster/", "state/"]),
     (
         "Leader election",
-        &["election/", "service/leadership", "common/settings/lease"],
+        &["election/", "service/leadership", "settings/lease"],
     ),
     (
         "History, Events and termination messages",

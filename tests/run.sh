@@ -4,7 +4,7 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 # The unit tests of these crates only compute, so they run at the lowest priority.
-computing='kubesup_(common|election|lifecycle|render|rollout|service|state)-'
+computing='kubesup_(election|lifecycle|render|rollout|service|settings|state)-'
 black_box='capabilities-'
 # These black-box tests wait for up to a minute or share the browser. In the main run, they would leave the CPUs idle.
 waiting=(api_outage:: idle_group:: page:: openapi::schemathesis secrecy::secret_in_program_output signals::forwards_signals_to_group unread_output::)

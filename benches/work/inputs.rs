@@ -4,8 +4,8 @@ use std::fmt::Write as _;
 use std::time::Duration;
 
 use kubesup::bench_harness::{BenchHarness, ObjectUpdate, SERVICE};
-use kubesup_common::Hook;
 use kubesup_render::package::{Package, Source};
+use kubesup_settings::Hook;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 

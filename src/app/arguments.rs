@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 use std::path::PathBuf;
 
-use kubesup_common::settings::{Layer, Origin};
+use kubesup_settings::{Layer, Origin};
 
 /// The arguments of `kubesup run`. Other commands use them to load the same settings and package.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,7 +1,7 @@
 //! Detects the cluster's DNS domain from the search list that the kubelet writes.
 
-use kubesup_common::names::is_name;
-use kubesup_common::settings::{Key, Layer, Origin};
+use kubesup_settings::names::is_name;
+use kubesup_settings::{Key, Layer, Origin};
 
 const RESOLV_CONF: &str = "/etc/resolv.conf";
 

@@ -4,7 +4,7 @@
 
 use std::path::{Path, PathBuf};
 
-use kubesup_common::settings::{Key, Layers};
+use kubesup_settings::{Key, Layers};
 use tracing::debug;
 
 use super::Arguments;
@@ -83,7 +83,7 @@ pub(super) fn change_to_root(directory: Option<&Path>) -> Option<PathBuf> {
 
 #[cfg(test)]
 mod tests {
-    use kubesup_common::settings::{Layer, Origin};
+    use kubesup_settings::{Layer, Origin};
 
     use super::*;
 

@@ -6,8 +6,8 @@ use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
-use kubesup_common::printable;
-use kubesup_common::settings::{Key, TerminationLog};
+use kubesup_settings::printable;
+use kubesup_settings::{Key, TerminationLog};
 use kubesup_supervisor::termination;
 
 use super::StartError;

@@ -1,10 +1,10 @@
 //! Finds settings in locations that kubesup does not read: on a workload instead of its Pod template, in labels, under
 //! another prefix, or on a Service.
 
-use kubesup_common::names::EXPORT_PREFIX;
-use kubesup_common::settings::Key;
-use kubesup_common::settings::keys::{ANNOTATION_PREFIX, KeyScope, hint};
 use kubesup_manifests::yaml::{Data, Node};
+use kubesup_settings::Key;
+use kubesup_settings::keys::{ANNOTATION_PREFIX, KeyScope, hint};
+use kubesup_settings::names::EXPORT_PREFIX;
 use serde_json::Value;
 
 use super::source_map::segment;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::Pod;
-use kubesup_common::settings::{POST_STOP_SHARE, Settings};
+use kubesup_settings::{POST_STOP_SHARE, Settings};
 use kubesup_state::DEFAULT_GRACE_SECONDS;
 
 use super::{Finding, Inventory, Rule, Subject};

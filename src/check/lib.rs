@@ -31,7 +31,7 @@ pub use grace::PostStop;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{Pod, Service};
 use k8s_openapi::api::networking::v1::NetworkPolicy;
-use kubesup_common::settings::{Label, Layers, Settings, load, resolve};
+use kubesup_settings::{Label, Layers, Settings, load, resolve};
 use kubesup_state::pod::layer;
 use kubesup_state::{LocalPod, PodIdentity};
 pub use objects::file_conflicts;
@@ -295,7 +295,7 @@ pub fn resolve_pod(input: &CheckInput<'_>) -> ResolvedPod {
     resolved
 }
 
-fn effective(layers: &Layers, pod: &kubesup_common::settings::Layer) -> Vec<EffectiveSetting> {
+fn effective(layers: &Layers, pod: &kubesup_settings::Layer) -> Vec<EffectiveSetting> {
     let all = resolve::effective(layers, Some(pod)).into_iter();
     all.map(|(key, value, origin)| EffectiveSetting {
         key: key.name(),

@@ -10,7 +10,7 @@ use k8s_openapi::api::networking::v1::{
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, LabelSelectorRequirement};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
-use kubesup_common::settings::{Listen, Settings};
+use kubesup_settings::{Listen, Settings};
 
 use super::{Finding, Rule};
 
@@ -137,7 +137,7 @@ fn has_named_port(pod: &Pod, name: &str, number: i32) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use kubesup_common::settings::{Key, Layer, Layers, Origin, load, resolve};
+    use kubesup_settings::{Key, Layer, Layers, Origin, load, resolve};
     use serde_json::{Value, json};
 
     use super::super::Severity;

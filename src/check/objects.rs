@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use k8s_openapi::api::apps::v1::StatefulSet;
-use kubesup_common::settings::{Key, Label, ObjectKind, ObjectRef, Settings};
+use kubesup_settings::{Key, Label, ObjectKind, ObjectRef, Settings};
 use kubesup_state::{Replicas, pod};
 
 use super::{Finding, Inventory, Rule, Subject, network, rollout, services, volumes};

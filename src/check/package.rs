@@ -2,9 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kubesup_common::Hook;
-use kubesup_common::paths::Paths;
-use kubesup_common::settings::{Settings, keys};
 use kubesup_render::package::environment::EnvironmentError;
 use kubesup_render::package::error::DirectoryError;
 use kubesup_render::package::overlay::{self, OverlayError};
@@ -12,6 +9,9 @@ use kubesup_render::package::shebang::shebang;
 use kubesup_render::package::{Environment, Package, Source, layers};
 use kubesup_render::revision::Renderer;
 use kubesup_render::template::{self, Strictness, TemplateError, unknown};
+use kubesup_settings::Hook;
+use kubesup_settings::paths::Paths;
+use kubesup_settings::{Settings, keys};
 use kubesup_state::ClusterState;
 
 use super::source_map::segment;

@@ -1,9 +1,9 @@
 //! Checks the Pod's annotations and readiness gates, and maps settings to Pod fields.
 
 use k8s_openapi::api::core::v1::Pod;
-use kubesup_common::names::HEALTHY_GATE;
-use kubesup_common::settings::keys::{self, ANNOTATION_PREFIX};
-use kubesup_common::settings::{RoleLabel, Settings, Topology};
+use kubesup_settings::keys::{self, ANNOTATION_PREFIX};
+use kubesup_settings::names::HEALTHY_GATE;
+use kubesup_settings::{RoleLabel, Settings, Topology};
 use kubesup_state::LocalPod;
 use kubesup_state::pod::gates;
 

@@ -2,7 +2,7 @@
 
 use k8s_openapi::api::core::v1::{Container, HTTPGetAction, Probe};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
-use kubesup_common::settings::{Listen, Settings};
+use kubesup_settings::{Listen, Settings};
 
 use super::pod::runs_to_completion;
 use super::{Finding, Rule, Subject};

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use kubesup_common::Hook;
-use kubesup_common::settings::{Key, ObjectKind, Origin, Reconfigure, Rollout, Settings};
 use kubesup_render::package::Package;
+use kubesup_settings::Hook;
+use kubesup_settings::{Key, ObjectKind, Origin, Reconfigure, Rollout, Settings};
 
 use super::pod::runs_to_completion;
 use super::{EffectiveSetting, Finding, Rule, Subject, probes, rbac};

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use k8s_openapi::api::core::v1::{Pod, Service};
-use kubesup_common::names::{EXPORT_PREFIX, ROLE_LABEL};
-use kubesup_common::settings::{Bind, Settings};
+use kubesup_settings::names::{EXPORT_PREFIX, ROLE_LABEL};
+use kubesup_settings::{Bind, Settings};
 
 use super::pod::runs_to_completion;
 use super::{Finding, Inventory, Rule, Subject};

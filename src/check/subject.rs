@@ -1,8 +1,8 @@
 //! Selects the Pods and containers that use kubesup from the manifests.
 
 use k8s_openapi::api::core::v1::{Container, Pod};
-use kubesup_common::names::DEFAULT_CONTAINER;
-use kubesup_common::settings::keys::{ANNOTATION_PREFIX, ENVIRONMENT_PREFIX};
+use kubesup_settings::keys::{ANNOTATION_PREFIX, ENVIRONMENT_PREFIX};
+use kubesup_settings::names::DEFAULT_CONTAINER;
 
 use super::annotations::{has_setting_annotation, setting, template};
 use super::{Entrypoint, Finding, Manifests, Rule, SourceObject};

@@ -6,7 +6,7 @@ mod package;
 
 use std::collections::BTreeMap;
 
-use kubesup_common::settings::{Key, Layer, Origin, load};
+use kubesup_settings::{Key, Layer, Origin, load};
 use serde_json::{Value, json};
 
 use super::*;

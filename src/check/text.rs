@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use kubesup_common::printable;
+use kubesup_settings::printable;
 
 use super::{EffectiveSetting, Finding, Report, Severity};
 

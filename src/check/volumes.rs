@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use k8s_openapi::api::core::v1::Volume;
-use kubesup_common::settings::{Key, ObjectKind, Settings};
+use kubesup_settings::{Key, ObjectKind, Settings};
 
 use super::{Finding, Inventory, Rule, Subject};
 use crate::rbac::Admission;

@@ -15,7 +15,7 @@ use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube::api::{ApiResource, DynamicObject, GroupVersionKind, ListParams, PostParams};
 use kube::client::AuthError;
 use kube::{Api, Client, Resource};
-use kubesup_common::names::SERVICE_LABEL;
+use kubesup_settings::names::SERVICE_LABEL;
 use kubesup_state::rbac::Rule;
 use kubesup_state::{Selector, WatchSpec};
 use serde::Serialize;

@@ -5,7 +5,7 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use kubesup_common::backoff::exponential;
+use kubesup_settings::backoff::exponential;
 
 /// Maximum `Retry-After` delay that kubesup honors in an API server response.
 ///

@@ -8,7 +8,7 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube::api::{ListParams, VersionMatch, WatchEvent, WatchParams};
 use kube::{Api, Client, ResourceExt as _};
-use kubesup_common::names::SERVICE_LABEL;
+use kubesup_settings::names::SERVICE_LABEL;
 use kubesup_state::rbac::ENDPOINT_SLICES;
 use tokio::time::sleep;
 use tracing::{debug, warn};

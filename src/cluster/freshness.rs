@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use kubesup_common::backoff::exponential;
+use kubesup_settings::backoff::exponential;
 use kubesup_state::WatchKey;
 use tokio::sync::watch;
 use tokio::time::Instant;

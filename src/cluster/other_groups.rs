@@ -3,7 +3,7 @@
 
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::Client;
-use kubesup_common::settings::is_of_other_group;
+use kubesup_settings::is_of_other_group;
 use kubesup_state::rbac::{LEASES, Need, Permission, Rule};
 use tracing::warn;
 

@@ -11,12 +11,12 @@ use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube::api::{ListParams, PatchParams};
 use kube::core::{ObjectMeta, PartialObjectMeta};
 use kube::{Api, Client};
-use kubesup_common::names::SERVICE_LABEL;
 use kubesup_os::blocking::Blocking;
 use kubesup_rollout::{
     Contents, Patch, Peer, Revision, STATE_ANNOTATION, Snapshot, SnapshotError, State, StateError,
     object_name, snapshot_key,
 };
+use kubesup_settings::names::SERVICE_LABEL;
 use kubesup_state::rbac::{
     CONFIG_MAPS, ENDPOINT_SLICES, Permission, ROLLOUT_STATE, ROLLOUT_WRITES,
 };

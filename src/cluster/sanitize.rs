@@ -2,7 +2,7 @@
 //!
 //! Escapes control characters and truncates the text to 400 characters.
 
-use kubesup_common::{printable, truncate};
+use kubesup_settings::{printable, truncate};
 
 /// Maximum number of characters of an API server or proxy message that kubesup shows.
 ///

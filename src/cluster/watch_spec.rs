@@ -90,7 +90,7 @@ impl Target {
 
 #[cfg(test)]
 mod tests {
-    use kubesup_common::settings::Label;
+    use kubesup_settings::Label;
 
     use super::*;
 

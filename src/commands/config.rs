@@ -5,10 +5,10 @@ pub mod arguments;
 
 use std::io::Write as _;
 
-use kubesup_common::printable;
 use kubesup_render::package::display;
 use kubesup_render::package::{layers, overlay};
 use kubesup_render::revision::Renderer;
+use kubesup_settings::printable;
 
 use super::inspect::print;
 use super::local_inputs;

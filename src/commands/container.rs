@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 
 use kubesup_check::{Entrypoint, Finding, Rule, Subject};
-use kubesup_common::settings::{Key, Layer, load};
+use kubesup_settings::{Key, Layer, load};
 
 use crate::commands::{self, Invocation};
 

@@ -10,11 +10,11 @@ mod version;
 use std::fmt::Write as _;
 use std::path::PathBuf;
 
-use kubesup_common::Hook;
 use kubesup_lifecycle::action::{Action, Applied, required_action};
 use kubesup_manifests::Objects;
 use kubesup_render::package::problems::Problems;
 use kubesup_render::revision::RenderedConfig;
+use kubesup_settings::Hook;
 
 use self::arguments::Arguments;
 use self::version::Version;

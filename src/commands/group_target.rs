@@ -2,7 +2,7 @@
 
 use kubesup_cluster::port_forward::{self, ClusterTarget, KubeconfigOptions};
 use kubesup_cluster::{client, timeouts::Timeouts};
-use kubesup_common::settings::{Key, Layer, Origin, Settings};
+use kubesup_settings::{Key, Layer, Origin, Settings};
 
 use super::inspect::{LivePod, in_cluster};
 use super::live::Failure;

@@ -11,10 +11,10 @@ use kubesup_check::{
 use kubesup_cluster::access::{self, AccessError};
 use kubesup_cluster::port_forward::{self, ClusterTarget};
 use kubesup_cluster::{client, timeouts::Timeouts};
-use kubesup_common::printable;
-use kubesup_common::settings::{Layers, resolve};
 use kubesup_manifests::{FieldError, LoadError, Objects, ScanResult};
 use kubesup_render::package::problems::Problems;
+use kubesup_settings::printable;
+use kubesup_settings::{Layers, resolve};
 use kubesup_state::{PodIdentity, Store};
 
 use super::container::{self, Program};

@@ -8,9 +8,9 @@ use std::time::Duration;
 use k8s_openapi::api::coordination::v1::Lease;
 use kubesup_cluster::transfer::{GroupLease, TransferError};
 use kubesup_cluster::{access, lease};
-use kubesup_common::printable;
-use kubesup_common::settings::lease_name;
 use kubesup_election::HolderIdentity;
+use kubesup_settings::lease_name;
+use kubesup_settings::printable;
 use serde_json::{Value, json};
 
 use super::group_target;

@@ -14,9 +14,9 @@ use std::time::Duration;
 use arguments::{Arguments, Output, SocketLocation, Subcommand};
 use client::{RESPONSE_TIMEOUT, RequestError, RequestHeaders, Response, send};
 use http::Method;
-use kubesup_common::printable;
 use kubesup_lifecycle::control::ControlRequest;
 use kubesup_os::clock;
+use kubesup_settings::printable;
 use serde::Deserialize;
 use serde_json::Value;
 

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use kubesup_common::settings::{Settings, resolve};
 use kubesup_manifests::Objects;
 use kubesup_render::package::Package;
 use kubesup_render::package::problems::Problems;
+use kubesup_settings::{Settings, resolve};
 use kubesup_state::{ClusterState, ObservedState, PodIdentity, Store, WatchKey};
 
 use crate::app::source::{PackageSource, load_options, local_identity, merge_environment};

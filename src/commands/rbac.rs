@@ -102,7 +102,7 @@ fn rules(
 #[cfg(test)]
 mod tests {
     use kubesup_check::rbac::PodFeatures;
-    use kubesup_common::settings::{Key, Layer, Layers, Origin, load, resolve};
+    use kubesup_settings::{Key, Layer, Layers, Origin, load, resolve};
 
     use super::*;
 

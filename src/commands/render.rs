@@ -7,8 +7,6 @@ use std::io::Write as _;
 use std::net::{Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
-use kubesup_common::printable;
-use kubesup_common::settings::{FileModes, Listen, Settings};
 use kubesup_os::files::{FilesError, Secrecy, export};
 use kubesup_render::package::redaction::SecretPaths;
 use kubesup_render::package::{Package, Source};
@@ -16,6 +14,8 @@ use kubesup_render::revision::{RenderedConfig, Renderer};
 use kubesup_render::template::budget::Budget;
 use kubesup_render::template::mock::Mock;
 use kubesup_render::template::{self, Strictness, mock, undefined};
+use kubesup_settings::printable;
+use kubesup_settings::{FileModes, Listen, Settings};
 
 use super::inspect::write;
 use super::local_inputs::{self, LocalInputs};

@@ -8,8 +8,8 @@ use std::time::Duration;
 use arguments::{Action, Arguments};
 use kubesup_cluster::access;
 use kubesup_cluster::rollout::{ErrorKind, GroupRollout, RolloutError};
-use kubesup_common::settings::Settings;
 use kubesup_rollout::{CommandError, Patch, Phase, Problem, State, Summary};
+use kubesup_settings::Settings;
 use kubesup_state::rbac::{self, PodFeatures, ROLLOUT_WRITES};
 use report::Report;
 

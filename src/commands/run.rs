@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use clap::{ArgMatches, Args};
 use kubesup_cluster::port_forward::KubeconfigOptions;
-use kubesup_common::settings::Key;
+use kubesup_settings::Key;
 
 use super::{habitat, settings};
 use crate::app::Arguments;

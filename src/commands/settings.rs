@@ -1,8 +1,8 @@
 //! Generates command-line flags from the settings table.
 
 use clap::{Arg, ArgAction, ArgMatches};
-use kubesup_common::settings::keys::KeyScope;
-use kubesup_common::settings::{Key, Layer, Origin};
+use kubesup_settings::keys::KeyScope;
+use kubesup_settings::{Key, Layer, Origin};
 
 /// Returns the settings that have flags. Live settings have none, so that Pod edits take effect.
 pub(super) fn keys() -> impl Iterator<Item = Key> {

@@ -2,8 +2,8 @@
 
 use std::ffi::{OsStr, OsString};
 
-use kubesup_common::settings::keys;
-use kubesup_common::truncate;
+use kubesup_settings::keys;
+use kubesup_settings::truncate;
 
 use super::{starts_with_dash, without_unknown_flags};
 

@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use jiff::Timestamp;
-use kubesup_common::printable;
+use kubesup_settings::printable;
 use serde::Deserialize;
 
 use super::table::{ColorMode, Tone, colored};

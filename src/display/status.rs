@@ -4,8 +4,8 @@ use std::collections::HashMap;
 use std::fmt::Write as _;
 use std::time::Duration;
 
-use kubesup_common::truncate;
 use kubesup_service::status_body::{CheckBody, RevisionBody, RolloutBody, StatusBody, WatchBody};
+use kubesup_settings::truncate;
 
 use super::changes::Change;
 use super::table::{Cell, ColorMode, Tone, cell, labeled_line, plain, table};
@@ -328,7 +328,7 @@ pub fn restart_preview(status: &Status) -> String {
     let mut text = String::new();
     let mut add = |line: &str| {
         // Writing to a String cannot fail.
-        let _ = writeln!(text, "{}", kubesup_common::printable::line(line));
+        let _ = writeln!(text, "{}", kubesup_settings::printable::line(line));
     };
     match status.pid {
         Some(pid) => add(&format!(

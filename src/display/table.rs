@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use kubesup_common::printable;
+use kubesup_settings::printable;
 
 /// Whether output may contain ANSI color codes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -13,7 +13,7 @@ use axum::extract::{FromRequestParts, Request, State};
 use axum::middleware::Next;
 use http::request::Parts;
 use http::{HeaderMap, StatusCode, header};
-use kubesup_common::private::Audience;
+use kubesup_settings::private::Audience;
 use ring::hmac;
 
 use super::reply::{self, HttpResponse};

@@ -11,12 +11,12 @@ use axum::extract::{RawQuery, State};
 use axum::routing::{get, post};
 use futures::stream;
 use http::{Method, StatusCode, header};
-use kubesup_common::private::Audience;
-use kubesup_common::signal;
 use kubesup_lifecycle::control::{ControlOutcome, ControlRequest, ControlResponse};
 use kubesup_os::stdio;
 use kubesup_render::package::{display, layers};
 use kubesup_service::snapshot::CurrentConfig;
+use kubesup_settings::private::Audience;
+use kubesup_settings::signal;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::timeout;
 

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use axum::body::Bytes;
 use http::StatusCode;
-use kubesup_common::private::{Audience, HIDDEN};
 use kubesup_lifecycle::status::Health;
 use kubesup_render::package::redaction::Secrets;
 use kubesup_service::snapshot::{CurrentConfig, Snapshot};
+use kubesup_settings::private::{Audience, HIDDEN};
 use serde::Serialize;
 
 use super::reply::{self, HttpResponse, json};

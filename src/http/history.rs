@@ -3,9 +3,9 @@
 
 use std::sync::Arc;
 
-use kubesup_common::printable;
-use kubesup_common::settings::duration;
 use kubesup_service::history::{Change, Decision, History};
+use kubesup_settings::duration;
+use kubesup_settings::printable;
 use serde::de::value::{Error as Unknown, StrDeserializer};
 use serde::{Deserialize as _, Serialize};
 

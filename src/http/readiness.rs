@@ -2,13 +2,13 @@
 
 use std::fmt::Write as _;
 
-use kubesup_common::printable;
-use kubesup_common::private::Audience;
-use kubesup_common::settings::Topology;
-use kubesup_common::truncate;
 use kubesup_lifecycle::status::{Health, Phase};
 use kubesup_render::package::binds;
 use kubesup_service::snapshot::Snapshot;
+use kubesup_settings::Topology;
+use kubesup_settings::printable;
+use kubesup_settings::private::Audience;
+use kubesup_settings::truncate;
 use kubesup_state::{Progress, WatchKey};
 
 /// A readiness check.

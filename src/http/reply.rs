@@ -2,7 +2,7 @@
 
 use axum::body::{Body, Bytes};
 use http::{HeaderValue, StatusCode, header};
-use kubesup_common::private::{self, Audience};
+use kubesup_settings::private::{self, Audience};
 use serde::Serialize;
 use serde_json::Value;
 

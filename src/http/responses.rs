@@ -4,13 +4,13 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use axum::body::Bytes;
 use http::HeaderMap;
-use kubesup_common::private::Audience;
 use kubesup_lifecycle::status::Status;
 use kubesup_os::clock;
 use kubesup_os::metrics::Metrics;
 use kubesup_os::metrics::text::{self, Format};
 use kubesup_render::package::values::Values;
 use kubesup_service::snapshot::{CurrentConfig, Snapshot};
+use kubesup_settings::private::Audience;
 use tokio::sync::watch;
 
 use super::Redaction;

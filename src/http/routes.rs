@@ -11,9 +11,9 @@ use axum::handler::Handler;
 use axum::middleware;
 use axum::routing::{MethodRouter, any, get};
 use http::{HeaderMap, Method, StatusCode, Uri, header};
-use kubesup_common::private::Audience;
 use kubesup_os::clock;
 use kubesup_os::metrics::text::Format;
+use kubesup_settings::private::Audience;
 
 use super::auth::{self, Access, Client, Detail};
 use super::history::HistoryQuery;

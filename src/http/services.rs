@@ -7,13 +7,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use kubesup_common::Hook;
-use kubesup_common::paths::Paths;
-use kubesup_common::settings::{BindingMode, Topology};
 use kubesup_lifecycle::status::{Health, LastProcess, Status};
 use kubesup_render::package::Bind;
 use kubesup_render::template::context::{self, Ident, Pkg, Sys};
 use kubesup_service::snapshot::CurrentConfig;
+use kubesup_settings::Hook;
+use kubesup_settings::paths::Paths;
+use kubesup_settings::{BindingMode, Topology};
 use serde::Serialize;
 use serde_json::Value;
 

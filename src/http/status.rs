@@ -6,7 +6,6 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kubesup_common::truncate;
 use kubesup_election::HolderIdentity;
 use kubesup_lifecycle::status::{Health, Phase};
 use kubesup_service::history::Change;
@@ -14,6 +13,7 @@ use kubesup_service::snapshot::{RevisionInfo, Snapshot};
 use kubesup_service::status_body::{
     CheckBody, Configuration, LeaderBody, RevisionBody, RevisionsBody, StatusBody, WatchBody,
 };
+use kubesup_settings::truncate;
 use kubesup_state::Leader;
 
 use super::readiness::{self, Requirement};

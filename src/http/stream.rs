@@ -11,10 +11,10 @@ use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse as _, Response};
 use futures::Stream;
 use http::{HeaderMap, StatusCode};
-use kubesup_common::private::Audience;
 use kubesup_os::metrics::{Metrics, StreamClient};
 use kubesup_service::history::{Change, History};
 use kubesup_service::snapshot::Snapshot;
+use kubesup_settings::private::Audience;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 
 use super::connection_limit::ConnectionLimits;

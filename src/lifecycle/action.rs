@@ -8,8 +8,8 @@
 
 use std::collections::BTreeSet;
 
-use kubesup_common::EnvironmentDigest;
-use kubesup_common::{Files, Hook};
+use kubesup_settings::EnvironmentDigest;
+use kubesup_settings::{Files, Hook};
 
 use crate::ReconfigureKind;
 use crate::reconfigure::RELOAD_HOOKS;

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use kubesup_common::signal;
+use kubesup_settings::signal;
 use serde::Serialize;
 
 /// A request that an operator sends over the control socket.

@@ -4,7 +4,7 @@
 
 use std::fmt;
 
-use kubesup_common::signal;
+use kubesup_settings::signal;
 
 use super::control::ControlRequest;
 use super::status::TerminationReason;

@@ -2,7 +2,7 @@
 
 use std::fmt::{self, Write as _};
 
-use kubesup_common::signal::{KILL, display, name};
+use kubesup_settings::signal::{KILL, display, name};
 
 /// The exit status of a shell whose child received SIGKILL.
 const KILLED: i32 = 137;

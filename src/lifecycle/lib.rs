@@ -44,9 +44,9 @@ use std::time::Duration;
 use control::ControlRequest;
 use decision::{ControlAck, DecisionId, DecisionRecord, DecisionUpdate};
 pub use exit::ExitCause;
-use kubesup_common::Hook;
-use kubesup_common::settings::{Settings, SignalTarget};
-pub use kubesup_common::{Files, RemainingProcesses};
+use kubesup_settings::Hook;
+pub use kubesup_settings::{Files, RemainingProcesses};
+use kubesup_settings::{Settings, SignalTarget};
 pub use machine::Lifecycle;
 use status::TerminationReason;
 
@@ -386,7 +386,7 @@ impl fmt::Display for Notice {
             Notice::Stopping { signal, grace } => write!(
                 f,
                 "stopping the main process with {}, waiting up to {grace:.1?} for it to exit",
-                kubesup_common::signal::display(*signal)
+                kubesup_settings::signal::display(*signal)
             ),
             Notice::Killed(job) => {
                 write!(f, "{} hook did not stop in time and was killed", job.name())

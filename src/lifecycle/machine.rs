@@ -8,8 +8,8 @@ use cleanup::Cleanup;
 use decisions::Decisions;
 use exit::JobExit;
 use install::Install;
-use kubesup_common::EnvironmentDigest;
-use kubesup_common::settings::SignalTarget;
+use kubesup_settings::EnvironmentDigest;
+use kubesup_settings::SignalTarget;
 
 use super::health::HealthChecks;
 use super::reconfigure::Reconfigure;

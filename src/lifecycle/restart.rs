@@ -3,8 +3,8 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use kubesup_common::backoff::exponential;
-use kubesup_common::settings::{RestartBudget, Settings};
+use kubesup_settings::backoff::exponential;
+use kubesup_settings::{RestartBudget, Settings};
 
 /// A seeded random number generator, which keeps `step` deterministic.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use kubesup_common::settings::POST_STOP_SHARE;
+use kubesup_settings::POST_STOP_SHARE;
 
 /// The time that kubesup reserves at the end of the Pod's grace period.
 ///

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kubesup_common::settings::{Layers, Settings, SignalTarget, resolve};
+use kubesup_settings::{Layers, Settings, SignalTarget, resolve};
 
 use crate::{CheckKind, Policy, ReconfigureKind};
 

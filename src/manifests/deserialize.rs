@@ -8,8 +8,8 @@ use std::collections::btree_map;
 use std::fmt;
 use std::slice;
 
-use kubesup_common::quantity::is_quantity;
-use kubesup_common::settings::keys;
+use kubesup_settings::keys;
+use kubesup_settings::quantity::is_quantity;
 use serde::de::value::StrDeserializer;
 use serde::de::{
     self, DeserializeOwned, DeserializeSeed, Deserializer, Expected, IntoDeserializer as _,

@@ -6,7 +6,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use kubesup_common::ignored_files::is_ignored_file;
+use kubesup_settings::ignored_files::is_ignored_file;
 
 use super::error::LoadError;
 use super::kustomize;

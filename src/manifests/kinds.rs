@@ -1,6 +1,6 @@
 //! Classifies objects by `apiVersion` and `kind`. For example, a `Service` in another API group is not a core Service.
 
-use kubesup_common::settings::keys;
+use kubesup_settings::keys;
 
 /// The classification of an object.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

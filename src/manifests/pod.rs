@@ -8,8 +8,8 @@ use k8s_openapi::api::core::v1::{
 };
 use k8s_openapi::api::discovery::v1::Endpoint;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
-use kubesup_common::names::DEFAULT_CONTAINER;
-use kubesup_common::settings::keys::ANNOTATION_PREFIX;
+use kubesup_settings::keys::ANNOTATION_PREFIX;
+use kubesup_settings::names::DEFAULT_CONTAINER;
 use kubesup_state::Replicas;
 use kubesup_state::pod::{CONTAINER_VARIABLE, is_marked_as_self};
 

@@ -7,9 +7,9 @@
 use std::io::{self, IsTerminal as _, Write};
 use std::str::FromStr as _;
 
-use kubesup_common::printable;
-use kubesup_common::printable::SEPARATOR;
-use kubesup_common::settings::keys;
+use kubesup_settings::keys;
+use kubesup_settings::printable;
+use kubesup_settings::printable::SEPARATOR;
 use tracing::field::{Field, Visit};
 use tracing::{Event, Subscriber};
 use tracing_subscriber::field::MakeExt as _;
@@ -240,7 +240,7 @@ impl Write for LineWriter {
 mod tests {
     use std::sync::{Arc, Mutex};
 
-    use kubesup_common::log_record::LogRecord;
+    use kubesup_settings::log_record::LogRecord;
 
     use super::*;
 

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use kubesup_common::Hook;
+use kubesup_settings::Hook;
 use process::Process;
 pub use process::ResourceUsage;
 use prometheus_client::encoding::text::encode;

@@ -29,7 +29,7 @@ use std::ffi::OsString;
 use std::sync::Arc;
 
 pub use environment::Environment;
-pub use kubesup_common::Hook;
+pub use kubesup_settings::Hook;
 pub use local_layers::{BasePackage, LocalLayers, UserToml};
 
 /// The hook templates, config file templates and default configuration of a service.

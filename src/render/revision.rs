@@ -4,9 +4,9 @@
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-use kubesup_common::Files;
-use kubesup_common::paths::Paths;
-use kubesup_common::settings::Settings;
+use kubesup_settings::Files;
+use kubesup_settings::Settings;
+use kubesup_settings::paths::Paths;
 use kubesup_state::ClusterState;
 
 use crate::package::layers::Layers;
@@ -496,7 +496,7 @@ fn lines<E: ToString>(errors: Vec<E>) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use kubesup_common::settings::{Key, Layer, Layers, Origin, load, resolve};
+    use kubesup_settings::{Key, Layer, Layers, Origin, load, resolve};
 
     use super::*;
 

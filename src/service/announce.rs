@@ -7,10 +7,10 @@ mod warnings;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use kubesup_common::printable;
-use kubesup_common::private::Audience;
 use kubesup_lifecycle::EXITED_CLEANLY;
 use kubesup_lifecycle::status::{Health, last_line};
+use kubesup_settings::printable;
+use kubesup_settings::private::Audience;
 pub use warnings::WarningTracker;
 
 use crate::history::leadership::LeadershipEvent;

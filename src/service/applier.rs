@@ -8,11 +8,11 @@ mod check_hook;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kubesup_common::Hook;
-use kubesup_common::backoff::exponential;
 use kubesup_lifecycle::{Command, Event};
 use kubesup_render::package::redaction::Secrets;
 use kubesup_render::revision::RenderedConfig;
+use kubesup_settings::Hook;
+use kubesup_settings::backoff::exponential;
 use kubesup_state::ClusterState;
 
 use crate::request::{Purpose, Request};

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use kubesup_common::settings::BindingMode;
 use kubesup_render::package::{BasePackage, binds};
+use kubesup_settings::BindingMode;
 use kubesup_state::ClusterState;
 
 use super::start_gate::{self, StartGate};

@@ -1,8 +1,8 @@
 //! Finds the conditions that prevent the service from starting or from applying the latest revision.
 
-use kubesup_common::truncate;
 use kubesup_lifecycle::status::{Health, Phase};
 use kubesup_render::package::binds;
+use kubesup_settings::truncate;
 use kubesup_state::WatchKey;
 
 use super::blocker_log::{Blocker, BlockerLog, Reporting};

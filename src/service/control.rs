@@ -1,10 +1,10 @@
 //! Passes control requests to the lifecycle and sends exactly one response for each request.
 
-use kubesup_common::Hook;
 use kubesup_lifecycle::control::{ControlOutcome, ControlRequest, ControlResponse, SHUTTING_DOWN};
 use kubesup_lifecycle::decision::{ControlAck, DecisionId, DecisionState, DecisionUpdate};
 use kubesup_lifecycle::status::Health;
 use kubesup_lifecycle::{Command, Event};
+use kubesup_settings::Hook;
 
 use super::{Clocks, LogRecord, Output, Service};
 

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use kubesup_common::paths::Paths;
-use kubesup_common::settings::Settings;
 use kubesup_lifecycle::Files;
 use kubesup_render::package::{binds, service_files};
 use kubesup_render::revision::RenderedConfig;
+use kubesup_settings::Settings;
+use kubesup_settings::paths::Paths;
 use kubesup_state::{ClusterState, ObservedState};
 
 use super::{LogRecord, Output, paths};

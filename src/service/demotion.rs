@@ -4,9 +4,9 @@
 
 use std::sync::Arc;
 
-use kubesup_common::signal::TERM;
 use kubesup_lifecycle::status::{Phase, Status};
 use kubesup_lifecycle::{Event, Files};
+use kubesup_settings::signal::TERM;
 use kubesup_state::Leader;
 
 use super::applier::Job;

@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 pub use change::{Change, Decision, Edited, HookRun, Outcome, State};
 pub use difference::{Difference, Kind, title};
-use kubesup_common::truncate;
+use kubesup_settings::truncate;
 pub use leadership::LeadershipChange;
 use limits::Sizes;
 

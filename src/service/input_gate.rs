@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use kubesup_common::names::CHANGE_SET;
+use kubesup_settings::names::CHANGE_SET;
 use kubesup_state::{ClusterState, Inputs, ObservedState, Part, Parts, Sources};
 
 /// The `kubesup.dev/change-set` annotation of each object.
@@ -227,7 +227,7 @@ fn describe_lag(sources: &Sources, values: &Values<'_>, previous: Option<&str>) 
 
 #[cfg(test)]
 mod tests {
-    use kubesup_common::settings::{ObjectRef, ObjectSelector};
+    use kubesup_settings::{ObjectRef, ObjectSelector};
     use kubesup_state::References;
 
     use super::*;

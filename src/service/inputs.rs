@@ -3,14 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kubesup_common::Hook;
-use kubesup_common::settings::supervision::Rewritten;
-use kubesup_common::signal::{self, HUP};
-use kubesup_common::truncate;
 use kubesup_election::Leaving;
 use kubesup_lifecycle::exit::advice;
 use kubesup_lifecycle::status::{Ended, Health};
 use kubesup_lifecycle::{Event, Notice};
+use kubesup_settings::Hook;
+use kubesup_settings::signal::{self, HUP};
+use kubesup_settings::supervision::Rewritten;
+use kubesup_settings::truncate;
 use kubesup_state::{PodTermination, WatchKey, WatchUpdate};
 
 use super::leadership::InputSource;

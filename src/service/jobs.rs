@@ -4,10 +4,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kubesup_common::Hook;
-use kubesup_common::truncate;
 use kubesup_lifecycle::{Command, Event, Files};
 use kubesup_render::revision::RenderedConfig;
+use kubesup_settings::Hook;
+use kubesup_settings::truncate;
 use kubesup_state::ClusterState;
 
 use crate::applier::{self, Job, RENDER_TIMEOUT};

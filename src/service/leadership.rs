@@ -14,12 +14,12 @@ use std::time::Duration;
 
 use elector::Elector;
 pub use elector::{LeaseEvent, LeaseSnapshot};
-use kubesup_common::settings::{Settings, Topology};
 use kubesup_election::{
     Candidate, Directive, ElectionConfig, HolderIdentity, LeadershipEndReason, Leaving,
     Suitability, role,
 };
 use kubesup_lifecycle::status::{Health, Phase, Status};
+use kubesup_settings::{Settings, Topology};
 use kubesup_state::{ClusterState, LocalPod};
 pub use promotion::PromotionProgress;
 

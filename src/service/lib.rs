@@ -70,10 +70,6 @@ use control::PendingRequests;
 use current::CurrentState;
 use demotion::Demotion;
 use input_gate::InputGate;
-pub use kubesup_common::log_record::{Level, LogRecord};
-use kubesup_common::paths::Paths;
-use kubesup_common::settings::{Settings, SignalTarget, TerminationLog};
-use kubesup_common::truncate;
 use kubesup_election::{self as election, ElectionConfig, Moment, Role};
 use kubesup_lifecycle::control::{ControlRequest, ControlResponse};
 use kubesup_lifecycle::debounce::Debouncer;
@@ -81,6 +77,10 @@ use kubesup_lifecycle::suitability::SuitabilityHook;
 use kubesup_lifecycle::{Command, Event, Files, Lifecycle, Now};
 use kubesup_render::package::{BasePackage, LocalLayers, UserToml};
 use kubesup_render::revision::RenderedConfig;
+pub use kubesup_settings::log_record::{Level, LogRecord};
+use kubesup_settings::paths::Paths;
+use kubesup_settings::truncate;
+use kubesup_settings::{Settings, SignalTarget, TerminationLog};
 use kubesup_state::{
     ClusterState, DesiredWatches, ObservedState, PodTermination, Store, WatchUpdate,
 };

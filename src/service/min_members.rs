@@ -1,6 +1,6 @@
 //! Delays the first start until the group has `min-members` members.
 
-use kubesup_common::settings::MinMembers;
+use kubesup_settings::MinMembers;
 use kubesup_state::ClusterState;
 
 use crate::Service;

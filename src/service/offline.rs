@@ -117,7 +117,7 @@ fn was_killed(pod: &Pod, container: &str) -> bool {
         .flatten()
         .find(|own| own.name == container);
     own.and_then(last).is_some_and(|last| {
-        last.exit_code == 128 + kubesup_common::signal::KILL
+        last.exit_code == 128 + kubesup_settings::signal::KILL
             && last.reason.as_deref() != Some("OOMKilled")
     })
 }

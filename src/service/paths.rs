@@ -3,8 +3,8 @@
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
-use kubesup_common::paths::Paths;
-use kubesup_common::settings::Settings;
+use kubesup_settings::Settings;
+use kubesup_settings::paths::Paths;
 
 /// The working directory of kubesup, which is the base for relative paths.
 const DIRECTORY: &str = "/";
@@ -35,7 +35,7 @@ fn absolute(path: &Path) -> PathBuf {
 
 #[cfg(test)]
 mod tests {
-    use kubesup_common::settings::Key;
+    use kubesup_settings::Key;
 
     use super::*;
     use crate::test_support::settings;

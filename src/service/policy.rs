@@ -3,10 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kubesup_common::settings::{Reconfigure, Settings, SignalTarget};
-use kubesup_common::signal;
 use kubesup_lifecycle::{CheckKind, Drain, Policy, ReconfigureKind};
 use kubesup_render::package::{Package, Run};
+use kubesup_settings::signal;
+use kubesup_settings::{Reconfigure, Settings, SignalTarget};
 use kubesup_state::{DEFAULT_GRACE_SECONDS, LocalPod};
 
 /// Returns the lifecycle policy.
@@ -80,8 +80,8 @@ pub(super) fn stop_signals(settings: &Settings, pod: &LocalPod) -> Vec<i32> {
 
 #[cfg(test)]
 mod tests {
-    use kubesup_common::settings::Key;
     use kubesup_render::package::PackageMetadata;
+    use kubesup_settings::Key;
     use kubesup_state::Container;
 
     use super::*;

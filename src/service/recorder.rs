@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kubesup_common::Hook;
 use kubesup_election::LeadershipEndReason;
 use kubesup_lifecycle::decision::{
     Cause, DecisionId, DecisionState, DecisionUpdate, LifecycleAction,
@@ -12,6 +11,7 @@ use kubesup_lifecycle::decision::{
 use kubesup_lifecycle::status::TerminationReason;
 use kubesup_lifecycle::{Command, Event, Files, Now};
 use kubesup_render::package::BasePackage;
+use kubesup_settings::Hook;
 use kubesup_state::ClusterState;
 
 use super::Output;

@@ -4,10 +4,10 @@
 
 use std::sync::Arc;
 
-use kubesup_common::paths::Paths;
-use kubesup_common::settings::Settings;
 use kubesup_render::package::BasePackage;
 use kubesup_render::revision::{RenderedConfig, Renderer, ReplicaUse};
+use kubesup_settings::Settings;
+use kubesup_settings::paths::Paths;
 use kubesup_state::{BoundLeader, ClusterState, Replicas};
 
 /// The inputs of a render.

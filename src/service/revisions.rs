@@ -12,9 +12,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kubesup_common::backoff::exponential;
-use kubesup_common::settings::Label;
 use kubesup_render::package::{BasePackage, Package};
+use kubesup_settings::Label;
+use kubesup_settings::backoff::exponential;
 use kubesup_state::{Inputs, Part, Parts, RevisionId, Sources};
 
 use crate::verification::ProgramState;

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use kubesup_common::Hook;
-use kubesup_common::signal::KILL;
-use kubesup_common::{printable, truncate};
 use kubesup_lifecycle::status::Phase;
 use kubesup_lifecycle::{Command, Notice, Verification};
+use kubesup_settings::Hook;
+use kubesup_settings::signal::KILL;
+use kubesup_settings::{printable, truncate};
 use kubesup_state::Part;
 
 use crate::revisions::{Candidate, Revision};

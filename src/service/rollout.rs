@@ -12,12 +12,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use attempt::Attempt;
-use kubesup_common::settings::Settings;
 use kubesup_lifecycle::status::{Condition, Phase};
 use kubesup_rollout::{
     self as protocol, Health, Local, Member, MemberConfig, Observation, PodId, Request, Response,
     Snapshot, Variant,
 };
+use kubesup_settings::Settings;
 use kubesup_state::{ClusterState, Members, WatchKey, WatchUpdate};
 pub use status::RolloutStatus;
 

@@ -4,9 +4,9 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use kubesup_common::Hook;
 use kubesup_lifecycle::Event;
 use kubesup_render::package::redaction::Secrets;
+use kubesup_settings::Hook;
 use kubesup_state::RevisionId;
 
 use super::{Service, Write};

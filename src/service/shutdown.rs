@@ -5,9 +5,9 @@
 
 use std::time::Duration;
 
-use kubesup_common::signal::TERM;
 use kubesup_election::Leaving;
 use kubesup_lifecycle::{Drained, Event};
+use kubesup_settings::signal::TERM;
 
 use super::{Clocks, DrainMode, LogRecord, Output, Service, termination};
 

@@ -5,14 +5,14 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use kubesup_common::Hook;
-use kubesup_common::paths::Paths;
-use kubesup_common::settings::Settings;
 use kubesup_election::Role;
 use kubesup_lifecycle::status::Status;
 use kubesup_render::package::redaction::{SecretPaths, Secrets};
 use kubesup_render::package::values::Values;
 use kubesup_render::package::{Environment, Package, binds};
+use kubesup_settings::Hook;
+use kubesup_settings::Settings;
+use kubesup_settings::paths::Paths;
 use kubesup_state::{ClusterState, ObservedState, RevisionId};
 
 use crate::RolloutStatus;

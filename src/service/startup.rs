@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kubesup_common::Hook;
-use kubesup_common::settings::OnExit;
+use kubesup_settings::Hook;
+use kubesup_settings::OnExit;
 
 use crate::applier::Job;
 use crate::request::Purpose;

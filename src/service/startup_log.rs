@@ -1,8 +1,8 @@
 //! Builds the log messages that describe the service at startup.
 
-use kubesup_common::Hook;
-use kubesup_common::settings::{Key, Reconfigure, Settings};
 use kubesup_render::package::{BasePackage, Package, Run};
+use kubesup_settings::Hook;
+use kubesup_settings::{Key, Reconfigure, Settings};
 use kubesup_state::LocalPod;
 
 /// Returns a message with the kubesup version, service group, package, Pod and peer Service.
@@ -67,8 +67,8 @@ pub(super) fn overridden_hooks(settings: &Settings, package: &Package) -> Vec<St
 mod tests {
     use std::sync::Arc;
 
-    use kubesup_common::settings::Key;
     use kubesup_render::package::{CommandLine, Source};
+    use kubesup_settings::Key;
 
     use super::*;
     use crate::test_support::settings;

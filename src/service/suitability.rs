@@ -1,9 +1,9 @@
 //! Starts and kills the `suitability` hook on schedule, and passes its result to the election.
 
-use kubesup_common::Hook;
 use kubesup_lifecycle::suitability::{Cadence, Finding, HookAction, parse};
 use kubesup_lifecycle::{Command, Event, Scope};
 use kubesup_render::package::redaction::Secrets;
+use kubesup_settings::Hook;
 
 use super::{Clocks, LogRecord, Output, Service};
 

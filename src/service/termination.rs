@@ -2,10 +2,10 @@
 
 use std::fmt::Write as _;
 
-use kubesup_common::Hook;
 use kubesup_lifecycle::ExitCause;
 use kubesup_lifecycle::exit::advice;
 use kubesup_lifecycle::status::{Ended, Status};
+use kubesup_settings::Hook;
 
 /// The maximum size of the termination message, in bytes.
 ///

@@ -13,9 +13,9 @@ pub mod simulator;
 
 use std::time::Duration;
 
-use kubesup_common::settings::{Key, Layer, Layers, Origin, Settings, load, resolve};
 use kubesup_election::Moment;
 use kubesup_lifecycle::Now;
+use kubesup_settings::{Key, Layer, Layers, Origin, Settings, load, resolve};
 use kubesup_state::ClusterState;
 
 use crate::Clocks;

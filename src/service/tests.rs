@@ -18,9 +18,9 @@ mod watched_files;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use kubesup_common::Hook;
-use kubesup_common::settings::Key;
 use kubesup_election::Purpose;
+use kubesup_settings::Hook;
+use kubesup_settings::Key;
 use serde_json::{Value, json};
 
 use super::*;

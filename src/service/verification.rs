@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use kubesup_common::settings::Settings;
 use kubesup_lifecycle::status::Condition;
+use kubesup_settings::Settings;
 
 /// The number of program exits within the stability window that causes a rollback.
 ///

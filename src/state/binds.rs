@@ -8,10 +8,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Service;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
-use kubesup_common::names::EXPORT_PREFIX;
-use kubesup_common::names::SERVICE_LABEL;
-use kubesup_common::settings::Bind;
 use kubesup_election::identity_parts;
+use kubesup_settings::Bind;
+use kubesup_settings::names::EXPORT_PREFIX;
+use kubesup_settings::names::SERVICE_LABEL;
 use serde::{Deserialize, Serialize};
 
 use super::members::{self, Member, Members, Slice};

@@ -5,7 +5,7 @@ use std::fmt;
 
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use kubesup_common::names::CHANGE_SET;
+use kubesup_settings::names::CHANGE_SET;
 
 use super::{Blob, Edit};
 

@@ -37,7 +37,7 @@ use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{ConfigMap, Pod, Secret, Service};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
-use kubesup_common::settings::{Label, Settings};
+use kubesup_settings::{Label, Settings};
 pub use members::{Member, Members, Names, peers, stable_id};
 pub use pod::Container;
 pub use pod::{DEFAULT_GRACE_SECONDS, LocalPod};
@@ -211,7 +211,7 @@ pub struct ClusterState {
     /// The digest of each file under the paths of the `watch` setting, by absolute path. These files are not inputs,
     /// because kubesup can neither reject nor restore their content.
     #[serde(skip)]
-    pub watched: Arc<kubesup_common::Files>,
+    pub watched: Arc<kubesup_settings::Files>,
 }
 
 impl ClusterState {

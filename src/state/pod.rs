@@ -8,11 +8,11 @@ use k8s_openapi::api::core::v1::{
 };
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
-use kubesup_common::names::ROLE_LABEL;
-use kubesup_common::quantity;
-use kubesup_common::settings::keys::{self, ANNOTATION_PREFIX, Key, KeyScope};
-use kubesup_common::settings::{Layer, Listen, Origin};
 use kubesup_rollout::Variant;
+use kubesup_settings::keys::{self, ANNOTATION_PREFIX, Key, KeyScope};
+use kubesup_settings::names::ROLE_LABEL;
+use kubesup_settings::quantity;
+use kubesup_settings::{Layer, Listen, Origin};
 use serde::{Deserialize, Serialize};
 
 use super::{Part, PodIdentity, Replicas, validate};
@@ -588,8 +588,8 @@ mod tests {
 
     #[test]
     fn on_exit_defaults_to_exit_for_tasks() {
-        use kubesup_common::settings::OnExit::{Exit, Restart};
-        use kubesup_common::settings::{Layers, load, resolve};
+        use kubesup_settings::OnExit::{Exit, Restart};
+        use kubesup_settings::{Layers, load, resolve};
 
         let on_exit = |spec: &serde_json::Value, annotations, file: Option<Layer>| {
             let metadata = json!({"name": "demo-0", "annotations": annotations});
@@ -787,10 +787,8 @@ mod tests {
             let pod = pod(json!({"metadata": metadata, "spec": {"containers": [{"name": "c"}]}}));
             let own = LocalPod::from_api(&pod, &identity()).expect("a valid Pod");
             let (layer, _) = layer(&pod, &own, &[]);
-            let problems = kubesup_common::settings::resolve(
-                &kubesup_common::settings::Layers::default(),
-                Some(&layer),
-            );
+            let problems =
+                kubesup_settings::resolve(&kubesup_settings::Layers::default(), Some(&layer));
             problems.expect_err("a problem")[0].to_string()
         };
         for (metadata, field) in [

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-pub use kubesup_common::settings::lease_name;
-use kubesup_common::settings::{Bind, ObjectKind, Settings, Topology};
+pub use kubesup_settings::lease_name;
+use kubesup_settings::{Bind, ObjectKind, Settings, Topology};
 
 /// A permission for a kind of API call. Functions that make the call declare the permission in their docs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::api::core::v1::ConfigMap;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
-use kubesup_common::names::CHANGE_SET;
-use kubesup_common::settings::Label;
+use kubesup_settings::Label;
+use kubesup_settings::names::CHANGE_SET;
 
 use super::config_map::{Content, change_set, content, reuse_if_equal};
 use super::validate::is_relative_directory;

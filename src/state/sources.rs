@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use kubesup_common::settings::{
+use kubesup_settings::{
     EnvRef, FilesRef, Label, ObjectKind as Kind, ObjectRef, ObjectSelector, Settings,
 };
 use serde::{Deserialize, Deserializer, Serialize, Serializer};

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use kubesup_common::names::SERVICE_LABEL;
+use kubesup_settings::names::SERVICE_LABEL;
 
 use super::{PodIdentity, WatchKey};
 

@@ -17,7 +17,7 @@ use std::sync::Arc;
 
 use build::CollectedInputs;
 use k8s_openapi::api::core::v1::Pod;
-use kubesup_common::settings::{Label, Layers, Settings};
+use kubesup_settings::{Label, Layers, Settings};
 use objects::watch;
 use restored::RestoredState;
 

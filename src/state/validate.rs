@@ -5,8 +5,8 @@
 
 use std::net::IpAddr;
 
-use kubesup_common::names::{MAX_LABEL_BYTES, is_word};
-pub use kubesup_common::names::{is_label, is_label_value, is_name};
+use kubesup_settings::names::{MAX_LABEL_BYTES, is_word};
+pub use kubesup_settings::names::{is_label, is_label_value, is_name};
 
 /// The maximum number of characters shown for an invalid value.
 ///
@@ -28,7 +28,7 @@ pub(super) const MAX_DIRECTORY_DEPTH: usize = 10;
 pub fn is_relative_directory(text: &str) -> bool {
     text.len() <= MAX_DIRECTORY_BYTES
         && text.split('/').count() <= MAX_DIRECTORY_DEPTH
-        && kubesup_common::path::check(text).is_ok()
+        && kubesup_settings::path::check(text).is_ok()
 }
 
 /// Returns whether `text` is a UID of letters, digits and `-`. The API server generates UUIDs, and the kubelet

@@ -254,8 +254,8 @@ impl CacheWriter {
 
 #[cfg(test)]
 mod tests {
-    use kubesup_common::settings::CacheSettings;
-    use kubesup_common::settings::cache::Secrets;
+    use kubesup_settings::CacheSettings;
+    use kubesup_settings::cache::Secrets;
 
     use super::*;
 

@@ -7,11 +7,11 @@ use std::io::{self, Read as _, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 
-use kubesup_common::settings::CacheSettings;
-use kubesup_common::settings::cache::Secrets;
 use kubesup_os::files::trust;
 use kubesup_os::process::users;
 use kubesup_service::{LoadedCache, UnverifiedRevision};
+use kubesup_settings::CacheSettings;
+use kubesup_settings::cache::Secrets;
 use kubesup_state::CachedState;
 use rustix::fs::{FsWord, Mode, OFlags, statfs};
 use tempfile::NamedTempFile;

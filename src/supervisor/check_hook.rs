@@ -1,8 +1,8 @@
 //! Runs the `check` hook for a revision: stages the files, starts the hook, and removes the files.
 
-use kubesup_common::Hook;
 use kubesup_lifecycle::Event;
 use kubesup_service::{Input, Write};
+use kubesup_settings::Hook;
 
 use super::Supervisor;
 use super::jobs::{KILLED, not_started};

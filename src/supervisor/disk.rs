@@ -12,14 +12,14 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use kubesup_common::Hook;
-use kubesup_common::settings::Settings;
 use kubesup_lifecycle::Files;
 use kubesup_os::files::{FilesError, Links, Owner, Secrecy, ServiceFiles};
 use kubesup_os::process::{Ids, users};
 use kubesup_render::package::PackageMetadata;
 use kubesup_render::revision::RenderedConfig;
 use kubesup_service::{Write, WriteError, WriteReport};
+use kubesup_settings::Hook;
+use kubesup_settings::Settings;
 use kubesup_state::ServiceFile;
 use tracing::{debug, error, info, warn};
 
@@ -319,12 +319,12 @@ mod tests {
     use std::fs;
     use std::path::Path;
 
-    use kubesup_common::Hook;
-    use kubesup_common::settings::Key;
     use kubesup_render::package::{Package, Source};
     use kubesup_render::revision::Renderer;
     use kubesup_service::paths;
     use kubesup_service::test_support::{empty_state, settings};
+    use kubesup_settings::Hook;
+    use kubesup_settings::Key;
 
     use super::*;
 

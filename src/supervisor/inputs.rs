@@ -1,8 +1,8 @@
 //! Converts job exits and completed disk tasks into service inputs.
 
-use kubesup_common::Hook;
 use kubesup_lifecycle::Event;
 use kubesup_service::Input;
+use kubesup_settings::Hook;
 
 use super::Supervisor;
 use super::disk::install::install_status;

@@ -1,14 +1,14 @@
 //! Dispatches each output of the service to the responsible component, without blocking.
 
-use kubesup_common::Hook;
-use kubesup_common::private::Audience;
-use kubesup_common::signal::KILL;
 use kubesup_election::WriteOutcome;
 use kubesup_lifecycle::Command;
 use kubesup_os::files::watched_file::WatchedFile;
 use kubesup_service::{
     Input, LeaseEvent, LeaseRequest, Level, LogRecord, Output, RolloutEvent, RolloutRequest,
 };
+use kubesup_settings::Hook;
+use kubesup_settings::private::Audience;
+use kubesup_settings::signal::KILL;
 use tokio::sync::oneshot;
 use tracing::{debug, error, info, warn};
 

@@ -10,12 +10,12 @@ mod metafiles;
 use std::path::{Path, PathBuf};
 
 use entry::{FileId, entries, existing, metadata, text};
-use kubesup_common::Hook;
-use kubesup_common::path;
 use kubesup_render::package::error::DirectoryError;
 use kubesup_render::package::ident::Ident;
 use kubesup_render::package::overlay::suggestion;
 use kubesup_render::package::{CommandLine, Package, PackageMetadata, schema};
+use kubesup_settings::Hook;
+use kubesup_settings::path;
 
 /// The maximum directory depth under `config/`.
 ///

@@ -6,9 +6,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::select_all;
-use kubesup_common::Hook;
 use kubesup_lifecycle::{Event, ExitCause};
 use kubesup_os::blocking::Blocking;
+use kubesup_settings::Hook;
 
 use super::Supervisor;
 use super::writer::{Task, Ticket, Writer};

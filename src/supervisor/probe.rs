@@ -7,9 +7,9 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use http::{Method, header};
-use kubesup_common::settings::HealthCheck;
-use kubesup_common::settings::supervision::{Host, Url};
 use kubesup_os::http_client::{self, Response};
+use kubesup_settings::HealthCheck;
+use kubesup_settings::supervision::{Host, Url};
 use tokio::net::TcpStream;
 use tracing::debug;
 

@@ -6,9 +6,9 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 use std::time::Duration;
 
-use kubesup_common::settings::TerminationLog;
 use kubesup_os::blocking::Blocking;
 use kubesup_service::termination::truncate;
+use kubesup_settings::TerminationLog;
 use rustix::fs::OFlags;
 use tracing::warn;
 

@@ -13,11 +13,11 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use futures::stream::{self, BoxStream};
-use kubesup_common::Files;
-use kubesup_common::ignored_files::is_ignored_file;
 use kubesup_os::blocking::Blocking;
 use kubesup_os::files::trust;
 use kubesup_os::files::watcher::DirWatcher;
+use kubesup_settings::Files;
+use kubesup_settings::ignored_files::is_ignored_file;
 use rustix::fs::{Mode, OFlags};
 use tokio::runtime::Handle;
 use tokio::time::{sleep, timeout};

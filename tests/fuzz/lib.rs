@@ -40,5 +40,5 @@ fn thread_cpu_time() -> Duration {
 /// Asserts that a message is one line without terminal control sequences.
 #[track_caller]
 fn assert_single_line(message: &str) {
-    assert_eq!(kubesup_common::printable::line(message), message);
+    assert_eq!(kubesup_settings::printable::line(message), message);
 }

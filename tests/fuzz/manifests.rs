@@ -1,10 +1,10 @@
 //! Fuzzes the manifests for `-f`: parsing, the resulting cluster state, and the output of `kubesup check`.
 
 use kubesup_check::{CheckInput as Checked, Format, Manifests, Report, SourceObject};
-use kubesup_common::settings::{Key, Layer, Layers, Origin, load};
 use kubesup_manifests::files::{Files, Piped};
 use kubesup_manifests::yaml;
 use kubesup_manifests::{LoadOptions, Objects, ScanResult, scan};
+use kubesup_settings::{Key, Layer, Layers, Origin, load};
 use kubesup_state::{CachedState, ClusterState, ObservedState, PodIdentity, Store};
 use serde_json::Value;
 

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::ConfigMap;
-use kubesup_common::settings::{Key, Layer, Layers, Origin, load};
+use kubesup_settings::{Key, Layer, Layers, Origin, load};
 use kubesup_state::validate::is_name;
 use kubesup_state::{Change, ClusterState, Delta, MAX_KEYS, PodIdentity, Store, WatchKey};
 use serde_json::{Value, json};
@@ -118,7 +118,7 @@ fn cluster_state(store: &mut Store) -> std::sync::Arc<ClusterState> {
 /// Asserts that each path stays in its directory, and that no file is also a directory.
 fn assert_writable<F>(files: &BTreeMap<String, F>) {
     for path in files.keys() {
-        assert!(kubesup_common::path::check(path).is_ok(), "{path:?}");
+        assert!(kubesup_settings::path::check(path).is_ok(), "{path:?}");
         let mut parents = path.match_indices('/').filter_map(|(at, _)| path.get(..at));
         assert!(
             !parents.any(|parent| files.contains_key(parent)),

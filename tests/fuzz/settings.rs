@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use kubesup_common::settings::resolve::effective;
-use kubesup_common::settings::{Key, Layer, Layers, Origin, load, resolve};
+use kubesup_settings::resolve::effective;
+use kubesup_settings::{Key, Layer, Layers, Origin, load, resolve};
 
 /// Checks that a settings file either resolves or produces errors.
 pub fn check_invariants(input: &[u8]) {

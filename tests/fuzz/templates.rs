@@ -3,12 +3,12 @@
 
 use std::sync::Arc;
 
-use kubesup_common::Hook;
 use kubesup_render::package::redaction::SecretPaths;
 use kubesup_render::package::{Package, Source};
 use kubesup_render::template::budget::{Budget, Limits};
 use kubesup_render::template::test_support::plain;
 use kubesup_render::template::{Rendered, Strictness, TemplateError, compile};
+use kubesup_settings::Hook;
 use serde_json::{Value, json};
 
 /// Limits far below the production limits, so that small inputs can reach them.

@@ -4,12 +4,12 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use kubesup_common::Hook;
 use kubesup_os::files::{FileModes, Secrecy, ServiceFiles, export};
 use kubesup_render::package::redaction::SecretPaths;
 use kubesup_render::package::{Package, Source};
 use kubesup_render::template::budget::Budget;
 use kubesup_render::template::{self, Strictness};
+use kubesup_settings::Hook;
 use proptest::prelude::*;
 use proptest::test_runner::FileFailurePersistence;
 use serde_json::{Value, json};

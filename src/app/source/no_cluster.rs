@@ -6,8 +6,8 @@ use k8s_openapi::api::core::v1::{
     Container, EnvFromSource, Pod, PodSpec, PodStatus, SecretEnvSource,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use kubesup_common::settings::keys::KeyScope;
-use kubesup_common::settings::{Key, POST_STOP_SHARE, Settings, Topology};
+use kubesup_settings::keys::KeyScope;
+use kubesup_settings::{Key, POST_STOP_SHARE, Settings, Topology};
 use kubesup_state::{
     Change, DEFAULT_GRACE_SECONDS, Delta, PodIdentity, WatchKey, WatchUpdate, stable_id,
 };

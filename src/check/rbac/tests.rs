@@ -1,4 +1,4 @@
-use kubesup_common::settings::{Key, Layer, Layers, Origin, Settings, Topology, load, resolve};
+use kubesup_settings::{Key, Layer, Layers, Origin, Settings, Topology, load, resolve};
 
 use super::*;
 

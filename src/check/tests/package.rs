@@ -2,9 +2,9 @@
 
 use std::path::PathBuf;
 
-use kubesup_common::Hook;
-use kubesup_common::paths::Paths;
 use kubesup_render::package::{Package, Source};
+use kubesup_settings::Hook;
+use kubesup_settings::paths::Paths;
 
 use super::*;
 

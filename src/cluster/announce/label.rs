@@ -4,9 +4,9 @@
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::{Patch, PatchParams};
 use kube::{Api, Client, ResourceExt as _};
-use kubesup_common::names::ROLE_LABEL;
 use kubesup_election::{Label, Role};
 use kubesup_service::snapshot::Snapshot;
+use kubesup_settings::names::ROLE_LABEL;
 use kubesup_state::rbac;
 use serde_json::{Value, json};
 use tokio::sync::watch;

@@ -1,11 +1,11 @@
 use std::pin::pin;
 use std::time::Duration;
 
-use kubesup_common::settings::{LeaseTimes, OnLost};
 use kubesup_election::{
     self as election, Candidate, Directive, Input, LeaderElector, Moment, Output,
 };
 use kubesup_os::clock;
+use kubesup_settings::{LeaseTimes, OnLost};
 use serde_json::{Value, json};
 
 use super::*;

@@ -4,7 +4,7 @@ use std::ffi::OsString;
 
 use clap::{ArgMatches, Args};
 use kubesup_check::Format;
-use kubesup_common::settings::Key;
+use kubesup_settings::Key;
 
 use crate::app;
 use crate::commands::run::InspectFlags;

@@ -8,7 +8,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kubesup_check::rbac::{self, Admission, Rule};
 use kubesup_check::{Inventory, PostStop, Report, Review};
 use kubesup_cluster::access::{self, AccessError};
-use kubesup_common::settings::{ObjectKind, Settings, is_of_other_group};
+use kubesup_settings::{ObjectKind, Settings, is_of_other_group};
 
 use super::super::inspect::Inspected;
 use super::{package, stateful_set_rule, subject};

@@ -6,8 +6,8 @@ use k8s_openapi::api::core::v1::Service;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kubesup_check::rbac::{Admission, Grants};
 use kubesup_check::{Finding, Inventory, Manifests, PostStop, Report};
-use kubesup_common::settings::{Label, Settings};
 use kubesup_manifests::Objects;
+use kubesup_settings::{Label, Settings};
 use serde_json::Value;
 
 use super::super::inspect::{Inspected, LoadedManifests};

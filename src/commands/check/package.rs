@@ -6,12 +6,12 @@ use std::sync::Arc;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kubesup_check::rbac::{self, BOUND_LEASES, PodFeatures, Rule};
 use kubesup_check::{Completeness, Finding, PackageInput, PostStop};
-use kubesup_common::Hook;
-use kubesup_common::settings::{ObjectRef, Settings};
 use kubesup_manifests::Objects;
 use kubesup_render::package::{Package, overlay};
 use kubesup_render::revision::Renderer;
 use kubesup_render::template::names_replicas;
+use kubesup_settings::Hook;
+use kubesup_settings::{ObjectRef, Settings};
 use kubesup_supervisor::package;
 
 use super::super::container::Image;

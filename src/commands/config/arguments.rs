@@ -2,7 +2,7 @@
 
 use clap::{ArgMatches, Args};
 use kubesup_cluster::port_forward::{KubeconfigOptions, PodSelection};
-use kubesup_common::settings::Key;
+use kubesup_settings::Key;
 
 use crate::app;
 use crate::commands::Invocation;

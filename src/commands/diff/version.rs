@@ -9,14 +9,14 @@ use std::sync::Arc;
 
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt as _;
-use kubesup_common::Files;
-use kubesup_common::paths::Paths;
-use kubesup_common::settings::{Keys, ObjectKind, OnExit, Settings};
 use kubesup_manifests::Objects;
 use kubesup_render::package::redaction::REDACTED;
 use kubesup_render::package::{Environment, Package, layers, variables};
 use kubesup_render::revision::{RenderedConfig, Renderer};
 use kubesup_render::template::{Bound, Reach};
+use kubesup_settings::Files;
+use kubesup_settings::paths::Paths;
+use kubesup_settings::{Keys, ObjectKind, OnExit, Settings};
 use kubesup_state::{ClusterState, Inputs, References, Sensitivity};
 use similar::TextDiff;
 

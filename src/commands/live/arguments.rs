@@ -6,10 +6,10 @@ use std::time::Duration;
 use clap::builder::PossibleValuesParser;
 use clap::{Args, ValueEnum};
 use kubesup_cluster::port_forward::{KubeconfigOptions, PodSelection};
-use kubesup_common::Hook;
-use kubesup_common::settings::duration;
-use kubesup_common::signal;
 use kubesup_lifecycle::control::ControlRequest;
+use kubesup_settings::Hook;
+use kubesup_settings::duration;
+use kubesup_settings::signal;
 
 use crate::commands::run::ClusterFlags;
 use crate::display::changes::{ACTIONS, ChangeFilter};

@@ -4,7 +4,7 @@
 
 use kubesup_check::{Entrypoint, Subject};
 use kubesup_cluster::port_forward::{self, Cluster, SelectedPod};
-use kubesup_common::printable;
+use kubesup_settings::printable;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader};
 
 use super::arguments::{RemoteTarget, Subcommand};

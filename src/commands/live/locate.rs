@@ -2,8 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use kubesup_common::settings::{Key, Layer, load};
 use kubesup_http::control_socket::{self, SupervisorConnection};
+use kubesup_settings::{Key, Layer, load};
 
 use super::arguments::SocketLocation;
 use crate::app::{self, ProcessEnv};

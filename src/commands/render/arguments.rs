@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Args};
-use kubesup_common::settings::Key;
+use kubesup_settings::Key;
 
 use crate::app;
 use crate::commands::run::SharedFlags;

@@ -1,7 +1,7 @@
 //! Formats the progress of a rollout. Other Pods write the state, so all text from it is escaped.
 
-use kubesup_common::printable;
 use kubesup_rollout::{Entry, MemberSummary, Phase, RowState, Snapshot, Summary, Wait};
+use kubesup_settings::printable;
 use serde_json::{Value, json};
 
 use crate::display::table::{ColorMode, plain, table};

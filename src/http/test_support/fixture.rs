@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use kubesup_common::Hook;
-use kubesup_common::paths::Paths;
-use kubesup_common::settings::{Key, Layer, Layers, Origin, load};
 use kubesup_lifecycle::status::{Health, Phase, Status};
 use kubesup_render::package::{Package, Source, binds, service_files};
 use kubesup_render::revision::Renderer;
 use kubesup_service::snapshot::{CurrentConfig, Snapshot};
+use kubesup_settings::Hook;
+use kubesup_settings::paths::Paths;
+use kubesup_settings::{Key, Layer, Layers, Origin, load};
 use kubesup_state::{Change, Delta, Document, ObservedState, PodIdentity, Store, WatchKey};
 use serde_json::{Value, json};
 

@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use http::{Method, Request, header};
-use kubesup_common::settings::Key;
 use kubesup_lifecycle::status::{Health, Phase};
 use kubesup_service::snapshot::{CurrentConfig, Snapshot};
+use kubesup_settings::Key;
 use kubesup_state::{ClusterState, ObservedState, PodTermination, Progress, WatchKey};
 use serde_json::json;
 

@@ -4,11 +4,11 @@
 use std::collections::BTreeSet;
 
 use http::Method;
-use kubesup_common::settings::Key;
 use kubesup_render::package::values::Values;
 use kubesup_service::history::{Change, Decision};
 use kubesup_service::snapshot::Snapshot;
 use kubesup_service::status_body::StatusBody;
+use kubesup_settings::Key;
 use schemars::generate::{SchemaGenerator, SchemaSettings};
 use schemars::{JsonSchema, Schema};
 use serde_json::{Map, Value, json};

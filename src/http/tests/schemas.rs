@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use kubesup_common::settings::Key;
 use kubesup_lifecycle::status::{LastProcess, TerminationReason};
 use kubesup_render::template::{Bound, Reach, context};
+use kubesup_settings::Key;
 use schemars::generate::SchemaSettings;
 use schemars::transform::RecursiveTransform;
 use schemars::{JsonSchema, Schema};

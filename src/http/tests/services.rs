@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use http::Method;
-use kubesup_common::settings::Key;
 use kubesup_lifecycle::status::{Health, LastProcess, Phase, TerminationReason};
 use kubesup_service::snapshot::Snapshot;
+use kubesup_settings::Key;
 use kubesup_state::Sensitivity;
 use serde_json::{Value, json};
 

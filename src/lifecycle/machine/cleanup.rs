@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use kubesup_common::signal::{KILL, TERM};
+use kubesup_settings::signal::{KILL, TERM};
 
 use super::super::stop;
 use super::super::{Command, Notice, Now, RemainingProcesses, Scope};

@@ -1,7 +1,7 @@
 //! Executes, merges or rejects control requests, depending on the lifecycle stage.
 
-use kubesup_common::settings::SignalTarget;
-use kubesup_common::signal::{KILL, TERM};
+use kubesup_settings::SignalTarget;
+use kubesup_settings::signal::{KILL, TERM};
 
 use super::super::control::{ControlRequest, SHUTTING_DOWN};
 use super::super::decision::{ControlAck, LifecycleAction};

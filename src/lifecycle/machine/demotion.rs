@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kubesup_common::signal::KILL;
+use kubesup_settings::signal::KILL;
 
 use super::super::decision::Cause;
 use super::super::status::TerminationReason;

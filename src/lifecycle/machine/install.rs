@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use kubesup_common::settings::OnExit;
+use kubesup_settings::OnExit;
 
 use super::super::restart::SPAWN_RETRY_DELAY;
 use super::super::status::TerminationReason;

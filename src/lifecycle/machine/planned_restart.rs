@@ -21,7 +21,7 @@ impl Lifecycle {
     pub fn would_restart(
         &self,
         files: &crate::Files,
-        environment: kubesup_common::EnvironmentDigest,
+        environment: kubesup_settings::EnvironmentDigest,
     ) -> bool {
         let action = crate::action::required_action(
             &self.applied,

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use kubesup_common::Hook;
+use kubesup_settings::Hook;
 
 use super::super::{Command, Files, Now, Verification};
 use super::{Lifecycle, Stage};

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use kubesup_common::settings::OnHealthFailure;
-use kubesup_common::signal::TERM;
+use kubesup_settings::OnHealthFailure;
+use kubesup_settings::signal::TERM;
 
 use super::super::decision::Cause;
 use super::super::health::{self, Checked, HealthChecks};

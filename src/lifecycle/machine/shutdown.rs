@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use kubesup_common::signal::TERM;
+use kubesup_settings::signal::TERM;
 
 use super::super::decision::Cause;
 use super::super::stop::{self, Signals, Stop};

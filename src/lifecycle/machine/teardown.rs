@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use kubesup_common::settings::{OnExit, SignalTarget};
-use kubesup_common::signal::KILL;
+use kubesup_settings::signal::KILL;
+use kubesup_settings::{OnExit, SignalTarget};
 
 use super::super::decision::Cause;
 use super::super::health::HealthChecks;

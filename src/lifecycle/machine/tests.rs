@@ -14,8 +14,8 @@ mod reload;
 mod shutdown;
 mod starting;
 
-use kubesup_common::EnvironmentDigest;
-use kubesup_common::settings::{OnExit, OnHealthFailure, RewriteSignals, SignalTarget};
+use kubesup_settings::EnvironmentDigest;
+use kubesup_settings::{OnExit, OnHealthFailure, RewriteSignals, SignalTarget};
 
 use super::super::decision::{ControlAck, DecisionUpdate};
 use super::super::{CheckKind, Drain, Drained, ExitCause, ReconfigureKind};

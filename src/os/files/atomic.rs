@@ -21,7 +21,7 @@ use rustix::io::Errno;
 use super::Owner;
 
 /// Temporary files are `..kubesup-<pid>-<number>.tmp`. No key or directory can have such a name, because
-/// [`kubesup_common::path::check`] rejects the leading dots.
+/// [`kubesup_settings::path::check`] rejects the leading dots.
 const PREFIX: &str = "..kubesup-";
 const SUFFIX: &str = ".tmp";
 

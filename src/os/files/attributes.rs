@@ -1,6 +1,6 @@
 //! Determines the mode and the owner of written files.
 
-use kubesup_common::settings::FileModes;
+use kubesup_settings::FileModes;
 
 use super::{CONFIG, Owner, Secrecy};
 

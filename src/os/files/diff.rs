@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kubesup_common::Files;
+use kubesup_settings::Files;
 
 /// The changes to make on disk.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

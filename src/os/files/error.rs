@@ -3,7 +3,7 @@
 use std::io;
 use std::path::PathBuf;
 
-use kubesup_common::path::PathProblem;
+use kubesup_settings::path::PathProblem;
 
 /// An error from creating or writing the service directory.
 #[derive(Debug, thiserror::Error)]

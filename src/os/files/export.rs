@@ -3,8 +3,8 @@
 
 use std::path::{Path, PathBuf};
 
-use kubesup_common::Files;
-use kubesup_common::settings::FileModes;
+use kubesup_settings::FileModes;
+use kubesup_settings::Files;
 
 use super::attributes::Modes;
 use super::ledger::Ledger;

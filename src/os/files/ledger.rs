@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kubesup_common::path;
+use kubesup_settings::path;
 
 use super::Owner;
 use super::attributes::Attributes;

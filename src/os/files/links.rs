@@ -8,7 +8,7 @@ use std::os::fd::OwnedFd;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
-use kubesup_common::settings::{Link, OnConflict};
+use kubesup_settings::{Link, OnConflict};
 use rustix::fs::{
     AtFlags, FileType, Mode, OFlags, Stat, fstat, openat, readlinkat, stat, statat, symlinkat,
 };

@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 
-use kubesup_common::path;
+use kubesup_settings::path;
 
 use super::ledger::{self, Ledger};
 use super::staging::{NewFile, Staging};

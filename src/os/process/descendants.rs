@@ -11,8 +11,8 @@ mod scan;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use kubesup_common::RemainingProcesses;
-use kubesup_common::signal::KILL;
+use kubesup_settings::RemainingProcesses;
+use kubesup_settings::signal::KILL;
 use rustix::io::Errno;
 use rustix::process::{Pid, PidfdFlags, kill_process, pidfd_open, pidfd_send_signal};
 pub(super) use scan::stat;

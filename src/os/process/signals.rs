@@ -7,7 +7,7 @@ use std::task::{Context, Poll, ready};
 
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
-use kubesup_common::signal::HUP;
+use kubesup_settings::signal::HUP;
 use tokio::signal::unix::{Signal as Listener, SignalKind, signal};
 
 use super::sigchld::SigchldStream;

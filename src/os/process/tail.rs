@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::rc::Rc;
 
-use kubesup_common::truncate::ELLIPSIS;
+use kubesup_settings::truncate::ELLIPSIS;
 
 /// The tails of each stream of a hook, and of both streams in arrival order.
 #[derive(Debug, Clone)]

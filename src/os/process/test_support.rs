@@ -88,7 +88,7 @@ pub async fn until(mut condition: impl FnMut() -> bool) {
 async fn kill_descendants() {
     let processes = Processes::new();
     let mut cleanup = ProcessCleanup::new(CleanupSpec {
-        signal: kubesup_common::signal::KILL,
+        signal: kubesup_settings::signal::KILL,
         ..CleanupSpec::default()
     });
     loop {

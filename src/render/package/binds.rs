@@ -5,7 +5,7 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kubesup_common::names::EXPORT_PREFIX;
+use kubesup_settings::names::EXPORT_PREFIX;
 use kubesup_state::{BoundGroup, ClusterState, Member, validate};
 use serde_json::Value;
 

@@ -3,7 +3,7 @@
 
 use std::fmt::Write as _;
 
-use kubesup_common::printable;
+use kubesup_settings::printable;
 use kubesup_state::Sensitivity;
 use serde_json::Value;
 

@@ -5,7 +5,7 @@ use std::ffi::{OsStr, OsString};
 use std::fmt;
 use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
 
-use kubesup_common::EnvironmentDigest;
+use kubesup_settings::EnvironmentDigest;
 use kubesup_state::{Blob, Sensitivity, Variable};
 use ring::digest::{Context, SHA256};
 

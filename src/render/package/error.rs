@@ -3,7 +3,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use kubesup_common::path::PathProblem;
+use kubesup_settings::path::PathProblem;
 
 /// An error from reading a package directory.
 #[derive(Debug, thiserror::Error)]

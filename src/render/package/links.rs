@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kubesup_common::settings::{Link, keys};
+use kubesup_settings::{Link, keys};
 use kubesup_state::ServiceFile;
 
 /// The maximum number of available files that an error lists. The rest are counted.

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 
-use kubesup_common::ignored_files::is_ignored_file;
-use kubesup_common::path::{self, PathProblem};
+use kubesup_settings::ignored_files::is_ignored_file;
+use kubesup_settings::path::{self, PathProblem};
 use kubesup_state::OverlayFile;
 
 use super::problems::Problems;

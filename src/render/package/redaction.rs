@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use kubesup_common::printable;
-use kubesup_common::private::{END, START};
-use kubesup_common::truncate::{self, ELLIPSIS};
+use kubesup_settings::printable;
+use kubesup_settings::private::{END, START};
+use kubesup_settings::truncate::{self, ELLIPSIS};
 use kubesup_state::Inputs;
 use serde_json::Value;
 

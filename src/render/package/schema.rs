@@ -8,8 +8,8 @@ use std::fmt;
 
 use jsonschema::error::ValidationErrorKind;
 use jsonschema::{PatternOptions, ValidationError, Validator};
-use kubesup_common::printable::one_line;
-use kubesup_common::truncate;
+use kubesup_settings::printable::one_line;
+use kubesup_settings::truncate;
 use serde_json::Value;
 
 use super::Source;

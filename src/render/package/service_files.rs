@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::sync::Arc;
 
-use kubesup_common::Files;
-use kubesup_common::path::{self, PathProblem};
+use kubesup_settings::Files;
+use kubesup_settings::path::{self, PathProblem};
 use kubesup_state::ServiceFile;
 
 /// An error for a key that cannot be used as a service file.

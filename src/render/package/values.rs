@@ -1,8 +1,8 @@
 //! Lists the values of the current configuration with their source layers for the HTTP API. Secret values are always
 //! redacted.
 
-use kubesup_common::printable;
-use kubesup_common::truncate;
+use kubesup_settings::printable;
+use kubesup_settings::truncate;
 use serde::Serialize;
 
 use super::display;

@@ -13,8 +13,8 @@ mod kubernetes;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use kubesup_common::paths::Paths;
-use kubesup_common::settings::{Settings, Topology};
+use kubesup_settings::paths::Paths;
+use kubesup_settings::{Settings, Topology};
 use kubesup_state::{ClusterState, Names, Progress};
 use serde::Serialize;
 use serde_json::{Map, Value, json};

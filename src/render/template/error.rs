@@ -1,7 +1,7 @@
 //! Defines template parse and render errors. The errors never contain rendered values.
 
 use handlebars::{RenderError, RenderErrorReason, TemplateErrorReason};
-use kubesup_common::printable::one_line;
+use kubesup_settings::printable::one_line;
 
 use super::budget::Exceeded;
 use super::helpers::unknown_helper_message;

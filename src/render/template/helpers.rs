@@ -15,7 +15,7 @@ use handlebars::{
     Context, Handlebars, Helper, HelperDef, HelperResult, Output, PathAndJson, RenderContext,
     RenderError, RenderErrorReason, ScopedJson,
 };
-use kubesup_common::settings::keys::hint;
+use kubesup_settings::keys::hint;
 use serde_json::Value;
 
 use super::budget::{BYTES_PER_NODE, Budget, Exceeded};

@@ -1,10 +1,10 @@
-use kubesup_common::Hook;
 use kubesup_lifecycle::decision::{
     Cause, DecisionId, DecisionRecord, DecisionState, DecisionUpdate, LifecycleAction,
 };
 use kubesup_lifecycle::exit::OutOfMemory;
 use kubesup_lifecycle::status::{Status, TerminationReason};
 use kubesup_lifecycle::{Command, Event, ExitCause, Notice, Now};
+use kubesup_settings::Hook;
 
 use super::*;
 use crate::history::Attempt;

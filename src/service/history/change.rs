@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use kubesup_common::Hook;
-use kubesup_common::truncate;
 use kubesup_lifecycle::decision::DecisionId;
 use kubesup_lifecycle::status::TerminationReason;
+use kubesup_settings::Hook;
+use kubesup_settings::truncate;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
 

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use kubesup_common::names::EXPORT_PREFIX;
 use kubesup_render::package::Package;
+use kubesup_settings::names::EXPORT_PREFIX;
 use kubesup_state::{ClusterState, Document, Members};
 use serde::{Deserialize, Serialize};
 

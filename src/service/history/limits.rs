@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use kubesup_common::truncate;
+use kubesup_settings::truncate;
 
 use super::retention::CLASSES;
 use super::{Attempt, Change, History};

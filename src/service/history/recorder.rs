@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use kubesup_common::Hook;
 use kubesup_lifecycle::decision::{
     Cause, DecisionId, DecisionRecord, DecisionState, DecisionUpdate, LifecycleAction,
 };
 use kubesup_lifecycle::status::Health;
 use kubesup_lifecycle::{Command, Event, Notice, Now};
+use kubesup_settings::Hook;
 
 use super::change::last_lines;
 use super::retention::RetentionClass;

@@ -2,12 +2,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kubesup_common::Hook;
 use kubesup_lifecycle::decision::{
     Cause, DecisionId, DecisionRecord, DecisionState, DecisionUpdate, LifecycleAction,
 };
 use kubesup_lifecycle::status::TerminationReason;
 use kubesup_lifecycle::{Command, Event, ExitCause, Notice, Now};
+use kubesup_settings::Hook;
 
 use super::change::last_lines;
 use super::difference::of_files;
@@ -443,8 +443,8 @@ mod persist;
 mod retention;
 
 mod differences {
-    use kubesup_common::Hook;
     use kubesup_render::package::{Package, Source};
+    use kubesup_settings::Hook;
     use kubesup_state::{ClusterState, Document, Inputs, OverlayFile, Sensitivity, ServiceFile};
 
     use super::super::difference::{between, of_packages};

@@ -1,5 +1,5 @@
-use kubesup_common::settings::Key;
 use kubesup_election::{Lease, ObservedBy, Record, Role, WriteOutcome};
+use kubesup_settings::Key;
 
 use super::*;
 use crate::test_support::{at, empty_state, settings};

@@ -318,7 +318,7 @@ proptest! {
         exits in any::<bool>(),
         moves in proptest::collection::vec(a_move(), 1..40),
     ) {
-        let mut life = Harness::new(Policy::default().with(|settings| { settings.on_exit = if exits { kubesup_common::settings::OnExit::Exit } else { kubesup_common::settings::OnExit::Restart }; settings.on_health_failure = kubesup_common::settings::OnHealthFailure::Restart; }));
+        let mut life = Harness::new(Policy::default().with(|settings| { settings.on_exit = if exits { kubesup_settings::OnExit::Exit } else { kubesup_settings::OnExit::Restart }; settings.on_health_failure = kubesup_settings::OnHealthFailure::Restart; }));
         for a_move in moves {
             match a_move {
                 _ if life.over => break,

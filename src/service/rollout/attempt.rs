@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kubesup_common::private::Audience;
 use kubesup_rollout::{self as protocol, Progress, Snapshot};
+use kubesup_settings::private::Audience;
 use kubesup_state::{Inputs, Part, Sources};
 
 use super::sources;

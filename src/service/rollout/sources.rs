@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use kubesup_common::settings::ObjectKind;
 use kubesup_rollout::Snapshot;
+use kubesup_settings::ObjectKind;
 use kubesup_state::{Blob, Object, ObservedState, Part, References, Sources};
 
 fn config_maps(sources: &Sources) -> impl Iterator<Item = (&String, &Arc<Object>)> {

@@ -3,8 +3,8 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use kubesup_common::{printable, truncate};
 use kubesup_rollout::{Event, Member, MemberSummary, RowState, Snapshot};
+use kubesup_settings::{printable, truncate};
 
 use super::Rollout;
 use crate::LogRecord;

@@ -5,9 +5,9 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
-use kubesup_common::Hook;
 use kubesup_election::{Purpose, Record, Write, WriteOutcome};
 use kubesup_lifecycle::{Command, Event};
+use kubesup_settings::Hook;
 
 use crate::{Input, LeaseEvent, LeaseRequest, Output};
 

@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use kubesup_common::Hook;
-use kubesup_common::settings::{Key, Layer, Layers, Origin, load, resolve};
 use kubesup_election::{Lease, ObservedBy, Record, WriteOutcome};
 use kubesup_lifecycle::control::ControlResponse;
 use kubesup_lifecycle::{Command, Event, ExitCause};
 use kubesup_render::package::{Package, Source};
 use kubesup_render::revision::Renderer;
+use kubesup_settings::Hook;
+use kubesup_settings::{Key, Layer, Layers, Origin, load, resolve};
 use kubesup_state::{Change, Delta, PodIdentity, Store, WatchKey};
 use serde_json::{Value, json};
 

@@ -1,8 +1,8 @@
 //! Tests the `check` hook and the actions that bypass it.
 
-use kubesup_common::Hook;
-use kubesup_common::settings::Key;
 use kubesup_render::package::Source;
+use kubesup_settings::Hook;
+use kubesup_settings::Key;
 use serde_json::json;
 
 use super::{S, Signal};

@@ -1,7 +1,7 @@
 //! Tests offline starts, and starts after an exit with an unverified revision.
 
-use kubesup_common::Hook;
-use kubesup_common::settings::Key;
+use kubesup_settings::Hook;
+use kubesup_settings::Key;
 use kubesup_state::{CachedState, WatchKey, WatchUpdate};
 use serde_json::json;
 

@@ -1,6 +1,6 @@
 //! Tests the service during a slow write.
 
-use kubesup_common::Hook;
+use kubesup_settings::Hook;
 
 use super::*;
 use crate::test_support::simulator::Simulator;

@@ -7,8 +7,8 @@ use k8s_openapi::Metadata;
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use kubesup_common::names::HEALTHY_GATE;
-use kubesup_common::settings::{Layer, resolve};
+use kubesup_settings::names::HEALTHY_GATE;
+use kubesup_settings::{Layer, resolve};
 
 use super::{PodState, Present, Store, restored};
 use crate::config_map::{Content, Watched, content, secret_content};
@@ -121,8 +121,9 @@ impl Store {
                     problems: self.update_settings(&own, &layer),
                     own: Arc::new(own),
                     warnings,
-                    role: labels
-                        .and_then(|labels| labels.get(kubesup_common::names::ROLE_LABEL).cloned()),
+                    role: labels.and_then(|labels| {
+                        labels.get(kubesup_settings::names::ROLE_LABEL).cloned()
+                    }),
                 }))
             }
             Err(reason) => PodState::Invalid(reason),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kubesup_common::settings::{FilesRef, ObjectKind as Kind, ObjectRef, ObjectSelector};
+use kubesup_settings::{FilesRef, ObjectKind as Kind, ObjectRef, ObjectSelector};
 
 use super::file_layout::{FileLayout, ObjectContent};
 use crate::file_keys::is_file;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use kubesup_common::settings::Settings;
+use kubesup_settings::Settings;
 
 use super::restored::RestoredState;
 use super::{PodState, Store};

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use kubesup_common::names::is_variable;
-use kubesup_common::settings::{EnvRef, Keys, ObjectKind as Kind};
+use kubesup_settings::names::is_variable;
+use kubesup_settings::{EnvRef, Keys, ObjectKind as Kind};
 
 use super::assemble::sensitivity;
 use super::file_layout::ObjectContent;

@@ -4,7 +4,7 @@
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
-use kubesup_common::settings::Label;
+use kubesup_settings::Label;
 
 use crate::config_map::Content;
 use crate::selected::FOLDER_ANNOTATION;

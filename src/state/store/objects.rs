@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use kubesup_common::settings::{Label, ObjectKind as Kind, ObjectRef, ObjectSelector};
+use kubesup_settings::{Label, ObjectKind as Kind, ObjectRef, ObjectSelector};
 
 use super::Store;
 use crate::config_map::{MAX_KEYS, Watched};

@@ -6,7 +6,7 @@ mod selected;
 
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
-use kubesup_common::settings::load;
+use kubesup_settings::load;
 use proptest::prelude::*;
 use serde_json::{Value, json};
 

@@ -1,7 +1,7 @@
 //! Stages and removes the files that the `check` hook validates.
 
-use kubesup_common::paths::STAGED;
 use kubesup_service::Write;
+use kubesup_settings::paths::STAGED;
 use tracing::warn;
 
 use super::{Disk, contents, secrecy};

@@ -1,8 +1,8 @@
 //! Lists the paths that kubesup relies on, and protects them before any process runs.
 
-use kubesup_common::settings::{Credentials, TerminationLog};
 use kubesup_os::files::trust::Trusted;
 use kubesup_service::Write;
+use kubesup_settings::{Credentials, TerminationLog};
 use tracing::info;
 
 use super::Disk;

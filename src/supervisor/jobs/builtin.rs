@@ -5,14 +5,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use http::Method;
-use kubesup_common::Hook;
-use kubesup_common::private;
-use kubesup_common::settings::supervision::Url;
-use kubesup_common::settings::{Reconfigure, Settings, SignalTarget};
-use kubesup_common::signal;
-use kubesup_common::truncate::ELLIPSIS;
 use kubesup_os::http_client::Response;
 use kubesup_os::process::Processes;
+use kubesup_settings::Hook;
+use kubesup_settings::private;
+use kubesup_settings::signal;
+use kubesup_settings::supervision::Url;
+use kubesup_settings::truncate::ELLIPSIS;
+use kubesup_settings::{Reconfigure, Settings, SignalTarget};
 use kubesup_state::Inputs;
 use tokio::time::timeout;
 

@@ -3,11 +3,11 @@
 use std::ffi::OsString;
 use std::time::Duration;
 
-use kubesup_common::Hook;
-use kubesup_common::signal::KILL;
 use kubesup_lifecycle::Event;
 use kubesup_os::process::{Forwarding, GroupRole, OutputMode, ProcessSpec, Stdin};
 use kubesup_service::Write;
+use kubesup_settings::Hook;
+use kubesup_settings::signal::KILL;
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 

@@ -3,9 +3,9 @@
 
 use std::collections::BTreeSet;
 
-use kubesup_common::Hook;
 use kubesup_lifecycle::{Event, Scope};
 use kubesup_os::process::{CleanupSpec, CleanupStep, NextScan, ProcessCleanup};
+use kubesup_settings::Hook;
 use tokio::time::Instant;
 
 use super::{Jobs, Running};

@@ -4,14 +4,14 @@ use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt as _;
 use std::path::PathBuf;
 
-use kubesup_common::Hook;
-use kubesup_common::settings::{self, HealthCheck, LogFormat, Output, Reconfigure, Settings};
 use kubesup_os::process::{
     Format, Forwarding, GroupRole, Labels, LogAccess, OutputMode, ProcessSpec, StderrTo, Stdin,
 };
 use kubesup_render::package::redaction::SecretPaths;
 use kubesup_render::package::{Environment, PackageMetadata, Run};
 use kubesup_service::Service;
+use kubesup_settings::Hook;
+use kubesup_settings::{self as settings, HealthCheck, LogFormat, Output, Reconfigure, Settings};
 
 use super::Jobs;
 use super::log_filter::LogFilter;

@@ -2,8 +2,8 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use kubesup_common::settings::Credentials;
 use kubesup_os::files::{trust, watched_file};
+use kubesup_settings::Credentials;
 use kubesup_state::Inputs;
 
 use crate::blocking::Blocking;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use kubesup_common::Hook;
+use kubesup_settings::Hook;
 
 /// The set of hooks whose last run succeeded.
 #[derive(Debug, Default)]

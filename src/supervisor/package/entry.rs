@@ -5,8 +5,8 @@ use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use kubesup_common::ignored_files::is_ignored_file;
 use kubesup_render::package::Source;
+use kubesup_settings::ignored_files::is_ignored_file;
 use rustix::io::Errno;
 
 use super::DirectoryError;

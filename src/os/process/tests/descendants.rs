@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use kubesup_common::RemainingProcesses;
-use kubesup_common::signal::{KILL, TERM};
+use kubesup_settings::RemainingProcesses;
+use kubesup_settings::signal::{KILL, TERM};
 
 use super::*;
 use crate::clock;

@@ -3,7 +3,7 @@
 //! Each key sets one scalar. The type comes from the same path in the lower layers and is never inferred from the
 //! string.
 
-use kubesup_common::truncate;
+use kubesup_settings::truncate;
 use kubesup_state::Sensitivity;
 use serde_json::{Map, Number, Value};
 

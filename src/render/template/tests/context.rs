@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use kubesup_common::paths::Paths;
-use kubesup_common::settings::{Layer, Layers, Origin, Settings, load, resolve};
+use kubesup_settings::paths::Paths;
+use kubesup_settings::{Layer, Layers, Origin, Settings, load, resolve};
 use kubesup_state::pod::{Quantities, Resources};
 use kubesup_state::{BoundGroup, ClusterState, Container, LocalPod, Member, Names};
 use serde_json::{Value, json};
@@ -14,8 +14,8 @@ use crate::template::context::{Input, build};
 use crate::template::{Bound, Reach};
 
 fn settings() -> Settings {
-    let flags = Layer::new(Origin::Flag).with(kubesup_common::settings::Key::Name, "db");
-    let flags = flags.with(kubesup_common::settings::Key::Service, "peers");
+    let flags = Layer::new(Origin::Flag).with(kubesup_settings::Key::Name, "db");
+    let flags = flags.with(kubesup_settings::Key::Service, "peers");
     let layers = Layers {
         below_pod: vec![load::defaults()],
         above_pod: vec![flags],

@@ -1,6 +1,6 @@
 //! Tests loading the history of a previous container.
 
-use kubesup_common::Hook;
+use kubesup_settings::Hook;
 use proptest::prelude::*;
 
 use super::*;

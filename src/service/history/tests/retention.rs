@@ -1,6 +1,6 @@
 //! Tests the merging and eviction of history entries.
 
-use kubesup_common::Hook;
+use kubesup_settings::Hook;
 
 use super::*;
 

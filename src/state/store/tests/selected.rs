@@ -1,7 +1,7 @@
 //! Tests for ConfigMaps that are selected by label, and for the layout of their files.
 
 use k8s_openapi::api::core::v1::ConfigMap;
-use kubesup_common::settings::Label;
+use kubesup_settings::Label;
 
 use super::*;
 

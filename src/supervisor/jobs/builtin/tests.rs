@@ -1,8 +1,8 @@
 //! Tests for built-in reconfiguration with real signals and connections.
 
-use kubesup_common::settings::Key;
 use kubesup_os::process::test_support::{sh, until, with_processes};
 use kubesup_service::test_support::settings;
+use kubesup_settings::Key;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpListener;
 use tokio::time::Instant;
@@ -31,7 +31,7 @@ async fn posted(response: &'static str, repeated: &'static str) -> ProbeResult {
     };
     let url = Url {
         is_https: false,
-        host: kubesup_common::settings::supervision::Host::Localhost,
+        host: kubesup_settings::supervision::Host::Localhost,
         port,
         path: "/-/reload".to_owned(),
     };

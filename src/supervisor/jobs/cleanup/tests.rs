@@ -3,13 +3,13 @@
 use std::path::Path;
 
 use futures::StreamExt as _;
-use kubesup_common::Hook;
-use kubesup_common::settings::Key;
-use kubesup_common::signal::{KILL, TERM};
 use kubesup_os::process::Processes;
 use kubesup_os::process::test_support::{sh, until, with_processes};
 use kubesup_render::package::{Package, Source};
 use kubesup_service::test_support::simulator::Simulator;
+use kubesup_settings::Hook;
+use kubesup_settings::Key;
+use kubesup_settings::signal::{KILL, TERM};
 use tempfile::TempDir;
 
 use super::*;

@@ -4,8 +4,8 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use super::reader::Reader;
-use crate::settings::cache::{self, CacheSettings, Secrets};
-use crate::settings::{Key, Listen, TlsFiles};
+use crate::cache::{self, CacheSettings, Secrets};
+use crate::{Key, Listen, TlsFiles};
 
 impl Reader<'_> {
     pub(super) fn listen(&mut self, key: Key) -> Option<Listen> {

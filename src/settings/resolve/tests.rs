@@ -1,7 +1,7 @@
 use std::time::Duration;
 
 use super::*;
-use crate::settings::{Listen, ObjectKind, ObjectRef, ObjectSelector, OnExit, RestartBudget, load};
+use crate::{Listen, ObjectKind, ObjectRef, ObjectSelector, OnExit, RestartBudget, load};
 
 fn layers(values: &[(Key, &str)]) -> Layers {
     let flags = values

@@ -3,9 +3,9 @@
 use std::path::PathBuf;
 
 use super::reader::Reader;
+use crate::env::SECRET;
 use crate::names::is_name;
-use crate::settings::env::SECRET;
-use crate::settings::{
+use crate::{
     Bind, EnvRef, FilesRef, Key, LABEL, Label, Link, ObjectKind, ObjectRef, ObjectSelector,
 };
 

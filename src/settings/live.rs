@@ -29,8 +29,8 @@ fn line(name: &str, value: Option<&String>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::settings::keys::KeyDefault;
-    use crate::settings::{Layer, Layers, Origin, load, resolve};
+    use crate::keys::KeyDefault;
+    use crate::{Layer, Layers, Origin, load, resolve};
 
     /// Returns the settings for a Pod with these annotations.
     fn settings_with(values: &[(Key, &str)]) -> Settings {

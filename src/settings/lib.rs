@@ -1,13 +1,16 @@
 //! Defines kubesup's own settings: their keys, source layers and validation.
 //!
 //! Validation reports all errors together. The supervised program's configuration is part of the package, not of these
-//! settings.
+//! settings. The crate also has the names and small value types that settings and other crates share.
 
-pub(crate) mod bind;
+pub mod backoff;
+mod bind;
 pub mod cache;
 pub mod duration;
 mod env;
-pub(crate) mod file_modes;
+mod file_modes;
+mod hook;
+pub mod ignored_files;
 pub mod keys;
 mod label;
 mod layers;
@@ -15,12 +18,22 @@ pub mod lease;
 mod link;
 mod live;
 pub mod load;
+pub mod log_record;
 mod min_members;
+pub mod names;
+pub mod path;
+pub mod paths;
+pub mod printable;
+pub mod private;
+pub mod quantity;
 mod reconfigure;
+mod remaining;
 pub mod resolve;
 mod rollout;
+pub mod signal;
 pub mod supervision;
 mod table;
+pub mod truncate;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -32,6 +45,7 @@ pub use bind::Bind;
 pub use cache::CacheSettings;
 pub use env::{EnvRef, Keys};
 pub use file_modes::FileModes;
+pub use hook::Hook;
 pub use keys::Key;
 pub use kubesup_election::{LeaseTimes, OnLost};
 pub use kubesup_rollout::MaxUnavailable;
@@ -41,6 +55,7 @@ pub use lease::{RoleLabel, is_of_other_group, lease_name};
 pub use link::{Link, OnConflict};
 pub use min_members::MinMembers;
 pub use reconfigure::{Credentials, Reconfigure};
+pub use remaining::RemainingProcesses;
 pub use resolve::resolve;
 pub use rollout::Rollout;
 pub use supervision::{
@@ -261,4 +276,20 @@ pub struct RestartBudget {
     pub failures: u32,
     /// The time window.
     pub within: Duration,
+}
+
+/// Rendered files: the content of each path under the service directory (`hooks/run`, `config/app.conf`).
+pub type Files = BTreeMap<String, String>;
+
+/// The SHA-256 digest of the environment variables from ConfigMaps and Secrets, or `None` if there are no such variables.
+///
+/// The lifecycle compares digests to detect a changed environment, so it does not need the values.
+#[derive(Clone, Copy, PartialEq, Eq, Default)]
+pub struct EnvironmentDigest(pub Option<[u8; 32]>);
+
+/// Omits the digest, which could be used to guess the value of a Secret.
+impl std::fmt::Debug for EnvironmentDigest {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("EnvironmentDigest")
+    }
 }

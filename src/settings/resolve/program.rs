@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use super::reader::Reader;
-use crate::settings::{Key, LeaseTimes, RestartBudget, TerminationLog, duration};
+use crate::{Key, LeaseTimes, RestartBudget, TerminationLog, duration};
 
 impl Reader<'_> {
     pub(super) fn budget(&mut self, key: Key) -> Option<RestartBudget> {

@@ -29,7 +29,7 @@ pub(super) fn max_unavailable(text: &str) -> Result<MaxUnavailable, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::settings::{Key, Layer, Layers, Origin, Problem, load, resolve};
+    use crate::{Key, Layer, Layers, Origin, Problem, load, resolve};
 
     #[test]
     fn percentage_rounds_down_to_at_least_one() {

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use crate::layers::{Origin, Problem, Value};
 use crate::names::is_name;
-use crate::settings::layers::{Origin, Problem, Value};
-use crate::settings::{Key, duration, keys};
 use crate::signal;
+use crate::{Key, duration, keys};
 
 /// The effective value of each key, and the errors found so far.
 pub(super) struct Reader<'a> {

@@ -78,7 +78,7 @@ impl Reconfigure {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::settings::supervision::Host;
+    use crate::supervision::Host;
 
     #[test]
     fn parses_every_method() {

@@ -6,8 +6,8 @@
 )]
 
 use super::*;
-use crate::settings::keys::KeyDefault;
-use crate::settings::{Layers, resolve};
+use crate::keys::KeyDefault;
+use crate::{Layers, resolve};
 
 const HEADER: &str = "\
 # kubesup settings and their default values. Settings without a default are commented out and show an example.
