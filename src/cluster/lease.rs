@@ -12,8 +12,8 @@ use k8s_openapi::jiff::Timestamp;
 use kube::api::{ListParams, PostParams};
 use kube::{Api, Client};
 use kubesup_election::acquire_version::is_acquire_version;
-use kubesup_election::is_name;
 use kubesup_election::{HolderIdentity, Purpose, Record, Transfer, Write, WriteOutcome};
+use kubesup_settings::names::is_name;
 use kubesup_state::rbac::LEASE_WRITES;
 
 /// The annotation for the term that the holder released.

@@ -14,7 +14,7 @@ use kube::{Api, Client};
 use kubesup_os::blocking::Blocking;
 use kubesup_rollout::{
     Contents, Patch, Peer, Revision, STATE_ANNOTATION, Snapshot, SnapshotError, State, StateError,
-    object_name, snapshot_key,
+    snapshot_key,
 };
 use kubesup_settings::names::SERVICE_LABEL;
 use kubesup_state::rbac::{
@@ -108,7 +108,7 @@ impl GroupRollout {
             client,
             namespace: namespace.to_owned(),
             service: service.to_owned(),
-            name: object_name(service, group),
+            name: kubesup_settings::rollout_state_name(service, group),
         }
     }
 

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::is_name;
+use kubesup_settings::names::is_name;
 
 /// Splits a `holderIdentity` into `<pod>/<container>/<uid>/<nonce>`, or returns `None` if the format differs.
 ///

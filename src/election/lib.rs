@@ -36,12 +36,10 @@ pub mod bids;
 pub mod identity;
 mod leadership;
 mod machine;
-pub mod names;
 mod observed;
 pub mod role;
 #[cfg(test)]
 mod tests;
-mod timing;
 pub mod transfer;
 
 use std::fmt;
@@ -49,10 +47,9 @@ use std::time::Duration;
 
 pub use bids::Bids;
 pub use identity::{HolderIdentity, identity_parts};
+pub use kubesup_settings::{LeaseTimes, OnLost};
 pub use machine::LeaderElector;
-pub use names::is_name;
 pub use role::{Label, Role};
-pub use timing::{LeaseTimes, OnLost};
 
 /// A point in time. Decisions use `CLOCK_BOOTTIME`, which advances during suspend. The wall clock is used only for
 /// timestamps in the Lease.

@@ -1,6 +1,6 @@
 //! Coordinates the progressive rollout of ConfigMap edits within a group, without any I/O.
 //!
-//! The members share one ConfigMap, the *state object* (see [`object_name`]):
+//! The members share one ConfigMap, the *state object* (see [`kubesup_settings::rollout_state_name`]):
 //!
 //! | Part | Content | Read with |
 //! |---|---|---|
@@ -81,12 +81,13 @@ mod summary;
 mod tests;
 
 pub use id::{PodId, Revision, Variant};
+pub use kubesup_settings::MaxUnavailable;
 pub use member::Member;
 pub use message::{
     Event, Health, Input, Local, MemberConfig, Observation, Output, Progress, Request, Response,
 };
 pub use patch::Patch;
-pub use settings::{MaxUnavailable, Settings};
+pub use settings::Settings;
 pub use snapshot::{Contents, MAX_SNAPSHOT_BYTES, Snapshot, SnapshotError, snapshot_key};
 pub use state::{CommandError, Entry, Failure, Phase, Row, RowState, State, StateError};
 pub use summary::{MAX_MEMBERS, MemberSummary, Peer, Problem, Summary, Wait};
@@ -96,8 +97,3 @@ pub const STATE_ANNOTATION: &str = "kubesup.dev/rollout-state";
 
 /// The annotation that contains the [`Phase`].
 pub const PHASE_ANNOTATION: &str = "kubesup.dev/rollout-phase";
-
-/// Returns the name of a group's state object.
-pub fn object_name(service: &str, group: &str) -> String {
-    format!("kubesup.{service}.{group}.rollout")
-}

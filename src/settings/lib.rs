@@ -15,6 +15,7 @@ pub mod keys;
 mod label;
 mod layers;
 pub mod lease;
+mod lease_times;
 mod link;
 mod live;
 pub mod load;
@@ -47,17 +48,16 @@ pub use env::{EnvRef, Keys};
 pub use file_modes::FileModes;
 pub use hook::Hook;
 pub use keys::Key;
-pub use kubesup_election::{LeaseTimes, OnLost};
-pub use kubesup_rollout::MaxUnavailable;
 pub use label::Label;
 pub use layers::{Layer, Layers, Origin, Problem};
 pub use lease::{RoleLabel, is_of_other_group, lease_name};
+pub use lease_times::{LeaseTimes, OnLost};
 pub use link::{Link, OnConflict};
 pub use min_members::MinMembers;
 pub use reconfigure::{Credentials, Reconfigure};
 pub use remaining::RemainingProcesses;
 pub use resolve::resolve;
-pub use rollout::Rollout;
+pub use rollout::{MaxUnavailable, Rollout, rollout_state_name};
 pub use supervision::{
     HealthCheck, LogFormat, OnHealthFailure, Output, POST_STOP_SHARE, RemapExit, RewriteSignals,
     RunAs, SignalTarget, Stdin, TerminationLog,
@@ -108,8 +108,7 @@ impl Settings {
     /// Returns the name of the ConfigMap with the group's rollout state, or `None` unless `rollout` is `rolling`.
     pub fn rollout_state_name(&self) -> Option<String> {
         let service = self.service.as_ref()?;
-        (self.rollout == Rollout::Rolling)
-            .then(|| kubesup_rollout::object_name(service, &self.group))
+        (self.rollout == Rollout::Rolling).then(|| rollout_state_name(service, &self.group))
     }
 
     /// Returns the labels that select ConfigMaps.

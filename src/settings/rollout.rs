@@ -1,6 +1,8 @@
 //! Defines the values of the rollout settings.
 
-use kubesup_rollout::MaxUnavailable;
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
 
 /// How the members of a group apply a ConfigMap edit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -10,6 +12,41 @@ pub enum Rollout {
     Parallel,
     /// One member applies the edit first, and the others follow if it stays healthy.
     Rolling,
+}
+
+/// How many members may be updating or unavailable.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum MaxUnavailable {
+    /// A number of members.
+    Count(u16),
+    /// A percentage of the members.
+    Percent(u8),
+}
+
+impl MaxUnavailable {
+    /// Returns the limit for a group of this size: rounded down, but at least 1.
+    pub fn of(self, members: usize) -> usize {
+        let limit = match self {
+            MaxUnavailable::Count(count) => usize::from(count),
+            MaxUnavailable::Percent(percent) => members * usize::from(percent) / 100,
+        };
+        limit.max(1)
+    }
+}
+
+impl fmt::Display for MaxUnavailable {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            MaxUnavailable::Count(count) => write!(f, "{count}"),
+            MaxUnavailable::Percent(percent) => write!(f, "{percent}%"),
+        }
+    }
+}
+
+/// Returns the name of the ConfigMap with a group's rollout state.
+pub fn rollout_state_name(service: &str, group: &str) -> String {
+    format!("kubesup.{service}.{group}.rollout")
 }
 
 /// Parses `rollout-max-unavailable`: a positive number, or a percentage from `1%` to `100%`.

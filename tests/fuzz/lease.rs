@@ -4,7 +4,8 @@
 
 use k8s_openapi::api::coordination::v1::Lease;
 use kubesup_cluster::lease;
-use kubesup_election::{Bids, HolderIdentity, Record, is_name};
+use kubesup_election::{Bids, HolderIdentity, Record};
+use kubesup_settings::names::is_name;
 use serde_json::{Map, Value, json};
 
 use super::assert_single_line;
