@@ -57,42 +57,42 @@ docs: ## Build the documentation site in target/book, and check its links
 
 test: ## Run all tests except the soak tests (needs root; builds the Kubernetes control plane once and caches it outside the checkout)
 	@$(require_root)
-	@tests/kubernetes/toolchain.sh
+	@tests/tools/kubernetes/toolchain.sh
 	@# Prepare the tools first so that they do not compete with the tests for CPU. If a tool is unavailable, the tests that need it report the error.
-	-@tests/programs.sh >/dev/null && tests/browser.sh >/dev/null && tests/reload/exporter.sh >/dev/null && tests/monitoring/operator.sh >/dev/null && tests/openapi/schemathesis.sh >/dev/null
-	KUBESUP_TEST_ASSETS="$$(tests/kubernetes/build.sh)" && export KUBESUP_TEST_ASSETS && \
-	KUBECTL="$$(tests/kubernetes/kubectl.sh)" && export KUBECTL && HELM="$$(tests/kubernetes/helm.sh)" && export HELM && \
-	PROMTOOL="$$(tests/monitoring/promtool.sh)" && export PROMTOOL && tests/run.sh
+	-@tests/tools/programs.sh >/dev/null && tests/tools/browser.sh >/dev/null && tests/tools/blackbox/exporter.sh >/dev/null && tests/tools/monitoring/operator.sh >/dev/null && tests/tools/openapi/schemathesis.sh >/dev/null
+	KUBESUP_TEST_ASSETS="$$(tests/tools/kubernetes/build.sh)" && export KUBESUP_TEST_ASSETS && \
+	KUBECTL="$$(tests/tools/kubernetes/kubectl.sh)" && export KUBECTL && HELM="$$(tests/tools/kubernetes/helm.sh)" && export HELM && \
+	PROMTOOL="$$(tests/tools/monitoring/promtool.sh)" && export PROMTOOL && tests/run.sh
 
 test-versions: ## Run the API server tests with the oldest and the newest supported Kubernetes version
 	@$(require_root)
-	@tests/kubernetes/toolchain.sh
-	unset KUBEBUILDER_ASSETS && KUBECTL="$$(tests/kubernetes/kubectl.sh)" && export KUBECTL && HELM="$$(tests/kubernetes/helm.sh)" && export HELM && for version in 1.34 ""; do \
-	  KUBESUP_TEST_ASSETS="$$(KUBESUP_TEST_KUBERNETES=$$version tests/kubernetes/build.sh)" && export KUBESUP_TEST_ASSETS && \
+	@tests/tools/kubernetes/toolchain.sh
+	unset KUBEBUILDER_ASSETS && KUBECTL="$$(tests/tools/kubernetes/kubectl.sh)" && export KUBECTL && HELM="$$(tests/tools/kubernetes/helm.sh)" && export HELM && for version in 1.34 ""; do \
+	  KUBESUP_TEST_ASSETS="$$(KUBESUP_TEST_KUBERNETES=$$version tests/tools/kubernetes/build.sh)" && export KUBESUP_TEST_ASSETS && \
 	  "$$KUBESUP_TEST_ASSETS/kube-apiserver" --version && cargo test --locked --workspace --test library --test capabilities -- --include-ignored --skip soak_ || exit 1; \
 	done
 
 test-node: build demo-program manual-program ## Run the tests on a real node with containerd, kubelet and kube-proxy (needs root; installs missing packages with apt-get)
-	@tests/kubernetes/toolchain.sh
+	@tests/tools/kubernetes/toolchain.sh
 	tests/node/run.sh target/$(host)/release
 
 test-node-rollout: build demo-program manual-program ## Run ten rolling updates under load on a real node, to verify a change to draining
-	@tests/kubernetes/toolchain.sh
+	@tests/tools/kubernetes/toolchain.sh
 	ROLLOUT_ALONE=1 tests/node/run.sh target/$(host)/release tests/node/rollout.sh 10
 
 recording: build demo-program manual-program ## Record the README's terminal session on a real node (needs root and termtosvg)
-	@tests/kubernetes/toolchain.sh
+	@tests/tools/kubernetes/toolchain.sh
 	tests/node/run.sh target/$(host)/release tests/node/record.sh $(CURDIR)/docs/images/canary.svg
 
 soak: ## Run the soak tests: ten-minute runs, hundreds of rounds and larger models
 	@$(require_root)
-	@tests/kubernetes/toolchain.sh
-	KUBESUP_TEST_ASSETS="$$(tests/kubernetes/build.sh)" && export KUBESUP_TEST_ASSETS && \
+	@tests/tools/kubernetes/toolchain.sh
+	KUBESUP_TEST_ASSETS="$$(tests/tools/kubernetes/build.sh)" && export KUBESUP_TEST_ASSETS && \
 	KUBESUP_SOAK=1 cargo test --locked --workspace --profile bench -- --include-ignored
 
 attack: build ## Send floods and hostile input to a release binary over loopback, for a minute each (`make test` runs a short version)
-	@tests/kubernetes/toolchain.sh
-	KUBESUP_TEST_ASSETS="$$(tests/kubernetes/build.sh)" && export KUBESUP_TEST_ASSETS && \
+	@tests/tools/kubernetes/toolchain.sh
+	KUBESUP_TEST_ASSETS="$$(tests/tools/kubernetes/build.sh)" && export KUBESUP_TEST_ASSETS && \
 	KUBESUP_ATTACK=1 KUBESUP_BINARY="$(CURDIR)/target/$(host)/release/kubesup" cargo test --locked --workspace --test capabilities -- --include-ignored attack:: --test-threads=1
 
 fuzz: ## Fuzz the properties in tests/fuzz with cargo-fuzz: [TARGET=templates] [SECONDS=600] for each target
@@ -103,26 +103,26 @@ lint: ## Check formatting and lints, treating warnings as errors
 	cargo clippy --locked --workspace --all-targets --features kubesup/guard -- -D warnings
 
 lint-release: ## Check the workflows, and the licenses, sources and duplicates of the dependencies
-	actionlint="$$(tests/tool.sh actionlint)" && "$$actionlint" .github/workflows/*.yaml
-	deny="$$(tests/tool.sh cargo-deny)" && "$$deny" --locked check licenses bans sources
+	actionlint="$$(tests/tools/tool.sh actionlint)" && "$$actionlint" .github/workflows/*.yaml
+	deny="$$(tests/tools/tool.sh cargo-deny)" && "$$deny" --locked check licenses bans sources
 
 audit: ## Check the dependencies for security advisories (downloads the RustSec database)
-	deny="$$(tests/tool.sh cargo-deny)" && "$$deny" --locked check advisories
+	deny="$$(tests/tools/tool.sh cargo-deny)" && "$$deny" --locked check advisories
 
 format: ## Format the code
 	cargo fmt --all
 
 bench: build ## Run the benchmarks and print the table for docs/performance.md: [PART=start] [COMPARE=another/kubesup]
-	@tests/kubernetes/toolchain.sh
-	KUBESUP_TEST_ASSETS="$$(tests/kubernetes/build.sh)" && export KUBESUP_TEST_ASSETS && \
-	inits="$$(tests/programs.sh tini dumb-init)" && export PATH="$$inits:$$PATH" && \
+	@tests/tools/kubernetes/toolchain.sh
+	KUBESUP_TEST_ASSETS="$$(tests/tools/kubernetes/build.sh)" && export KUBESUP_TEST_ASSETS && \
+	inits="$$(tests/tools/programs.sh tini dumb-init)" && export PATH="$$inits:$$PATH" && \
 	KUBESUP_BINARY="$(CURDIR)/target/$(host)/release/kubesup" KUBESUP_COMPARE="$(COMPARE)" cargo bench --locked --bench budgets -- $(PART)
 	$(if $(COMPARE)$(filter-out rollout,$(PART)),,benches/rollout.sh target/$(host)/release/kubesup)
 
 fleet: build ## Run many supervisors against one API server and print the table for docs/scale.md: [N=1000] [PART=edit]
 	@# Use the default GOGC, as in a real cluster, instead of the higher value for tests.
-	@tests/kubernetes/toolchain.sh
-	KUBESUP_TEST_ASSETS="$$(tests/kubernetes/build.sh)" && export KUBESUP_TEST_ASSETS && \
+	@tests/tools/kubernetes/toolchain.sh
+	KUBESUP_TEST_ASSETS="$$(tests/tools/kubernetes/build.sh)" && export KUBESUP_TEST_ASSETS && \
 	GOGC=100 KUBESUP_BINARY="$(CURDIR)/target/$(host)/release/kubesup" cargo bench --locked --profile dev --bench fleet -- $(or $(N),1000) $(PART)
 
 growth: ## Measure how the cost of a change scales and update docs/performance.md, or print one result: [NAME=members]

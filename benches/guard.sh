@@ -16,7 +16,7 @@ export GUNGRAUN_HOME=$work/results
 measure() {
   local version
   version=$(sed -n '/^name = "gungraun"$/{n;s/version = "\(.*\)"/\1/p;}' Cargo.lock)
-  GUNGRAUN_RUNNER=$(tests/cargo-install.sh gungraun-runner "$version")
+  GUNGRAUN_RUNNER=$(tests/tools/cargo-install.sh gungraun-runner "$version")
   export GUNGRAUN_RUNNER
   cargo bench --locked --package kubesup --features guard --bench guard "$@"
 }

@@ -2,7 +2,7 @@
 # Prints the software bill of materials (SBOM) of kubesup for this host. Installs cargo-cyclonedx if it is missing.
 set -euo pipefail
 cd -P "$(dirname "${BASH_SOURCE[0]}")/.."
-cyclonedx=$(tests/cargo-install.sh cargo-cyclonedx 0.5.10)
+cyclonedx=$(tests/tools/cargo-install.sh cargo-cyclonedx 0.5.10)
 # cargo-cyclonedx has no --locked option.
 cargo metadata --locked --format-version 1 >/dev/null
 # It writes one file next to the manifest of each workspace member.

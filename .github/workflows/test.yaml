@@ -28,7 +28,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v6
         with:
-          go-version-file: tests/kubernetes/go.mod
+          go-version-file: tests/tools/kubernetes/go.mod
           cache: false
       - uses: actions/cache@v4
         with:
@@ -48,6 +48,6 @@ jobs:
       - uses: actions/cache@v4
         with:
           path: ~/.cache/kubesup
-          key: tools-${{ hashFiles('tests/tool.sh') }}
+          key: tools-${{ hashFiles('tests/tools/tool.sh') }}
       - run: rustup update stable
       - run: make lint-release audit docs

@@ -1,4 +1,4 @@
-# docs/how-to/alerts.md has a runbook for each alert. The rule tests are in tests/monitoring/alerts.yaml.
+# docs/how-to/alerts.md has a runbook for each alert. The rule tests are in tests/packaging/monitoring/alerts.yaml.
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:

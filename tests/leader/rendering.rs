@@ -9,7 +9,7 @@ use std::time::Instant;
 use serde_json::json;
 
 use super::group::{Group, Timing, rules};
-use crate::at_length::slow_rendering::{SLOW, loop_values};
+use crate::config::slow_rendering::{SLOW, loop_values};
 
 #[test]
 #[ignore = "needs an API server: run make test"]

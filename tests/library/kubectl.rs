@@ -296,7 +296,7 @@ fn each_file_matches_api_server_result() {
         // The namespace may already exist.
         let _ = kubectl(&[kubeconfig.as_str(), "create", "namespace", name]);
     }
-    let dir = repository().join("tests/kubectl");
+    let dir = repository().join("tests/library/kubectl");
     let entries = dir.read_dir().expect("the cases").flatten();
     let mut differences = Vec::new();
     for path in entries.map(|entry| entry.path()) {

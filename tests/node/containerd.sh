@@ -5,5 +5,5 @@
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 module=github.com/containerd/containerd/v2
-exec "$here/../go-build.sh" containerd "$here/containerd" $module "$module/version.Version=VERSION" "skip the node tests" \
+exec "$here/../tools/go-build.sh" containerd "$here/containerd" $module "$module/version.Version=VERSION" "skip the node tests" \
   containerd=$module/cmd/containerd containerd-shim-runc-v2=$module/cmd/containerd-shim-runc-v2 ctr=$module/cmd/ctr

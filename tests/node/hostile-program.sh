@@ -1,6 +1,6 @@
 #!/bin/sh
 # A program that attacks its root supervisor. Prints "escaped: COMMAND" for each attack that succeeds, and then "done".
-# tests/node/isolation.sh runs it in a Pod, and tests/isolation.rs runs it on a directory that is set up like a volume.
+# tests/node/isolation.sh runs it in a Pod, and tests/security/isolation.rs runs it on a directory that is set up like a volume.
 #
 #   hostile-program.sh ROOT SERVICE SECRET_FILE
 root=$1 name=$2 secret=$3

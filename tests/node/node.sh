@@ -18,9 +18,9 @@ if [ "${1:-}" != --inside ]; then
     flock --nonblock 8 || { echo "waiting for another test node on this machine to stop" >&2; flock 8; }
   fi
   "$here/install.sh"
-  NODE_ASSETS=$("$here/../kubernetes/build.sh" etcd kube-apiserver kube-controller-manager kube-scheduler kubelet kube-proxy)
+  NODE_ASSETS=$("$here/../tools/kubernetes/build.sh" etcd kube-apiserver kube-controller-manager kube-scheduler kubelet kube-proxy)
   NODE_CONTAINERD=$("$here/containerd.sh")
-  KUBECTL=$("$here/../kubernetes/kubectl.sh")
+  KUBECTL=$("$here/../tools/kubernetes/kubectl.sh")
   NODE_WORK=$(mktemp -d "${TMPDIR:-/tmp}/kubesup-node.XXXXXX")
   NODE_CGROUP=$(basename "$NODE_WORK" | tr . -)
   export NODE_ASSETS NODE_CONTAINERD KUBECTL NODE_WORK NODE_CGROUP

@@ -120,7 +120,7 @@ fn assets() -> &'static Path {
         if let Some(directory) = std::env::var_os("KUBESUP_TEST_ASSETS") {
             return directory.into();
         }
-        let script = repository().join("tests/kubernetes/build.sh");
+        let script = repository().join("tests/tools/kubernetes/build.sh");
         let built = Command::new(script)
             .stderr(Stdio::inherit())
             .output()

@@ -20,7 +20,7 @@ use tempfile::TempDir;
 use super::pipe_reader::PipeReader;
 use super::{WAIT_TIMEOUT, repository, wait_for, wait_until};
 
-/// The paths of the tools that `tests/browser.sh` installs.
+/// The paths of the tools that `tests/tools/browser.sh` installs.
 struct BrowserTools {
     programs: PathBuf,
     axe: PathBuf,
@@ -29,7 +29,7 @@ struct BrowserTools {
 fn browser_tools() -> &'static BrowserTools {
     static TOOLS: OnceLock<BrowserTools> = OnceLock::new();
     TOOLS.get_or_init(|| {
-        let script = repository().join("tests/browser.sh");
+        let script = repository().join("tests/tools/browser.sh");
         let browser_tools = Command::new(script)
             .stderr(Stdio::inherit())
             .output()

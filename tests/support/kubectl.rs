@@ -20,7 +20,7 @@ pub type ToolResult = Result<String, String>;
 
 /// Returns the path of a tool, and builds the tool if `make test` has not.
 fn built(name: &str) -> PathBuf {
-    let script = format!("tests/kubernetes/{name}.sh");
+    let script = format!("tests/tools/kubernetes/{name}.sh");
     let built = Command::new(repository().join(script))
         .stderr(Stdio::inherit())
         .output()

@@ -100,7 +100,7 @@ pub fn programs() -> &'static Path {
         if let Some(directory) = std::env::var_os(PROGRAMS) {
             return directory.into();
         }
-        let script = repository().join("tests/programs.sh");
+        let script = repository().join("tests/tools/programs.sh");
         let output = Command::new(script)
             .stderr(Stdio::inherit())
             .output()

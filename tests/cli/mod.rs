@@ -1,0 +1,12 @@
+//! Tests the commands and flags of the command line.
+
+mod check;
+mod diff;
+mod flags;
+mod group;
+mod live;
+mod local_mode;
+mod mistakes;
+mod piped;
+mod rbac;
+mod settings;

@@ -1,0 +1,23 @@
+//! Tests how one Pod renders, validates, delivers and rolls back its configuration.
+
+mod bad_config;
+mod change_set;
+mod check_hook;
+pub mod delivery;
+pub mod edit_safety;
+mod editors;
+mod environment;
+mod files_by_label;
+mod habitat_package;
+mod layers;
+mod link_setting;
+mod linked_files;
+pub mod memory;
+mod reconfigure;
+mod reload;
+mod render;
+mod rollback;
+mod service_files;
+pub mod slow_rendering;
+mod watched_files;
+mod written_files;

@@ -1,0 +1,18 @@
+//! Tests every command and file shown in README.md, CONTRIBUTING.md, the documentation and the examples.
+//!
+//! The `rules` module defines how each is tested, or why it cannot be tested.
+
+mod blocks;
+mod cluster;
+mod controllers;
+mod demo;
+mod diagnostics;
+mod files;
+mod fleet_report;
+mod images;
+mod limits;
+mod local;
+mod migration;
+mod rules;
+mod work_report;
+mod workdir;

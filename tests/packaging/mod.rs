@@ -1,0 +1,10 @@
+//! Tests the images, manifests, chart, examples and release files that the project ships.
+
+mod example_nginx;
+mod image;
+mod injection;
+mod install;
+pub mod kustomize;
+mod manifests;
+mod monitoring;
+mod release;

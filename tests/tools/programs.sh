@@ -1,0 +1,96 @@
+#!/usr/bin/env bash
+# Caches the third-party programs that the tests run, and prints their directory. Uses installed programs if available, and
+# unpacks the others from Debian packages without installing the packages or starting services.
+#
+#   tests/tools/programs.sh [PROGRAM...]     default: redis-server redis-cli redis-check-rdb nginx haproxy prometheus ip tini
+#
+# KUBESUP_CACHE overrides the cache directory (default: $XDG_CACHE_HOME/kubesup or ~/.cache/kubesup).
+set -euo pipefail
+
+programs=("$@")
+[ ${#programs[@]} -gt 0 ] || programs=(redis-server redis-cli redis-check-rdb nginx haproxy prometheus ip tini)
+# The PATH of a regular user may lack the sbin directories.
+PATH=$PATH:/usr/sbin:/sbin
+
+packages_of() { # PROGRAM
+  case $1 in
+    redis-server) echo redis-server ;;
+    redis-cli | redis-check-rdb) echo redis-tools ;;
+    nginx | haproxy | prometheus | tini | dumb-init) echo "$1" ;;
+    ip) echo iproute2 ;;
+    chromedriver) echo chromium-driver ;;
+    chromium-headless-shell) echo chromium-headless-shell chromium-common ;;
+    *) echo "tests/tools/programs.sh has no package mapping for $1" >&2; exit 1 ;;
+  esac
+}
+
+release=$(. /etc/os-release 2>/dev/null && echo "${ID:-unknown}-${VERSION_ID:-unknown}" || echo unknown)
+key=$release-$(uname -m)-$(sha256sum "${BASH_SOURCE[0]}" | cut -c1-12)
+cache=${KUBESUP_CACHE:-${XDG_CACHE_HOME:-${HOME:?HOME is not set; set KUBESUP_CACHE}/.cache}/kubesup}/programs/$key
+bin=$cache/bin
+mkdir -p "$bin"
+# Serialize concurrent test runs.
+exec 9>"$cache/.lock"
+flock 9
+
+missing=()
+for program in "${programs[@]}"; do
+  [ -x "$bin/$program" ] && continue
+  if found=$(command -v "$program"); then ln -sf "$found" "$bin/$program"; else missing+=("$program"); fi
+done
+
+if [ ${#missing[@]} -gt 0 ]; then
+  for tool in apt-get apt-cache dpkg-deb dpkg-query; do
+    command -v "$tool" >/dev/null || {
+      echo "cannot unpack Debian packages: $tool is not in PATH; install these programs manually: ${missing[*]}" >&2
+      exit 1
+    }
+  done
+  packages=()
+  for program in "${missing[@]}"; do
+    names=$(packages_of "$program")
+    read -ra names <<<"$names"
+    packages+=("${names[@]}")
+  done
+  if ! apt-cache show --no-all-versions "${packages[@]}" >/dev/null 2>&1; then
+    apt-get update >&2 # A new machine has no package lists. Requires root.
+  fi
+  # Find the required libraries that are not installed. chromium-driver depends on the full desktop browser, but needs
+  # only the libraries of chromium-common.
+  mapfile -t libraries < <(
+    apt-cache depends --recurse --no-recommends --no-suggests --no-conflicts --no-breaks --no-replaces --no-enhances \
+      "${packages[@]/#chromium-driver/chromium-common}" | grep -E '^(lib|lua)[a-z0-9.+-]*$' | sort -u |
+      while read -r name; do
+        dpkg-query -W -f '${db:Status-Status}\n' "$name" 2>/dev/null | grep -qx installed || echo "$name"
+      done
+  )
+  echo "unpacking ${missing[*]} from Debian packages (first run only)" >&2
+  mkdir -p "$cache/packages"
+  download() { (cd "$cache/packages" && apt-get download -q "$@" >&2); }
+  # Stale package lists can name removed versions, because Chromium is updated weekly.
+  download "${packages[@]}" || { apt-get update >&2 && download "${packages[@]}"; }
+  # A virtual package fails the whole download, so retry individually. The list also contains its provider.
+  download "${libraries[@]}" || for package in "${libraries[@]}"; do download "$package" || true; done
+  for package in "$cache"/packages/*.deb; do dpkg-deb -x "$package" "$cache/root"; done
+  rm -rf "$cache/packages"
+  paths=
+  # The PulseAudio libraries are in a separate directory.
+  for directory in "$cache"/root/{usr/lib,lib}/{"$(uname -m)"-linux-gnu,"$(uname -m)"-linux-gnu/pulseaudio,}; do
+    [ -d "$directory" ] && paths=$paths${paths:+:}$directory
+  done
+  for program in "${missing[@]}"; do
+    # Prefer lib/chromium. The file in bin is a wrapper script that expects an installed browser.
+    file=$(find "$cache/root" \( -type f -o -type l \) \( -path "*bin/$program" -o -path "*lib/chromium/$program" \) | sort | tail -1)
+    [ -n "$file" ] || { echo "the packages ${packages[*]} do not contain $program" >&2; exit 1; }
+    # Do not pipe into grep -q. If grep exits before ldd finishes, pipefail turns the match into a failure.
+    needs=$(LC_ALL=C ldd "$file" 2>&1 || true)
+    if [[ $needs != *"not found"* ]]; then # A wrapper script would distort benchmarks.
+      ln -sf "$file" "$bin/$program"
+      continue
+    fi
+    printf '#!/bin/bash\nLD_LIBRARY_PATH=%q${LD_LIBRARY_PATH:+:$LD_LIBRARY_PATH} exec %q "$@"\n' "$paths" "$file" >"$bin/$program.part"
+    chmod +x "$bin/$program.part"
+    mv "$bin/$program.part" "$bin/$program"
+  done
+fi
+echo "$bin"
