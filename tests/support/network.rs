@@ -70,11 +70,21 @@ pub fn outer_api_server() -> Option<(PathBuf, Port)> {
     reason = "the test waits for its own children"
 )]
 fn rerun_in_namespace(test: &str, environment: &[(&str, &str)]) {
+    let executable = std::env::current_exe().expect("the current executable");
+    // A name that matches no test would run nothing and succeed.
+    let listed = Command::new(&executable)
+        .args(["--list", "--exact", test])
+        .output()
+        .expect("the list of tests");
+    assert!(
+        listed.stdout.starts_with(test.as_bytes()),
+        "no test is named {test}"
+    );
     let status = Command::new("unshare")
         .args(["--net", "--", "/bin/sh", "-c"])
         .arg(r#"ip link set lo up && ip route add local 10.213.0.0/16 dev lo && exec "$@""#)
         .arg("sh")
-        .arg(std::env::current_exe().expect("the current executable"))
+        .arg(executable)
         .args(["--exact", test, "--nocapture", "--include-ignored"])
         .env(INSIDE, "1")
         .envs(environment.iter().copied())
