@@ -78,8 +78,6 @@ fn latest_release(packages: &Path, parts: &[&str]) -> Option<PathBuf> {
 }
 
 /// The number of identifier components: origin, name, version and release.
-///
-/// Not a limit: the identifier format defines this value.
 const LEVELS: usize = 4;
 
 fn name(path: &Path) -> Option<String> {

@@ -27,7 +27,7 @@ use super::watch_error::chain;
 
 /// Maximum number of Leases that kubesup lists to detect other service groups.
 ///
-/// Rationale: this is kubectl's page size, and the result is only used for a warning.
+/// This is kubectl's page size, and the result is only used for a warning.
 const NAMES: u32 = 500;
 
 /// An error from an API server query.

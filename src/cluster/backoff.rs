@@ -9,8 +9,8 @@ use kubesup_settings::backoff::exponential;
 
 /// Maximum `Retry-After` delay that kubesup honors in an API server response.
 ///
-/// Rationale: a proxy's maintenance page must not stop a Pod's watches for an hour.
-/// At the limit: kubesup retries, even if the server requested a longer delay.
+/// A proxy's maintenance page must not stop a Pod's watches for an hour.
+/// At the limit, kubesup retries, even if the server requested a longer delay.
 const MAX_RETRY_AFTER: Duration = Duration::from_secs(60);
 
 /// A delay that doubles after each failure, up to a maximum.

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 /// Maximum time that a request waits for an earlier request to connect.
 ///
-/// Rationale: a slow response must not block other requests.
+/// A slow response must not block other requests.
 const PERMIT_WAIT: Duration = Duration::from_secs(1);
 
 /// A gate that serializes connection attempts. Clones share state.

@@ -26,11 +26,11 @@ pub enum Endpoints {
 
 /// Delay between attempts to list and watch the EndpointSlices.
 ///
-/// Rationale: a drain lasts only seconds.
+/// A drain lasts only seconds.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 /// Server-side timeout of the watch, in seconds.
 ///
-/// Rationale: longer than a typical drain.
+/// Longer than a typical drain.
 const WATCH_SECONDS: u32 = 290;
 
 /// Waits until no EndpointSlice in the namespace routes traffic to the Pod. The caller must apply a timeout.

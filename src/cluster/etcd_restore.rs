@@ -14,7 +14,7 @@ use tracing::warn;
 /// How long a watch waits for another watch's version probe before it sends its own. A watch also reports an error if
 /// its probe takes longer than this.
 ///
-/// Rationale: a healthy API server responds in milliseconds, and a waiting watch receives no events.
+/// A healthy API server responds in milliseconds, and a waiting watch receives no events.
 pub(super) const PROBE_WAIT: Duration = Duration::from_secs(1);
 
 /// Tracks the server's `resourceVersion` across lost connections. Clones share state.

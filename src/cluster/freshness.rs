@@ -77,7 +77,7 @@ impl Drop for PendingProbe<'_> {
 
 /// A watch is short-lived if it lasts less than this multiple of the minimum request interval.
 ///
-/// Rationale: proxies close idle connections later than this.
+/// Proxies close idle connections later than this.
 const NOT_SHORT: u32 = 10;
 
 impl Contact {

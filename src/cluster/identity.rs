@@ -19,11 +19,11 @@ pub const SERVICE_ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount
 
 /// Maximum size in bytes of the token or namespace file. A larger file is ignored.
 ///
-/// Rationale: a token takes 1 to 2 KB.
+/// A token takes 1 to 2 KB.
 const TEXT: u64 = 64 << 10;
 /// Maximum size in bytes of the mount table. A larger table is ignored.
 ///
-/// Rationale: enough for about 100,000 mounts.
+/// Enough for about 100,000 mounts.
 const MOUNTS: u64 = 16 << 20;
 
 /// The file contents that [`identify`] uses. A missing or unreadable file is `None`.

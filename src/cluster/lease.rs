@@ -29,7 +29,7 @@ pub const ACQUIRE_VERSION: &str = "kubesup.dev/acquire-version";
 
 /// Number of characters to show of a holder identity that kubesup did not write.
 ///
-/// Rationale: the value must fit in a terminal or log line.
+/// The value must fit in a terminal or log line.
 const MAX_HOLDER_CHARS: usize = 100;
 
 /// Returns the holder, escaped and truncated, if the holder is not a kubesup member.

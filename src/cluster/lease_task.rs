@@ -28,15 +28,15 @@ use super::watch::watch_one;
 
 /// Number of recent Lease objects that are cached as the base for a write.
 ///
-/// Rationale: covers the versions before and after the Lease is recreated, twice.
+/// Covers the versions before and after the Lease is recreated, twice.
 const VERSIONS: usize = 4;
 /// Number of lease durations between permission checks after a forbidden Lease write (30 s by default).
 ///
-/// Rationale: a follower does not write, so it would not otherwise notice a new permission.
+/// A follower does not write, so it would not otherwise notice a new permission.
 const PERMISSION_CHECK_LEASES: u32 = 2;
 /// Capacity of the channel for Lease watch updates.
 ///
-/// Rationale: a Lease changes only every few seconds.
+/// A Lease changes only every few seconds.
 const UPDATE_QUEUE: usize = 16;
 
 /// Serves Lease requests and keeps the role label in sync with `snapshots`. Returns when the request stream ends.

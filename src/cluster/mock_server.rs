@@ -11,8 +11,6 @@ use super::client::{Connection, connect, kubeconfig};
 use super::timeouts::Timeouts;
 
 /// The timeout for any wait in a test.
-///
-/// Not a limit: used only in tests.
 const DEADLINE: Duration = Duration::from_secs(20);
 
 /// Awaits `future`, or panics with `description` after the deadline.

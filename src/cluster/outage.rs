@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 /// Interval between log messages about an ongoing outage.
 ///
-/// Rationale: the message appears in the last few minutes of the log.
+/// The message appears in the last few minutes of the log.
 const REMIND: Duration = Duration::from_secs(600);
 
 /// An API server outage tracker. Clones share state.

@@ -26,13 +26,11 @@ use super::identity;
 
 /// Timeout for opening a port-forward connection to a Pod.
 ///
-/// Rationale: a kubelet on a busy node takes about a second.
-/// At the limit: the command reports the Pod as unreachable.
+/// A kubelet on a busy node takes about a second.
+/// At the limit, the command reports the Pod as unreachable.
 const CONNECT: Duration = Duration::from_secs(15);
 
 /// The default HTTP port of kubesup.
-///
-/// Not a limit: a port.
 const PORT: u16 = 9631;
 
 /// The kubectl-style options that select a cluster and namespace.

@@ -21,27 +21,27 @@ use super::sanitize::sanitize;
 
 /// Maximum size in bytes of an API server response other than a watch. All pages of a list count together.
 ///
-/// Rationale: 10,000 endpoints take 6 MB, and a larger list would use too much memory.
-/// At the limit: the call fails. kubesup reports the affected watch and retries. A streaming list of ConfigMaps that a
+/// 10,000 endpoints take 6 MB, and a larger list would use too much memory.
+/// At the limit, the call fails. kubesup reports the affected watch and retries. A streaming list of ConfigMaps that a
 /// label selects is exempt.
 const BODY: usize = 64 << 20;
 /// Maximum size in bytes of one object from the API server, in a watch event or a list by name.
 ///
-/// Rationale: an object takes at most 1.5 MiB in etcd, and at most five times as much in JSON.
-/// At the limit: the watch fails. kubesup reports the affected watch and retries.
+/// An object takes at most 1.5 MiB in etcd, and at most five times as much in JSON.
+/// At the limit, the watch fails. kubesup reports the affected watch and retries.
 const OBJECT: usize = 8 << 20;
 /// Maximum number of pages in a list from the API server.
 ///
-/// Rationale: allows 100,000 objects at 500 per page.
-/// At the limit: the watch fails, and kubesup retries.
+/// Allows 100,000 objects at 500 per page.
+/// At the limit, the watch fails, and kubesup retries.
 const PAGES: u32 = 200;
 /// Maximum size in bytes of an error response body. A larger body is discarded.
 ///
-/// Rationale: a `Status` is short, but proxies can send whole HTML pages.
+/// A `Status` is short, but proxies can send whole HTML pages.
 const ERROR_BODY: usize = 64 << 10;
 /// Number of characters of an invalid response to include in the error.
 ///
-/// Rationale: enough to recognize a login page.
+/// Enough to recognize a login page.
 const PREVIEW: usize = 60;
 
 /// An invalid API server response. The message continues the phrase "the response from SERVER".

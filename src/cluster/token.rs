@@ -14,11 +14,11 @@ use super::small_file;
 
 /// Maximum size in bytes of a token. A larger file is treated as unreadable.
 ///
-/// Rationale: a service account token takes 1 to 2 KB, and API servers accept 64 KiB of headers.
+/// A service account token takes 1 to 2 KB, and API servers accept 64 KiB of headers.
 const TOKEN: u64 = 32 << 10;
 /// How long a token is cached before the file is reread.
 ///
-/// Rationale: the kubelet rotates a token when 20% of its lifetime remains, which is at least two minutes.
+/// The kubelet rotates a token when 20% of its lifetime remains, which is at least two minutes.
 const AGE: Duration = Duration::from_secs(50);
 
 /// The token file cannot be read.

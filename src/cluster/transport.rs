@@ -35,34 +35,34 @@ use super::timeouts::Timeouts;
 
 /// Timeout for a TCP connection to the API server, excluding the TLS handshake.
 ///
-/// Rationale: allows for SYN retransmissions after 1 s and 3 s, and for a second address.
-/// At the limit: the attempt fails, and kubesup retries with backoff.
+/// Allows for SYN retransmissions after 1 s and 3 s, and for a second address.
+/// At the limit, the attempt fails, and kubesup retries with backoff.
 const CONNECT: Duration = Duration::from_secs(5);
 /// Idle time before kubesup sends an HTTP/2 ping or a TCP keepalive probe.
 ///
-/// Rationale: together with the ping timeout, detects a dead peer in 30 s.
+/// Together with the ping timeout, detects a dead peer in 30 s.
 const PING: Duration = Duration::from_secs(15);
 /// Timeout for the API server's reply to an HTTP/2 ping.
 ///
-/// Rationale: matches client-go. Together with the ping interval, detects a dead peer in 30 s.
-/// At the limit: kubesup closes the connection and restarts its watches.
+/// Matches client-go. Together with the ping interval, detects a dead peer in 30 s.
+/// At the limit, kubesup closes the connection and restarts its watches.
 const PONG: Duration = Duration::from_secs(15);
 /// Interval between TCP keepalive probes.
 ///
-/// Rationale: detects a dead peer in 24 s (15 s + 3 × 3 s).
+/// Detects a dead peer in 24 s (15 s + 3 × 3 s).
 const PROBE: Duration = Duration::from_secs(3);
 /// Number of failed TCP keepalive probes before the kernel closes the connection.
 ///
-/// Rationale: detects a dead peer in 24 s (15 s + 3 × 3 s).
+/// Detects a dead peer in 24 s (15 s + 3 × 3 s).
 const PROBES: u32 = 3;
 /// How long sent data may remain unacknowledged before the kernel closes the connection.
 ///
-/// Rationale: about the same as TCP keepalive.
+/// About the same as TCP keepalive.
 const UNACKNOWLEDGED: Duration = Duration::from_secs(25);
 
 /// Maximum size in bytes of the API server's response headers.
 ///
-/// Rationale: the API server sends a few hundred bytes, which leaves ample room for proxies.
+/// The API server sends a few hundred bytes, which leaves ample room for proxies.
 const MAX_HEADER_SIZE: usize = 64 << 10;
 
 /// The response headers did not arrive in time.

@@ -23,13 +23,9 @@ use super::inspect::{Inspected, load_manifests, print};
 use crate::app::{self, ProcessEnv, StartError};
 
 /// The exit status if anything changes, as in `kubectl diff`.
-///
-/// Not a limit: an exit status.
 const EXIT_CHANGED: i32 = 1;
 
 /// The lowest exit status for an error or a rejected change.
-///
-/// Not a limit: an exit status.
 pub const EXIT_ERROR: i32 = 2;
 
 /// Prints the effect of the manifests on each workload, and returns the exit status.

@@ -17,8 +17,6 @@ const SELF: &str = "/proc/self/exe";
 /// The file name of the copy.
 const NAME: &str = "kubesup";
 /// The mode of the copy. All users can execute it, because the image usually runs as a different user.
-///
-/// Not a limit: this is a file mode.
 const MODE: u32 = 0o755;
 
 /// Copies this binary to `kubesup` in `directory`, creating the directory if needed, and returns the path.

@@ -32,7 +32,7 @@ pub(super) const EXIT_FAILURE: i32 = 1;
 
 /// The polling interval of `kubesup status --watch`.
 ///
-/// Rationale: changes appear promptly, and a response costs the supervisor less than a millisecond.
+/// Changes appear promptly, and a response costs the supervisor less than a millisecond.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs the command and prints the response.

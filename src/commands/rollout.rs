@@ -21,13 +21,13 @@ use crate::app::{ProcessEnv, StartError};
 
 /// The polling interval of `kubesup rollout status --wait`.
 ///
-/// Rationale: each step of a rollout lasts for the stability window, which is several seconds or more.
+/// Each step of a rollout lasts for the stability window, which is several seconds or more.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Maximum number of attempts of `kubesup rollout retry` or `promote` if a member writes the state at the same time.
 ///
-/// Rationale: a member writes about twice in a rollout, so repeated conflicts are rare.
-/// At the limit: the command fails with the conflict error.
+/// A member writes about twice in a rollout, so repeated conflicts are rare.
+/// At the limit, the command fails with the conflict error.
 const MAX_ATTEMPTS: usize = 10;
 
 /// Shows or controls the rollout.

@@ -9,7 +9,7 @@ use super::{starts_with_dash, without_unknown_flags};
 
 /// The maximum number of positions tried for a missing `--`.
 ///
-/// Rationale: each attempt parses the whole command line, and few flags precede the program.
+/// Each attempt parses the whole command line, and few flags precede the program.
 const MAX_POSITIONS: usize = 32;
 
 /// Returns an error message if a subcommand is unknown.

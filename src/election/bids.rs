@@ -10,7 +10,7 @@ use super::HolderIdentity;
 
 /// The maximum number of bids that are read from a Lease. Further bids are ignored.
 ///
-/// Rationale: each higher bid delays a candidate by 150 ms, so forged bids can delay an election by at most 5 s.
+/// Each higher bid delays a candidate by 150 ms, so forged bids can delay an election by at most 5 s.
 const MAX_BIDS: usize = 32;
 
 /// Bids for one term: `7 12@db-0/db/u-1/x 40@db-2/db/u-3/z`.

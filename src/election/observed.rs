@@ -6,14 +6,14 @@ use super::{Lease, Record};
 
 /// The maximum `leaseDurationSeconds` that a candidate honors in an observed Lease.
 ///
-/// Rationale: this is the maximum of the `lease-duration` setting, and a manual edit must not block elections for
+/// This is the maximum of the `lease-duration` setting, and a manual edit must not block elections for
 /// years.
-/// At the limit: the Lease expires after 300 seconds without a renewal.
+/// At the limit, the Lease expires after 300 seconds without a renewal.
 const MAX_LEASE_DURATION: Duration = Duration::from_secs(300);
 
 /// The highest term. After this term, no candidate can acquire the Lease until it is recreated.
 ///
-/// Rationale: `leaseTransitions` is a non-negative `int32`, which lasts for 68 years at one election per second.
+/// `leaseTransitions` is a non-negative `int32`, which lasts for 68 years at one election per second.
 const LAST_TERM: u64 = 2_147_483_647;
 
 /// The latest observation of the Lease.

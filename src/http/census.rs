@@ -173,8 +173,8 @@ fn term(service: &CurrentConfig) -> u64 {
 
 /// Maximum total size in bytes of the service file contents that `/census` includes.
 ///
-/// Rationale: enough for several full ConfigMaps. The JSON encoding is about four times larger.
-/// At the limit: the remaining files, in name order, have an empty `body`.
+/// Enough for several full ConfigMaps. The JSON encoding is about four times larger.
+/// At the limit, the remaining files, in name order, have an empty `body`.
 const MAX_FILE_BODIES: usize = 4 << 20;
 
 /// Returns the current service files, with the contents of Secrets redacted.

@@ -14,27 +14,27 @@ use tokio::time::Instant;
 /// Maximum number of concurrent HTTP connections. kubesup also limits connections to a quarter of its file descriptor
 /// limit.
 ///
-/// Rationale: each connection uses up to 130 KiB of buffers, and child processes, watches and files also need
+/// Each connection uses up to 130 KiB of buffers, and child processes, watches and files also need
 /// descriptors.
-/// At the limit: kubesup closes the longest-idle connection of the client address with the most connections.
+/// At the limit, kubesup closes the longest-idle connection of the client address with the most connections.
 const CONNECTIONS: usize = 512;
 
 /// Maximum share in percent of the HTTP connection limit for one client address (one /64 for IPv6).
 ///
-/// Rationale: all clients behind a proxy or port-forward share an address. Kubelet probes need only one or two
+/// All clients behind a proxy or port-forward share an address. Kubelet probes need only one or two
 /// connections.
-/// At the limit: kubesup closes the longest-idle connection of that address.
+/// At the limit, kubesup closes the longest-idle connection of that address.
 const PER_PEER_PERCENT: usize = 50;
 
 /// Maximum number of concurrent TLS handshakes on the HTTP port.
 ///
-/// Rationale: each handshake takes 0.5 ms on the main thread and delays later probes.
-/// At the limit: kubesup closes the oldest handshake of the client address with the most handshakes.
+/// Each handshake takes 0.5 ms on the main thread and delays later probes.
+/// At the limit, kubesup closes the oldest handshake of the client address with the most handshakes.
 const HANDSHAKES: usize = 128;
 
 /// The connection limit divided by this value is the number of connections accepted in one batch.
 ///
-/// Rationale: an accept takes microseconds, but existing connections wait for the whole batch.
+/// An accept takes microseconds, but existing connections wait for the whole batch.
 const ACCEPT_BATCH_DIVISOR: usize = 8;
 
 /// The connection limits.

@@ -31,19 +31,19 @@ pub(super) const LOGS: &str = "/v1/logs";
 
 /// How long a control request, such as `kubesup restart`, waits for its result.
 ///
-/// Rationale: the program can use its whole grace period to stop, and the `init` hook can be slow.
-/// At the limit: kubesup responds with 202. The operation continues, and the history records the result.
+/// The program can use its whole grace period to stop, and the `init` hook can be slow.
+/// At the limit, kubesup responds with 202. The operation continues, and the history records the result.
 const CONTROL_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Stack size in bytes of the thread that merges configuration documents.
 ///
-/// Rationale: the same as for the render thread.
+/// The same as for the render thread.
 const STACK: usize = 8 * 1024 * 1024;
 
 /// Maximum number of clients that follow the program's output at the same time.
 ///
-/// Rationale: each client uses a file descriptor, and child processes also need descriptors.
-/// At the limit: further clients get a 503 response.
+/// Each client uses a file descriptor, and child processes also need descriptors.
+/// At the limit, further clients get a 503 response.
 const MAX_FOLLOWERS: usize = 8;
 
 struct ControlState {

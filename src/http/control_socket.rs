@@ -22,28 +22,24 @@ const PREFIX: &str = "kubesup-";
 const SUFFIX: &str = ".sock";
 
 /// Owner-only access, because any client that can connect can restart the program.
-///
-/// Not a limit: a file mode.
 const MODE: Mode = Mode::RUSR.union(Mode::WUSR);
 
 /// The mode for creating the root directory, the same as for rendered files.
-///
-/// Not a limit: a file mode.
 const ROOT: u32 = 0o755;
 
 /// Length of the control socket's accept queue.
 ///
-/// Rationale: only a few users and probes in the Pod connect.
+/// Only a few users and probes in the Pod connect.
 const BACKLOG: u32 = 64;
 
 /// Maximum size in bytes of a socket path, including the terminator. Longer paths go through `/proc/self/fd`.
 ///
-/// Rationale: the kernel's limit.
+/// The kernel's limit.
 const ADDRESS: usize = 108;
 
 /// How long shutdown waits for the removal of the socket file.
 ///
-/// Rationale: the container must exit even if the disk is stalled.
+/// The container must exit even if the disk is stalled.
 const REMOVAL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// This supervisor's control socket. Dropping the value removes the socket file.

@@ -10,7 +10,7 @@ use tokio::sync::Semaphore;
 /// Time budget for responses in one iteration. Once the budget is exhausted, one queued request is served per
 /// iteration.
 ///
-/// Rationale: a probe waits for a few iterations, and supervision waits for one.
+/// A probe waits for a few iterations, and supervision waits for one.
 const BUDGET: Duration = Duration::from_millis(2);
 
 /// The time budget and request queue of one listener. Uses atomics only because the listener's task must be `Send`.

@@ -144,18 +144,18 @@ impl Gateway {
 
 /// Length of the kernel's accept queue.
 ///
-/// Rationale: a client can open hundreds of connections while the thread is busy for 10 ms. A dropped SYN is retried
+/// A client can open hundreds of connections while the thread is busy for 10 ms. A dropped SYN is retried
 /// after one second, which exceeds a probe's timeout.
 const BACKLOG: u32 = 1024;
 
 /// Size in bytes of each connection's kernel send buffer. The kernel doubles this value.
 ///
-/// Rationale: totals 32 MiB for all connections, and is enough for clients within the cluster.
+/// Totals 32 MiB for all connections, and is enough for clients within the cluster.
 const SEND_BUFFER: u32 = 32 * 1024;
 
 /// Size in bytes of each connection's kernel receive buffer.
 ///
-/// Rationale: holds most request headers completely.
+/// Holds most request headers completely.
 const RECEIVE_BUFFER: u32 = 16 * 1024;
 
 /// Binds the listener. [`Listen::Any`] uses dual-stack, or IPv4 if IPv6 is unavailable. Requires a Tokio runtime.

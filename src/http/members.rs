@@ -8,8 +8,8 @@ use serde::Serialize;
 
 /// Maximum number of members that `/v1/members` returns.
 ///
-/// Rationale: keeps the response under 1 MiB. `/census` lists all members.
-/// At the limit: `omitted_members` counts the remaining members. The local member is always included.
+/// Keeps the response under 1 MiB. `/census` lists all members.
+/// At the limit, `omitted_members` counts the remaining members. The local member is always included.
 const MAX_MEMBERS: usize = 1000;
 
 /// The `/v1/members` response.

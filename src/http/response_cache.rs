@@ -6,12 +6,12 @@ use tokio::time::{Duration, Instant};
 
 /// After an expensive response is built, kubesup serves the cached body for this multiple of the build time.
 ///
-/// Rationale: a response for 10,000 members takes tens of milliseconds to build, and any client can request it.
+/// A response for 10,000 members takes tens of milliseconds to build, and any client can request it.
 const COOLDOWN_FACTOR: u32 = 10;
 
 /// Responses that take less CPU time than this to build are not rate-limited.
 ///
-/// Rationale: most responses are this cheap, and the server limits the total work per iteration.
+/// Most responses are this cheap, and the server limits the total work per iteration.
 const CHEAP: Duration = Duration::from_millis(5);
 
 /// The last response body, its cache key and the earliest time for a rebuild.

@@ -106,7 +106,6 @@ pub(super) enum Document {
 }
 
 impl Document {
-    /// Not a limit: the number of variants.
     const COUNT: usize = Document::Values as usize + 1;
 
     /// Returns whether the document includes the service status.

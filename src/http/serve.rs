@@ -39,24 +39,24 @@ use super::{Gateway, auth, stream};
 
 /// Timeout for a client's TLS handshake, for its request headers, and for an idle keep-alive connection.
 ///
-/// Rationale: clients send a request right after connecting, and frequent pollers keep their connection.
-/// At the limit: kubesup closes the connection.
+/// Clients send a request right after connecting, and frequent pollers keep their connection.
+/// At the limit, kubesup closes the connection.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Maximum size in bytes of the headers of an HTTP request.
 ///
-/// Rationale: browser headers with cookies take about 8 KiB, and a Kubernetes token can double that.
-/// At the limit: kubesup responds with 431 and closes the connection.
+/// Browser headers with cookies take about 8 KiB, and a Kubernetes token can double that.
+/// At the limit, kubesup responds with 431 and closes the connection.
 const MAX_HEADER_BYTES: usize = 32 * 1024;
 
 /// Delay after a failed accept.
 ///
-/// Rationale: avoids a busy loop without noticeably delaying a probe.
+/// Avoids a busy loop without noticeably delaying a probe.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(10);
 
 /// Minimum interval between log messages about evicted connections or failed accepts.
 ///
-/// Rationale: makes a connection flood visible without flooding the log.
+/// Makes a connection flood visible without flooding the log.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Serves HTTP until `shutdown` is canceled.

@@ -75,18 +75,18 @@ fn revision(revision: &RevisionInfo) -> RevisionBody {
 
 /// Number of recent changes in `/v1/status`.
 ///
-/// Rationale: `/v1/history` has the older changes.
+/// `/v1/history` has the older changes.
 const RECENT_CHANGES: usize = 10;
 
 /// Maximum JSON size in bytes of the recent changes in `/v1/status`.
 ///
-/// Rationale: keeps the response under 1 MiB.
+/// Keeps the response under 1 MiB.
 const RECENT_CHANGES_BYTES: usize = 256 * 1024;
 
 /// Maximum number of watches that `/v1/status` lists.
 ///
-/// Rationale: a typical service has about 10 watches, and the response must stay under 1 MiB.
-/// At the limit: `omitted_watches` counts the remaining watches.
+/// A typical service has about 10 watches, and the response must stay under 1 MiB.
+/// At the limit, `omitted_watches` counts the remaining watches.
 const MAX_WATCHES: usize = 100;
 
 /// Builds the body of `/v1/status`.

@@ -26,12 +26,12 @@ pub(super) const PATH: &str = "/v1/watch";
 /// Maximum number of concurrent `/v1/watch` clients. kubesup also limits these clients to a quarter of the HTTP
 /// connections.
 ///
-/// Rationale: each client holds a connection that is never evicted.
-/// At the limit: further clients get a 503 response.
+/// Each client holds a connection that is never evicted.
+/// At the limit, further clients get a 503 response.
 const MAX_CLIENTS: usize = 16;
 /// Interval between keep-alive comments on `/v1/watch`.
 ///
-/// Rationale: proxies close idle connections after about a minute, and a write detects a disconnected client.
+/// Proxies close idle connections after about a minute, and a write detects a disconnected client.
 const KEEP_ALIVE: Duration = Duration::from_secs(15);
 
 /// The shared state of all `/v1/watch` streams.

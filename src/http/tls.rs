@@ -41,7 +41,7 @@ pub enum TlsError {
 
 /// Minimum interval between two checks of the HTTPS files for changes.
 ///
-/// Rationale: each check uses a thread, and any client can trigger a check by connecting.
+/// Each check uses a thread, and any client can trigger a check by connecting.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A TLS configuration that reloads its files.
@@ -162,8 +162,8 @@ fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
 
 /// Maximum size in bytes of an HTTPS key or certificate file.
 ///
-/// Rationale: four times the size of a bundle of all public CAs.
-/// At the limit: startup fails, or on a reload the previous certificates stay in effect.
+/// Four times the size of a bundle of all public CAs.
+/// At the limit, startup fails, or on a reload the previous certificates stay in effect.
 const FILE_BYTES: u64 = 1024 * 1024;
 
 /// Reads a regular file with a size limit, without blocking on a FIFO.

@@ -8,23 +8,23 @@ use super::status::{Condition, Health};
 
 /// The maximum interval between health checks while the result is not OK.
 ///
-/// Rationale: Habitat uses the same value.
-/// At the limit: kubesup runs the check again, even if `health-check-interval` is longer.
+/// Habitat uses the same value.
+/// At the limit, kubesup runs the check again, even if `health-check-interval` is longer.
 const UNHEALTHY_INTERVAL: Duration = Duration::from_secs(30);
 /// The delay before the first extra check of a program that is not healthy yet. The delay doubles after each extra
 /// check.
 ///
-/// Rationale: a program that starts listening just after its first check would otherwise become ready 30 s later.
+/// A program that starts listening just after its first check would otherwise become ready 30 s later.
 const FIRST_EXTRA_CHECK: Duration = Duration::from_secs(1);
 /// The maximum interval after a failed health check, until the failures reach the threshold.
 ///
-/// Rationale: a broken program must leave the Service within seconds.
-/// At the limit: kubesup runs the check again, even if `health-check-interval` is longer.
+/// A broken program must leave the Service within seconds.
+/// At the limit, kubesup runs the check again, even if `health-check-interval` is longer.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 /// The maximum interval between health checks during the stability window.
 ///
-/// Rationale: with the default threshold, kubesup detects a bad change within 6 seconds.
-/// At the limit: kubesup runs the check again, even if `health-check-interval` is longer.
+/// With the default threshold, kubesup detects a bad change within 6 seconds.
+/// At the limit, kubesup runs the check again, even if `health-check-interval` is longer.
 const VERIFICATION_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The health check state for one run of the main process.

@@ -23,17 +23,17 @@ impl Jitter {
 
 /// The initial backoff for a failed hook. The backoff doubles up to [`MAX_BACKOFF`].
 ///
-/// Rationale: a transient failure is retried quickly.
+/// A transient failure is retried quickly.
 pub(super) const INITIAL_BACKOFF: Duration = Duration::from_secs(1);
 /// The maximum backoff before kubesup retries a failed `reconfigure` or `post-run` hook.
 ///
-/// Rationale: an operator who fixes the cause sees the effect promptly.
-/// At the limit: the backoff stops growing.
+/// An operator who fixes the cause sees the effect promptly.
+/// At the limit, the backoff stops growing.
 pub(super) const MAX_BACKOFF: Duration = Duration::from_secs(60);
 
 /// The minimum delay between attempts to run a program that could not be executed.
 ///
-/// Rationale: without a delay, a missing program would saturate the CPU and fill the log.
+/// Without a delay, a missing program would saturate the CPU and fill the log.
 pub(super) const SPAWN_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// Returns the backoff for a hook after this many failed attempts.

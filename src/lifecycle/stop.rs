@@ -6,18 +6,18 @@ use kubesup_settings::POST_STOP_SHARE;
 
 /// The time that kubesup reserves at the end of the Pod's grace period.
 ///
-/// Rationale: kubesup must exit before the kubelet sends SIGKILL.
-/// At the limit: kubesup kills the remaining processes.
+/// kubesup must exit before the kubelet sends SIGKILL.
+/// At the limit, kubesup kills the remaining processes.
 const MARGIN: Duration = Duration::from_millis(500);
 /// The grace period of the main process after a second stop signal.
 ///
-/// Rationale: a second signal requests a fast shutdown.
-/// At the limit: kubesup sends SIGKILL.
+/// A second signal requests a fast shutdown.
+/// At the limit, kubesup sends SIGKILL.
 const SECOND_SIGNAL_GRACE: Duration = Duration::from_secs(1);
 
 /// The minimum time that the kubelet allows between SIGTERM and SIGKILL (`minimumGracePeriodInSeconds`).
 ///
-/// Rationale: the kubelet allows this time even if a `preStop` hook used up the grace period.
+/// The kubelet allows this time even if a `preStop` hook used up the grace period.
 const KUBELET_MINIMUM: Duration = Duration::from_secs(2);
 
 /// A shutdown in progress.

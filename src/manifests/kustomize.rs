@@ -13,8 +13,8 @@ use super::size_limit::read_limited;
 
 /// The timeout for `kubectl kustomize` when you pass `-k`.
 ///
-/// Rationale: a kustomization can fetch remote resources, which must not block startup indefinitely.
-/// At the limit: kubesup kills kubectl and reports an error.
+/// A kustomization can fetch remote resources, which must not block startup indefinitely.
+/// At the limit, kubesup kills kubectl and reports an error.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The kustomization file names that kubectl recognizes.

@@ -11,7 +11,7 @@ use super::objects::Objects;
 
 /// The stack size of the reader thread, in bytes.
 ///
-/// Rationale: the nesting limit for documents assumes the stack size of a main thread. Untouched pages use no memory.
+/// The nesting limit for documents assumes the stack size of a main thread. Untouched pages use no memory.
 const STACK_SIZE: usize = 8 * 1024 * 1024;
 
 /// The loaded objects or all error messages, and the directories to watch.

@@ -4,9 +4,9 @@ use std::io::{self, Read};
 
 /// The maximum total size of all local manifests, in bytes.
 ///
-/// Rationale: this allows about 60 ConfigMaps of maximum size. kubesup holds both the text and the parsed objects in
+/// This allows about 60 ConfigMaps of maximum size. kubesup holds both the text and the parsed objects in
 /// memory.
-/// At the limit: kubesup rejects the manifests.
+/// At the limit, kubesup rejects the manifests.
 pub(super) const MAX_BYTES: u64 = 64 * 1024 * 1024;
 
 /// Reads to the end, and fails if the input exceeds [`MAX_BYTES`].

@@ -64,7 +64,7 @@ pub struct YamlError {
 
 /// The maximum nesting depth of lists and maps in a manifest.
 ///
-/// Rationale: parsing is recursive. The deepest API objects, custom resource schemas, have about 60 levels.
+/// Parsing is recursive. The deepest API objects, custom resource schemas, have about 60 levels.
 const MAX_DEPTH: usize = 200;
 
 impl Node {

@@ -103,7 +103,7 @@ impl<T: Send + 'static> Blocking<T> {
 
 /// How long a request waits for a credential file to be read again.
 ///
-/// Rationale: a read takes microseconds unless the disk is stalled, and the previous credential is usually still valid.
+/// A read takes microseconds unless the disk is stalled, and the previous credential is usually still valid.
 const RELOAD_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// A value from disk that is reloaded on demand. The previous value stays in use while the disk is stalled.

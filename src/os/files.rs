@@ -39,28 +39,16 @@ use staging::stage;
 use tree::Tree;
 
 /// The mode of hooks and the `run` copy.
-///
-/// Not a limit: a file mode.
 const EXECUTABLE: u32 = 0o755;
 /// The mode of hooks that may contain Secret values. Only the owner and the service group have access.
-///
-/// Not a limit: a file mode.
 const SECRET_EXECUTABLE: u32 = 0o750;
 /// The mode of config files, which may contain secrets.
-///
-/// Not a limit: a file mode.
 const CONFIG: u32 = 0o740;
 /// The mode of directories that the service owns.
-///
-/// Not a limit: a file mode.
 const SERVICE_DIRECTORY: u32 = 0o770;
 /// The mode of directories that the supervisor owns.
-///
-/// Not a limit: a file mode.
 const SUPERVISOR_DIRECTORY: u32 = 0o755;
 /// The mode of world-readable files.
-///
-/// Not a limit: a file mode.
 const READABLE: u32 = 0o644;
 
 /// Directories to which kubesup writes. They must not be symlinks.
@@ -82,13 +70,13 @@ const DATA_DIRECTORIES: [(&str, u32); 5] = [
 const INSTALL_STATUS: &str = "INSTALL_HOOK_STATUS";
 /// Maximum number of bytes read from the install status file.
 ///
-/// Rationale: an exit status and a package identifier are shorter.
+/// An exit status and a package identifier are shorter.
 const MAX_STATUS_BYTES: usize = 4096;
 /// The file that records the created links. Each line has the inode of the link's directory and the link's path.
 const LINK_RECORD: &str = ".linked";
 /// Maximum number of bytes read from the link record.
 ///
-/// Rationale: enough for 256 paths of 256 bytes.
+/// Enough for 256 paths of 256 bytes.
 const MAX_LINK_RECORD_BYTES: usize = 64 * 1024;
 
 /// The owner of config files and service directories, if kubesup can change ownership.

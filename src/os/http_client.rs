@@ -12,8 +12,8 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 /// The maximum size of the response headers from a health check, a reconfigure request or a supervisor.
 ///
-/// Rationale: a status line and a few headers are much smaller.
-/// At the limit: the request fails.
+/// A status line and a few headers are much smaller.
+/// At the limit, the request fails.
 const MAX_HEADER_BYTES: usize = 32 * 1024;
 
 type Connection = Pin<Box<dyn Future<Output = hyper::Result<()>>>>;

@@ -24,25 +24,25 @@ use tokio_util::sync::CancellationToken;
 
 /// How long kubesup waits at exit for buffered output to be written to stdout and stderr.
 ///
-/// Rationale: an active reader finishes within this time, and shutdown has a deadline.
-/// At the limit: the remaining output is lost.
+/// An active reader finishes within this time, and shutdown has a deadline.
+/// At the limit, the remaining output is lost.
 pub const FLUSH_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// How long hook output waits for buffer space if kubesup's stdout or stderr is not being read.
 ///
-/// Rationale: longer than the delays of an active reader, and shorter than a hook timeout.
-/// At the limit: hook lines are dropped and counted until reading resumes. The hook's log files still contain the
+/// Longer than the delays of an active reader, and shorter than a hook timeout.
+/// At the limit, hook lines are dropped and counted until reading resumes. The hook's log files still contain the
 /// lines.
 const HOOK_OUTPUT_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// How long the idle writer thread waits for data before it exits.
 ///
-/// Rationale: an unneeded thread should not use memory.
+/// An unneeded thread should not use memory.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Interval between attempts to start the writer thread after a failure.
 ///
-/// Rationale: the delay is hardly noticeable, and the attempts are cheap.
+/// The delay is hardly noticeable, and the attempts are cheap.
 const SPAWN_RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
 /// A writer for stdout or stderr, or for both if they have the same destination.

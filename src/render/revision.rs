@@ -24,8 +24,8 @@ use crate::template::{self, Bound, Reach, RenderCache, Rendered, Strictness, Tem
 /// The maximum number of service files. The values, the templates and the service files also share one limit: the
 /// percentages that they use of their own limits cannot total more than 100.
 ///
-/// Rationale: a file takes up to 5 KiB of memory, and one ConfigMap can supply all three kinds of input.
-/// At the limit: kubesup rejects the change.
+/// A file takes up to 5 KiB of memory, and one ConfigMap can supply all three kinds of input.
+/// At the limit, kubesup rejects the change.
 const MAX_SERVICE_FILES: usize = 10_000;
 
 /// A valid configuration and its rendered files.
@@ -486,8 +486,6 @@ fn with_metadata(mut package: Package, settings: &Settings) -> Package {
 const NO_VERSION: &str = "0.0.0";
 
 /// The length of a Habitat release, which is a timestamp with seconds.
-///
-/// Not a limit: the release format defines this length.
 const RELEASE_DIGITS: usize = 14;
 
 fn lines<E: ToString>(errors: Vec<E>) -> Vec<String> {

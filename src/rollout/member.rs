@@ -12,19 +12,19 @@ use crate::{
 };
 
 /// The delay between the writes of members with consecutive ranks.
-/// Rationale: a write usually reaches the other members' watches within this time.
+/// A write usually reaches the other members' watches within this time.
 const RANK_DELAY: Duration = Duration::from_millis(100);
 
 /// The additional delay of the leader's writes.
-/// Rationale: the followers claim first even if their watches are slower.
+/// The followers claim first even if their watches are slower.
 const LEADER_DELAY: Duration = Duration::from_secs(1);
 
 /// The delay before a write is repeated for the same `resourceVersion`. It doubles up to five times.
-/// Rationale: the watch usually delivers a newer version much sooner.
+/// The watch usually delivers a newer version much sooner.
 const WRITE_BACKOFF: Duration = Duration::from_secs(1);
 
 /// The delay before a read is repeated, if it failed or contradicted a watch.
-/// Rationale: a stale watch usually catches up sooner, and a broken watch causes little load.
+/// A stale watch usually catches up sooner, and a broken watch causes little load.
 const READ_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A safeguard that the model tests can disable, to show that they detect its absence.

@@ -12,8 +12,8 @@ use std::sync::Arc;
 use crate::id::{Digest, Revision};
 
 /// The total size of the snapshots in a group's rollout state.
-/// Rationale: Kubernetes limits the data of a ConfigMap to this size.
-/// At the limit: kubesup stores no snapshot and reports an error. New Pods start with the latest revision, or wait if
+/// Kubernetes limits the data of a ConfigMap to this size.
+/// At the limit, kubesup stores no snapshot and reports an error. New Pods start with the latest revision, or wait if
 /// that revision has failed.
 pub const MAX_SNAPSHOT_BYTES: usize = 1024 * 1024;
 

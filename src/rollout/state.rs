@@ -10,7 +10,6 @@ use crate::id::Digest;
 use crate::{PodId, Revision, STATE_ANNOTATION, Settings, Variant};
 
 /// The version of the JSON format.
-/// Not a limit.
 const VERSION: u64 = 1;
 
 /// The content of the state annotation.

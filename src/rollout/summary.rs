@@ -9,8 +9,8 @@ use crate::{
 };
 
 /// The maximum number of members in a group that uses `rollout: rolling`.
-/// Rationale: a rollout sends about 2N writes to each of N members, so its traffic grows faster than the group.
-/// At the limit: the members keep their revision and report an error.
+/// A rollout sends about 2N writes to each of N members, so its traffic grows faster than the group.
+/// At the limit, the members keep their revision and report an error.
 pub const MAX_MEMBERS: usize = 200;
 
 /// A Pod in the EndpointSlices of the peer Service.

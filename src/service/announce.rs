@@ -73,8 +73,8 @@ pub struct PodEvent {
 
 /// The maximum length of an Event message, in bytes.
 ///
-/// Rationale: the API server accepts at most 1,024 bytes.
-/// At the limit: kubesup truncates the message and appends an ellipsis.
+/// The API server accepts at most 1,024 bytes.
+/// At the limit, kubesup truncates the message and appends an ellipsis.
 const MAX_MESSAGE_BYTES: usize = 1000;
 
 /// Tracks which history entries have been reported as Events.
@@ -88,7 +88,7 @@ pub struct EventTracker {
 
 /// The number of history entries whose last reported state is tracked.
 ///
-/// Rationale: about as many entries as the history retains.
+/// About as many entries as the history retains.
 const MAX_TRACKED: usize = 200;
 
 impl EventTracker {
@@ -255,13 +255,13 @@ pub struct RateLimiter {
 
 /// The number of Events that kubesup can send in a burst.
 ///
-/// Rationale: client-go uses the same value.
-/// At the limit: kubesup drops the Event. The history still records the change.
+/// client-go uses the same value.
+/// At the limit, kubesup drops the Event. The history still records the change.
 const BURST: u32 = 25;
 /// The interval at which kubesup can send one more Event after a burst.
 ///
-/// Rationale: client-go uses the same value.
-/// At the limit: kubesup drops Events until the interval has passed.
+/// client-go uses the same value.
+/// At the limit, kubesup drops Events until the interval has passed.
 const PERIOD: Duration = Duration::from_secs(300);
 
 impl RateLimiter {

@@ -22,34 +22,34 @@ use crate::{Output, Write};
 
 /// The timeout for rendering one revision.
 ///
-/// Rationale: the render budgets allow about two seconds of work on one busy core, so only a starved CPU reaches this
+/// The render budgets allow about two seconds of work on one busy core, so only a starved CPU reaches this
 /// timeout.
-/// At the limit: kubesup rejects the change, keeps the current configuration and retries later.
+/// At the limit, kubesup rejects the change, keeps the current configuration and retries later.
 pub(crate) const RENDER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The initial backoff after a failed `check` hook, a failed write or a render timeout.
 ///
-/// Rationale: the cause can be temporary, such as a DNS outage or a full disk.
+/// The cause can be temporary, such as a DNS outage or a full disk.
 const INITIAL_BACKOFF: Duration = Duration::from_secs(5);
 
 /// The maximum backoff after a failed `check` hook, a failed write or a render timeout.
 ///
-/// Rationale: kubesup should notice soon when the cause is fixed.
-/// At the limit: kubesup retries at this interval.
+/// kubesup should notice soon when the cause is fixed.
+/// At the limit, kubesup retries at this interval.
 const MAX_BACKOFF: Duration = Duration::from_secs(60);
 
 /// The minimum time that a `check` hook can run while other work is waiting. The time grows to twice the duration of
 /// the last successful check.
 ///
-/// Rationale: a hook that hangs on an edit must not delay endpoint updates, but frequent updates must not interrupt
+/// A hook that hangs on an edit must not delay endpoint updates, but frequent updates must not interrupt
 /// every check.
-/// At the limit: kubesup kills the hook, does the other work, and then runs the hook again.
+/// At the limit, kubesup kills the hook, does the other work, and then runs the hook again.
 const MIN_CHECK_SLICE: Duration = Duration::from_secs(1);
 
 /// How long the first `check` hook can run while other work is waiting.
 ///
-/// Rationale: the normal duration is still unknown, and an interruption can start the program with a cached revision.
-/// At the limit: kubesup kills the hook, does the other work, and then runs the hook again.
+/// The normal duration is still unknown, and an interruption can start the program with a cached revision.
+/// At the limit, kubesup kills the hook, does the other work, and then runs the hook again.
 const FIRST_CHECK_SLICE: Duration = Duration::from_secs(5);
 
 /// One attempt to bring a revision and a cluster state to the disk.

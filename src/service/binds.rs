@@ -12,8 +12,8 @@ use super::{Clocks, LogRecord, Service};
 
 /// How long the first start waits for each strict bind to have a ready endpoint.
 ///
-/// Rationale: most dependencies start within this time, and two services that bind each other must not deadlock.
-/// At the limit: kubesup logs a warning and starts the program.
+/// Most dependencies start within this time, and two services that bind each other must not deadlock.
+/// At the limit, kubesup logs a warning and starts the program.
 const READY_ENDPOINT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The wait for ready endpoints, which begins when all binds are satisfied.

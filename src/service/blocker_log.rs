@@ -10,18 +10,18 @@ use super::LogRecord;
 
 /// How long a blocker must last before it is logged.
 ///
-/// Rationale: the blockers of a normal startup clear within this time.
+/// The blockers of a normal startup clear within this time.
 const INITIAL_DELAY: Duration = Duration::from_secs(2);
 
 /// The initial interval between repeated messages for a blocker. The interval then doubles.
 ///
-/// Rationale: the last few minutes of the log show the blocker.
+/// The last few minutes of the log show the blocker.
 const MIN_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The maximum interval between repeated log messages for a condition that blocks the service.
 ///
-/// Rationale: the last hour of the log shows the condition, at about 30 messages a day.
-/// At the limit: kubesup repeats the message at this interval.
+/// The last hour of the log shows the condition, at about 30 messages a day.
+/// At the limit, kubesup repeats the message at this interval.
 const MAX_INTERVAL: Duration = Duration::from_secs(3600);
 
 /// A condition that blocks the service.

@@ -13,19 +13,19 @@ type Values<'a> = BTreeMap<&'a Part, &'a str>;
 
 /// The maximum number of objects that a message names.
 ///
-/// Rationale: a few names are enough to find the other objects.
+/// A few names are enough to find the other objects.
 const MAX_NAMED_OBJECTS: usize = 3;
 
 /// How long the first start waits for an incomplete change set.
 ///
-/// Rationale: applying several objects takes less time, and a longer wait could fail the liveness probe.
-/// At the limit: kubesup loads the objects as they are.
+/// Applying several objects takes less time, and a longer wait could fail the liveness probe.
+/// At the limit, kubesup loads the objects as they are.
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long the deletion of an optional or label-selected object takes to have an effect.
 ///
-/// Rationale: deployment tools often replace an object by deleting and recreating it.
-/// At the limit: kubesup renders the configuration without the object.
+/// Deployment tools often replace an object by deleting and recreating it.
+/// At the limit, kubesup renders the configuration without the object.
 const DELETION_DELAY: Duration = Duration::from_secs(5);
 
 /// The reason for a delay.

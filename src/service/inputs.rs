@@ -22,8 +22,8 @@ const INTERRUPTS: [i32; 2] = [2, 3];
 
 /// The maximum number of distinct cluster state warnings that kubesup logs.
 ///
-/// Rationale: a client that keeps writing new invalid values must not fill the log or memory.
-/// At the limit: further warnings appear only in `/v1/status`.
+/// A client that keeps writing new invalid values must not fill the log or memory.
+/// At the limit, further warnings appear only in `/v1/status`.
 const MAX_WARNINGS: usize = 200;
 
 impl Service {

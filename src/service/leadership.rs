@@ -27,8 +27,8 @@ use super::{Clocks, LeaseRequest, Output};
 
 /// How long kubesup waits for the Lease release before it exits.
 ///
-/// Rationale: a healthy API server responds in milliseconds.
-/// At the limit: kubesup exits, and the Lease expires.
+/// A healthy API server responds in milliseconds.
+/// At the limit, kubesup exits, and the Lease expires.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The nonce without a cluster. A fixed value keeps the rendered files identical across starts.

@@ -15,8 +15,8 @@ use crate::{Clocks, LogRecord, Service};
 
 /// How long kubesup waits for the remaining watches after the first watch responds during an offline start.
 ///
-/// Rationale: all reachable objects arrive within this time and load as one change.
-/// At the limit: kubesup uses the objects that arrived, and cached copies of the other objects.
+/// All reachable objects arrive within this time and load as one change.
+/// At the limit, kubesup uses the objects that arrived, and cached copies of the other objects.
 const PARTIAL_SYNC_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The cache that a previous start wrote.

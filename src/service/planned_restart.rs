@@ -20,13 +20,13 @@ use super::{Clocks, DrainMode, LogRecord, Service, Write};
 
 /// The share of the members, in percent, that restart together to apply a change. A wave has at least one member.
 ///
-/// Rationale: the default `maxUnavailable` of a Deployment.
+/// The default `maxUnavailable` of a Deployment.
 const WAVE_PERCENT: usize = 25;
 
 /// The maximum time that a planned restart waits for unavailable members.
 ///
-/// Rationale: a member that never recovers must not block a change, which may be the fix.
-/// At the limit: kubesup logs a warning and restarts the program.
+/// A member that never recovers must not block a change, which may be the fix.
+/// At the limit, kubesup logs a warning and restarts the program.
 const MAX_UNAVAILABLE_WAIT: Duration = Duration::from_secs(300);
 
 /// The group from this member's point of view.

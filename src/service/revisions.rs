@@ -21,24 +21,24 @@ use crate::verification::ProgramState;
 
 /// The delay before kubesup first retries a failed revision while the older revision works.
 ///
-/// Rationale: a short outage of a dependency is over by then.
+/// A short outage of a dependency is over by then.
 const FIRST_RETRY: Duration = Duration::from_secs(60);
 
 /// The delay before the last automatic retry of a failed revision while the older revision works.
 ///
-/// Rationale: each retry can disrupt a healthy program.
-/// At the limit: the revision stays failed until an edit, `kubesup restart` or `kubesup reconfigure`.
+/// Each retry can disrupt a healthy program.
+/// At the limit, the revision stays failed until an edit, `kubesup restart` or `kubesup reconfigure`.
 const LAST_RETRY: Duration = Duration::from_secs(600);
 
 /// The initial backoff before kubesup retries a failed revision while the older revision fails too.
 ///
-/// Rationale: the retry must come before the older revision exhausts the restart budget.
+/// The retry must come before the older revision exhausts the restart budget.
 const INITIAL_BACKOFF: Duration = Duration::from_secs(1);
 
 /// The maximum backoff before kubesup retries a failed revision while the older revision fails too.
 ///
-/// Rationale: the program is not serving, so a retry loses nothing.
-/// At the limit: kubesup retries at this interval.
+/// The program is not serving, so a retry loses nothing.
+/// At the limit, kubesup retries at this interval.
 const MAX_BACKOFF: Duration = Duration::from_secs(60);
 
 /// The content of the ConfigMaps and Secrets, together with the local files.

@@ -13,8 +13,8 @@ use super::{Service, Write};
 
 /// The number of Secret versions, including the current version, that kubesup redacts from captured output.
 ///
-/// Rationale: a hook or its log rarely outlives two password changes, and kubesup searches every line for every value.
-/// At the limit: the oldest version is no longer redacted, unless the main process started with it.
+/// A hook or its log rarely outlives two password changes, and kubesup searches every line for every value.
+/// At the limit, the oldest version is no longer redacted, unless the main process started with it.
 const MAX_VERSIONS: usize = 4;
 
 /// The Secrets of the most recently written configurations.

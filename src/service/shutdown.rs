@@ -13,7 +13,7 @@ use super::{Clocks, DrainMode, LogRecord, Output, Service, termination};
 
 /// The time reserved for kubesup's own exit at the end of the grace period.
 ///
-/// Rationale: cleanup takes a few milliseconds, and a SIGKILL from the kubelet would hide the exit status.
+/// Cleanup takes a few milliseconds, and a SIGKILL from the kubelet would hide the exit status.
 const EXIT_RESERVE: Duration = Duration::from_millis(50);
 
 /// The service's position in the shutdown sequence.

@@ -13,12 +13,12 @@ use crate::{Clocks, LogRecord, Output, Service, StartGate, Write, startup_log, u
 
 /// The exit status for usage errors.
 ///
-/// Not a limit: `sysexits.h` defines the value.
+/// `sysexits.h` defines the value.
 pub(super) const EX_USAGE: i32 = 64;
 
 /// The exit status of a task whose configuration is rejected or incomplete.
 ///
-/// Not a limit: `sysexits.h` defines the value.
+/// `sysexits.h` defines the value.
 pub(super) const EX_CONFIG: i32 = 78;
 
 /// When the `check` hook runs. Before the first start, the hook can need links and files that `init` creates.

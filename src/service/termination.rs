@@ -9,8 +9,8 @@ use kubesup_settings::Hook;
 
 /// The maximum size of the termination message, in bytes.
 ///
-/// Rationale: the kubelet reads no more (`MaxContainerTerminationMessageLength`).
-/// At the limit: kubesup truncates the message.
+/// The kubelet reads no more (`MaxContainerTerminationMessageLength`).
+/// At the limit, kubesup truncates the message.
 const MAX_BYTES: usize = 4096;
 
 /// Returns why kubesup exits, or `None` after a clean stop. Omits the program's output, because other Pods can read the

@@ -11,7 +11,7 @@ use super::{Clocks, Service};
 
 /// The maximum interval between checks of the leadership clock.
 ///
-/// Rationale: timers do not advance during system suspend, but the Lease still expires.
+/// Timers do not advance during system suspend, but the Lease still expires.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Returns a deadline on the lifecycle clock.

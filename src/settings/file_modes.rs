@@ -3,12 +3,8 @@
 use std::collections::BTreeSet;
 
 /// The allowed mode bits, which exclude setuid, setgid and the sticky bit.
-///
-/// Not a limit: a file mode.
 const PERMISSION_BITS: u32 = 0o777;
 /// The owner's read permission, which every mode must include.
-///
-/// Not a limit: a file mode.
 const OWNER_READ: u32 = 0o400;
 /// The directories that patterns are relative to.
 const BASE_DIRECTORIES: [&str; 3] = ["config/", "config_install/", "files/"];

@@ -2,7 +2,7 @@
 
 /// The maximum length of a Kubernetes object name, in bytes.
 ///
-/// Rationale: the API server enforces this limit.
+/// The API server enforces this limit.
 const MAX_NAME_BYTES: usize = 253;
 
 /// Returns whether `text` is a Kubernetes object name: `[a-z0-9.-]`, starting and ending with a letter or digit.
@@ -42,7 +42,7 @@ pub const EXPORT_PREFIX: &str = "kubesup.dev/export.";
 
 /// The maximum length of a label value or a DNS label, in bytes.
 ///
-/// Rationale: the API server enforces this limit.
+/// The API server enforces this limit.
 pub const MAX_LABEL_BYTES: usize = 63;
 
 /// Returns whether `text` is a DNS label, as used for Service, namespace, host and port names: at most 63 characters of

@@ -4,7 +4,7 @@
 
 /// The maximum length of a file or directory name in bytes.
 ///
-/// Rationale: this is `NAME_MAX` on Linux file systems.
+/// This is `NAME_MAX` on Linux file systems.
 const NAME_MAX: usize = 255;
 
 /// The reason why a path is invalid for a rendered file.

@@ -2,22 +2,20 @@
 
 /// The maximum number of lines in a reported list, such as the errors of a rejected revision.
 ///
-/// Rationale: validation already stops after 50 errors, and users read only the first few.
-/// At the limit: the last line is "and N more".
+/// Validation already stops after 50 errors, and users read only the first few.
+/// At the limit, the last line is "and N more".
 pub const MAX_LINES: usize = 60;
 
 /// The maximum length of a line in a reported list, in bytes of JSON.
 ///
-/// Rationale: enough for an object, a key, a location and a value.
-/// At the limit: the line ends with "… (N bytes more)".
+/// Enough for an object, a key, a location and a value.
+/// At the limit, the line ends with "… (N bytes more)".
 pub const MAX_LINE_BYTES: usize = 1024;
 
 /// Marks a string whose beginning was removed. The remaining text may start with the end of a secret.
 pub const ELLIPSIS: &str = "…";
 
 /// The space that is reserved for the truncation suffix.
-///
-/// Not a limit: the length of the suffix.
 const SUFFIX_RESERVE_BYTES: usize = 40;
 
 /// Truncates the list and each line, and reports the number of omitted lines. The function is idempotent.

@@ -76,8 +76,6 @@ pub enum CacheError {
 pub(crate) const HEADER: &str = concat!("kubesup ", env!("CARGO_PKG_VERSION"), " state 5\n");
 
 /// The length of the checksum line: 64 hex digits and a newline.
-///
-/// Not a limit: part of the file format.
 const CHECKSUM_LINE_BYTES: usize = 65;
 
 impl CachedState {

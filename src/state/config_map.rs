@@ -14,8 +14,8 @@ pub type Content = BTreeMap<String, Blob>;
 
 /// The maximum number of keys in one ConfigMap or Secret.
 ///
-/// Rationale: allows 10,000 dotted keys. A key that becomes a file takes up to 5 KiB of memory.
-/// At the limit: kubesup keeps the previous content and reports an error.
+/// Allows 10,000 dotted keys. A key that becomes a file takes up to 5 KiB of memory.
+/// At the limit, kubesup keeps the previous content and reports an error.
 pub const MAX_KEYS: usize = 11_000;
 
 /// A ConfigMap or Secret that is watched by name.
@@ -69,8 +69,8 @@ impl fmt::Debug for Watched {
 
 /// The number of significant characters in the `kubesup.dev/change-set` annotation.
 ///
-/// Rationale: versions, timestamps and hashes are shorter, and thousands of objects may have the annotation.
-/// At the limit: values with the same first 100 characters are treated as equal.
+/// Versions, timestamps and hashes are shorter, and thousands of objects may have the annotation.
+/// At the limit, values with the same first 100 characters are treated as equal.
 const MAX_CHANGE_SET_CHARS: usize = 100;
 
 /// Returns the object's change set annotation, truncated to the significant length.

@@ -54,7 +54,7 @@ impl fmt::Display for RevisionId {
 
 /// The number of hex digits in a revision ID.
 ///
-/// Not a limit: part of the ID format. Among a million revisions, the probability of a collision is less than 1 in 280.
+/// Among a million revisions, the probability of a collision is less than 1 in 280.
 const DIGITS: usize = 12;
 
 impl Default for Inputs {

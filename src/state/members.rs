@@ -160,9 +160,7 @@ fn member<'a>(
 
 /// Returns a stable ID of 32 hex digits for an address of a service (128-bit FNV-1a).
 pub fn stable_id(address: &str, service: &str) -> String {
-    /// Not a limit: the FNV offset basis.
     const OFFSET: u128 = 0x6c62_272e_07bb_0142_62b8_2175_6295_c58d;
-    /// Not a limit: the FNV prime.
     const PRIME: u128 = 0x0000_0000_0100_0000_0000_0000_0000_013b;
     let bytes = service.bytes().chain([0]).chain(address.bytes());
     let hash = bytes.fold(OFFSET, |hash, byte| {

@@ -288,8 +288,6 @@ impl LocalPod {
 }
 
 /// The API server's default for `terminationGracePeriodSeconds`.
-///
-/// Not a limit: defined by the Kubernetes API.
 pub const DEFAULT_GRACE_SECONDS: i64 = 30;
 
 fn container(pod: &Pod, identity: &PodIdentity) -> Result<Container, String> {

@@ -19,35 +19,35 @@ pub const FOLDER_ANNOTATION: &str = "kubesup.dev/folder";
 
 /// The maximum number of ConfigMaps that a label can select.
 ///
-/// Rationale: allows thousands of dashboards, while each change requires a scan of all ConfigMaps.
-/// At the limit: kubesup skips the ConfigMaps that would exceed the limit, and reports a warning.
+/// Allows thousands of dashboards, while each change requires a scan of all ConfigMaps.
+/// At the limit, kubesup skips the ConfigMaps that would exceed the limit, and reports a warning.
 const MAX_OBJECTS: usize = 5_000;
 /// The maximum total number of keys in the ConfigMaps that a label selects.
 ///
-/// Rationale: each file takes up to 5 KiB of memory, and the Pod's other inputs must also fit.
-/// At the limit: kubesup skips the ConfigMaps that would exceed the limit, and reports a warning.
+/// Each file takes up to 5 KiB of memory, and the Pod's other inputs must also fit.
+/// At the limit, kubesup skips the ConfigMaps that would exceed the limit, and reports a warning.
 const MAX_KEYS: usize = 6_000;
 /// The maximum total size of the ConfigMaps that a label selects, in bytes.
 ///
-/// Rationale: allows 100 dashboards of 160 KB. The data stays in memory, and `kubectl apply` almost triples its size in
+/// Allows 100 dashboards of 160 KB. The data stays in memory, and `kubectl apply` almost triples its size in
 /// a list response.
-/// At the limit: kubesup skips the ConfigMaps that would exceed the limit, and reports a warning.
+/// At the limit, kubesup skips the ConfigMaps that would exceed the limit, and reports a warning.
 const MAX_BYTES: usize = 16 << 20;
 
 /// The maximum number of directories for the ConfigMaps that a label selects, including parent directories.
 ///
-/// Rationale: allows one directory for each of 5,000 ConfigMaps. kubesup creates and tracks each directory.
-/// At the limit: kubesup skips the ConfigMaps that would exceed the limit, and reports a warning.
+/// Allows one directory for each of 5,000 ConfigMaps. kubesup creates and tracks each directory.
+/// At the limit, kubesup skips the ConfigMaps that would exceed the limit, and reports a warning.
 const MAX_DIRECTORIES: usize = 5_000;
 
 /// The maximum number of skipped ConfigMaps that a warning names.
 ///
-/// Rationale: a few names are enough to find the source.
+/// A few names are enough to find the source.
 const MAX_LISTED_NAMES: usize = 5;
 
 /// The maximum number of characters shown for an invalid directory annotation.
 ///
-/// Rationale: keeps the warning readable.
+/// Keeps the warning readable.
 const MAX_DIRECTORY_CHARS: usize = 60;
 
 /// The annotation that replaces the content of a skipped ConfigMap in a [`Listing`], as `KEYS BYTES`. The API server
@@ -55,8 +55,6 @@ const MAX_DIRECTORY_CHARS: usize = 60;
 const DISCARDED: &str = "..discarded";
 
 /// The approximate memory for a ConfigMap in a [`Listing`], and for each of its keys, without the content.
-///
-/// Not a limit: sizes in bytes.
 const OVERHEAD: (usize, usize) = (1024, 128);
 
 /// The objects of a list that is still being received.

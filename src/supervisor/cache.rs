@@ -18,25 +18,25 @@ use crate::pod_ip;
 
 /// How long startup waits for the cache to load.
 ///
-/// Rationale: loading takes milliseconds, and a stalled disk must not block startup.
-/// At the limit: kubesup starts without cached state.
+/// Loading takes milliseconds, and a stalled disk must not block startup.
+/// At the limit, kubesup starts without cached state.
 const LOAD_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Minimum interval between two cache writes.
 ///
-/// Rationale: a scaling service group changes many times a second, and state that is a few seconds old is sufficient
+/// A scaling service group changes many times a second, and state that is a few seconds old is sufficient
 /// for startup.
 const MIN_WRITE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Minimum interval between two cache writes, as a multiple of the last write's duration.
 ///
-/// Rationale: a large, constantly changing service group uses at most 1% of a CPU and of the disk time.
+/// A large, constantly changing service group uses at most 1% of a CPU and of the disk time.
 const WRITE_INTERVAL_FACTOR: u32 = 100;
 
 /// How long shutdown waits for pending cache writes.
 ///
-/// Rationale: the container must exit even if the disk is stalled.
-/// At the limit: the next container may start with the revision that just failed, or with state that is a few seconds
+/// The container must exit even if the disk is stalled.
+/// At the limit, the next container may start with the revision that just failed, or with state that is a few seconds
 /// old.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 

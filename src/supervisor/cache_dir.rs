@@ -24,12 +24,10 @@ const UNVERIFIED_FILE: &str = "unverified";
 /// The prefix of all of kubesup's temporary files.
 const TEMPORARY: &str = ".kubesup-";
 /// The mode of the cache directory. Only kubesup's user has access.
-///
-/// Not a limit: a file mode.
 const PRIVATE: u32 = 0o700;
 /// Maximum size in bytes of the file that records the unverified revision.
 ///
-/// Rationale: the file contains only a revision ID, a UID, an image name and a few numbers.
+/// The file contains only a revision ID, a UID, an image name and a few numbers.
 const MAX_UNVERIFIED_BYTES: u64 = 4096;
 /// The `statfs` type of a tmpfs (`linux/magic.h`).
 const TMPFS: FsWord = 0x0102_1994;

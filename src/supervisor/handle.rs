@@ -13,19 +13,19 @@ use super::publish::Publisher;
 
 /// Capacity of the watch update channel. A full channel blocks the watches.
 ///
-/// Rationale: larger than the burst at startup.
+/// Larger than the burst at startup.
 const UPDATE_CAPACITY: usize = 256;
 
 /// Capacity of the channels for cluster requests and Lease events. If a channel is full, a request counts as
 /// unanswered, shutdown skips the drain, or the Lease watch blocks.
 ///
-/// Rationale: at most one write, one read and one drain are in flight, and a Lease changes only every few seconds.
+/// At most one write, one read and one drain are in flight, and a Lease changes only every few seconds.
 const REQUEST_CAPACITY: usize = 16;
 
 /// Maximum number of queued control requests, such as `kubesup restart`.
 ///
-/// Rationale: the supervisor takes each request almost immediately.
-/// At the limit: further requests are rejected.
+/// The supervisor takes each request almost immediately.
+/// At the limit, further requests are rejected.
 const MAX_CONTROL_REQUESTS: usize = 16;
 
 /// The channels through which other components reach the supervisor.

@@ -15,19 +15,19 @@ use super::blocking::Blocking;
 
 /// The delay between a history change and the write. Changes within the delay are written together.
 ///
-/// Rationale: a crash-looping program changes the history constantly.
+/// A crash-looping program changes the history constantly.
 const WRITE_DELAY: Duration = Duration::from_secs(5);
 
 /// How long shutdown waits for the history to be saved.
 ///
-/// Rationale: the container must exit even if the disk is stalled.
-/// At the limit: the history in the next container lacks the latest entries.
+/// The container must exit even if the disk is stalled.
+/// At the limit, the history in the next container lacks the latest entries.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How long startup waits for the history of the previous container to load.
 ///
-/// Rationale: loading takes milliseconds, and a stalled disk must not block startup.
-/// At the limit: kubesup starts with an empty history.
+/// Loading takes milliseconds, and a stalled disk must not block startup.
+/// At the limit, kubesup starts with an empty history.
 const LOAD_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// An event from the history writer.

@@ -117,12 +117,12 @@ enum Wake {
 
 /// Maximum number of inputs that the service processes in a loop iteration.
 ///
-/// Rationale: an output can produce a new input immediately, such as a spawn failure. The limit lets signals, exits and
+/// An output can produce a new input immediately, such as a spawn failure. The limit lets signals, exits and
 /// probes run in between.
 const MAX_INPUTS_PER_ITERATION: usize = 64;
 /// Maximum number of watch updates that are applied as a single batch.
 ///
-/// Rationale: startup produces fewer updates, and each update takes a few microseconds.
+/// Startup produces fewer updates, and each update takes a few microseconds.
 const MAX_UPDATE_BATCH: usize = 256;
 /// The exit status if a thread cannot be created (`sysexits.h`).
 const EX_OSERR: i32 = 71;

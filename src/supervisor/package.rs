@@ -19,7 +19,7 @@ use kubesup_settings::path;
 
 /// The maximum directory depth under `config/`.
 ///
-/// Rationale: the limit stops endless recursion through symbolic links.
+/// The limit stops endless recursion through symbolic links.
 const MAX_DEPTH: usize = 32;
 
 /// A package and the warnings from reading its directory.

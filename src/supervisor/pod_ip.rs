@@ -3,8 +3,6 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
 
 /// The port for a route lookup. Any port except 0 works.
-///
-/// Not a limit: the port of the discard protocol.
 const DISCARD_PORT: u16 = 9;
 
 /// Returns the current address for each family in `cached`, in the same order. `pod_ip` takes precedence over the

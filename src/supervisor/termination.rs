@@ -17,7 +17,7 @@ pub const PATH: &str = "/dev/termination-log";
 
 /// How long shutdown waits for the termination log to be written.
 ///
-/// Rationale: the container must exit even if the disk is stalled.
+/// The container must exit even if the disk is stalled.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Writes termination messages on another thread. A newer message replaces a waiting message.

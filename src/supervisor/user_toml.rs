@@ -14,8 +14,8 @@ use super::blocking::{Blocking, Error};
 
 /// Timeout for reading `user.toml`.
 ///
-/// Rationale: a read takes microseconds unless the disk is stalled.
-/// At the limit: kubesup reports a configuration error and keeps the current revision until the read completes.
+/// A read takes microseconds unless the disk is stalled.
+/// At the limit, kubesup reports a configuration error and keeps the current revision until the read completes.
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The state of `user.toml`. Each read runs on a short-lived thread.

@@ -26,31 +26,31 @@ use walkdir::{DirEntry, WalkDir};
 
 /// The maximum number of files and directories under one path of the `watch` setting.
 ///
-/// Rationale: a configuration volume has far fewer entries, and each directory needs an inotify watch.
-/// At the limit: kubesup logs a warning and ignores the remaining entries.
+/// A configuration volume has far fewer entries, and each directory needs an inotify watch.
+/// At the limit, kubesup logs a warning and ignores the remaining entries.
 const MAX_WATCHED_ENTRIES: usize = 1000;
 
 /// The maximum size in bytes of a watched file whose content kubesup compares.
 ///
-/// Rationale: a ConfigMap or Secret holds at most 1 MiB.
-/// At the limit: kubesup compares the file's size and modification time instead.
+/// A ConfigMap or Secret holds at most 1 MiB.
+/// At the limit, kubesup compares the file's size and modification time instead.
 const MAX_WATCHED_BYTES: u64 = 4 * 1024 * 1024;
 
 /// The interval between scans of the watched files if no change is notified.
 ///
-/// Rationale: network and FUSE file systems do not report changes through inotify.
-/// At the limit: kubesup compares the files, so it detects any change within this interval.
+/// Network and FUSE file systems do not report changes through inotify.
+/// At the limit, kubesup compares the files, so it detects any change within this interval.
 const RESCAN_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The time that the first start waits for the first scan of the watched files.
 ///
-/// Rationale: a scan takes milliseconds unless a volume is stalled.
-/// At the limit: kubesup logs a warning and starts the program. The files count as changed when the scan completes.
+/// A scan takes milliseconds unless a volume is stalled.
+/// At the limit, kubesup logs a warning and starts the program. The files count as changed when the scan completes.
 const SCAN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The delay between a notification and the scan.
 ///
-/// Rationale: the kubelet updates a volume in several steps within this time. The delay also limits the rate of scans.
+/// The kubelet updates a volume in several steps within this time. The delay also limits the rate of scans.
 const SCAN_DELAY: Duration = Duration::from_millis(50);
 
 /// The digests of the watched files over time. The default value watches nothing.

@@ -15,7 +15,7 @@ use tokio::sync::oneshot;
 
 /// Stack size of the render thread, in bytes.
 ///
-/// Rationale: the nesting limits for templates and documents assume the stack size of a main thread. Untouched pages
+/// The nesting limits for templates and documents assume the stack size of a main thread. Untouched pages
 /// use no memory.
 const STACK_BYTES: usize = 8 * 1024 * 1024;
 

@@ -12,7 +12,7 @@ use super::disk::{Disk, SpawnContext};
 
 /// How long shutdown waits for pending file operations. After the timeout, the PID file and staged files may remain.
 ///
-/// Rationale: the container must exit even if the disk is stalled.
+/// The container must exit even if the disk is stalled.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A file operation.

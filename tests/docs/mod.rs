@@ -10,7 +10,6 @@ mod diagnostics;
 mod files;
 mod fleet_report;
 mod images;
-mod limits;
 mod local;
 mod migration;
 mod rules;

@@ -146,5 +146,5 @@ fn package_directories(directory: &Path) -> Vec<PathBuf> {
 
 /// The delay between a file change and reading the package.
 ///
-/// Rationale: an editor finishes saving within this time, and users do not notice the delay.
+/// An editor finishes saving within this time, and users do not notice the delay.
 const DEBOUNCE: Duration = Duration::from_millis(20);

@@ -15,12 +15,12 @@ use crate::watch_spec::Target;
 
 /// Interval between log messages about an ongoing watch failure.
 ///
-/// Rationale: the message appears in the last few minutes of the log.
+/// The message appears in the last few minutes of the log.
 const REMIND: Duration = Duration::from_secs(600);
 
 /// Maximum number of undecodable objects that a watch reports by name.
 ///
-/// Rationale: a few names are enough to diagnose the problem, and a large group has about this many EndpointSlices.
+/// A few names are enough to diagnose the problem, and a large group has about this many EndpointSlices.
 const UNDECODABLE: usize = 100;
 
 /// The kind of watch failure.

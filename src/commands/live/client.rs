@@ -12,13 +12,13 @@ use tokio::time::timeout;
 
 /// The timeout for a response when a command such as `kubesup status` queries a supervisor.
 ///
-/// Rationale: a supervisor responds within milliseconds, even on a busy node.
-/// At the limit: the command reports a timeout and exits with status 2.
+/// A supervisor responds within milliseconds, even on a busy node.
+/// At the limit, the command reports a timeout and exits with status 2.
 pub(super) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The maximum size of a buffered response, in bytes.
 ///
-/// Rationale: kubesup's responses do not exceed 1 MiB.
+/// kubesup's responses do not exceed 1 MiB.
 const MAX_RESPONSE_BYTES: usize = 4 * 1024 * 1024;
 
 /// An error from querying a supervisor.

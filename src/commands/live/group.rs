@@ -23,17 +23,17 @@ use crate::display::table::ColorMode;
 
 /// The maximum number of Pods queried concurrently.
 ///
-/// Rationale: each query opens a connection through the API server and a kubelet.
+/// Each query opens a connection through the API server and a kubelet.
 const MAX_CONCURRENT_QUERIES: usize = 16;
 
 /// The interval between progress updates on a terminal.
 ///
-/// Rationale: most groups respond before the first update.
+/// Most groups respond before the first update.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The polling interval of `kubesup status --watch` for several Pods.
 ///
-/// Rationale: each poll queries every Pod through the API server.
+/// Each poll queries every Pod through the API server.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The response of a Pod, or the reason why the query failed.

@@ -18,7 +18,7 @@ struct History {
 
 /// The maximum size of a `/v1/watch` event, in bytes.
 ///
-/// Rationale: a history entry does not exceed 1 MiB.
+/// A history entry does not exceed 1 MiB.
 const MAX_EVENT_BYTES: usize = 4 * 1024 * 1024;
 
 /// Prints the matching entries. Table output lists the most recent entry last.

@@ -12,18 +12,18 @@ use super::{Failure, Supervisor, locate, print_error, print_output};
 
 /// The number of bytes of existing output that `kubesup logs --hook` prints from each log file.
 ///
-/// Rationale: this covers the last few screens of a log.
-/// At the limit: earlier output is omitted but remains in the file.
+/// This covers the last few screens of a log.
+/// At the limit, earlier output is omitted but remains in the file.
 const TAIL_BYTES: u64 = 64 * 1024;
 
 /// The maximum number of bytes per read.
 ///
-/// Rationale: this bounds memory use if a hook prints continuously.
+/// This bounds memory use if a hook prints continuously.
 const CHUNK_BYTES: u64 = 1024 * 1024;
 
 /// The polling interval for a followed log file.
 ///
-/// Rationale: new output appears without a noticeable delay.
+/// New output appears without a noticeable delay.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Prints the hook's logs, stdout before stderr.

@@ -7,19 +7,19 @@ use crate::{Lease, ObservedBy, Purpose, Record, Write};
 /// The maximum number of unconfirmed writes that are tracked. If the list is full, a write from the middle is
 /// discarded.
 ///
-/// Rationale: more writes accumulate only during an outage, in which only the first and last writes can have been
+/// More writes accumulate only during an outage, in which only the first and last writes can have been
 /// applied.
 const MAX_UNCONFIRMED: usize = 8;
 
 /// The maximum number of skipped watch events that are retained. If the list is full, the oldest event is discarded.
 ///
-/// Rationale: a watch lags by at most a few events.
+/// A watch lags by at most a few events.
 const MAX_SKIPPED: usize = 16;
 
 /// The burst size for Lease writes. After a burst, the interval between writes is half of the shorter of the retry and
 /// renew periods.
 ///
-/// Rationale: a bid, an acquisition, a renewal and a release can occur in quick succession, twice in a row.
+/// A bid, an acquisition, a renewal and a release can occur in quick succession, twice in a row.
 const BURST: u32 = 8;
 
 /// A write and the time at which it was sent.

@@ -12,21 +12,21 @@ use super::{CleanupMode, Lifecycle, NextStep, Running, Stage};
 
 /// The grace period for the processes that remain after the program exits on its own.
 ///
-/// Rationale: stray processes should not delay a restart or the completion of a Job for long.
-/// At the limit: kubesup sends SIGKILL.
+/// Stray processes should not delay a restart or the completion of a Job for long.
+/// At the limit, kubesup sends SIGKILL.
 const STRAY_GRACE: Duration = Duration::from_secs(5);
 /// How long kubesup waits after SIGKILL before it exits.
 ///
-/// Rationale: a process that still exists is blocked in the kernel and does not justify more of the grace period.
+/// A process that still exists is blocked in the kernel and does not justify more of the grace period.
 const AFTER_KILL: Duration = Duration::from_millis(200);
 /// How long a restart waits for remaining processes after SIGKILL.
 ///
-/// Rationale: a process that is blocked on a disk or file server for this long may never exit.
-/// At the limit: kubesup logs a warning and starts the program.
+/// A process that is blocked on a disk or file server for this long may never exit.
+/// At the limit, kubesup logs a warning and starts the program.
 const RESTART_KILL_WAIT: Duration = Duration::from_secs(10);
 /// The minimum grace period for remaining processes, even if the program used up its own.
 ///
-/// Rationale: this time plus the wait after SIGKILL fits into the shutdown margin.
+/// This time plus the wait after SIGKILL fits into the shutdown margin.
 const MIN_GRACE: Duration = Duration::from_millis(200);
 
 /// The step after the cleanup.

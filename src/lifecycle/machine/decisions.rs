@@ -40,7 +40,7 @@ struct Undecided {
 
 /// The maximum number of shutdown decisions to record.
 ///
-/// Rationale: the history should show each stop signal, but repeated signals must not fill it.
+/// The history should show each stop signal, but repeated signals must not fill it.
 const MAX_EXIT_DECISIONS: usize = 16;
 
 impl Lifecycle {

@@ -27,7 +27,7 @@ const SUFFIX: &str = ".tmp";
 
 /// Maximum number of attempts to find an unused temporary name.
 ///
-/// Rationale: temporary files are removed at startup, so collisions are rare unless another process causes them.
+/// Temporary files are removed at startup, so collisions are rare unless another process causes them.
 const MAX_ATTEMPTS: usize = 1000;
 
 static NEXT: AtomicU64 = AtomicU64::new(0);

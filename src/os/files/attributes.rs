@@ -5,8 +5,6 @@ use kubesup_settings::FileModes;
 use super::{CONFIG, Owner, Secrecy};
 
 /// The mode of a service file, as in Habitat. The file may contain a secret.
-///
-/// Not a limit: a file mode.
 const SERVICE_FILE: u32 = 0o640;
 
 /// Mode and owner of a file.

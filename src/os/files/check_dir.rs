@@ -14,8 +14,6 @@ use super::service_files::Contents;
 use super::{Files, FilesError, Owner, Secrecy, ServiceFiles};
 
 /// The mode of the staging directory. Only kubesup and the service group have access.
-///
-/// Not a limit: a file mode.
 const DIRECTORY: u32 = 0o750;
 
 /// Service directories that staged files may refer to. The staging directory has symlinks to them.

@@ -37,8 +37,6 @@ pub fn rendering(
 }
 
 /// The mode of a single exported file, which may contain secrets.
-///
-/// Not a limit: a file mode.
 const SINGLE_FILE_MODE: u32 = 0o640;
 
 /// Writes a single file that its owner and group can read, and returns the path.

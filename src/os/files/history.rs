@@ -8,8 +8,6 @@ use super::tree::Tree;
 /// The file name.
 const NAME: &str = ".history";
 /// The mode of the file. The history includes user actions and hook output, so only kubesup can read it.
-///
-/// Not a limit: a file mode.
 const MODE: u32 = 0o600;
 
 /// Returns the file content. The result is empty if the file is missing, unreadable or too long.

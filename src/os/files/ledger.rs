@@ -41,7 +41,7 @@ pub(super) const UPLOADED: Scope = Scope {
 
 /// Maximum number of bytes read from a ledger.
 ///
-/// Rationale: enough for 65,536 paths of 256 bytes.
+/// Enough for 65,536 paths of 256 bytes.
 const MAX_BYTES: usize = 16 * 1024 * 1024;
 
 /// Files and directories that kubesup created or is about to create.

@@ -6,8 +6,6 @@ use std::path::Path;
 use super::{FilesError, Owner};
 
 /// The UID of root.
-///
-/// Not a limit: a user ID.
 const ROOT: u32 = 0;
 
 /// Checks that `<root>`, `<root>/svc`, the service directory and its `hooks` directory belong to kubesup's user, root

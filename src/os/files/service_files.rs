@@ -20,8 +20,6 @@ const DIRECTORY: &str = "files";
 /// The symlink to the current version.
 const CURRENT: &str = "files/..data";
 /// The mode of a version directory. The mode of `files` itself controls access.
-///
-/// Not a limit: a file mode.
 const VERSION_DIRECTORY: u32 = 0o755;
 
 /// The contents of service files by name. A name can include subdirectories.

@@ -5,7 +5,7 @@ use std::path::{Component, Path, PathBuf};
 
 /// Maximum number of symlinks followed in a path.
 ///
-/// Rationale: matches the Linux limit.
+/// Matches the Linux limit.
 const MAX_LINKS: usize = 40;
 
 /// A resolved path.

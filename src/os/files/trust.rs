@@ -19,8 +19,6 @@ use super::{FilesError, SUPERVISOR_DIRECTORY, symlinks};
 use crate::process::Ids;
 
 /// The write permissions of the group and of other users.
-///
-/// Not a limit: a file mode.
 const SHARED_WRITE: u32 = Mode::WGRP.union(Mode::WOTH).bits();
 
 /// A path that kubesup relies on.

@@ -16,8 +16,8 @@ use super::watcher::{DirWatcher, POLL_INTERVAL, START_DELAY};
 
 /// Maximum size of `user.toml`, in bytes.
 ///
-/// Rationale: matches the API server's size limit for a ConfigMap.
-/// At the limit: kubesup does not read the file and reports its size in an error.
+/// Matches the API server's size limit for a ConfigMap.
+/// At the limit, kubesup does not read the file and reports its size in an error.
 const MAX_FILE: u64 = 1024 * 1024;
 
 /// An error from reading an existing file.
@@ -69,12 +69,12 @@ enum Watch {
 /// Maximum interval for polling a missing directory if inotify is unavailable. The interval doubles from
 /// [`POLL_INTERVAL`].
 ///
-/// Rationale: a missing directory rarely appears later, and an idle process should sleep.
+/// A missing directory rarely appears later, and an idle process should sleep.
 const MAX_POLL_INTERVAL: Duration = Duration::from_secs(64);
 
 /// Maximum number of attempts to watch an ancestor before falling back to polling.
 ///
-/// Rationale: an attempt fails only if a directory is created or removed within microseconds.
+/// An attempt fails only if a directory is created or removed within microseconds.
 const MAX_ATTEMPTS: usize = 100;
 
 impl WatchedFile {

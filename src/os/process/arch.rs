@@ -5,8 +5,6 @@ use std::io::Read as _;
 use std::path::Path;
 
 /// Length of the ELF header up to and including the two-byte machine field.
-///
-/// Not a limit: defined by the ELF format.
 const HEADER_BYTES: usize = 20;
 
 /// Returns the architecture of this node, as a value of the `kubernetes.io/arch` label.

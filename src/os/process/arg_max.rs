@@ -3,18 +3,14 @@
 use rustix::process::{Resource, getrlimit};
 
 /// The minimum (`ARG_MAX`) and the maximum (three quarters of the default stack) of the Linux limit.
-///
-/// Not a limit: defined by the kernel.
 const KERNEL_RANGE: (u64, u64) = (128 * 1024, 6 * 1024 * 1024);
 
 /// Bytes reserved for the program path, the interpreter path and a few arguments.
 ///
-/// Rationale: more than three times the maximum path length.
+/// More than three times the maximum path length.
 const RESERVED_BYTES: u64 = 16 * 1024;
 
 /// The kernel also counts a pointer for each string.
-///
-/// Not a limit: the size of a pointer.
 const POINTER: usize = size_of::<usize>();
 
 /// Returns an error message if strings of these lengths, plus kubesup's environment, exceed the limit.

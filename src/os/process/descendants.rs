@@ -24,7 +24,7 @@ use super::kill::signal_from_number;
 
 /// Number of processes to read or signal before yielding to other work.
 ///
-/// Rationale: a slice takes about 2 ms, and probes are served between slices.
+/// A slice takes about 2 ms, and probes are served between slices.
 const SLICE_SIZE: usize = 128;
 
 /// Returns the PIDs in a process group. Yields between the slices of the scan.
@@ -43,26 +43,26 @@ pub(super) async fn group_members(group: i32) -> Vec<i32> {
 /// Maximum number of back-to-back scans while each scan finds new processes to kill. Later scans use the normal
 /// interval.
 ///
-/// Rationale: a program that forks as fast as it is killed must not make kubesup use a whole CPU.
+/// A program that forks as fast as it is killed must not make kubesup use a whole CPU.
 const MAX_IMMEDIATE_SCANS: u32 = 32;
 
 /// Number of consecutive empty scans required if the process tree is inconsistent because a parent is missing.
 ///
-/// Rationale: a parent is always missing if `/proc` hides the processes of other users.
+/// A parent is always missing if `/proc` hides the processes of other users.
 const CONFIRMATIONS: u32 = 4;
 
 /// Maximum number of remaining processes that a report lists by name.
 ///
-/// Rationale: the list must fit on a log line.
+/// The list must fit on a log line.
 const MAX_NAMED: usize = 5;
 
 /// Minimum delay after a scan, as a multiple of the scan's duration.
 ///
-/// Rationale: limits scanning to 20% of a CPU.
+/// Limits scanning to 20% of a CPU.
 const DELAY_FACTOR: u32 = 4;
 /// Interval between scans while no process exits.
 ///
-/// Rationale: remaining processes may fork, and the new processes also need the signal.
+/// Remaining processes may fork, and the new processes also need the signal.
 const RESCAN_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The signal and the targets of a process cleanup.

@@ -45,8 +45,8 @@ pub enum StderrTo {
 
 /// Maximum length in bytes of a line of child output that kubesup prefixes or formats as JSON.
 ///
-/// Rationale: limits the memory used by output without a newline.
-/// At the limit: the line is split into several lines.
+/// Limits the memory used by output without a newline.
+/// At the limit, the line is split into several lines.
 pub(super) const MAX_LINE_BYTES: usize = 1024 * 1024;
 
 /// Splits the chunks of a stream into formatted lines. Returns only complete lines, so that streams do not mix within a

@@ -12,12 +12,12 @@ use super::Ids;
 
 /// Maximum number of nested interpreters to check.
 ///
-/// Rationale: the kernel follows five levels.
+/// The kernel follows five levels.
 const MAX_DEPTH: usize = 4;
 
 /// Number of bytes read from an interpreter to detect whether it is a script.
 ///
-/// Rationale: the kernel reads the same amount.
+/// The kernel reads the same amount.
 const SHEBANG_BYTES: u64 = 256;
 
 /// The search path of `env` if `PATH` is not set.

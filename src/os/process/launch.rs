@@ -31,7 +31,7 @@ const EX_USAGE: i32 = 64;
 
 /// How long a spawn waits for the launcher to execute the program or report an error.
 ///
-/// Rationale: about 100 times the usual duration. The service user can stop the launcher, which must not block kubesup.
+/// About 100 times the usual duration. The service user can stop the launcher, which must not block kubesup.
 /// After the timeout, a failure appears as exit status 126 or 127.
 const LAUNCH_TIMEOUT: Duration = Duration::from_millis(500);
 

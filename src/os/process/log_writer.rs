@@ -16,19 +16,19 @@ use super::log_file::{LogAccess, LogFile};
 
 /// The maximum amount of output that is queued for one log file.
 ///
-/// Rationale: absorbs a short disk delay, but uses little memory if the disk stalls.
-/// At the limit: kubesup drops further output and writes the number of dropped bytes to the file.
+/// Absorbs a short disk delay, but uses little memory if the disk stalls.
+/// At the limit, kubesup drops further output and writes the number of dropped bytes to the file.
 const MAX_QUEUED_BYTES: usize = 1024 * 1024;
 
 /// Maximum number of hook log files that are written concurrently.
 ///
-/// Rationale: few hooks run concurrently, and blocked writer threads count against the container's process limit.
-/// At the limit: further hooks get no log file until a writer finishes, and kubesup logs a warning.
+/// Few hooks run concurrently, and blocked writer threads count against the container's process limit.
+/// At the limit, further hooks get no log file until a writer finishes, and kubesup logs a warning.
 const MAX_WRITERS: usize = 16;
 
 /// How long kubesup waits for the log file to be written after a hook exits.
 ///
-/// Rationale: the log should be complete when a failure is reported, but a stalled disk must not block startup.
+/// The log should be complete when a failure is reported, but a stalled disk must not block startup.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
 thread_local! {

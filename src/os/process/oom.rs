@@ -39,8 +39,6 @@ const V1_FILES: Files = Files {
     limit: "memory.limit_in_bytes",
 };
 /// cgroup v1 represents an unlimited cgroup with a value at least this large.
-///
-/// Not a limit: a sentinel value.
 const NO_LIMIT: u64 = 1 << 60;
 
 /// The OOM kills since the last poll.

@@ -145,7 +145,7 @@ pub(super) struct StreamCopier {
 
 /// Size of the read buffer, in bytes.
 ///
-/// Rationale: matches the capacity of a pipe.
+/// Matches the capacity of a pipe.
 const CHUNK_BYTES: usize = 64 * 1024;
 
 impl StreamCopier {

@@ -18,14 +18,14 @@ use super::signal_handlers::{handles_signal, member_handles_signal};
 
 /// Maximum number of processes to reap before yielding to other work.
 ///
-/// Rationale: the HTTP server must stay responsive during a burst of orphan exits.
+/// The HTTP server must stay responsive during a burst of orphan exits.
 const REAP_BATCH: usize = 256;
 
 /// Maximum number of background process groups, started by hooks, that survive a restart of the program.
 ///
-/// Rationale: a `health-check` hook that leaves a process behind on each run would otherwise use unlimited memory and
+/// A `health-check` hook that leaves a process behind on each run would otherwise use unlimited memory and
 /// CPU.
-/// At the limit: the oldest group is treated as part of the program and is stopped with it.
+/// At the limit, the oldest group is treated as part of the program and is stopped with it.
 const MAX_BACKGROUND_GROUPS: usize = 64;
 
 /// The table of child processes. Cheap to clone.

@@ -91,19 +91,19 @@ struct Throttle {
 
 /// Maximum gap between two notifications of a burst, not counting the throttling delay.
 ///
-/// Rationale: isolated exits are handled immediately.
+/// Isolated exits are handled immediately.
 const BURST_GAP: Duration = Duration::from_millis(20);
 /// Number of consecutive closely spaced notifications that starts throttling.
 ///
-/// Rationale: a typical shell pipeline has fewer processes.
+/// A typical shell pipeline has fewer processes.
 const BURST_THRESHOLD: u32 = 8;
 /// Initial throttling delay, which doubles while the burst continues.
 ///
-/// Rationale: the delay is too short to notice.
+/// The delay is too short to notice.
 const MIN_DELAY: Duration = Duration::from_millis(5);
 /// Maximum throttling delay. Exits of direct children arrive through a pidfd and are not delayed.
 ///
-/// Rationale: a longer delay batches more exits, but zombies occupy the process table until they are reaped.
+/// A longer delay batches more exits, but zombies occupy the process table until they are reaped.
 const MAX_DELAY: Duration = Duration::from_millis(80);
 
 impl Throttle {

@@ -30,8 +30,6 @@ pub(super) async fn member_handles_signal(leader: i32, signal: i32) -> bool {
 
 /// Index of the blocked-signal mask in `/proc/<pid>/stat`, counted from the state field. The masks of ignored and
 /// caught signals follow.
-///
-/// Not a limit: a field index.
 const BLOCKED: usize = 29;
 
 fn is_handled(stat: &str, signal: i32) -> Option<bool> {

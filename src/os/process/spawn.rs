@@ -199,8 +199,8 @@ impl Exit {
 
 /// Maximum number of output lines in a report about an exited hook or program.
 ///
-/// Rationale: enough to show the cause of an exit.
-/// At the limit: older lines are omitted.
+/// Enough to show the cause of an exit.
+/// At the limit, older lines are omitted.
 const LAST_LINES: usize = 20;
 
 /// A running child. Its output is copied while [`Child::finished`] is polled.
@@ -222,12 +222,12 @@ pub struct Child {
 
 /// How long kubesup waits for the pipes of an exited child to close. Later output is forwarded in the background.
 ///
-/// Rationale: the child's output arrives within this time, and a background process that holds the pipes must not delay
+/// The child's output arrives within this time, and a background process that holds the pipes must not delay
 /// the exit.
 const DRAIN_TIMEOUT: Duration = Duration::from_millis(500);
 /// How long kubesup waits for the pipes to close after `SIGKILL`.
 ///
-/// Rationale: killed processes write no more output. Any process that still holds the pipes has left the group and must
+/// Killed processes write no more output. Any process that still holds the pipes has left the group and must
 /// not delay shutdown.
 const DRAIN_TIMEOUT_AFTER_KILL: Duration = Duration::from_millis(100);
 

@@ -10,14 +10,14 @@ use crate::clock;
 
 /// Maximum number of bytes of kubesup logs and hook output buffered for a slow reader, for each of stdout and stderr.
 ///
-/// Rationale: holds a few thousand lines, which exceeds the burst from a startup or an outage.
-/// At the limit: further lines are dropped, and kubesup prints `N lines lost` when reading resumes.
+/// Holds a few thousand lines, which exceeds the burst from a startup or an outage.
+/// At the limit, further lines are dropped, and kubesup prints `N lines lost` when reading resumes.
 const MAX_LOG_BYTES: usize = 256 * 1024;
 
 /// Maximum number of bytes of program output buffered for a slow reader, for each of stdout and stderr.
 ///
-/// Rationale: holds a line of the maximum length. The pipe buffers another 64 KiB.
-/// At the limit: the program blocks on its writes, as it would without kubesup.
+/// Holds a line of the maximum length. The pipe buffers another 64 KiB.
+/// At the limit, the program blocks on its writes, as it would without kubesup.
 const MAX_PROGRAM_BYTES: usize = 1024 * 1024;
 
 /// The output that waits to be written.

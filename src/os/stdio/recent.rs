@@ -7,8 +7,8 @@ use tokio::sync::watch;
 
 /// Number of bytes of recent program output (stdout and stderr combined) that kubesup keeps in memory.
 ///
-/// Rationale: covers the last few screens of output. Older output is in the container log.
-/// At the limit: the oldest bytes are discarded, and a streaming client receives the number of missed bytes.
+/// Covers the last few screens of output. Older output is in the container log.
+/// At the limit, the oldest bytes are discarded, and a streaming client receives the number of missed bytes.
 const RECENT_BYTES: usize = 64 * 1024;
 
 /// The recent output and the total number of bytes written.

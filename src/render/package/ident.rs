@@ -3,8 +3,6 @@
 use std::fmt;
 
 /// The number of parts in a fully qualified identifier.
-///
-/// Not a limit: the identifier format defines this number.
 const PARTS: usize = 4;
 
 /// A fully qualified package identifier.

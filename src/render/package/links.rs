@@ -7,7 +7,7 @@ use kubesup_state::ServiceFile;
 
 /// The maximum number of available files that an error lists. The rest are counted.
 ///
-/// Rationale: a short list usually includes the intended file.
+/// A short list usually includes the intended file.
 const MAX_LISTED_FILES: usize = 10;
 
 /// Returns an error for each link whose target does not exist. This rejects the removal of a template that the program

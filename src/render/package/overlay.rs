@@ -11,8 +11,6 @@ use super::problems::Problems;
 use super::{CommandLine, Hook, Package, Source};
 
 /// The minimum Jaro-Winkler similarity, from 0 to 1, for suggesting a hook name.
-///
-/// Not a limit: this is a similarity threshold.
 const MIN_SIMILARITY: f64 = 0.85;
 
 /// An error for a ConfigMap file that cannot be added to the package.

@@ -2,14 +2,14 @@
 
 /// The maximum number of errors reported for one configuration change.
 ///
-/// Rationale: the errors are stored in the log, API responses and the history, and users fix only a few at a time.
-/// At the limit: a final line counts the remaining errors.
+/// The errors are stored in the log, API responses and the history, and users fix only a few at a time.
+/// At the limit, a final line counts the remaining errors.
 pub const MAX_PROBLEMS: usize = 50;
 
 /// The maximum length of a configuration error message, in characters.
 ///
-/// Rationale: this fits an object, a key, a cause and a fix, but a quoted key or value can be as long as a document.
-/// At the limit: kubesup omits the middle of the message.
+/// This fits an object, a key, a cause and a fix, but a quoted key or value can be as long as a document.
+/// At the limit, kubesup omits the middle of the message.
 pub(crate) const MAX_MESSAGE_CHARS: usize = 1_000;
 
 /// A limited list of one-line error messages, with a count of the omitted errors.

@@ -67,8 +67,8 @@ impl SecretPaths {
 
 /// The maximum number of lines of Secret data that kubesup searches for when it redacts captured process output.
 ///
-/// Rationale: the supervisor thread searches each output line for each secret line. A certificate has about 30 lines.
-/// At the limit: kubesup redacts the captured output completely.
+/// The supervisor thread searches each output line for each secret line. A certificate has about 30 lines.
+/// At the limit, kubesup redacts the captured output completely.
 const MAX_SECRET_LINES: usize = 1000;
 
 /// The secret strings to redact from process output. Collected once for all lines of the output.

@@ -25,23 +25,23 @@ use super::problems::MAX_PROBLEMS;
 
 /// The maximum length of a violation message in characters.
 ///
-/// Rationale: the validator can quote a whole table.
+/// The validator can quote a whole table.
 const MAX_REASON_CHARS: usize = 200;
 
 /// The maximum number of schema validation steps for which kubesup reports all violations together.
 ///
-/// Rationale: each `anyOf` violation stores the violations of all its subschemas, which takes several KB.
-/// At the limit: kubesup reports only the first violation.
+/// Each `anyOf` violation stores the violations of all its subschemas, which takes several KB.
+/// At the limit, kubesup reports only the first violation.
 const MAX_STEPS_FOR_FULL_REPORT: u64 = 20_000;
 
 /// The maximum number of backtracking steps for one pattern and string. Beyond this, the value is invalid.
 ///
-/// Rationale: only patterns with lookaround or backreferences backtrack.
+/// Only patterns with lookaround or backreferences backtrack.
 const MAX_BACKTRACKS: usize = 10_000;
 
 /// The maximum size of a compiled pattern in bytes.
 ///
-/// Rationale: this is 100 times the size of a typical pattern.
+/// This is 100 times the size of a typical pattern.
 const MAX_PATTERN_BYTES: usize = 1024 * 1024;
 
 /// A compiled schema.

@@ -47,7 +47,7 @@ pub enum ShebangError {
 
 /// The number of bytes of a shebang line that the kernel reads. The interpreter path must end within them.
 ///
-/// Rationale: this is the kernel's `BINPRM_BUF_SIZE`.
+/// This is the kernel's `BINPRM_BUF_SIZE`.
 const LONGEST: usize = 256;
 
 const BOM: char = '\u{feff}';

@@ -10,14 +10,14 @@ use super::layers::Layers;
 
 /// The maximum number of configuration values that the HTTP API lists with their source layers.
 ///
-/// Rationale: users rarely read more, and `kubesup config --explain` prints all values.
-/// At the limit: `omitted_values` counts the remaining values.
+/// Users rarely read more, and `kubesup config --explain` prints all values.
+/// At the limit, `omitted_values` counts the remaining values.
 const MAX_VALUES: usize = 500;
 
 /// The maximum total size in bytes of the paths, values and layer names in the HTTP API's list of configuration values.
 ///
-/// Rationale: the list stays in memory while the configuration is current.
-/// At the limit: `omitted_values` counts the remaining values.
+/// The list stays in memory while the configuration is current.
+/// At the limit, `omitted_values` counts the remaining values.
 const MAX_BYTES: usize = 128 * 1024;
 
 /// The first values of the configuration, with their source layers.

@@ -6,7 +6,7 @@ use super::scan::mustaches;
 
 /// The maximum length of a block name in a message, in characters.
 ///
-/// Rationale: longer names make the message hard to read.
+/// Longer names make the message hard to read.
 const MAX_NAME_CHARS: usize = 60;
 
 /// An unclosed or mismatched block.

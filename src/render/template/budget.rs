@@ -10,33 +10,29 @@ use serde_json::Value;
 /// The maximum number of steps for rendering all templates and hooks. Each loop iteration, partial, expression and
 /// helper call is one step, as is every 512 bytes of created or copied values.
 ///
-/// Rationale: this takes about one second. Rendering 50 files for 1,000 members uses a tenth of the limit.
-/// At the limit: kubesup rejects the change and reports the template and line.
+/// This takes about one second. Rendering 50 files for 1,000 members uses a tenth of the limit.
+/// At the limit, kubesup rejects the change and reports the template and line.
 pub const STEPS: u64 = 2_000_000;
 
 /// The maximum size in bytes of the values that template helpers and partials hold at the same time. Each member of the
 /// group or of a bind adds 24 KiB.
 ///
-/// Rationale: values can take 2.4 times their estimated size. Three nested partials that each iterate over 1,000 members
+/// Values can take 2.4 times their estimated size. Three nested partials that each iterate over 1,000 members
 /// hold 26 MiB.
-/// At the limit: kubesup rejects the change and reports the template and line.
+/// At the limit, kubesup rejects the change and reports the template and line.
 pub const BYTES_OF_VALUES: u64 = 8 * 1024 * 1024;
 
 /// The maximum number of bytes by which all rendered files can exceed the size of their templates. Each member of the
 /// group or of a bind adds 4 KiB. Large inputs reduce the limit to as little as one third.
 ///
-/// Rationale: an edit needs up to eight copies of the files, and real configurations are much smaller.
-/// At the limit: kubesup rejects the change and reports the template and line.
+/// An edit needs up to eight copies of the files, and real configurations are much smaller.
+/// At the limit, kubesup rejects the change and reports the template and line.
 pub const BYTES_OF_FILES: u64 = 4 * 1024 * 1024;
 
 /// The number of value bytes that cost one step.
-///
-/// Not a limit: this is a cost factor.
 const BYTES_PER_STEP: u64 = 512;
 
 /// The overhead of a node in a value tree in bytes: the value, its key slot and its allocation.
-///
-/// Not a limit: this is a cost factor.
 pub(super) const BYTES_PER_NODE: u64 = 96;
 
 /// The resource limits of a render.

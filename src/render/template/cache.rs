@@ -134,7 +134,7 @@ fn resolve<'a>(context: &'a Value, keys: &Keys, to: &mut DefaultHasher) -> Optio
 /// The number of bytes to buffer before hashing. A member has about 100 short strings, and a call costs more than
 /// hashing one.
 ///
-/// Not a limit: this size fits in the L1 cache.
+/// This size fits in the L1 cache.
 const HASH_BUFFER_BYTES: usize = 4096;
 
 /// Hashes a value. Unlike its `Hash` implementation, this distinguishes key order, and `0.0` from `-0.0`.
@@ -142,7 +142,7 @@ const HASH_BUFFER_BYTES: usize = 4096;
 /// Documents have at most 64 levels, which limits the recursion. The caller must hash the bytes that remain in
 /// `buffer`.
 fn hash_value(value: &Value, buffer: &mut Vec<u8>, to: &mut DefaultHasher) {
-    /// Not a limit: this byte terminates a string, list or table, and never occurs in UTF-8.
+    /// This byte terminates a string, list or table, and never occurs in UTF-8.
     const END: u8 = 0xff;
     let word = |buffer: &mut Vec<u8>, kind: u8, bytes: &[u8]| {
         buffer.push(kind);

@@ -41,8 +41,6 @@ const MEASURING: &[&str] = &["eq", "ne", "gt", "gte", "lt", "lte", "len"];
 const CONDITIONAL: &[&str] = &["if", "unless", "and", "or", "not"];
 
 /// The length of a name, in bytes, that adds one step. The engine copies a name on every read.
-///
-/// Not a limit: this is a cost factor.
 const BYTES_OF_NAME: usize = 512;
 
 /// Returns the templates with metering added, or `None` if the engine cannot parse the prototype elements.

@@ -10,7 +10,7 @@ use super::scan::mustaches;
 
 /// The maximum indentation of a partial in characters.
 ///
-/// Rationale: the engine adds the indentation of all enclosing partials to each line, which is 50 KB for 200 nested
+/// The engine adds the indentation of all enclosing partials to each line, which is 50 KB for 200 nested
 /// partials.
 pub(super) const INDENT: usize = 256;
 

@@ -5,33 +5,29 @@ use crate::package::Source;
 
 /// The maximum number of templates in a package, including hooks and config files.
 ///
-/// Rationale: this is ten times the largest known package. Each template costs about 20 µs.
-/// At the limit: kubesup rejects the package.
+/// This is ten times the largest known package. Each template costs about 20 µs.
+/// At the limit, kubesup rejects the package.
 const MAX_TEMPLATES: usize = 4096;
 
 /// The maximum parsing cost of a package: the sum, over all templates, of the size in bytes multiplied by the number of
 /// `{{`.
 ///
-/// Rationale: this takes about one second, because the parser recounts lines for each `{{`. A 1 MB template can have
+/// This takes about one second, because the parser recounts lines for each `{{`. A 1 MB template can have
 /// 2,000 expressions.
-/// At the limit: kubesup rejects the package and names the template that exceeds the limit.
+/// At the limit, kubesup rejects the package and names the template that exceeds the limit.
 const MAX_PARSE_COST: u64 = 2_000_000_000;
 
 /// The maximum complexity of all templates in a package. A template counts as 20, and each `{{` as 10. In an expression,
 /// a dot counts as 1, and a space or other punctuation as 4.
 ///
-/// Rationale: each unit takes up to 300 bytes of memory. Allows 500 templates with 20 expressions each.
-/// At the limit: kubesup rejects the package and names the template that exceeds the limit.
+/// Each unit takes up to 300 bytes of memory. Allows 500 templates with 20 expressions each.
+/// At the limit, kubesup rejects the package and names the template that exceeds the limit.
 pub(super) const MAX_COMPLEXITY: usize = 140_000;
 
 /// The extra weight of an unclosed `{{!--`, for which the parser scans every remaining character.
-///
-/// Not a limit: this is a cost factor.
 const OPEN_COMMENT: u64 = 64;
 
 /// The extra weight of `{{> [name]}}`, for which the parser also scans to the end of the template.
-///
-/// Not a limit: this is a cost factor.
 const BRACKETED_PARTIAL: u64 = 4;
 
 /// Returns the total complexity, or the first template that exceeds a limit.

@@ -7,8 +7,8 @@ use crate::Write;
 
 /// The number of bytes of `check` hook output in a rejection message.
 ///
-/// Rationale: enough for an error, its location and a summary on one line.
-/// At the limit: earlier lines appear only in `logs/check.stdout.log` and `logs/check.stderr.log`.
+/// Enough for an error, its location and a summary on one line.
+/// At the limit, earlier lines appear only in `logs/check.stdout.log` and `logs/check.stderr.log`.
 const MAX_OUTPUT_BYTES: usize = 700;
 
 /// Returns the reason for a rejection, or `None` if the hook succeeded.

@@ -155,22 +155,22 @@ fn known<'de, D: Deserializer<'de>>(deserializer: D) -> Result<HookName, D::Erro
 
 /// The maximum number of hook runs in one history entry.
 ///
-/// Rationale: a failing `post-run` hook is retried about every minute, possibly for days.
-/// At the limit: kubesup drops the oldest run.
+/// A failing `post-run` hook is retried about every minute, possibly for days.
+/// At the limit, kubesup drops the oldest run.
 const MAX_HOOKS: usize = 20;
 /// The maximum number of output lines that the history stores for a failed hook.
 ///
-/// Rationale: the last lines explain the failure, and the log has the full output.
-/// At the limit: kubesup drops the earlier lines.
+/// The last lines explain the failure, and the log has the full output.
+/// At the limit, kubesup drops the earlier lines.
 const MAX_OUTPUT_LINES: usize = 20;
 /// The maximum size of the output that the history stores for a failed hook, in bytes.
 ///
-/// Rationale: the last lines explain the failure.
-/// At the limit: kubesup drops the earlier lines.
+/// The last lines explain the failure.
+/// At the limit, kubesup drops the earlier lines.
 const MAX_OUTPUT_BYTES: usize = 4 * 1024;
 /// The maximum number of error messages in one history entry.
 ///
-/// Rationale: each retry can add a message, and the latest messages are the most relevant.
+/// Each retry can add a message, and the latest messages are the most relevant.
 const MAX_ERRORS: usize = 60;
 
 impl Change {

@@ -35,8 +35,8 @@ pub enum Kind {
 
 /// The maximum number of changed keys, and of changed files, that one history entry lists.
 ///
-/// Rationale: a longer list is not useful, and a new Service adds one item for each endpoint.
-/// At the limit: kubesup omits the other items.
+/// A longer list is not useful, and a new Service adds one item for each endpoint.
+/// At the limit, kubesup omits the other items.
 pub(super) const MAX_ITEMS: usize = 50;
 
 impl Difference {

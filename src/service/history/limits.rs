@@ -10,8 +10,8 @@ use super::{Attempt, Change, History};
 
 /// The maximum size of the history, in bytes of JSON.
 ///
-/// Rationale: `/v1/history` stays below 1 MiB, and each `/v1/watch` client may hold an older copy.
-/// At the limit: kubesup drops the oldest entries, first those without effect and last the configuration edits.
+/// `/v1/history` stays below 1 MiB, and each `/v1/watch` client may hold an older copy.
+/// At the limit, kubesup drops the oldest entries, first those without effect and last the configuration edits.
 const MAX_BYTES: usize = 768 * 1024;
 
 /// The size of each change by ID: the sequence number at which it was measured, and its JSON size in bytes.

@@ -8,17 +8,17 @@ use super::{Change, History, State};
 
 /// The maximum size of a stored history file, in bytes.
 ///
-/// Rationale: more than twice the size that kubesup writes, so a larger file comes from another source and is ignored.
+/// More than twice the size that kubesup writes, so a larger file comes from another source and is ignored.
 pub const MAX_FILE_BYTES: usize = 2 * 1024 * 1024;
 
 /// The number of sequence numbers that a previous container may have used after it last wrote its history.
 ///
-/// Not a limit: skipping these numbers ensures that a `/v1/watch` client receives all later entries.
+/// Skipping these numbers ensures that a `/v1/watch` client receives all later entries.
 const SEQUENCE_GAP: u64 = 1000;
 
 /// The exclusive upper bound for stored IDs and sequence numbers.
 ///
-/// Rationale: every JSON parser represents smaller integers exactly, and a larger value could overflow the counters.
+/// Every JSON parser represents smaller integers exactly, and a larger value could overflow the counters.
 const MAX_ID: u64 = 1 << 53;
 
 impl History {

@@ -29,14 +29,14 @@ pub(super) const CLASSES: [RetentionClass; 3] = [
 /// The number of history entries that kubesup retains for configuration edits, and separately for events such as
 /// failures.
 ///
-/// Rationale: enough for a day of edits or a night of failures, at a few hundred bytes each.
-/// At the limit: kubesup drops the oldest entry of the same kind.
+/// Enough for a day of edits or a night of failures, at a few hundred bytes each.
+/// At the limit, kubesup drops the oldest entry of the same kind.
 pub const MAX_ENTRIES: usize = 100;
 /// The number of history entries that kubesup retains for events that did not affect the program. Consecutive events
 /// share one entry.
 ///
-/// Rationale: a flapping peer must not evict other entries.
-/// At the limit: kubesup drops the oldest of these entries.
+/// A flapping peer must not evict other entries.
+/// At the limit, kubesup drops the oldest of these entries.
 const MAX_NO_EFFECT_ENTRIES: usize = 20;
 
 impl RetentionClass {

@@ -14,7 +14,7 @@ use crate::status_body::{RolloutBody, RolloutMemberBody};
 
 /// The number of rollout Events that wait for the task that writes them.
 ///
-/// Rationale: a rollout causes two Events, and takes at least one stability window.
+/// A rollout causes two Events, and takes at least one stability window.
 const MAX_EVENTS: usize = 8;
 
 /// The rollout as this member last observed it.

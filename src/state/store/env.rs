@@ -12,11 +12,11 @@ use crate::{Blob, ClusterState, Part, Sources, Variable};
 
 /// The maximum number of invalid keys listed in a warning. Further keys are only counted.
 ///
-/// Rationale: a few examples are enough to find the other keys.
+/// A few examples are enough to find the other keys.
 const MAX_LISTED_KEYS: usize = 3;
 /// The maximum number of characters shown for each key in a warning.
 ///
-/// Rationale: keeps the warning readable.
+/// Keeps the warning readable.
 const MAX_KEY_CHARS: usize = 60;
 
 impl Sources {

@@ -12,8 +12,8 @@ use crate::validate::MAX_DIRECTORY_DEPTH;
 
 /// The maximum number of warnings about files from ConfigMaps that are selected by label.
 ///
-/// Rationale: a few examples are enough, and a single faulty script can cause hundreds of conflicts.
-/// At the limit: a final warning reports the number of omitted warnings.
+/// A few examples are enough, and a single faulty script can cause hundreds of conflicts.
+/// At the limit, a final warning reports the number of omitted warnings.
 const MAX_WARNINGS: usize = 20;
 
 /// The content of a referenced object.

@@ -23,13 +23,13 @@ type BuiltinJob = Pin<Box<dyn Future<Output = ProbeResult>>>;
 
 /// Maximum number of bytes read from the body of a failed HTTP `reconfigure` response.
 ///
-/// Rationale: the first line usually states the cause.
-/// At the limit: the error message omits the rest of the body.
+/// The first line usually states the cause.
+/// At the limit, the error message omits the rest of the body.
 const MAX_BODY_BYTES: usize = 1024;
 
 /// Timeout for reading the body of a failed HTTP `reconfigure` response.
 ///
-/// Rationale: the body normally arrives with the status, and only the status determines the result.
+/// The body normally arrives with the status, and only the status determines the result.
 const BODY_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Jobs {

@@ -14,7 +14,7 @@ use super::POLL_INTERVAL;
 
 /// Period without writes after which a file that is still open counts as complete.
 ///
-/// Rationale: longer than the gap between two writes, and too short to annoy a user.
+/// Longer than the gap between two writes, and too short to annoy a user.
 pub(super) const DEBOUNCE: Duration = Duration::from_millis(300);
 
 /// A summary of the file events received so far.

@@ -9,7 +9,7 @@ use super::watch_set::WatchSet;
 
 /// Maximum number of attempts to get a stable set of watches. The next event triggers another update.
 ///
-/// Rationale: an attempt fails only if a symlink changes within microseconds.
+/// An attempt fails only if a symlink changes within microseconds.
 const MAX_ATTEMPTS: usize = 10;
 
 /// Watches directories, and the targets of symlinks in them and in their paths.

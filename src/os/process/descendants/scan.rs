@@ -8,12 +8,12 @@ use rustix::io::Errno;
 
 /// Maximum number of processes that a scan reads. Later scans find the other processes after these have exited.
 ///
-/// Rationale: Linux allows up to 4,194,304 PIDs, and this many entries fit in 3 MiB.
+/// Linux allows up to 4,194,304 PIDs, and this many entries fit in 3 MiB.
 const MAX_PROCESSES: usize = 131_072;
 
 /// Number of bytes read from a `stat` file.
 ///
-/// Rationale: the file contains a name of at most 64 bytes and 50 numbers.
+/// The file contains a name of at most 64 bytes and 50 numbers.
 const STAT_BYTES: usize = 1024;
 
 /// A process, as described by `/proc/<pid>/stat`.

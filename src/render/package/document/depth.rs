@@ -8,7 +8,7 @@ use super::node::MAX_DEPTH;
 
 /// The maximum number of open brackets in a YAML document.
 ///
-/// Rationale: brackets in strings and comments can be unbalanced, so this is far above [`MAX_DEPTH`].
+/// Brackets in strings and comments can be unbalanced, so this is far above [`MAX_DEPTH`].
 pub(super) const MAX_OPEN: usize = 1000;
 
 /// Returns the offset at which a YAML document exceeds [`MAX_OPEN`].

@@ -13,13 +13,13 @@ use super::size::{CONTAINER, KEY, MAX_SIZE, TOO_LARGE, VALUE};
 
 /// The maximum nesting depth of tables and lists in a configuration document, in levels.
 ///
-/// Rationale: layers merge up to 30 levels, and `serde_json` parses up to 128.
-/// At the limit: kubesup rejects the document.
+/// Layers merge up to 30 levels, and `serde_json` parses up to 128.
+/// At the limit, kubesup rejects the document.
 pub const MAX_DEPTH: usize = 64;
 
 /// The maximum length of a key in a configuration document, in bytes.
 ///
-/// Rationale: this is ten times the length of handwritten keys, and templates copy a key in every loop iteration.
+/// This is ten times the length of handwritten keys, and templates copy a key in every loop iteration.
 const MAX_KEY_BYTES: usize = 4 * 1024;
 
 /// The YAML key whose mappings are merged into the enclosing mapping.
@@ -44,7 +44,7 @@ const PLACEHOLDER_KEY: &str = "$__kubesup_odd_number";
 
 /// The magnitude from which a parsed float can be an integer in the source. The YAML parser's integers have 128 bits.
 ///
-/// Not a limit: larger values are checked against their source text.
+/// Larger values are checked against their source text.
 const HUGE: f64 = 1e38;
 
 /// Returns the error message if the value is a placeholder for a number that JSON cannot represent.

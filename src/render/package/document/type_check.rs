@@ -14,7 +14,7 @@ use crate::package::value_path::dotted;
 
 /// The maximum number of type mismatches in a document that are reported with a line number.
 ///
-/// Rationale: finding each position parses the document again. Further mismatches are reported by path only.
+/// Finding each position parses the document again. Further mismatches are reported by path only.
 const MAX_LOCATED: usize = 10;
 
 /// An error from parsing a document as a layer.

@@ -7,40 +7,36 @@ use serde_json::{Map, Value};
 
 /// The maximum size of `config.schema.json` in bytes.
 ///
-/// Rationale: this is the size limit of a ConfigMap. The largest known schema has 200 KB.
-/// At the limit: kubesup rejects the schema.
+/// This is the size limit of a ConfigMap. The largest known schema has 200 KB.
+/// At the limit, kubesup rejects the schema.
 const MAX_SCHEMA_BYTES: usize = 1024 * 1024;
 
 /// The maximum number of references in `config.schema.json`.
 ///
-/// Rationale: references are compiled recursively on one stack.
-/// At the limit: kubesup rejects the schema.
+/// References are compiled recursively on one stack.
+/// At the limit, kubesup rejects the schema.
 const MAX_REFERENCES: usize = 500;
 
 /// The maximum nesting depth of references, `allOf`, `anyOf`, `oneOf`, `not` and `if` for a single value.
 ///
-/// Rationale: known schemas nest 10 levels deep, and the stack holds this depth for each level of the configuration.
+/// Known schemas nest 10 levels deep, and the stack holds this depth for each level of the configuration.
 const MAX_DEPTH: usize = 50;
 
 /// The maximum number of steps for validating a configuration against its schema. A step checks one value against one
 /// subschema.
 ///
-/// Rationale: this takes about one second.
-/// At the limit: kubesup rejects the change.
+/// This takes about one second.
+/// At the limit, kubesup rejects the change.
 pub(super) const MAX_STEPS: u64 = 5_000_000;
 
 /// The maximum number of schema and value pairs that the estimate visits. More pairs count as exceeding [`MAX_STEPS`].
 ///
-/// Rationale: the estimate then uses about 30 MB.
+/// The estimate then uses about 30 MB.
 const MAX_PAIRS: usize = 500_000;
 
 /// The base cost of matching a pattern, in steps.
-///
-/// Not a limit: this is a cost factor.
 const PATTERN_COST: u64 = 100;
 /// The number of string bytes that add one step to a pattern match.
-///
-/// Not a limit: this is a cost factor.
 const PATTERN_BYTES_PER_STEP: usize = 64;
 
 /// Returns an error message if the schema exceeds a limit, or has a reference whose cost is unknown.

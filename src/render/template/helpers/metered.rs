@@ -11,13 +11,9 @@ use crate::template::budget::Budget;
 use crate::template::meter;
 
 /// The bytes for each character when a partial with hash arguments converts a string into a table.
-///
-/// Not a limit: this is a cost factor.
 const BYTES_PER_CHAR: usize = 128;
 
 /// The length of a scope's path, in bytes, that doubles the cost of a step. Each read traverses the whole path.
-///
-/// Not a limit: this is a cost factor.
 const BYTES_OF_PATH: usize = 512;
 
 /// Registers the metering helpers. An error aborts the file, which releases any values that these helpers still hold.

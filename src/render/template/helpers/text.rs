@@ -120,7 +120,7 @@ pub(super) fn sha256(arguments: &Arguments<'_>) -> Result<String, RenderError> {
 pub(super) fn indent(arguments: &Arguments<'_>) -> Result<String, RenderError> {
     /// The maximum number of spaces.
     ///
-    /// Rationale: this is wider than any realistic indentation.
+    /// This is wider than any realistic indentation.
     const MAX_INDENT: u64 = 256;
     let width = arguments
         .value(0)?

@@ -2,7 +2,7 @@
 
 /// The maximum depth to which literals are scanned.
 ///
-/// Rationale: a literal of this depth already exceeds the template nesting limit.
+/// A literal of this depth already exceeds the template nesting limit.
 const MAX_DEPTH: usize = 256;
 
 /// Returns the length of the leading string, including quotes, or `None` if the string is unterminated.
