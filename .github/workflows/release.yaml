@@ -39,6 +39,7 @@ jobs:
           [ "$GITHUB_REF_NAME" = "v$version" ] || { echo "invalid tag $GITHUB_REF_NAME: expected v$version" >&2; exit 1; }
       # The checkout belongs to another user, and the image label needs the commit.
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: apt-get update && apt-get install -y --no-install-recommends jq
       - run: make release
       - name: Run the released binary
         run: |
@@ -54,12 +55,22 @@ jobs:
     needs: [test, build]
     runs-on: ubuntu-24.04
     timeout-minutes: 20
+    environment: release
     permissions:
+      # The first step reads the protection rules of the environment.
+      actions: read
       contents: write
       packages: write
       # cosign signs with the identity of this workflow.
       id-token: write
     steps:
+      # GitHub creates a missing environment without any protection.
+      - name: Check that the environment requires a review
+        env:
+          GH_TOKEN: ${{ github.token }}
+        run: |
+          rules=$(gh api "repos/$GITHUB_REPOSITORY/environments/release" --jq '.protection_rules[].type')
+          grep -qx required_reviewers <<<"$rules" || { echo "cannot publish: add required reviewers to the environment release" >&2; exit 1; }
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
