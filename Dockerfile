@@ -7,7 +7,8 @@ WORKDIR /src
 COPY . .
 RUN make build demo-program && \
     host=$(rustc -vV | sed -n 's/^host: //p') && \
-    mkdir /out && cp "target/$host/release/kubesup" "target/$host/release/examples/demo" /out/
+    mkdir /out && cp "target/$host/release/kubesup" "target/$host/release/examples/demo" /out/ && \
+    image/licenses.sh /out/licenses
 RUN apt-get update && apt-get install -y --no-install-recommends busybox-static && cp /bin/busybox /out/sh
 
 FROM scratch AS demo
@@ -21,6 +22,8 @@ ENTRYPOINT ["/bin/kubesup"]
 
 FROM scratch
 COPY --from=build --chmod=755 /out/kubesup /bin/kubesup
+COPY LICENSE /usr/share/doc/kubesup/
+COPY --from=build /out/licenses /usr/share/doc/kubesup/licenses
 ENV PATH=/usr/sbin:/usr/bin:/sbin:/bin
 USER 65534:65534
 ENTRYPOINT ["/bin/kubesup"]

@@ -1,8 +1,10 @@
-# Defines the variables and functions that image/make.sh and release/make.sh share. Source it from the top directory.
+# Defines the variables and functions that the scripts in image/ and release/ share. Source it from the top directory.
 
 version=$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml | head -1)
 description="A process supervisor that keeps a Pod's configuration up to date"
 target=$(rustc -vV | sed -n 's/^host: //p')
+# The version of the C library that `make build` links into the binary.
+glibc_version=$(getconf GNU_LIBC_VERSION | cut -d' ' -f2)
 case $target in
   x86_64-*) architecture=amd64 ;;
   aarch64-*) architecture=arm64 ;;
@@ -17,13 +19,14 @@ require_static() { # PROGRAM
   fi
 }
 
-# Writes the kubesup image, and prints its digest.
-pack_kubesup() { # BINARY ARCHIVE NAME
+# Writes the kubesup image, and prints its digest. LICENSES is the output of image/licenses.sh.
+pack_kubesup() { # BINARY LICENSES ARCHIVE NAME
   local label labels=() revision
   revision=$(git rev-parse HEAD 2>/dev/null || true)
   for label in title=kubesup "description=$description" "version=$version" licenses=Apache-2.0 \
     "revision=$revision" "source=${SOURCE_URL:-}"; do
     [ -z "${label#*=}" ] || labels+=(--label "org.opencontainers.image.$label")
   done
-  image/archive.sh "$2" "$3" "$architecture" /bin/kubesup bin/kubesup="$1":0755 "${labels[@]}"
+  image/archive.sh "$3" "$4" "$architecture" /bin/kubesup bin/kubesup="$1":0755 \
+    usr/share/doc/kubesup/LICENSE=LICENSE usr/share/doc/kubesup/licenses="$2" "${labels[@]}"
 }

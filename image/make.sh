@@ -10,7 +10,10 @@ binaries=$1 out=$2
 . image/common.sh
 require_static "$binaries/kubesup"
 require_static "$binaries/examples/demo"
-minimal=$(pack_kubesup "$binaries/kubesup" "$out/kubesup.tar" "docker.io/library/kubesup:$version")
+licenses=$(mktemp -d)
+trap 'rm -rf "$licenses"' EXIT
+image/licenses.sh "$licenses"
+minimal=$(pack_kubesup "$binaries/kubesup" "$licenses" "$out/kubesup.tar" "docker.io/library/kubesup:$version")
 echo "$out/kubesup.tar $minimal"
 
 # The demo's hooks are shell scripts, so its image includes a static shell.

@@ -38,6 +38,7 @@ for archive in kubesup-"$version"-linux-*.tar.gz; do
       files:
         - {from: $directory/kubesup, to: .}
         - {from: $directory/LICENSE, to: .}
+        - {from: $directory/licenses, to: .}
       bin: kubesup
 PLATFORM
 done

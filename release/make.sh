@@ -30,7 +30,8 @@ if [ -z "${REGISTRY:-}" ]; then
   [[ $image == */* ]] || qualified=library/$image
   qualified=docker.io/$qualified
 fi
-digest=$(pack_kubesup "$binaries/kubesup" "$out/$prefix.oci.tar" "$qualified")
+image/licenses.sh "$work/$prefix/licenses"
+digest=$(pack_kubesup "$binaries/kubesup" "$work/$prefix/licenses" "$out/$prefix.oci.tar" "$qualified")
 echo "$image $digest"
 
 # Packs a directory of $work reproducibly.

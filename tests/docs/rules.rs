@@ -116,6 +116,8 @@ const COMMANDS: &[(&str, Mode)] = &[
     ("cargo test", Mode::Skip("runs this test")),
     ("kind load ", Mode::Skip("requires kind")),
     ("skopeo copy ", Mode::Skip("requires a registry")),
+    ("cosign ", Mode::Skip("requires a published release")),
+    ("sha256sum ", Mode::Skip("requires a published release")),
     ("kubectl krew ", Mode::Skip("requires krew")),
     ("kubectl apply -f target/", Mode::Skip(NEEDS_RELEASE)),
     ("tar -xf target/artifacts/", Mode::Skip(NEEDS_RELEASE)),

@@ -164,7 +164,7 @@ fn soak_sbom_lists_licenses_and_checksums() {
         .iter()
         .map(|component| component["name"].as_str().expect("a name"))
         .collect();
-    for linked in ["kube", "tokio", "handlebars", "rustls"] {
+    for linked in ["kube", "tokio", "handlebars", "rustls", "glibc"] {
         assert!(names.contains(&linked), "{linked}: {names:?}");
     }
     // cargo-cyclonedx lists procedural macros, although they are not linked.
@@ -176,10 +176,10 @@ fn soak_sbom_lists_licenses_and_checksums() {
             component["licenses"][0]["expression"].is_string(),
             "{component}"
         );
-        // Workspace crates have no registry checksum.
+        // The workspace crates and the C library have no registry checksum.
         if component["name"]
             .as_str()
-            .is_some_and(|name| name.starts_with("kubesup-"))
+            .is_some_and(|name| name.starts_with("kubesup-") || name == "glibc")
         {
             continue;
         }

@@ -90,6 +90,29 @@ fn files_are_reproducible_and_name_configured_image() {
     shell(&dir, &format!("tar -xf out/{archive}; {binary}"));
 }
 
+#[test]
+#[ignore = "needs bash and tar: run make test"]
+fn archive_and_image_contain_third_party_licenses() {
+    let dir = release();
+    let manifest = document(&dir, "tar -xf out/*.oci.tar; cat manifest.json");
+    let layer = manifest[0]["Layers"][0].as_str().expect("a path");
+    shell(
+        &dir,
+        &format!("tar -xf {layer}; tar -xf out/*.tar.gz --strip-components=1"),
+    );
+    shell(&dir, "diff -r licenses usr/share/doc/kubesup/licenses");
+    let index = shell(&dir, "cat licenses/README");
+    for linked in ["glibc", "rust", "kube", "tokio", "ring"] {
+        assert!(index.contains(&format!("\n{linked} ")), "{linked}: {index}");
+    }
+    assert!(!index.contains("\nproptest "), "{index}");
+    shell(
+        &dir,
+        "grep -q 'Tokio Contributors' licenses/tokio-1*/LICENSE",
+    );
+    shell(&dir, "grep -rqi 'Lesser General Public' licenses/glibc");
+}
+
 /// Returns the dotted names of the values. A table without entries is one value.
 fn value_names(prefix: &str, values: &Value) -> Vec<String> {
     let Some(table) = values.as_object().filter(|table| !table.is_empty()) else {
