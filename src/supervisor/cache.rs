@@ -70,8 +70,7 @@ impl CacheWriter {
         pod_ip: Option<IpAddr>,
         metrics: Metrics,
     ) -> CacheWriter {
-        let reading = cache.clone().zip(pod_uid);
-        let reading = reading.map(|(cache, uid)| {
+        let reading = cache.clone().zip(pod_uid).map(|(cache, uid)| {
             Blocking::spawn("cache", move || {
                 let mut loaded = cache.read(&uid);
                 if let Some(cached) = &mut loaded.cached {
@@ -117,8 +116,8 @@ impl CacheWriter {
         let Some(cache_update) = service.cache_update() else {
             return;
         };
-        let known = self.latest.as_ref();
-        if !known.is_some_and(|known| known.is_same(&cache_update)) {
+        let previous = self.latest.as_ref();
+        if !previous.is_some_and(|previous| previous.is_same(&cache_update)) {
             self.latest = Some(cache_update);
             self.is_due = true;
         }
@@ -140,10 +139,10 @@ impl CacheWriter {
 
     /// Waits for the pending record write and starts the next. Returns `false` if no write was pending. Cancel-safe.
     async fn wait_for_record(&mut self) -> bool {
-        let Some(wait_for_record) = self.recording.wait().await else {
+        let Some(result) = self.recording.wait().await else {
             return false;
         };
-        if let Err(error) = wait_for_record.map_err(std::io::Error::other).flatten() {
+        if let Err(error) = result.map_err(std::io::Error::other).flatten() {
             self.failed(format!("cannot record the unverified revision: {error}"));
         }
         self.record();
@@ -223,7 +222,9 @@ impl CacheWriter {
 
     /// Handles the result of a write. `None` means that the thread did not start or panicked, and causes a retry.
     fn written(&mut self, ended: Option<WriteOutcome>) {
-        self.is_due |= ended.is_none();
+        if ended.is_none() {
+            self.is_due = true;
+        }
         let (result, duration) = ended.unwrap_or((Ok(()), Duration::ZERO));
         self.not_before =
             Instant::now() + MIN_WRITE_INTERVAL.max(duration.saturating_mul(WRITE_INTERVAL_FACTOR));
@@ -237,7 +238,9 @@ impl CacheWriter {
             }
             Err(reason) => {
                 // Retry I/O errors. The cache is outdated, and a full disk may have free space later.
-                self.is_due |= matches!(reason, CacheWriteError::Io { .. });
+                if matches!(reason, CacheWriteError::Io { .. }) {
+                    self.is_due = true;
+                }
                 self.failed(reason.to_string());
             }
         }

@@ -90,14 +90,19 @@ impl Cache {
         };
         if let Err(reason) = &state {
             info!(path = %path.display(), "ignoring cached state: {reason}");
+            return LoadedCache::default();
         }
-        let unverified = read(&self.directory.join(UNVERIFIED_FILE), MAX_UNVERIFIED_BYTES).ok();
-        let unverified =
-            unverified.and_then(|bytes| serde_json::from_slice::<UnverifiedRevision>(&bytes).ok());
         LoadedCache {
-            unverified: unverified.filter(|unverified| state.is_ok() && unverified.pod == pod_uid),
             cached: state.ok(),
+            unverified: self.read_unverified(pod_uid),
         }
+    }
+
+    /// Returns the unverified revision that a previous container of this Pod recorded.
+    fn read_unverified(&self, pod_uid: &str) -> Option<UnverifiedRevision> {
+        let bytes = read(&self.directory.join(UNVERIFIED_FILE), MAX_UNVERIFIED_BYTES).ok()?;
+        let unverified: UnverifiedRevision = serde_json::from_slice(&bytes).ok()?;
+        (unverified.pod == pod_uid).then_some(unverified)
     }
 
     /// Saves the state for the next startup. Omits the last known good inputs if they exceed the size limit or contain

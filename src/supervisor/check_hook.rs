@@ -47,13 +47,17 @@ impl Supervisor {
         }
     }
 
-    /// Cancels a check that is still being staged. Returns `true` if the hook had not started and now never starts.
-    pub(super) fn cancel_pending_check(&mut self) -> bool {
-        let pending_check = self.pending_check.as_mut();
-        pending_check.is_some_and(|pending_check| {
-            pending_check.is_killed = true;
-            true
-        })
+    /// Cancels a check that is still being staged, so that its hook never starts.
+    pub(super) fn cancel_pending_check(&mut self) {
+        let Some(pending_check) = &mut self.pending_check else {
+            return;
+        };
+        pending_check.is_killed = true;
+        // Report the canceled check without waiting for its prefetch.
+        let was_waiting = self.starts.cancel(Hook::Check);
+        if was_waiting {
+            self.on_staged(Ok(()));
+        }
     }
 
     /// Handles the exit of the hook.

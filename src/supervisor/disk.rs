@@ -132,11 +132,8 @@ impl Disk {
         let replacements = |disk: &Disk| disk.files.as_ref().map_or(0, ServiceFiles::replacements);
         let before = replacements(self);
         self.try_write(write).map_err(|errors| {
-            let in_part = replacements(self) != before;
-            WriteError {
-                errors,
-                partial: in_part,
-            }
+            let partial = replacements(self) != before;
+            WriteError { errors, partial }
         })
     }
 
@@ -182,9 +179,9 @@ impl Disk {
                 uid: ids.uid,
                 gid: ids.gid,
             });
-            let files = ServiceFiles::open_exclusive(paths.svc.clone(), owner);
-            let files = files.map_err(|error| vec![error.to_string()])?;
-            let files = files.with_directories(settings.linked_directories());
+            let files = ServiceFiles::open_exclusive(paths.svc.clone(), owner)
+                .map_err(|error| vec![error.to_string()])?
+                .with_directories(settings.linked_directories());
             self.files = Some(files.with_modes(settings.file_modes.clone()));
             let links = settings.links.clone();
             self.links = Some(Links::new(links, settings.on_link_conflict, &paths.svc));
@@ -282,9 +279,10 @@ fn secrecy(revision: &RenderedConfig) -> Secrecy {
 }
 
 fn contents(files: &Uploaded) -> BTreeMap<&str, &[u8]> {
-    let files = files.iter();
-    let contents = files.map(|(name, file)| (name.as_str(), &*file.content));
-    contents.collect()
+    files
+        .iter()
+        .map(|(name, file)| (name.as_str(), &*file.content))
+        .collect()
 }
 
 /// Resolves the user for hooks and the main process. The settings take precedence over the package. Returns `None` for

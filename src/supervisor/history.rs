@@ -118,7 +118,8 @@ impl HistoryWriter {
 
     async fn wait_for_write(&mut self) {
         match self.writing.wait().await {
-            Some(Ok(Ok(()))) if std::mem::take(&mut self.failing) => {
+            Some(Ok(Ok(()))) if self.failing => {
+                self.failing = false;
                 info!("saving the history works again");
             }
             Some(Ok(Ok(()))) | None => {}
@@ -129,7 +130,8 @@ impl HistoryWriter {
 
     /// Logs the first of consecutive errors. The service runs without a saved history.
     fn failed(&mut self, error: &dyn Display) {
-        if !std::mem::replace(&mut self.failing, true) {
+        if !self.failing {
+            self.failing = true;
             warn!(
                 %error,
                 "cannot persist the history across container restarts"

@@ -118,7 +118,11 @@ impl Jobs {
     /// Returns the working directory for a child. If the directory no longer exists, the child inherits kubesup's
     /// directory.
     fn directory(&self) -> Option<PathBuf> {
-        self.directory.clone().filter(|_| self.has_directory)
+        if self.has_directory {
+            self.directory.clone()
+        } else {
+            None
+        }
     }
 
     /// Returns an operation that accesses the files that a spawn of the job would wait for, and returns whether the
@@ -140,8 +144,9 @@ impl Jobs {
     /// Captures the current environment for a new run. Hooks use the same environment during the run, so that they
     /// share the program's credentials.
     pub(super) fn renew_environment(&mut self, service: &Service) {
-        let service = service.current();
-        self.run_environment = service.map(|service| Arc::clone(&service.environment));
+        self.run_environment = service
+            .current()
+            .map(|current| Arc::clone(&current.environment));
     }
 
     /// Starts a job and returns the resulting event, if it is available immediately.
@@ -262,8 +267,11 @@ impl Jobs {
         if lines.is_empty() {
             return;
         }
-        let pid = self.children.iter().find(|child| child.job == job);
-        let pid = pid.map_or(0, |child| child.pid);
+        let pid = self
+            .children
+            .iter()
+            .find(|child| child.job == job)
+            .map_or(0, |child| child.pid);
         let format = command::format(job, service.settings());
         let text = lines.join("\n");
         stdio::stdout().write_lines(&format.format_all(pid, &text, clock::wall()));
@@ -310,7 +318,10 @@ impl Jobs {
             probe.abort();
         }
         for child in self.children.iter_mut().filter(|child| child.job == job) {
-            child.killed |= self.processes.signal_group(child.pid, KILL);
+            let is_sent = self.processes.signal_group(child.pid, KILL);
+            if is_sent {
+                child.killed = true;
+            }
             child.kill_token.cancel();
         }
     }

@@ -62,15 +62,6 @@ impl Supervisor {
     fn run_command(&mut self, command: Command) {
         let event = match command {
             Command::Start { job, .. } => return self.start(job),
-            Command::Signal { job, signal, .. } if self.cancel_pending_start(job, signal) => None,
-            Command::Kill(Hook::Check) if self.cancel_pending_check() => {
-                // Report the canceled check without waiting for its prefetch.
-                if self.starts.cancel(Hook::Check) {
-                    self.on_staged(Ok(()));
-                }
-                None
-            }
-            Command::Kill(job) if self.cancel_pending_start(job, KILL) => None,
             Command::Restore => {
                 if !self.writer.is_fresh() {
                     self.writer.submit(Task::Restore);
@@ -79,11 +70,14 @@ impl Supervisor {
                 None
             }
             Command::Signal { job, signal, to } => {
-                self.jobs.signal(job, signal, to);
+                let was_pending = self.cancel_pending_start(job, signal);
+                if !was_pending {
+                    self.jobs.signal(job, signal, to);
+                }
                 None
             }
             Command::Kill(job) => {
-                self.jobs.kill(job);
+                self.kill(job);
                 None
             }
             Command::EndDrain => {
@@ -106,6 +100,17 @@ impl Supervisor {
             | Command::Finish { .. } => None,
         };
         self.push_event(event);
+    }
+
+    /// Kills a hook or the main process, or cancels its start if that is still pending.
+    fn kill(&mut self, job: Hook) {
+        if job == Hook::Check && self.pending_check.is_some() {
+            return self.cancel_pending_check();
+        }
+        let was_pending = self.cancel_pending_start(job, KILL);
+        if !was_pending {
+            self.jobs.kill(job);
+        }
     }
 
     /// Requests a watch on this Pod's endpoints. If the request cannot be sent, the drain completes immediately.

@@ -222,7 +222,13 @@ impl Reader {
 
     /// Returns the value, or records the error.
     fn ok_or_record<T>(&mut self, outcome: Result<T, DirectoryError>) -> Option<T> {
-        outcome.map_err(|error| self.errors.push(error)).ok()
+        match outcome {
+            Ok(value) => Some(value),
+            Err(error) => {
+                self.errors.push(error);
+                None
+            }
+        }
     }
 }
 

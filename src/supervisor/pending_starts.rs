@@ -37,8 +37,10 @@ impl PendingStarts {
         if self.prefetches.is_empty() {
             return std::future::pending().await;
         }
-        let all = self.prefetches.iter_mut();
-        let all = all.map(|(job, prefetch)| Box::pin(async { (*job, prefetch.wait().await) }));
+        let all = self
+            .prefetches
+            .iter_mut()
+            .map(|(job, prefetch)| Box::pin(async { (*job, prefetch.wait().await) }));
         let (job, has_directory) = select_all(all).await.0;
         self.prefetches.remove(&job);
         (job, has_directory != Some(Ok(false)))
@@ -46,8 +48,10 @@ impl PendingStarts {
 
     /// Removes and returns the next job that is ready to start.
     fn take(&mut self, writer: &Writer) -> Option<Hook> {
-        let mut waiting = self.waiting.iter();
-        let at = waiting.position(|(_, ticket)| writer.is_done(*ticket))?;
+        let at = self
+            .waiting
+            .iter()
+            .position(|(_, ticket)| writer.is_done(*ticket))?;
         Some(self.waiting.remove(at).0)
     }
 
@@ -55,7 +59,8 @@ impl PendingStarts {
     pub(super) fn cancel(&mut self, job: Hook) -> bool {
         let before = self.waiting.len();
         self.waiting.retain(|(waiting, _)| *waiting != job);
-        self.prefetching.remove(&job) || self.waiting.len() != before
+        let was_prefetching = self.prefetching.remove(&job);
+        was_prefetching || self.waiting.len() != before
     }
 
     /// Returns the start event of the main process after its PID file is written.

@@ -109,8 +109,7 @@ pub(super) async fn request(
     if let Some(authorization) = authorization {
         request = request.header(header::AUTHORIZATION, authorization);
     }
-    let request = request.method(method).body(());
-    let request = request.map_err(io::Error::other)?;
+    let request = request.method(method).body(()).map_err(io::Error::other)?;
     let response = if url.is_https {
         http_client::send(tls::connect(stream, address).await?, request).await
     } else {

@@ -19,10 +19,10 @@ pub(super) struct Publisher {
 impl Publisher {
     /// Publishes the current state, and notifies subscribers only of changes.
     pub(super) fn publish(&self, service: &Service, health_output: Option<Arc<[String; 2]>>) {
-        self.wanted_tx.send_if_modified(|known| {
-            let changed = known != service.desired_watches();
+        self.wanted_tx.send_if_modified(|published| {
+            let changed = published != service.desired_watches();
             if changed {
-                known.clone_from(service.desired_watches());
+                published.clone_from(service.desired_watches());
             }
             changed
         });
@@ -30,9 +30,9 @@ impl Publisher {
             health_output,
             ..service.snapshot()
         };
-        self.snapshots_tx.send_if_modified(|known| {
-            let changed = !known.is_same(&snapshot);
-            *known = snapshot;
+        self.snapshots_tx.send_if_modified(|published| {
+            let changed = !published.is_same(&snapshot);
+            *published = snapshot;
             changed
         });
     }

@@ -25,7 +25,7 @@ pub(super) struct UserTomlFile {
     /// The watch, while the file is watched and no read is running.
     file: Option<WatchedFile>,
     reading: Blocking<(WatchedFile, UserToml)>,
-    /// Whether the running read was requested with [`look`](Self::look).
+    /// Whether the running read was requested with [`rescan`](Self::rescan).
     is_requested: bool,
     /// The last reported content.
     content: Option<UserToml>,
@@ -48,7 +48,8 @@ impl UserTomlFile {
 
     /// Stops watching the file.
     pub(super) fn unwatch(&mut self) {
-        (self.file, self.reading) = Default::default();
+        self.file = None;
+        self.reading = Blocking::default();
     }
 
     /// Waits until the content changes or a requested rescan completes. Cancel-safe.
@@ -63,7 +64,8 @@ impl UserTomlFile {
                     file.wait().await;
                 }
                 self.reread();
-            } else if std::mem::take(&mut self.rescan_requested) {
+            } else if self.rescan_requested {
+                self.rescan_requested = false;
                 return Input::Rescanned(self.content.clone().unwrap_or(Ok(None)));
             } else {
                 return std::future::pending().await;
@@ -106,11 +108,12 @@ impl UserTomlFile {
                 content
             }
             // The thread failed, so read on this thread even though it may block.
-            Err(Error::Failed) => read(
-                self.file
-                    .insert(WatchedFile::start(self.path.clone()))
-                    .path(),
-            ),
+            Err(Error::Failed) => {
+                let file = WatchedFile::start(self.path.clone());
+                let content = read(file.path());
+                self.file = Some(file);
+                content
+            }
             Err(Error::TimedOut(_)) => {
                 let path = self.path.display();
                 Err(format!(

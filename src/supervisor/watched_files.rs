@@ -121,7 +121,8 @@ impl Scanner {
                     continue;
                 }
             };
-            if self.reported.replace(Arc::clone(&digests)).as_ref() != Some(&digests) {
+            let previous = self.reported.replace(Arc::clone(&digests));
+            if previous.as_ref() != Some(&digests) {
                 return digests;
             }
         }

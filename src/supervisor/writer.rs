@@ -92,12 +92,12 @@ impl Writer {
     pub(super) fn submit(&mut self, task: Task) -> Ticket {
         match task {
             // Coalesce the requests from repeated signals.
-            Task::Invalidate if std::mem::replace(&mut self.is_invalidated, true) => {
-                return self.submitted;
-            }
+            Task::Invalidate if self.is_invalidated => return self.submitted,
+            Task::Invalidate => self.is_invalidated = true,
             Task::Write(_) => self.is_invalidated = false,
             Task::Stage(_) => self.has_staged = true,
-            Task::Unstage if !std::mem::take(&mut self.has_staged) => return self.submitted,
+            Task::Unstage if !self.has_staged => return self.submitted,
+            Task::Unstage => self.has_staged = false,
             _ => {}
         }
         let is_before_hooks = matches!(task, Task::Restore | Task::UpdatePidFile(_));
@@ -111,13 +111,17 @@ impl Writer {
     }
 
     fn start_next(&mut self) {
-        if let Some(mut disk) = self.disk.take_if(|_| !self.tasks.is_empty())
-            && let Some(task) = self.tasks.pop_front()
-        {
-            self.running = Blocking::spawn_or_run("disk", move || {
-                let done = disk.try_work(task);
-                (disk, done)
-            });
+        let Some(mut disk) = self.disk.take() else {
+            return;
+        };
+        match self.tasks.pop_front() {
+            Some(task) => {
+                self.running = Blocking::spawn_or_run("disk", move || {
+                    let done = disk.try_work(&task);
+                    (disk, done)
+                });
+            }
+            None => self.disk = Some(disk),
         }
     }
 
@@ -175,34 +179,32 @@ const PANICKED: &str =
     "internal error: writing this configuration panicked; please report this bug";
 
 impl Disk {
-    fn try_work(&mut self, task: Task) -> Done {
-        let is_write = matches!(task, Task::Write(_));
-        let is_staging = matches!(task, Task::Stage(_));
+    fn try_work(&mut self, task: &Task) -> Done {
         let done = catch_unwind(AssertUnwindSafe(|| self.work(task)));
         done.unwrap_or_else(|_panic| {
             self.invalidate();
             let errors = vec![PANICKED.to_owned()];
-            match (is_write, is_staging) {
-                (true, _) => Done::Written(Err(WriteError {
+            match task {
+                Task::Write(_) => Done::Written(Err(WriteError {
                     errors,
                     partial: true,
                 })),
-                (_, true) => Done::Staged(Err(errors)),
+                Task::Stage(_) => Done::Staged(Err(errors)),
                 _ => Done::Other,
             }
         })
     }
 
-    fn work(&mut self, task: Task) -> Done {
+    fn work(&mut self, task: &Task) -> Done {
         match task {
-            Task::Write(write) => return Done::Written(self.write(&write)),
-            Task::Stage(write) => return Done::Staged(self.stage(&write)),
+            Task::Write(write) => return Done::Written(self.write(write)),
+            Task::Stage(write) => return Done::Staged(self.stage(write)),
             Task::Unstage => self.unstage(),
             Task::Invalidate => self.invalidate(),
             Task::Restore => self.restore(),
             Task::CopyRun => self.copy_run(),
-            Task::UpdatePidFile(pid) => self.update_pid_file(pid),
-            Task::RecordInstall(status) => self.record_install(&status),
+            Task::UpdatePidFile(pid) => self.update_pid_file(*pid),
+            Task::RecordInstall(status) => self.record_install(status),
         }
         Done::Other
     }

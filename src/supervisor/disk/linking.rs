@@ -9,11 +9,17 @@ use super::Disk;
 impl Disk {
     /// Creates the links, unless an earlier call succeeded. On failure, returns all errors.
     pub(super) fn link(&mut self) -> Result<(), Vec<String>> {
-        let Some(links) = self.links.as_ref().filter(|_| !self.is_linked) else {
+        if self.is_linked {
+            return Ok(());
+        }
+        let Some(links) = &self.links else {
             return Ok(());
         };
-        let recorded = self.files.as_ref().map(ServiceFiles::recorded_links);
-        let recorded = recorded.unwrap_or_default();
+        let recorded = self
+            .files
+            .as_ref()
+            .map(ServiceFiles::recorded_links)
+            .unwrap_or_default();
         match links.create() {
             Ok(created) => {
                 for path in created {
@@ -45,15 +51,23 @@ impl Disk {
 
     /// Replaces the links to the changed paths, so that a program that watches a link's directory receives an event.
     pub(super) fn renew_links(&self, changed: &[String]) {
-        let links = self.links.iter().filter(|_| self.is_linked);
-        for error in links.flat_map(|links| links.renew(changed)) {
+        if !self.is_linked {
+            return;
+        }
+        let Some(links) = &self.links else {
+            return;
+        };
+        for error in links.renew(changed) {
             warn!(%error, "cannot renew link after its target changed");
         }
     }
 
     /// Recreates removed links. Errors are only logged, because they must not prevent a restart.
     pub(super) fn restore_links(&self) {
-        let Some(links) = self.links.as_ref().filter(|_| self.is_linked) else {
+        if !self.is_linked {
+            return;
+        }
+        let Some(links) = &self.links else {
             return;
         };
         match links.create() {

@@ -25,15 +25,18 @@ impl Disk {
             path: from_objects.or(path),
             user: self.user.as_ref(),
         };
-        let hooks = revision.files.iter().filter_map(|(file, text)| {
-            let name = file.strip_prefix("hooks/")?;
-            (self.on_disk.get(file) != Some(text)).then_some((name, text))
-        });
-        let hooks = hooks.filter_map(|(name, text)| {
-            let error = sanitize(&lookup.error(text)?, text, revision);
-            Some(format!("cannot start hook {name}: {error}"))
-        });
-        hooks.chain(no_room(revision)).collect()
+        let mut errors = Vec::new();
+        for (file, text) in revision.files.iter() {
+            if let Some(name) = file.strip_prefix("hooks/")
+                && self.on_disk.get(file) != Some(text)
+                && let Some(error) = lookup.error(text)
+            {
+                let error = sanitize(&error, text, revision);
+                errors.push(format!("cannot start hook {name}: {error}"));
+            }
+        }
+        errors.extend(no_room(revision));
+        errors
     }
 }
 
@@ -58,10 +61,16 @@ fn no_room(revision: &RenderedConfig) -> Option<String> {
     if revision.environment.is_empty() {
         return None;
     }
-    let from_package = revision.package.metadata.env.iter();
-    let from_package = from_package.map(|(name, value)| (name.len(), value.len()));
-    let from_objects = revision.environment.iter();
-    let from_objects = from_objects.map(|(name, value)| (name.len(), value.len()));
+    let from_package = revision
+        .package
+        .metadata
+        .env
+        .iter()
+        .map(|(name, value)| (name.len(), value.len()));
+    let from_objects = revision
+        .environment
+        .iter()
+        .map(|(name, value)| (name.len(), value.len()));
     let arguments = match revision.package.run() {
         Some(Run::Command(command)) => command.args.iter().map(|argument| argument.len()).collect(),
         _ => Vec::new(),

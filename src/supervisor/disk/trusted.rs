@@ -14,8 +14,10 @@ impl Disk {
     /// other users. If that fails, the program still starts, because it might never switch users.
     pub(super) fn protect(&self, write: &Write) -> Result<(), Vec<String>> {
         let own = rustix::process::geteuid().as_raw();
-        let user = self.user.as_ref();
-        let user = user.filter(|user| ![0, own].contains(&user.uid));
+        let user = self
+            .user
+            .as_ref()
+            .filter(|user| ![0, own].contains(&user.uid));
         if user.is_none() && own != 0 {
             return Ok(());
         }
@@ -25,8 +27,10 @@ impl Disk {
             Trusted::Binary(path) if path.starts_with(&write.paths.root) => true,
             _ => user.is_some(),
         });
-        let errors = paths.filter_map(|path| path.protect(user).err());
-        let errors: Vec<String> = errors.map(|error| error.to_string()).collect();
+        let errors: Vec<String> = paths
+            .filter_map(|path| path.protect(user).err())
+            .map(|error| error.to_string())
+            .collect();
         if user.is_some() && !errors.is_empty() {
             return Err(errors);
         }

@@ -46,8 +46,11 @@ impl Jobs {
                 // Unlike a stop signal, the default target is the main process, as in systemd. The signal could
                 // terminate worker processes.
                 let to = settings.signal_target.unwrap_or(SignalTarget::Process);
-                let main = self.children.iter().find(|child| child.job == Hook::Run);
-                let main = main.map(|main| main.pid);
+                let main = self
+                    .children
+                    .iter()
+                    .find(|child| child.job == Hook::Run)
+                    .map(|main| main.pid);
                 let (processes, signal) = (self.processes.clone(), *signal);
                 Some(Box::pin(async move {
                     to_probe_result(send_reload_signal(&processes, main, signal, to).await)
@@ -94,7 +97,11 @@ async fn send_reload_signal(
         SignalTarget::Process => processes.signal(main, signal),
         SignalTarget::Group => processes.signal_group(main, signal),
     };
-    is_sent.then_some(()).ok_or_else(|| NOT_RUNNING.to_owned())
+    if is_sent {
+        Ok(())
+    } else {
+        Err(NOT_RUNNING.to_owned())
+    }
 }
 
 const NOT_RUNNING: &str = "the main process is not running";

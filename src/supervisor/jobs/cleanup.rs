@@ -43,10 +43,13 @@ impl Jobs {
             excludes_background: scope == Scope::Program,
             ..CleanupSpec::default()
         };
-        let before = self.cleanup.take();
-        let before =
-            before.and_then(|before| Some((before.cleanup.rescan(&spec)?, before.notified)));
-        let (cleanup, notified) = before.unwrap_or_else(|| (ProcessCleanup::new(spec), false));
+        let (cleanup, notified) = if let Some(previous) = self.cleanup.take()
+            && let Some(resumed) = previous.cleanup.rescan(&spec)
+        {
+            (resumed, previous.notified)
+        } else {
+            (ProcessCleanup::new(spec), false)
+        };
         self.cleanup = Some(ActiveCleanup {
             cleanup,
             scope,
@@ -108,18 +111,14 @@ impl Jobs {
                 self.cleanup = None;
                 Some(Event::CleanedUp)
             }
-            CleanupStep::Remaining(
-                remaining,
-                NextScan {
-                    not_before,
-                    rescan: again,
-                },
-            ) => {
-                active.due = Due::At(again);
+            CleanupStep::Remaining(remaining, NextScan { not_before, rescan }) => {
+                active.due = Due::At(rescan);
                 active.not_before = not_before;
-                let is_new =
-                    remaining.processes > 0 && !std::mem::replace(&mut active.notified, true);
-                is_new.then_some(Event::Remaining(remaining))
+                if remaining.processes == 0 || active.notified {
+                    return None;
+                }
+                active.notified = true;
+                Some(Event::Remaining(remaining))
             }
         }
     }

@@ -120,12 +120,15 @@ impl Jobs {
         metadata: &PackageMetadata,
         from_objects: &Environment,
     ) -> Vec<(OsString, OsString)> {
-        let base = self.environment.iter().map(|(name, value)| (name, value));
-        let base = base.chain(&metadata.env);
-        let base = base.map(|(name, value)| (OsString::from(name), OsString::from(value)));
-        let from_objects = from_objects.iter();
-        let from_objects =
-            from_objects.map(|(name, value)| (name.into(), OsString::from_vec(value.to_vec())));
+        let base = self
+            .environment
+            .iter()
+            .map(|(name, value)| (name, value))
+            .chain(&metadata.env)
+            .map(|(name, value)| (OsString::from(name), OsString::from(value)));
+        let from_objects = from_objects
+            .iter()
+            .map(|(name, value)| (name.into(), OsString::from_vec(value.to_vec())));
         base.chain(from_objects).collect()
     }
 }

@@ -36,10 +36,11 @@ pub(super) async fn authorization(
             (name, read.and_then(|read| read.unwrap_or(Ok(None))))
         }
     };
-    let text = read.and_then(|text| text.ok_or_else(|| "the file does not exist".to_owned()));
-    let text = text.map_err(|cause| {
-        format!("cannot read credentials from {name}: {cause}; check reconfigure-credentials")
-    })?;
+    let text = read
+        .and_then(|text| text.ok_or_else(|| "the file does not exist".to_owned()))
+        .map_err(|cause| {
+            format!("cannot read credentials from {name}: {cause}; check reconfigure-credentials")
+        })?;
     let text = text.trim_end_matches(['\r', '\n']);
     // A bearer token cannot contain a colon (RFC 6750).
     Ok(if text.contains(':') {

@@ -39,8 +39,10 @@ pub(super) fn read(directory: &Path) -> (PackageMetadata, Vec<DirectoryError>) {
         let dependencies = if files.contains_key("RUNTIME_PATH") {
             Vec::new()
         } else {
-            let direct = files.get("DEPS").map(String::as_str).unwrap_or_default();
-            let direct = direct
+            let direct = files
+                .get("DEPS")
+                .map(String::as_str)
+                .unwrap_or_default()
                 .lines()
                 .filter_map(|line| Ident::parse(line.trim()).ok());
             direct
