@@ -34,9 +34,12 @@ pub(super) fn size(text: &str) -> Result<u64, String> {
         .iter()
         .find_map(|unit| text.strip_suffix(unit));
     let is_integer = number.unwrap_or(text).bytes().all(|c| c.is_ascii_digit());
-    quantity::to_integer(text, 1)
-        .filter(|_| is_integer)
-        .ok_or_else(|| format!("invalid size {text:?}: expected a number of bytes with an optional Ki, Mi or Gi suffix"))
+    match quantity::to_integer(text, 1) {
+        Some(bytes) if is_integer => Ok(bytes),
+        _ => Err(format!(
+            "invalid size {text:?}: expected a number of bytes with an optional Ki, Mi or Gi suffix"
+        )),
+    }
 }
 
 #[cfg(test)]

@@ -23,9 +23,10 @@ pub enum ParseDurationError {
 }
 
 fn bounded(time: Duration) -> Result<Duration, ParseDurationError> {
-    (time <= MAX_DURATION)
-        .then_some(time)
-        .ok_or(ParseDurationError::TooLong)
+    if time > MAX_DURATION {
+        return Err(ParseDurationError::TooLong);
+    }
+    Ok(time)
 }
 
 /// Parses a duration such as `1m30s`: a sum of integers with the units `ms`, `s`, `m` or `h`, in any order.

@@ -16,16 +16,19 @@ pub struct FileModes(Vec<(String, u32)>);
 impl FileModes {
     /// Parses a comma-separated list of `PATH=MODE`. In a path, `*` matches any characters except a slash.
     pub fn parse(text: &str) -> Result<FileModes, String> {
-        let items = text.split(',').map(str::trim);
-        let items = items.filter(|item| !item.is_empty());
+        let items = text
+            .split(',')
+            .map(str::trim)
+            .filter(|item| !item.is_empty());
         items.map(item).collect::<Result<_, _>>().map(FileModes)
     }
 
     /// Returns the entries that match none of `paths`, formatted as `PATH=MODE`.
     pub fn unused(&self, paths: &BTreeSet<&str>) -> Vec<String> {
-        let unused = self.0.iter();
-        let unused =
-            unused.filter(|(pattern, _)| !paths.iter().any(|path| glob_matches(pattern, path)));
+        let unused = self
+            .0
+            .iter()
+            .filter(|(pattern, _)| !paths.iter().any(|path| glob_matches(pattern, path)));
         unused
             .map(|(pattern, mode)| format!("{pattern}={mode:04o}"))
             .collect()

@@ -128,17 +128,17 @@ fn replacement(unknown: &str) -> Option<String> {
     })
 }
 
-/// Returns the known name that replaces `unknown`, or the closest known name if `unknown` is a likely typo.
+/// Returns the valid name that replaces `unknown`, or the closest valid name if `unknown` is a likely typo.
 pub fn did_you_mean<'a>(
     unknown: &str,
-    known: impl IntoIterator<Item = &'a str>,
+    valid_names: impl IntoIterator<Item = &'a str>,
 ) -> Option<&'a str> {
     if let Some(new) = replacement(unknown) {
-        return known.into_iter().find(|name| *name == new);
+        return valid_names.into_iter().find(|name| *name == new);
     }
     let length = unknown.chars().count();
     let is_near = |distance: usize, name: &str| distance <= 1 + name.len() / 4;
-    known
+    valid_names
         .into_iter()
         // Compare lengths first, because the edit distance is expensive to compute for long input.
         .filter(|name| is_near(length.abs_diff(name.len()), name))
@@ -149,8 +149,8 @@ pub fn did_you_mean<'a>(
 }
 
 /// Returns `; did you mean X?`, or an empty string if no name is similar.
-pub fn hint<'a>(unknown: &str, known: impl IntoIterator<Item = &'a str>) -> String {
-    did_you_mean(unknown, known)
+pub fn hint<'a>(unknown: &str, valid_names: impl IntoIterator<Item = &'a str>) -> String {
+    did_you_mean(unknown, valid_names)
         .map(|name| format!("; did you mean {name}?"))
         .unwrap_or_default()
 }

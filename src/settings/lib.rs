@@ -113,8 +113,11 @@ impl Settings {
 
     /// Returns the labels that select ConfigMaps.
     pub fn labels(&self) -> impl Iterator<Item = &Label> {
-        let objects = self.config.iter().chain(&self.templates);
-        let objects = objects.chain(self.files.iter().map(|files| &files.object));
+        let objects = self
+            .config
+            .iter()
+            .chain(&self.templates)
+            .chain(self.files.iter().map(|files| &files.object));
         objects.filter_map(ObjectRef::label)
     }
 

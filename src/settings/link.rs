@@ -23,7 +23,7 @@ pub enum OnConflict {
     Replace,
 }
 
-/// The directories that a link can point into. The first directory is the default.
+/// The directories that a link can point into. The default is `config/`.
 const TARGET_DIRECTORIES: [&str; 2] = ["config/", "files/"];
 
 impl Link {
@@ -109,9 +109,13 @@ fn parse_item(item: &str) -> Result<Link, String> {
     let is_named = TARGET_DIRECTORIES
         .iter()
         .any(|directory| file.starts_with(directory));
-    let directory = TARGET_DIRECTORIES.first().filter(|_| !is_named);
+    let target = if is_named {
+        file.to_owned()
+    } else {
+        format!("config/{file}")
+    };
     Ok(Link {
-        target: format!("{}{file}", directory.copied().unwrap_or_default()),
+        target,
         path: PathBuf::from(path),
     })
 }

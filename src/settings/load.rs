@@ -103,19 +103,20 @@ fn lines(text: &str) -> BTreeMap<&str, usize> {
 /// Skips names that look like Kubernetes service links, which a Service named `kubesup` injects into every Pod.
 pub fn environment(variables: &BTreeMap<String, String>) -> (Layer, Vec<String>) {
     // Live settings have no variable. `KUBESUP_CONFIG` names the settings file, like `--config`.
-    let known = || Key::ALL.iter().filter(|key| key.scope() != KeyScope::Live);
+    let settable_keys = || Key::ALL.iter().filter(|key| key.scope() != KeyScope::Live);
     let mut layer = Layer::new(Origin::Environment);
     let mut warnings = Vec::new();
     for (name, value) in variables {
         let Some(rest) = name.strip_prefix(ENVIRONMENT_PREFIX) else {
             continue;
         };
-        match known().find(|key| key.environment_name() == *name) {
+        match settable_keys().find(|key| key.environment_name() == *name) {
             Some(key) => layer = layer.with(*key, value.clone()),
             None if NOT_SETTINGS.contains(&rest) || is_service_link(rest) => {}
             None => {
-                let known: Vec<String> = known().map(|key| key.environment_name()).collect();
-                let hint = keys::hint(name, known.iter().map(String::as_str));
+                let names: Vec<String> =
+                    settable_keys().map(|key| key.environment_name()).collect();
+                let hint = keys::hint(name, names.iter().map(String::as_str));
                 warnings.push(format!("unknown environment variable {name}{hint}"));
             }
         }

@@ -68,9 +68,11 @@ impl LogRecord {
 
     /// Returns the fields as `name=value` pairs, joined by [`SEPARATOR`].
     pub fn joined(&self) -> String {
-        let fields = self.fields.iter();
-        let fields = fields.map(|(name, value)| format!("{name}={}", printable::line(value)));
-        let fields: Vec<String> = fields.collect();
+        let fields: Vec<String> = self
+            .fields
+            .iter()
+            .map(|(name, value)| format!("{name}={}", printable::line(value)))
+            .collect();
         fields.join(SEPARATOR.encode_utf8(&mut [0; 4]))
     }
 }

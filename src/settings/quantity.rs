@@ -37,7 +37,7 @@ fn split(text: &str) -> (&str, &str) {
 
 /// Returns the power of ten and the binary factor for a suffix.
 fn unit(suffix: &str) -> Option<(i32, u128)> {
-    let known = match suffix {
+    let unit = match suffix {
         "n" => (-9, 1),
         "u" => (-6, 1),
         "m" => (-3, 1),
@@ -56,7 +56,7 @@ fn unit(suffix: &str) -> Option<(i32, u128)> {
         "Ei" => (0, 1 << 60),
         exponent => (exponent.strip_prefix(['e', 'E'])?.parse().ok()?, 1),
     };
-    Some(known)
+    Some(unit)
 }
 
 #[cfg(test)]

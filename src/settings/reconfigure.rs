@@ -63,9 +63,13 @@ impl Reconfigure {
                 Some(signal) => Ok(Reconfigure::Signal(signal)),
             };
         }
-        let known = ["http://", "https://", "exec:"];
-        let known = known.iter().any(|prefix| text.starts_with(prefix));
-        match known.then(|| HealthCheck::parse(text)).transpose()? {
+        let prefixes = ["http://", "https://", "exec:"];
+        let check = if prefixes.iter().any(|prefix| text.starts_with(prefix)) {
+            Some(HealthCheck::parse(text)?)
+        } else {
+            None
+        };
+        match check {
             Some(HealthCheck::Http(url)) => Ok(Reconfigure::Http(url)),
             Some(HealthCheck::Exec(words)) => Ok(Reconfigure::Exec(words)),
             Some(HealthCheck::Tcp { .. }) | None => Err(format!(

@@ -23,10 +23,10 @@ impl RemapExit {
     pub fn parse(text: &str) -> Result<RemapExit, String> {
         let code = |text: &str| {
             let is_number = !text.is_empty() && text.bytes().all(|c| c.is_ascii_digit());
-            let number = text.parse::<u8>().ok().filter(|_| is_number);
-            number
-                .map(i32::from)
-                .ok_or_else(|| format!("invalid exit code {text:?}: expected 0 to 255"))
+            match text.parse::<u8>() {
+                Ok(code) if is_number => Ok(i32::from(code)),
+                _ => Err(format!("invalid exit code {text:?}: expected 0 to 255")),
+            }
         };
         pairs(text, "=0", "143=0,137=1", |from, to| {
             Ok((code(from)?, code(to)?))

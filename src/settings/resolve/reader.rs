@@ -125,9 +125,13 @@ impl Reader<'_> {
         parse: impl Fn(&str) -> Result<T, String>,
     ) -> Option<T> {
         let text = self.text(key)?.to_owned();
-        parse(&text)
-            .map_err(|reason| self.problem(key, reason))
-            .ok()
+        match parse(&text) {
+            Ok(value) => Some(value),
+            Err(reason) => {
+                self.problem(key, reason);
+                None
+            }
+        }
     }
 
     /// Reads a duration that is zero if unset.
@@ -143,9 +147,13 @@ impl Reader<'_> {
         } else {
             duration::parse(&text)
         };
-        parsed
-            .map_err(|error| self.problem(key, format!("{text:?} {error}")))
-            .ok()
+        match parsed {
+            Ok(duration) => Some(duration),
+            Err(error) => {
+                self.problem(key, format!("{text:?} {error}"));
+                None
+            }
+        }
     }
 
     pub(super) fn positive(&mut self, key: Key) -> Duration {
