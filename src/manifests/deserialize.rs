@@ -123,15 +123,15 @@ impl NodeDeserializer<'_> {
     }
 
     /// Records the fields that the API type does not define.
-    fn record_unknown_fields(self, known: &[&'static str]) {
+    fn record_unknown_fields(self, fields: &[&'static str]) {
         let Data::Map(map) = &self.node.data else {
             return;
         };
         for (name, entry) in map {
-            if known.contains(&name.as_str()) {
+            if fields.contains(&name.as_str()) {
                 continue;
             }
-            let hint = keys::hint(name, known.iter().copied());
+            let hint = keys::hint(name, fields.iter().copied());
             self.unknown.borrow_mut().push(FieldError {
                 line: entry.line,
                 field: Path::Name(&self.path, name).to_string(),

@@ -150,8 +150,9 @@ impl Files {
                         .flat_map(|(_, scanned)| scanned),
                 );
             } else if !self.piped.0.contains_key(path) {
-                let parent = path.parent();
-                let parent = parent.filter(|parent| !parent.as_os_str().is_empty());
+                let parent = path
+                    .parent()
+                    .filter(|parent| !parent.as_os_str().is_empty());
                 directories.insert(parent.unwrap_or(Path::new(".")).to_owned());
             }
         }
@@ -192,7 +193,7 @@ pub(super) fn is_manifest(path: &Path) -> bool {
     extension.is_some_and(|extension| {
         ["yaml", "yml", "json"]
             .iter()
-            .any(|known| extension == *known)
+            .any(|accepted| extension == *accepted)
     }) && !name.is_some_and(is_ignored_file)
 }
 

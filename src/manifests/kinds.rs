@@ -71,12 +71,11 @@ const COMPLETE_GROUPS: [&str; 4] = ["", "apps", "batch", "extensions"];
 
 /// Classifies an object, and returns the reason if the API server would reject its version or kind.
 pub(super) fn kind(version: Option<&str>, kind: &str) -> (Kind, Option<String>) {
-    let known = KNOWN.iter().flat_map(|(version, kinds)| {
-        let kinds = kinds.iter();
-        kinds.map(move |kind| (*version, *kind))
-    });
+    let supported = KNOWN
+        .iter()
+        .flat_map(|(version, kinds)| kinds.iter().map(move |kind| (*version, *kind)));
     let Some(version) = version else {
-        let similar = known.clone().find(|(_, name)| *name == kind);
+        let similar = supported.clone().find(|(_, name)| *name == kind);
         let suggestion = similar.map(|(version, _)| format!("; add apiVersion: {version}"));
         let reason = format!("apiVersion is missing{}", suggestion.unwrap_or_default());
         return (
@@ -84,22 +83,26 @@ pub(super) fn kind(version: Option<&str>, kind: &str) -> (Kind, Option<String>) 
             Some(reason),
         );
     };
-    if let Some((_, name)) = known.clone().find(|known| *known == (version, kind)) {
+    if let Some((_, name)) = supported.clone().find(|pair| *pair == (version, kind)) {
         return (Kind::Known(name), None);
     }
     let others = OTHERS.iter().find(|(of, _)| *of == version);
     let Some((_, others)) = others else {
         let group = version.split_once('/').map_or("", |(group, _)| group);
-        let is_known = known.clone().any(|(of, _)| of == version);
-        let reason = COMPLETE_GROUPS.contains(&group) && !is_known;
-        let reason = reason.then(|| format!("unknown apiVersion {version}"));
-        return (Kind::Other, reason);
+        let is_served = supported.clone().any(|(of, _)| of == version);
+        if COMPLETE_GROUPS.contains(&group) && !is_served {
+            return (Kind::Other, Some(format!("unknown apiVersion {version}")));
+        }
+        return (Kind::Other, None);
     };
     if others.contains(&kind) {
         return (Kind::Other, None);
     }
-    let all = known.filter(|(of, _)| *of == version).map(|(_, name)| name);
-    let all: Vec<&str> = all.chain(others.iter().copied()).collect();
+    let all: Vec<&str> = supported
+        .filter(|(of, _)| *of == version)
+        .map(|(_, name)| name)
+        .chain(others.iter().copied())
+        .collect();
     let similar = all.iter().find(|name| name.eq_ignore_ascii_case(kind));
     let hint = match similar {
         Some(name) => format!("; did you mean {name}?"),

@@ -23,7 +23,7 @@ const FILES: [&str; 3] = ["kustomization.yaml", "kustomization.yml", "Kustomizat
 /// Returns whether the path names a kustomization file.
 pub(super) fn is_kustomization(path: &Path) -> bool {
     path.file_name()
-        .is_some_and(|name| FILES.iter().any(|known| name == *known))
+        .is_some_and(|name| FILES.iter().any(|file| name == *file))
 }
 
 /// Builds the directory that contains this file. kubectl writes its errors to the inherited stderr.
@@ -32,9 +32,10 @@ pub(super) fn is_kustomization(path: &Path) -> bool {
     reason = "kubectl runs before the reaper starts, or in a command without a reaper"
 )]
 pub(super) fn build(kustomization: &Path) -> io::Result<Vec<u8>> {
-    let directory = kustomization.parent();
-    let directory = directory.filter(|directory| !directory.as_os_str().is_empty());
-    let directory = directory.unwrap_or(Path::new("."));
+    let directory = kustomization
+        .parent()
+        .filter(|directory| !directory.as_os_str().is_empty())
+        .unwrap_or(Path::new("."));
     let mut kubectl = Command::new("kubectl")
         .arg("kustomize")
         .arg(directory)

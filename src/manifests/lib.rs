@@ -89,7 +89,8 @@ impl LoadState {
     fn store(&mut self, read: Result<Objects, Vec<String>>) {
         match read {
             Ok(objects) => {
-                if self.error.take().is_some() {
+                if self.error.is_some() {
+                    self.error = None;
                     info!("manifests are valid again");
                 }
                 let warnings = objects.warnings();

@@ -98,8 +98,9 @@ impl Objects {
         let kind_name = node.text("kind").unwrap_or_default();
         *self.kinds.entry(kind_name.to_owned()).or_default() += 1;
         let Kind::Known(kind) = kind else {
-            self.workloads
-                .extend(custom_workload(&node).filter(|_| !lacks_version));
+            if !lacks_version {
+                self.workloads.extend(custom_workload(&node));
+            }
             return Ok(());
         };
         // The kind alone identifies the object if `apiVersion` is missing or is not a string.
@@ -165,8 +166,8 @@ impl Objects {
 
     /// Returns warnings about strict validation errors and skipped files.
     pub fn warnings(&self) -> Vec<String> {
-        let strict_errors = self.strict_errors.iter();
-        strict_errors
+        self.strict_errors
+            .iter()
             .map(|error| match error.error.field.as_str() {
                 "" => format!("the API server would reject {error}"),
                 // A newer API server may accept the field.
@@ -190,8 +191,9 @@ impl Objects {
         let found = self
             .kinds
             .iter()
-            .map(|(kind, count)| format!("{count} {kind}"));
-        let found = found.collect::<Vec<_>>().join(", ");
+            .map(|(kind, count)| format!("{count} {kind}"))
+            .collect::<Vec<_>>()
+            .join(", ");
         let summary = if found.is_empty() {
             "no objects".to_owned()
         } else {
@@ -245,8 +247,7 @@ impl Objects {
     /// Returns the StatefulSet that owns the selected Pod.
     pub fn stateful_set(&self) -> Option<&StatefulSet> {
         let name = kubesup_state::pod::stateful_set(self.local_pod.as_ref()?)?;
-        let mut all = self.stateful_sets.iter();
-        all.find(|set| {
+        self.stateful_sets.iter().find(|set| {
             set.metadata.name.as_deref() == Some(name) && self.is_in(&set.metadata, None)
         })
     }
@@ -332,8 +333,10 @@ impl Objects {
 
     /// Returns whether an object is in `namespace`. Both default to the Pod's namespace, as with `kubectl apply`.
     fn is_in(&self, metadata: &ObjectMeta, namespace: Option<&str>) -> bool {
-        let own = self.local_pod.as_ref();
-        let own = own.and_then(|pod| pod.metadata.namespace.as_deref());
+        let own = self
+            .local_pod
+            .as_ref()
+            .and_then(|pod| pod.metadata.namespace.as_deref());
         let actual = metadata.namespace.as_deref();
         actual.or(own) == namespace.or(own)
     }
@@ -388,12 +391,12 @@ fn empty_slice(service: &str, object: &Service) -> EndpointSlice {
         .as_ref()
         .and_then(|spec| spec.ports.as_ref())
         .into_iter()
-        .flatten();
-    let ports = ports.map(|port| EndpointPort {
-        name: port.name.clone(),
-        port: Some(port.port),
-        ..EndpointPort::default()
-    });
+        .flatten()
+        .map(|port| EndpointPort {
+            name: port.name.clone(),
+            port: Some(port.port),
+            ..EndpointPort::default()
+        });
     EndpointSlice {
         metadata: ObjectMeta {
             name: Some(format!("{service}-local")),

@@ -86,7 +86,10 @@ fn all(objects: &Objects, filter: &PodFilter) -> Result<Vec<Pod>, LoadError> {
 /// Returns the candidates that match `--pod`, or all candidates if the flag is unset.
 fn requested(objects: &Objects, filter: &PodFilter) -> Result<Vec<Candidate>, LoadError> {
     let mut candidates = Candidate::all(objects);
-    let Some(requested) = filter.pod.as_ref().filter(|_| !candidates.is_empty()) else {
+    if candidates.is_empty() {
+        return Ok(candidates);
+    }
+    let Some(requested) = &filter.pod else {
         return Ok(candidates);
     };
     let (namespace, name) = match requested.split_once('/') {
@@ -111,8 +114,11 @@ pub(super) fn own(objects: &Objects, filter: &PodFilter) -> Result<Pod, LoadErro
     let mut candidates = requested(objects, filter)?;
     if candidates.is_empty() {
         let pod = finalize(synthetic(filter), filter);
-        let before = filter.previous.as_ref().map(|(_, name)| name);
-        let before = before.filter(|before| pod.metadata.name.as_ref() != Some(before));
+        let before = filter
+            .previous
+            .as_ref()
+            .map(|(_, name)| name)
+            .filter(|before| pod.metadata.name.as_ref() != Some(before));
         return match (&objects.empty, before) {
             // A synthetic Pod would make the previous Pod appear deleted.
             (Some(file), Some(before)) => Err(LoadError::Empty {
@@ -141,14 +147,11 @@ pub(super) fn own(objects: &Objects, filter: &PodFilter) -> Result<Pod, LoadErro
         candidate.pod.metadata.name.as_ref() == Some(&filter.name)
     });
     prefer(&mut candidates, |candidate| uses_kubesup(&candidate.pod));
-    match candidates.pop() {
-        Some(only) if candidates.is_empty() => Ok(finalize(only.pod, filter)),
-        last => {
-            candidates.extend(last);
-            Err(LoadError::SeveralPods {
-                candidates: names(&candidates),
-            })
-        }
+    match candidates.as_slice() {
+        [only] => Ok(finalize(only.pod.clone(), filter)),
+        several => Err(LoadError::SeveralPods {
+            candidates: names(several),
+        }),
     }
 }
 
@@ -172,13 +175,21 @@ fn names(candidates: &[Candidate]) -> String {
 
 /// Returns whether the Pod's annotations, commands or variables refer to kubesup.
 fn uses_kubesup(pod: &Pod) -> bool {
-    let annotations = pod.metadata.annotations.iter().flatten();
-    let mut annotations = annotations.map(|(name, _)| name);
-    let containers = pod.spec.iter().flat_map(|spec| &spec.containers);
-    let mut containers = containers.filter(|container| {
-        let mut variables = container.env.iter().flatten();
-        runs_kubesup(container) || variables.any(|variable| variable.name.starts_with("KUBESUP_"))
-    });
+    let mut annotations = pod
+        .metadata
+        .annotations
+        .iter()
+        .flatten()
+        .map(|(name, _)| name);
+    let mut containers = pod
+        .spec
+        .iter()
+        .flat_map(|spec| &spec.containers)
+        .filter(|container| {
+            let mut variables = container.env.iter().flatten();
+            runs_kubesup(container)
+                || variables.any(|variable| variable.name.starts_with("KUBESUP_"))
+        });
     // This also matches annotations with a container prefix.
     annotations.any(|name| name.contains(ANNOTATION_PREFIX)) || containers.next().is_some()
 }
@@ -198,8 +209,11 @@ fn runs_kubesup(container: &Container) -> bool {
 ///
 /// Selects the container that runs kubesup, or otherwise kubectl's default container.
 fn name_container(pod: &mut Pod, filter: &PodFilter) {
-    let default = pod.metadata.annotations.as_ref();
-    let default = default.and_then(|annotations| annotations.get(DEFAULT_CONTAINER).cloned());
+    let default = pod
+        .metadata
+        .annotations
+        .as_ref()
+        .and_then(|annotations| annotations.get(DEFAULT_CONTAINER).cloned());
     let Some(spec) = &mut pod.spec else { return };
     let containers = &mut spec.containers;
     if filter.container.is_some()
@@ -277,17 +291,16 @@ pub(super) fn replica_endpoints(own: &Pod, set: &StatefulSet, service: &str) -> 
         let name = format!("{prefix}-{ordinal}");
         let has_hostname = subdomain == Some(service);
         let address = Ipv4Addr::from_bits(Ipv4Addr::LOCALHOST.to_bits() + ordinal);
-        let own_uid = own
-            .metadata
-            .uid
-            .clone()
-            .filter(|_| own.metadata.name.as_ref() == Some(&name));
+        let pod_uid = match &own.metadata.uid {
+            Some(own_uid) if own.metadata.name.as_ref() == Some(&name) => own_uid.clone(),
+            _ => uid(namespace, &name),
+        };
         Endpoint {
             addresses: vec![address.to_string()],
             hostname: has_hostname.then(|| name.clone()),
             target_ref: Some(ObjectReference {
                 kind: Some("Pod".to_owned()),
-                uid: own_uid.or_else(|| Some(uid(namespace, &name))),
+                uid: Some(pod_uid),
                 name: Some(name),
                 ..ObjectReference::default()
             }),

@@ -32,9 +32,8 @@ impl Reader {
             .stack_size(STACK_SIZE)
             .spawn(move || {
                 for (options, result_tx) in received {
-                    let read = load::load(&options);
-                    let read =
-                        read.map_err(|errors| errors.iter().map(ToString::to_string).collect());
+                    let read = load::load(&options)
+                        .map_err(|errors| errors.iter().map(ToString::to_string).collect());
                     // The receiver is dropped only if kubesup is shutting down.
                     let _gone = result_tx.send((read, options.files.directories()));
                 }

@@ -151,7 +151,8 @@ impl<'t> Composer<'t> {
                 continue;
             }
             let name = self.name(key, line)?;
-            if !explicit_keys.insert(name.clone()) {
+            let is_new = explicit_keys.insert(name.clone());
+            if !is_new {
                 let first = map.get(&name).map_or(line, |entry| entry.line);
                 let reason = format!("duplicate key {name:?}, first defined on line {first}");
                 return Err(YamlError { line, reason });

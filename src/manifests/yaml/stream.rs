@@ -93,10 +93,10 @@ impl Documents {
                 return;
             }
             let rest = text.get(from..).unwrap_or_default();
-            let known = self.errors.len();
+            let first_yaml_error = self.errors.len();
             self.yaml(rest, line);
             // Report the error from the parser that read further.
-            if let Some(other) = self.errors.get_mut(known)
+            if let Some(other) = self.errors.get_mut(first_yaml_error)
                 && other.line <= parse_error.line
             {
                 *other = parse_error;
