@@ -26,7 +26,7 @@ impl AcquireVersionTracker {
             && self
                 .leadership
                 .as_ref()
-                .is_some_and(|known| *known != leadership);
+                .is_some_and(|previous| *previous != leadership);
         if let Some(annotated) = annotated.filter(|(term, _)| *term == record.term) {
             self.acquire_version = Some(annotated);
         } else if begins && !record.holder.is_empty() && is_acquire_version(&record.version) {
@@ -40,7 +40,7 @@ impl AcquireVersionTracker {
         let acquire_version = self
             .acquire_version
             .as_ref()
-            .filter(|(known, _)| *known == term);
+            .filter(|(recorded_term, _)| *recorded_term == term);
         acquire_version.map(|(_, acquire_version)| acquire_version.as_str())
     }
 }

@@ -84,7 +84,7 @@ impl FromStr for Bids {
         let mut bids: Vec<(u64, String)> = Vec::new();
         for (value, bidder) in words.filter_map(bid).take(MAX_BIDS) {
             // Allow one bid for each candidate.
-            if bids.iter().all(|(_, known)| *known != bidder) {
+            if bids.iter().all(|(_, other)| *other != bidder) {
                 bids.push((value, bidder));
             }
         }

@@ -169,7 +169,9 @@ impl LeaderElector {
             .critical
             .then(|| self.critical_since.unwrap_or(now.boot));
         self.stuck_since = candidate.stuck.map(|term| {
-            let since = self.stuck_since.filter(|(known, _)| *known == term);
+            let since = self
+                .stuck_since
+                .filter(|(stuck_term, _)| *stuck_term == term);
             since.unwrap_or((term, now.boot))
         });
         self.candidate = candidate;

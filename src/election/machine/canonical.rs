@@ -41,7 +41,7 @@ impl Canonical<'_> {
     }
 
     fn wall(&self, wall: i64) -> Option<usize> {
-        self.walls.iter().position(|known| *known == wall)
+        self.walls.iter().position(|other| *other == wall)
     }
 
     pub(in super::super) fn record<H: Hasher>(&self, record: &Record, state: &mut H) {

@@ -173,8 +173,8 @@ impl LeaderElector {
         let number = |version: &str| version.parse::<u64>().unwrap_or_default();
         let flawed = self.flaw == Some(crate::tests::Flaw::AcceptsOnlyNewerVersions);
         match (lease, self.observed.latest_version()) {
-            (Lease::Present(record), Some(known)) if flawed => {
-                number(&record.version) > number(known)
+            (Lease::Present(record), Some(latest)) if flawed => {
+                number(&record.version) > number(latest)
             }
             _ => true,
         }
