@@ -168,7 +168,11 @@ pub async fn run(
         .await?;
     let base = base_rx.borrow_and_update().clone();
 
-    let cache = Cache::of(&settings.cache).filter(|_| is_cluster);
+    let cache = if is_cluster {
+        Cache::of(&settings.cache)
+    } else {
+        None
+    };
     let pod_ip = variables.get("POD_IP").and_then(|ip| ip.parse().ok());
     let service = kubesup_supervisor::run(
         channels,

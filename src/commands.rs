@@ -141,10 +141,10 @@ pub fn parse(arguments: &[OsString]) -> Result<Invocation, Vec<String>> {
     if let Some(problem) = suggest::unknown_command(&command, arguments) {
         return Err(vec![problem]);
     }
-    let (known, problems) = without_unknown_flags(&command, arguments);
+    let (accepted, problems) = without_unknown_flags(&command, arguments);
     let is_plugin = program(arguments) == PLUGIN;
     let parsed = to_invocation(
-        command.clone().try_get_matches_from(known),
+        command.clone().try_get_matches_from(accepted),
         problems,
         is_plugin,
     );
@@ -176,8 +176,9 @@ fn to_invocation(
                     .fold(&*text, |text, end| {
                         text.split_once(end).map_or(text, |(reason, _)| reason)
                     });
-                let reason = reason.trim_start_matches("error: ");
-                let reason = reason.replace("\n\n  tip: ", "; ");
+                let reason = reason
+                    .trim_start_matches("error: ")
+                    .replace("\n\n  tip: ", "; ");
                 problems.push(one_line(&reason));
                 Err(problems)
             }
@@ -222,18 +223,19 @@ fn without_unknown_flags(
         };
         subcommand = Some(found);
     }
-    let flags = subcommand
+    let flags: Vec<&str> = subcommand
         .into_iter()
         .flat_map(clap::Command::get_arguments)
-        .filter_map(clap::Arg::get_long);
-    let flags: Vec<&str> = flags.chain(["help", "version"]).collect();
-    let mut known = Vec::new();
+        .filter_map(clap::Arg::get_long)
+        .chain(["help", "version"])
+        .collect();
+    let mut accepted = Vec::new();
     let mut problems = Vec::new();
     let mut rest = arguments.iter().peekable();
     while let Some(argument) = rest.next() {
         if argument == "--" {
-            known.push(argument.clone());
-            known.extend(rest.by_ref().cloned());
+            accepted.push(argument.clone());
+            accepted.extend(rest.by_ref().cloned());
             break;
         }
         let name = argument
@@ -246,13 +248,15 @@ fn without_unknown_flags(
                     "unknown flag --{name}{}",
                     keys::hint(name, flags.iter().copied()).replace("mean ", "mean --")
                 ));
-                let has_value = !argument.to_string_lossy().contains('=');
-                rest.next_if(|next| has_value && !starts_with_dash(next));
+                // Without `=`, the next argument is the flag's value, unless it is another flag.
+                if !argument.to_string_lossy().contains('=') {
+                    rest.next_if(|next| !starts_with_dash(next));
+                }
             }
-            _ => known.push(argument.clone()),
+            _ => accepted.push(argument.clone()),
         }
     }
-    (known, problems)
+    (accepted, problems)
 }
 
 fn starts_with_dash(argument: &OsStr) -> bool {

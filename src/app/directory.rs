@@ -72,8 +72,9 @@ fn absolute(directory: &Path, path: &Path) -> PathBuf {
 
 /// Changes to `/` and returns the directory for child processes. Returns `None` if the working directory is unchanged.
 pub(super) fn change_to_root(directory: Option<&Path>) -> Option<PathBuf> {
+    let directory = directory?;
     // Stay if child processes could not enter the directory by path, because it was deleted or is inaccessible.
-    let directory = directory.filter(|directory| std::env::set_current_dir(directory).is_ok())?;
+    std::env::set_current_dir(directory).ok()?;
     if let Err(error) = std::env::set_current_dir("/") {
         debug!(%error, "cannot change the working directory");
         return None;

@@ -57,8 +57,12 @@ impl GatewaySources {
         };
         let usage = |error: String| StartError::Usage(vec![error]);
         let access = Access::with_token(token).map_err(|error| usage(error.to_string()))?;
-        let tls = settings.tls.clone().map(Tls::open).transpose();
-        let tls = tls.map_err(|error| usage(error.to_string()))?;
+        let tls = settings
+            .tls
+            .clone()
+            .map(Tls::open)
+            .transpose()
+            .map_err(|error| usage(error.to_string()))?;
         let redact = match process_env.environment.get(REDACT_VARIABLE) {
             Some(value) => value,
             None => in_manifests(REDACT_VARIABLE),

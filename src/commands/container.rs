@@ -60,8 +60,9 @@ pub(super) fn read(subject: &Subject) -> ContainerInputs {
         command_line(subject, argv, &mut read);
     }
     let names = |key| {
-        let mut layers = read.layers.iter();
-        layers.any(|layer| layer.values.contains_key(&key))
+        read.layers
+            .iter()
+            .any(|layer| layer.values.contains_key(&key))
     };
     if names(Key::Package) || names(Key::ConfigFrom) {
         read.program.image = Image::MayAddInputs;

@@ -40,9 +40,10 @@ pub(super) struct Inspected {
 impl Inspected {
     /// Returns the name of the workload and its container, for headings.
     pub(super) fn name(&self) -> String {
-        let container = self.subject.container.as_ref();
-        let container = container.map(|name| format!(", container {name}"));
-        format!("{}{}", self.subject.object, container.unwrap_or_default())
+        match &self.subject.container {
+            Some(name) => format!("{}, container {name}", self.subject.object),
+            None => self.subject.object.clone(),
+        }
     }
 
     /// Returns an identity that matches any Pod name.
@@ -61,9 +62,12 @@ impl Inspected {
 
     /// Returns a message for each error in the settings.
     pub(super) fn problems(&self) -> Vec<String> {
-        let findings = self.resolved.findings.iter();
-        let errors = findings.filter(|finding| finding.severity == Severity::Error);
-        errors.map(Finding::line).collect()
+        self.resolved
+            .findings
+            .iter()
+            .filter(|finding| finding.severity == Severity::Error)
+            .map(Finding::line)
+            .collect()
     }
 }
 
@@ -119,13 +123,12 @@ pub(super) fn load_manifests(
         })
         .unzip();
     let manifests = Manifests::new(sources, identity.namespace.clone());
-    let strict_errors = manifests.objects().iter().zip(&field_errors);
-    let strict_errors = strict_errors.flat_map(|(object, field_errors)| {
-        let field_errors = field_errors.iter();
-        field_errors
-            .map(|field_error| manifest_findings::strict_error(&manifests, object, field_error))
-    });
-    let strict_errors = strict_errors.collect();
+    let mut strict_errors = Vec::new();
+    for (object, object_errors) in manifests.objects().iter().zip(&field_errors) {
+        for error in object_errors {
+            strict_errors.push(manifest_findings::strict_error(&manifests, object, error));
+        }
+    }
     let pods = objects.all_pods(&given.pod_filter).unwrap_or_else(|error| {
         errors.push(error);
         Vec::new()
@@ -200,7 +203,10 @@ pub(super) async fn in_cluster(
         Err(error) => (Err(error), None),
     };
     // Outside a Pod, the kubeconfig context provides the namespace, as in kubectl.
-    let namespace = namespace.filter(|_| caller == Caller::Outside);
+    let namespace = match caller {
+        Caller::Outside => namespace,
+        Caller::Inside => None,
+    };
     let arguments = &Arguments {
         namespace: namespace.or(arguments.namespace.clone()),
         ..arguments.clone()

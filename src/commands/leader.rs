@@ -234,7 +234,10 @@ fn text(object: &str, lease: &Lease, holder: HolderState, output: Output) -> Str
 fn acquired(lease: &Lease) -> Option<String> {
     let spec = lease.spec.as_ref()?;
     let holder = spec.holder_identity.as_deref().unwrap_or_default();
-    let time = spec.acquire_time.as_ref().filter(|_| !holder.is_empty())?;
+    if holder.is_empty() {
+        return None;
+    }
+    let time = spec.acquire_time.as_ref()?;
     Some(time.0.to_string())
 }
 

@@ -234,7 +234,9 @@ impl Supervisor {
         let mut is_empty = true;
         // The stream ends when the supervisor exits.
         while let Some(bytes) = response.more().await {
-            is_empty &= bytes.is_empty();
+            if !bytes.is_empty() {
+                is_empty = false;
+            }
             print_output(&bytes)?;
         }
         if is_empty {

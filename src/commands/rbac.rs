@@ -58,12 +58,12 @@ pub async fn rbac(arguments: Arguments, process_env: ProcessEnv) -> Result<i32, 
 /// Merges rules for the same account and service into a single Role. Otherwise, the second Role would overwrite the
 /// first.
 fn grant(granted: &mut Vec<(Subject, Vec<Rule>)>, subject: Subject, rules: Vec<Rule>) {
-    match granted.iter_mut().find(|(known, _)| *known == subject) {
+    match granted.iter_mut().find(|(other, _)| *other == subject) {
         None => granted.push((subject, rules)),
-        Some((_, known)) => {
+        Some((_, existing)) => {
             for rule in rules {
-                if !known.contains(&rule) {
-                    known.push(rule);
+                if !existing.contains(&rule) {
+                    existing.push(rule);
                 }
             }
         }

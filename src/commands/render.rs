@@ -147,13 +147,13 @@ fn render_package(
 ) -> Result<(RenderedConfig, FileModes), StartError> {
     let inputs = local_inputs::gather(arguments, process_env, NO_INPUT)?;
     let LocalInputs {
-        state: world,
+        state,
         base,
         settings,
         warnings,
     } = inputs;
     let paths = kubesup_service::paths(&settings, address(&settings));
-    let result = Renderer::default().make(&world, &base, &settings, &paths);
+    let result = Renderer::default().make(&state, &base, &settings, &paths);
     let mut revision = result.map_err(StartError::Problems)?;
     revision.warnings.extend(warnings);
     Ok((revision, settings.file_modes.clone()))

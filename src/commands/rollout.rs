@@ -75,8 +75,9 @@ impl From<RolloutError> for Failure {
 
 /// Checks the write permission, because the state cannot show that the members have lost it.
 async fn missing_write_permission(target: &GroupTarget, settings: &Settings) -> Option<Problem> {
-    let mut rules = rbac::rules(settings, PodFeatures::default()).into_iter();
-    let rule = rules.find(|rule| rule.permission == ROLLOUT_WRITES)?;
+    let rule = rbac::rules(settings, PodFeatures::default())
+        .into_iter()
+        .find(|rule| rule.permission == ROLLOUT_WRITES)?;
     let denied = access::denied(&target.client, &target.namespace, &rule)
         .await
         .ok()?;

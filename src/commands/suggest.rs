@@ -65,13 +65,13 @@ pub(super) fn program(command: &clap::Command, arguments: &[OsString]) -> Option
         if word.is_none_or(|word| word.starts_with('-') || is_package(&word)) {
             return false;
         }
-        let (known, problems) = without_unknown_flags(command, &with_dashes(arguments, *at));
-        problems.is_empty() && command.clone().try_get_matches_from(known).is_ok()
+        let (accepted, problems) = without_unknown_flags(command, &with_dashes(arguments, *at));
+        problems.is_empty() && command.clone().try_get_matches_from(accepted).is_ok()
     };
     let at = positions.into_iter().find(is_program)?;
     let name = arguments.get(at).map(|word| word.to_string_lossy())?;
-    let corrected = line(&with_dashes(arguments, at));
-    let corrected = corrected.split_once(' ').map_or("", |(_, rest)| rest);
+    let command_line = line(&with_dashes(arguments, at));
+    let corrected = command_line.split_once(' ').map_or("", |(_, rest)| rest);
     Some(truncate::line(&format!(
         "missing -- before {name}; use kubesup {corrected}"
     )))

@@ -76,8 +76,10 @@ pub fn unknown(pod: &str, error: &str) -> Status {
 /// Returns the reasons of the first failing check. Required checks take precedence.
 fn reason(status: &Status) -> Option<String> {
     let failing = |required: bool| {
-        let mut checks = status.checks.iter();
-        let check = checks.find(|check| !check.ok && check.required == required)?;
+        let check = status
+            .checks
+            .iter()
+            .find(|check| !check.ok && check.required == required)?;
         let reasons = check.reasons.join("; ");
         Some(match check.name.as_str() {
             "" => reasons,
@@ -93,8 +95,11 @@ fn current(status: &Status) -> &str {
 }
 
 fn name(status: &Status) -> &str {
-    let pod = status.pod.as_deref().or(status.service_group.as_deref());
-    let pod = pod.unwrap_or_default();
+    let pod = status
+        .pod
+        .as_deref()
+        .or(status.service_group.as_deref())
+        .unwrap_or_default();
     pod.split_once('/').map_or(pod, |(_, name)| name)
 }
 
@@ -195,8 +200,10 @@ fn watch_summary(status: &Status) -> Option<(String, bool)> {
         ));
     }
     let age_of = |watch: &WatchBody| watch.age_seconds.unwrap_or(f64::INFINITY);
-    let oldest = status.watches.iter();
-    let oldest = oldest.max_by(|single, other| age_of(single).total_cmp(&age_of(other)))?;
+    let oldest = status
+        .watches
+        .iter()
+        .max_by(|single, other| age_of(single).total_cmp(&age_of(other)))?;
     let (watch_name, last_contact) = (&oldest.watch, last_contact(oldest));
     Some(if age_of(oldest) > STALE_AFTER.as_secs_f64() {
         (
@@ -313,8 +320,9 @@ fn rollout_summary(rollout: &RolloutBody) -> String {
         ("target", &rollout.target),
         ("this Pod", &rollout.revision),
     ];
-    let revisions = revisions.into_iter();
-    let revisions = revisions.filter_map(|(name, id)| Some(format!(", {name} {}", id.as_ref()?)));
+    let revisions = revisions
+        .into_iter()
+        .filter_map(|(name, id)| Some(format!(", {name} {}", id.as_ref()?)));
     let waiting = rollout.waiting.iter().map(|step| format!("; {step}"));
     let phase = rollout.phase.as_deref().unwrap_or("not joined").to_owned();
     std::iter::once(phase)

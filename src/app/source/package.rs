@@ -124,8 +124,14 @@ fn package_directories(directory: &Path) -> Vec<PathBuf> {
     for name in ["hooks", "config", "config_install"] {
         let mut next = vec![directory.join(name)];
         while let Some(directory) = next.pop() {
-            let is_new = directory.canonicalize().is_ok_and(|path| seen.insert(path));
-            let Some(entries) = directory.read_dir().ok().filter(|_| is_new) else {
+            let Ok(canonical) = directory.canonicalize() else {
+                continue;
+            };
+            let is_new = seen.insert(canonical);
+            if !is_new {
+                continue;
+            }
+            let Ok(entries) = directory.read_dir() else {
                 continue;
             };
             // Skip the kubelet's `..` directories, which are the symlink targets in a mounted ConfigMap.

@@ -74,8 +74,11 @@ impl ConfigFlags {
         if !self.live {
             return Invocation::Config(Box::new(Arguments { run, config_format }));
         }
-        let root = run.flags.values.get(&Key::Root);
-        let root = root.map(|root| root.text.clone().into());
+        let root = run
+            .flags
+            .values
+            .get(&Key::Root)
+            .map(|root| root.text.clone().into());
         let remote = run.pod.map(|pod| {
             let (namespace, name) = match pod.split_once('/') {
                 Some((namespace, name)) => (Some(namespace.to_owned()), name.to_owned()),

@@ -34,8 +34,8 @@ pub(super) async fn versions(
         let hint = "to compare without a cluster, set --from";
         StartError::Problems(vec![error, hint.to_owned()])
     };
-    let target = port_forward::local_target(&options, &process_env.environment);
-    let target = target.map_err(|error| unusable(error.to_string()))?;
+    let target = port_forward::local_target(&options, &process_env.environment)
+        .map_err(|error| unusable(error.to_string()))?;
     run.namespace = Some(target.namespace);
     let (users, manifests) = load(&run, process_env)?;
     let connection = client::connect(target.access, Timeouts::default()).await;
@@ -73,7 +73,11 @@ async fn live_pod(client: &Client, user: &Inspected) -> Result<Option<Pod>, Star
     let subject = &user.subject;
     let mut pod = subject.pod.clone();
     let is_workload = !subject.template_pointer.is_empty();
-    let owner = pod.owner_references().first().filter(|_| is_workload);
+    let owner = if is_workload {
+        pod.owner_references().first()
+    } else {
+        None
+    };
     let version = owner.map_or("v1", |owner| &owner.api_version);
     let name = owner.map_or_else(|| pod.name_any(), |owner| owner.name.clone());
     let kind = subject.object.split(' ').next().unwrap_or_default();
@@ -81,8 +85,9 @@ async fn live_pod(client: &Client, user: &Inspected) -> Result<Option<Pod>, Star
     let Some(live) = live.map_err(|error| read_error(&subject.object, &error))? else {
         return Ok(None);
     };
-    let live = live.pointer(subject.template_pointer);
-    let live = live.and_then(|template| PodTemplateSpec::deserialize(template).ok());
+    let live = live
+        .pointer(subject.template_pointer)
+        .and_then(|template| PodTemplateSpec::deserialize(template).ok());
     let PodTemplateSpec { metadata, spec } = live.unwrap_or_default();
     let (metadata, mut spec) = (metadata.unwrap_or_default(), spec.unwrap_or_default());
     let replace = |own: &mut BTreeMap<String, String>, live: Option<BTreeMap<String, String>>| {

@@ -63,17 +63,22 @@ impl Observed {
         let mut observed = observe(user.store(), objects.scoped_to(user.subject.pod.clone()));
         let errors = container.findings.into_iter().map(|error| error.message);
         observed.problems.extend(errors);
-        let valid = observed.state.zip(observed.settings);
-        let valid = valid.filter(|_| observed.problems.is_empty());
-        let (state, settings) = valid.ok_or(observed.problems)?;
+        let (state, settings) = match (observed.state, observed.settings) {
+            (Some(state), Some(settings)) if observed.problems.is_empty() => (state, settings),
+            _ => return Err(observed.problems),
+        };
         // Omit the caller's variables, which can be the credentials of a CI job.
         let mut environment = container.environment;
         let layer_names = [
             variables::name(&settings.name),
             variables::CFG_VARIABLE.to_owned(),
         ];
-        let env = user.subject.manifest().and_then(|own| own.env.clone());
-        let env = env.into_iter().flatten();
+        let env = user
+            .subject
+            .manifest()
+            .and_then(|own| own.env.clone())
+            .into_iter()
+            .flatten();
         let unresolved: Vec<String> = env
             .filter_map(|variable| variable.value_from.and(Some(variable.name)))
             .collect();
@@ -137,9 +142,11 @@ impl Observed {
             &mut package.schema,
             &mut package.install,
         ];
-        let files = files.into_iter().flatten();
-        let files = files.chain(package.hooks.values_mut());
-        let files = files.chain(package.config.values_mut());
+        let files = files
+            .into_iter()
+            .flatten()
+            .chain(package.hooks.values_mut())
+            .chain(package.config.values_mut());
         for file in files.chain(package.config_install.values_mut()) {
             file.origin.clear();
         }
@@ -157,20 +164,25 @@ impl Version {
         }
     }
 
-    /// Creates a version with a placeholder for each referenced Secret that is not in `known`. Manifests in a
+    /// Creates a version with a placeholder for each referenced Secret that is not in `defined`. Manifests in a
     /// repository usually omit their Secrets.
     pub(super) fn with_placeholders(
         user: Inspected,
         mut objects: Objects,
-        known: &[Secret],
+        defined: &[Secret],
     ) -> Version {
-        let references = user.resolved.settings.as_ref().map(References::of);
-        let references = references.unwrap_or_default();
-        let secrets = references.iter();
-        let secrets = secrets.filter(|(_, kind, _)| *kind == ObjectKind::Secret);
+        let references = user
+            .resolved
+            .settings
+            .as_ref()
+            .map(References::of)
+            .unwrap_or_default();
+        let secrets = references
+            .iter()
+            .filter(|(_, kind, _)| *kind == ObjectKind::Secret);
         let mut names: BTreeSet<&str> =
             secrets.filter_map(|(_, _, object)| object.name()).collect();
-        for secret in known {
+        for secret in defined {
             if secret
                 .namespace()
                 .is_none_or(|other| other == user.namespace)
@@ -281,8 +293,9 @@ impl Render<'_> {
     /// Returns a unified diff of each file that differs from `before`, and of the environment.
     pub(super) fn differences(&self, before: Option<&Render<'_>>) -> String {
         let old_real = before.map(Render::real_files).unwrap_or_default();
-        let old_shown = before.map(|old| old.redacted_files(None));
-        let old_shown = old_shown.unwrap_or_default();
+        let old_shown = before
+            .map(|old| old.redacted_files(None))
+            .unwrap_or_default();
         let (new_real, new_shown) = (self.real_files(), self.redacted_files(before));
         let mut output = String::new();
         let paths: BTreeSet<&String> = old_real.keys().chain(new_real.keys()).collect();

@@ -71,8 +71,9 @@ where
     if let Some(token) = more.token {
         request = request.header(header::AUTHORIZATION, [b"Bearer ", token].concat());
     }
-    let request = request.body(());
-    let request = request.map_err(|error| RequestError::InvalidResponse(error.to_string()))?;
+    let request = request
+        .body(())
+        .map_err(|error| RequestError::InvalidResponse(error.to_string()))?;
     let response = timeout(time_limit, http_client::send(stream, request)).await;
     Ok(Response(
         response.map_err(|_| RequestError::Timeout(time_limit))??,

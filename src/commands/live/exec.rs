@@ -108,9 +108,13 @@ async fn in_pod(cluster: &Cluster, selected: &SelectedPod, words: &[&str]) -> Re
     if status.status.as_deref() == Some("Success") {
         return Ok(0);
     }
-    let causes = status.details.and_then(|details| details.causes);
-    let mut causes = causes.into_iter().flatten();
-    let code = causes.find(|cause| cause.reason.as_deref() == Some("ExitCode"));
-    let code = code.and_then(|cause| cause.message?.parse().ok());
+    let mut causes = status
+        .details
+        .and_then(|details| details.causes)
+        .into_iter()
+        .flatten();
+    let code = causes
+        .find(|cause| cause.reason.as_deref() == Some("ExitCode"))
+        .and_then(|cause| cause.message?.parse().ok());
     code.ok_or_else(|| Failure::Query(status.message.unwrap_or_default()))
 }

@@ -180,8 +180,10 @@ async fn gather(
     path: &str,
 ) -> Result<Vec<Reported>, Failure> {
     let (cluster, pods) = select(remote, process_env).await?;
-    let token = process_env.token.as_ref();
-    let token = token.map(|token| token.as_encoded_bytes());
+    let token = process_env
+        .token
+        .as_ref()
+        .map(|token| token.as_encoded_bytes());
     let (count, mut all) = (pods.len(), Vec::new());
     let cluster = &cluster;
     let pending = pods.iter().enumerate().map(|(index, pod)| async move {
@@ -292,11 +294,12 @@ async fn forward_request(
 }
 
 fn read(pod_result: &Reported) -> Status {
-    let status = pod_result.response.as_ref().map_err(Clone::clone);
-    let status = status.and_then(|text| {
-        let status = serde_json::from_str(text).and_then(|body| display::read::<Status>(&body));
-        status.map_err(|error| error.to_string())
-    });
+    let status = match &pod_result.response {
+        Ok(text) => serde_json::from_str(text)
+            .and_then(|body| display::read::<Status>(&body))
+            .map_err(|error| error.to_string()),
+        Err(reason) => Err(reason.clone()),
+    };
     match status {
         Ok(status) => Status {
             pod: Some(pod_result.pod.clone()),
@@ -317,9 +320,10 @@ fn as_json(pod_result: &Reported) -> Value {
 
 fn changes_of(text: &str) -> Result<Vec<(Change, Value)>, serde_json::Error> {
     let body: Value = serde_json::from_str(text)?;
-    let changes = body.get("changes").and_then(Value::as_array);
-    let changes = changes.into_iter().flatten();
-    changes
+    body.get("changes")
+        .and_then(Value::as_array)
+        .into_iter()
+        .flatten()
         .map(|value| Ok((display::read(value)?, value.clone())))
         .collect()
 }

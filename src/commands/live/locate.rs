@@ -76,14 +76,14 @@ async fn in_root(root: &Path) -> Vec<SupervisorConnection> {
     if here.is_empty() { fallback } else { here }
 }
 
-fn single(mut found: Vec<SupervisorConnection>) -> Result<SupervisorConnection, String> {
+fn single(found: Vec<SupervisorConnection>) -> Result<SupervisorConnection, String> {
     let paths: Vec<_> = found
         .iter()
         .map(|found| format!("--socket {}", found.path.display()))
         .collect();
-    match (found.pop(), found.is_empty()) {
-        (Some(one), true) => Ok(one),
-        _ => Err(format!(
+    match <[_; 1]>::try_from(found) {
+        Ok([only]) => Ok(only),
+        Err(_) => Err(format!(
             "found several supervisors; select one with {}",
             paths.join(" or ")
         )),

@@ -33,12 +33,18 @@ impl Report {
             return Wait::Join.to_string();
         };
         let (latest, stable) = (self.latest.revision(), entry.stable);
-        let waiting = self.summary.waiting.as_ref();
-        let waiting = waiting.map(|wait| format!("; {wait}")).unwrap_or_default();
+        let waiting = self
+            .summary
+            .waiting
+            .as_ref()
+            .map(|wait| format!("; {wait}"))
+            .unwrap_or_default();
         let line = if latest != entry.target {
-            let names = entry.config_maps.iter();
-            let absent = names.filter(|name| !self.latest.contents().contains_key(*name));
-            let absent = absent.map(|name| format!("; ConfigMap {name} does not exist"));
+            let absent = entry
+                .config_maps
+                .iter()
+                .filter(|name| !self.latest.contents().contains_key(*name))
+                .map(|name| format!("; ConfigMap {name} does not exist"));
             let line = format!("revision {latest}: waiting for a member to start the rollout");
             std::iter::once(line).chain(absent).collect()
         } else if let Some(failure) = &entry.failure {
@@ -60,8 +66,10 @@ impl Report {
 
     /// Returns one line for each problem.
     pub(super) fn warnings(&self) -> impl Iterator<Item = String> {
-        let problems = self.summary.problems.iter();
-        problems.map(|problem| format!("warning: {problem}"))
+        self.summary
+            .problems
+            .iter()
+            .map(|problem| format!("warning: {problem}"))
     }
 
     /// Returns the revisions, the progress, the problems and a table of the members.
