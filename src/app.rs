@@ -216,7 +216,6 @@ fn nonce() -> String {
 /// The maximum size of the settings file, in bytes.
 ///
 /// A file with every setting and comments is about 10 KiB, but a pipe or device can be endless.
-/// At the limit, kubesup reports an error and does not start.
 const MAX_SETTINGS_FILE_BYTES: u64 = 1024 * 1024;
 
 /// Returns the path of the settings file from the flag or the environment.

@@ -31,8 +31,6 @@ const EXIT_QUERY_FAILED: i32 = 2;
 pub(super) const EXIT_FAILURE: i32 = 1;
 
 /// The polling interval of `kubesup status --watch`.
-///
-/// Changes appear promptly, and a response costs the supervisor less than a millisecond.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs the command and prints the response.

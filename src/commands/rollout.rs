@@ -27,7 +27,6 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum number of attempts of `kubesup rollout retry` or `promote` if a member writes the state at the same time.
 ///
 /// A member writes about twice in a rollout, so repeated conflicts are rare.
-/// At the limit, the command fails with the conflict error.
 const MAX_ATTEMPTS: usize = 10;
 
 /// Shows or controls the rollout.

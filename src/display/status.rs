@@ -24,14 +24,11 @@ pub enum Width {
 }
 
 /// The maximum number of characters of a reason in a narrow table.
-///
-/// The beginning identifies the error, and `-o wide` shows the complete text.
 const MAX_REASON_CHARS: usize = 80;
 
 /// The time without contact with the API server after which `kubesup status` reports a watch as stale.
 ///
 /// The API server closes each watch after 290 s ± 20%, so even an idle watch has contact sooner.
-/// At the limit, `kubesup status` reports the watch as stale.
 const STALE_AFTER: Duration = Duration::from_secs(400);
 
 /// The phase shown for a Pod that could not be queried.

@@ -20,15 +20,12 @@ use super::{
 };
 use crate::LeaseTimes;
 
-/// How long a leader's health can stay critical.
-///
-/// Another member may be healthy.
-/// At the limit, the leader steps down.
+/// How long a leader's health can stay critical before the leader steps down.
 const CRITICAL_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a leader can fail to promote its program.
 ///
-/// The cause, such as a full disk or an invalid local file, may affect only this member.
-/// At the limit, the leader steps down and waits for one lease duration before it tries to acquire the Lease again.
+/// The cause, such as a full disk or an invalid local file, may affect only this member. At the limit, the leader steps
+/// down and waits for one lease duration before it tries to acquire the Lease again.
 const PROMOTION_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The election state machine of a single candidate. See the crate documentation for the theory of operation.

@@ -6,9 +6,7 @@ use super::{Lease, Record};
 
 /// The maximum `leaseDurationSeconds` that a candidate honors in an observed Lease.
 ///
-/// This is the maximum of the `lease-duration` setting, and a manual edit must not block elections for
-/// years.
-/// At the limit, the Lease expires after 300 seconds without a renewal.
+/// This is the maximum of the `lease-duration` setting, and a manual edit must not block elections for years.
 const MAX_LEASE_DURATION: Duration = Duration::from_secs(300);
 
 /// The highest term. After this term, no candidate can acquire the Lease until it is recreated.

@@ -4,9 +4,8 @@ use std::time::Duration;
 
 /// How long a leader that steps down waits for its role label to change before releasing the Lease.
 ///
-/// Allows for a slow API server and still elects a new leader within a second. The Lease, not the label,
-/// determines the leader.
-/// At the limit, kubesup releases the Lease while the label may still be `leader`.
+/// Allows for a slow API server and still elects a new leader within a second. The Lease, not the label, determines the
+/// leader. At the limit, kubesup releases the Lease while the label may still be `leader`.
 pub const LABEL_UPDATE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The desired value of the label.

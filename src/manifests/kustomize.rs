@@ -14,7 +14,6 @@ use super::size_limit::read_limited;
 /// The timeout for `kubectl kustomize` when you pass `-k`.
 ///
 /// A kustomization can fetch remote resources, which must not block startup indefinitely.
-/// At the limit, kubesup kills kubectl and reports an error.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The kustomization file names that kubectl recognizes.

@@ -277,8 +277,8 @@ fn from_workload(workload: &Workload) -> Pod {
 
 /// The maximum number of replicas that `kubesup render` and `kubesup check` simulate.
 ///
-/// Real groups are smaller, and a typo must not exhaust the memory.
-/// At the limit, templates see only the first replicas.
+/// Real groups are smaller, and a typo must not exhaust the memory. At the limit, templates see only the first
+/// replicas.
 const MAX_SIMULATED_REPLICAS: u32 = 1000;
 
 /// Returns the endpoints in `service` of all replicas of the StatefulSet that owns `own`.

@@ -4,9 +4,7 @@ use std::io::{self, Read};
 
 /// The maximum total size of all local manifests, in bytes.
 ///
-/// This allows about 60 ConfigMaps of maximum size. kubesup holds both the text and the parsed objects in
-/// memory.
-/// At the limit, kubesup rejects the manifests.
+/// This allows about 60 ConfigMaps of maximum size. kubesup holds both the text and the parsed objects in memory.
 pub(super) const MAX_BYTES: u64 = 64 * 1024 * 1024;
 
 /// Reads to the end, and fails if the input exceeds [`MAX_BYTES`].

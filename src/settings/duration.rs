@@ -6,9 +6,7 @@ use std::time::Duration;
 
 /// The maximum value of a duration setting: 50 years.
 ///
-/// Larger values could overflow clock arithmetic, and a Lease stores its duration in seconds as a 31-bit
-/// value.
-/// At the limit, kubesup rejects the setting.
+/// Larger values could overflow clock arithmetic, and a Lease stores its duration in seconds as a 31-bit value.
 const MAX_DURATION: Duration = Duration::from_secs(50 * 365 * 24 * 3600);
 
 /// An error from parsing a duration. Callers prefix the message with the quoted input.

@@ -45,9 +45,6 @@ pub enum OnLost {
 }
 
 /// The maximum value of the `lease-duration` setting.
-///
-/// A longer failover is not useful in practice.
-/// At the limit, kubesup rejects the settings.
 const MAX_LEASE_DURATION: Duration = Duration::from_secs(300);
 
 impl LeaseTimes {

@@ -10,7 +10,6 @@ use crate::signal;
 
 /// The maximum time that is reserved for the `post-stop` hook within the Pod's termination grace period.
 ///
-/// Cleanup hooks usually finish within seconds.
 /// At the limit, kubesup kills the hook if the grace period is about to expire.
 pub const POST_STOP_SHARE: Duration = Duration::from_secs(5);
 

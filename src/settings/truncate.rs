@@ -2,13 +2,12 @@
 
 /// The maximum number of lines in a reported list, such as the errors of a rejected revision.
 ///
-/// Validation already stops after 50 errors, and users read only the first few.
-/// At the limit, the last line is "and N more".
+/// Validation already stops after 50 errors, and users read only the first few. At the limit, the last line is "and N
+/// more".
 pub const MAX_LINES: usize = 60;
 
 /// The maximum length of a line in a reported list, in bytes of JSON.
 ///
-/// Enough for an object, a key, a location and a value.
 /// At the limit, the line ends with "… (N bytes more)".
 pub const MAX_LINE_BYTES: usize = 1024;
 

@@ -18,7 +18,6 @@ use crate::pod_ip;
 
 /// How long startup waits for the cache to load.
 ///
-/// Loading takes milliseconds, and a stalled disk must not block startup.
 /// At the limit, kubesup starts without cached state.
 const LOAD_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -35,9 +34,8 @@ const WRITE_INTERVAL_FACTOR: u32 = 100;
 
 /// How long shutdown waits for pending cache writes.
 ///
-/// The container must exit even if the disk is stalled.
-/// At the limit, the next container may start with the revision that just failed, or with state that is a few seconds
-/// old.
+/// The container must exit even if the disk is stalled. At the limit, the next container may start with the revision
+/// that just failed, or with state that is a few seconds old.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The result and the duration of a write.

@@ -24,7 +24,6 @@ const REQUEST_CAPACITY: usize = 16;
 
 /// Maximum number of queued control requests, such as `kubesup restart`.
 ///
-/// The supervisor takes each request almost immediately.
 /// At the limit, further requests are rejected.
 const MAX_CONTROL_REQUESTS: usize = 16;
 

@@ -20,13 +20,12 @@ const WRITE_DELAY: Duration = Duration::from_secs(5);
 
 /// How long shutdown waits for the history to be saved.
 ///
-/// The container must exit even if the disk is stalled.
-/// At the limit, the history in the next container lacks the latest entries.
+/// The container must exit even if the disk is stalled. At the limit, the history in the next container lacks the
+/// latest entries.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How long startup waits for the history of the previous container to load.
 ///
-/// Loading takes milliseconds, and a stalled disk must not block startup.
 /// At the limit, kubesup starts with an empty history.
 const LOAD_TIMEOUT: Duration = Duration::from_secs(5);
 

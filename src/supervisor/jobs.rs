@@ -360,10 +360,8 @@ pub(super) fn not_started(job: Hook, code: i32, output: Vec<String>) -> Event {
 
 /// Maximum number of exited hooks whose output a background process can still hold open.
 ///
-/// A health check that leaves such a process behind would otherwise leak up to six file descriptors on each
-/// run.
-/// At the limit, kubesup closes the output of further hooks, and a process that writes to that output receives
-/// `SIGPIPE`.
+/// A health check that leaves such a process behind would otherwise leak up to six file descriptors on each run. At the
+/// limit, kubesup closes the output of further hooks, and a process that writes to that output receives `SIGPIPE`.
 const MAX_LATE_OUTPUTS: usize = 64;
 
 /// Hooks whose spawn failures are reported by the lifecycle or by a rejection.

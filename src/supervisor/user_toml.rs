@@ -14,7 +14,6 @@ use super::blocking::{Blocking, Error};
 
 /// Timeout for reading `user.toml`.
 ///
-/// A read takes microseconds unless the disk is stalled.
 /// At the limit, kubesup reports a configuration error and keeps the current revision until the read completes.
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
 

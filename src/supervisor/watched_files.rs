@@ -26,25 +26,23 @@ use walkdir::{DirEntry, WalkDir};
 
 /// The maximum number of files and directories under one path of the `watch` setting.
 ///
-/// A configuration volume has far fewer entries, and each directory needs an inotify watch.
-/// At the limit, kubesup logs a warning and ignores the remaining entries.
+/// A configuration volume has far fewer entries, and each directory needs an inotify watch. At the limit, kubesup logs
+/// a warning and ignores the remaining entries.
 const MAX_WATCHED_ENTRIES: usize = 1000;
 
 /// The maximum size in bytes of a watched file whose content kubesup compares.
 ///
-/// A ConfigMap or Secret holds at most 1 MiB.
-/// At the limit, kubesup compares the file's size and modification time instead.
+/// A ConfigMap or Secret holds at most 1 MiB. At the limit, kubesup compares the file's size and modification time
+/// instead.
 const MAX_WATCHED_BYTES: u64 = 4 * 1024 * 1024;
 
 /// The interval between scans of the watched files if no change is notified.
 ///
 /// Network and FUSE file systems do not report changes through inotify.
-/// At the limit, kubesup compares the files, so it detects any change within this interval.
 const RESCAN_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The time that the first start waits for the first scan of the watched files.
 ///
-/// A scan takes milliseconds unless a volume is stalled.
 /// At the limit, kubesup logs a warning and starts the program. The files count as changed when the scan completes.
 const SCAN_TIMEOUT: Duration = Duration::from_secs(10);
 

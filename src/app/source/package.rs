@@ -151,6 +151,4 @@ fn package_directories(directory: &Path) -> Vec<PathBuf> {
 }
 
 /// The delay between a file change and reading the package.
-///
-/// An editor finishes saving within this time, and users do not notice the delay.
 const DEBOUNCE: Duration = Duration::from_millis(20);

@@ -11,9 +11,6 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::timeout;
 
 /// The timeout for a response when a command such as `kubesup status` queries a supervisor.
-///
-/// A supervisor responds within milliseconds, even on a busy node.
-/// At the limit, the command reports a timeout and exits with status 2.
 pub(super) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The maximum size of a buffered response, in bytes.

@@ -12,8 +12,6 @@ use super::{EXIT_QUERY_FAILED, Failure, group, print_error, print_escaped, print
 use crate::app::ProcessEnv;
 
 /// The maximum size of the error output that a command shows from a remote Pod, in bytes.
-///
-/// kubesup's errors have one or two lines.
 const MAX_ERROR_BYTES: u64 = 4096;
 
 /// Runs the command in each selected Pod in turn, and returns the highest exit status.

@@ -27,8 +27,6 @@ use crate::display::table::ColorMode;
 const MAX_CONCURRENT_QUERIES: usize = 16;
 
 /// The interval between progress updates on a terminal.
-///
-/// Most groups respond before the first update.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The polling interval of `kubesup status --watch` for several Pods.

@@ -11,9 +11,6 @@ use rustix::fs::{Mode, OFlags};
 use super::{Failure, Supervisor, locate, print_error, print_output};
 
 /// The number of bytes of existing output that `kubesup logs --hook` prints from each log file.
-///
-/// This covers the last few screens of a log.
-/// At the limit, earlier output is omitted but remains in the file.
 const TAIL_BYTES: u64 = 64 * 1024;
 
 /// The maximum number of bytes per read.
@@ -22,8 +19,6 @@ const TAIL_BYTES: u64 = 64 * 1024;
 const CHUNK_BYTES: u64 = 1024 * 1024;
 
 /// The polling interval for a followed log file.
-///
-/// New output appears without a noticeable delay.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Prints the hook's logs, stdout before stderr.

@@ -9,13 +9,9 @@ use crate::{Bids, Moment, Notice, Output, Purpose, Suitability};
 /// The delay between ranks. The candidate of rank k acquires after (k + 1) delays, or after a pseudorandom fraction of
 /// a delay if it has no `suitability` hook.
 ///
-/// Long enough for a write to reach the other candidates, and short enough to elect a leader within half a
-/// second.
+/// Long enough for a write to reach the other candidates, and short enough to elect a leader within half a second.
 pub(super) const RANK_DELAY: Duration = Duration::from_millis(150);
 /// How long other candidates wait for the target Pod of a leadership transfer.
-///
-/// The target needs time to acquire the Lease first.
-/// At the limit, any eligible candidate can acquire the Lease.
 const TRANSFER_HEAD_START: Duration = Duration::from_secs(2);
 
 impl LeaderElector {

@@ -7,8 +7,7 @@ use crate::{Lease, ObservedBy, Purpose, Record, Write};
 /// The maximum number of unconfirmed writes that are tracked. If the list is full, a write from the middle is
 /// discarded.
 ///
-/// More writes accumulate only during an outage, in which only the first and last writes can have been
-/// applied.
+/// More writes accumulate only during an outage, in which only the first and last writes can have been applied.
 const MAX_UNCONFIRMED: usize = 8;
 
 /// The maximum number of skipped watch events that are retained. If the list is full, the oldest event is discarded.

@@ -24,7 +24,6 @@ type BuiltinJob = Pin<Box<dyn Future<Output = ProbeResult>>>;
 /// Maximum number of bytes read from the body of a failed HTTP `reconfigure` response.
 ///
 /// The first line usually states the cause.
-/// At the limit, the error message omits the rest of the body.
 const MAX_BODY_BYTES: usize = 1024;
 
 /// Timeout for reading the body of a failed HTTP `reconfigure` response.

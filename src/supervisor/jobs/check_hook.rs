@@ -19,14 +19,14 @@ const STAGED: &str = "KUBESUP_STAGED";
 
 /// How long kubesup waits for a killed `check` hook to exit.
 ///
-/// Only a process that is blocked in the kernel, for example on a volume, survives `SIGKILL` this long.
-/// At the limit, kubesup abandons the process and continues with the next check.
+/// Only a process that is blocked in the kernel, for example on a volume, survives `SIGKILL` this long. At the limit,
+/// kubesup abandons the process and continues with the next check.
 const KILL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The maximum number of abandoned `check` hooks.
 ///
-/// Each retry on an unresponsive volume leaves another process behind.
-/// At the limit, kubesup rejects changes that need a check, until one of the processes exits.
+/// Each retry on an unresponsive volume leaves another process behind. At the limit, kubesup rejects changes that need
+/// a check, until one of the processes exits.
 const MAX_ABANDONED: usize = 8;
 
 /// Completes if the job is a `check` hook that `SIGKILL` has not ended in time.

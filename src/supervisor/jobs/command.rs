@@ -25,8 +25,8 @@ const CHANGED_FILES: &str = "KUBESUP_CHANGED_FILES";
 
 /// The maximum size of the list of changed files for a reload hook, in bytes.
 ///
-/// Linux cannot start a process with an environment variable of more than 128 KiB.
-/// At the limit, `KUBESUP_CHANGED_FILES` contains only `*`.
+/// Linux cannot start a process with an environment variable of more than 128 KiB. At the limit,
+/// `KUBESUP_CHANGED_FILES` contains only `*`.
 const MAX_CHANGED_FILES_BYTES: usize = 32 * 1024;
 
 /// The variable that tells the `pre-stop` hook why the program is being stopped.

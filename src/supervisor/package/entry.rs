@@ -13,8 +13,7 @@ use super::DirectoryError;
 
 /// The maximum size of a file in a package directory, in bytes.
 ///
-/// This is 16 times the capacity of a ConfigMap. A larger file is unlikely to be a template.
-/// At the limit, kubesup rejects the package.
+/// This is 16 times the capacity of a ConfigMap.
 pub(super) const MAX_FILE: u64 = 16 * 1024 * 1024;
 
 /// The device and inode of a directory, which identify it regardless of the path.
