@@ -57,9 +57,29 @@ pub struct Value {
     pub text: String,
     /// The 1-based line number, if the value comes from a file.
     pub line: Option<usize>,
-    /// The Pod field that sets the value, such as `label app.kubernetes.io/name`. For a flag or variable in a manifest,
-    /// this is the container, such as `container demo`.
-    pub field: Option<String>,
+    /// The part of the Pod that sets the value.
+    pub field: Option<PodField>,
+}
+
+/// A part of a Pod that sets a value.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum PodField {
+    /// The annotation with this name.
+    Annotation(String),
+    /// A flag or variable of the container with this name.
+    Container(String),
+    /// A field that provides a default, such as `spec.subdomain` or `label app.kubernetes.io/name`.
+    Default(String),
+}
+
+impl fmt::Display for PodField {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            PodField::Annotation(name) => write!(f, "annotation {name}"),
+            PodField::Container(name) => write!(f, "container {name}"),
+            PodField::Default(field) => f.write_str(field),
+        }
+    }
 }
 
 impl Layer {
@@ -89,14 +109,24 @@ impl Layer {
     #[must_use]
     pub fn in_container(mut self, name: &str) -> Self {
         for value in self.values.values_mut() {
-            value.field = Some(format!("container {name}"));
+            value.field = Some(PodField::Container(name.to_owned()));
         }
         self
     }
 
-    /// Sets a value that comes from a field of this Pod.
+    /// Sets a default that comes from a field of this Pod.
     #[must_use]
-    pub fn with_field(mut self, key: Key, text: impl Into<String>, field: String) -> Self {
+    pub fn with_field(self, key: Key, text: impl Into<String>, field: String) -> Self {
+        self.with_pod_field(key, text, PodField::Default(field))
+    }
+
+    /// Sets a value that comes from an annotation of this Pod.
+    #[must_use]
+    pub fn with_annotation(self, key: Key, text: impl Into<String>, annotation: &str) -> Self {
+        self.with_pod_field(key, text, PodField::Annotation(annotation.to_owned()))
+    }
+
+    fn with_pod_field(mut self, key: Key, text: impl Into<String>, field: PodField) -> Self {
         self.values.insert(
             key,
             Value {

@@ -455,7 +455,7 @@ pub fn layer(pod: &Pod, own: &LocalPod, lower: &[Layer]) -> (Layer, Vec<String>)
             };
             match Key::from_name(name) {
                 Some(key) if key.scope() != KeyScope::Local => {
-                    layer = layer.with_field(key, value.clone(), format!("annotation {annotation}"));
+                    layer = layer.with_annotation(key, value.clone(), annotation);
                 }
                 Some(_) => warnings.push(format!(
                     "Pod {pod_name}: annotation {annotation} has no effect; set {name} with a flag, a KUBESUP_ \

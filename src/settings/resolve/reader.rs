@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::layers::{Origin, Problem, Value};
+use crate::layers::{Origin, PodField, Problem, Value};
 use crate::names::is_name;
 use crate::signal;
 use crate::{Key, duration, keys};
@@ -49,7 +49,7 @@ impl Reader<'_> {
             }
             Some((origin @ Origin::Pod(_), value)) => match &value.field {
                 Some(field) => {
-                    if !field.starts_with("annotation") {
+                    if matches!(field, PodField::Default(_)) {
                         let key = key.name();
                         reason =
                             format!("{reason}; override it with the annotation kubesup.dev/{key}");
