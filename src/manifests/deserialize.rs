@@ -122,6 +122,25 @@ impl NodeDeserializer<'_> {
         visited.map_err(|error| self.locate(error))
     }
 
+    fn quantity<'de, V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, FieldError> {
+        const EXPECTED: &str = "a quantity such as 500m or 1Gi";
+        match &self.node.data {
+            Data::Null => {
+                let zero = Node {
+                    line: self.node.line,
+                    data: Data::Integer(0),
+                };
+                let node = &zero;
+                visitor.visit_newtype_struct(NodeDeserializer { node, ..self })
+            }
+            Data::Text(text) if !is_quantity(text.trim()) => {
+                self.type_error(EXPECTED, "; use a number with a valid suffix")
+            }
+            Data::Text(_) | Data::Integer(_) | Data::Float(_) => visitor.visit_newtype_struct(self),
+            Data::Bool(_) | Data::List(_) | Data::Map(_) => self.type_error(EXPECTED, ""),
+        }
+    }
+
     /// Records the fields that the API type does not define.
     fn record_unknown_fields(self, fields: &[&'static str]) {
         let Data::Map(map) = &self.node.data else {
@@ -167,6 +186,12 @@ impl<'de> Deserializer<'de> for NodeDeserializer<'_> {
     }
 
     fn deserialize_i32<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, FieldError> {
+        if let Data::Integer(value) = self.node.data
+            && i32::try_from(value).is_err()
+        {
+            let reason = "expected a 32-bit integer (the value is out of range)";
+            return Err(self.locate(FieldError::of(reason.to_owned())));
+        }
         self.integer(visitor)
     }
 
@@ -202,22 +227,8 @@ impl<'de> Deserializer<'de> for NodeDeserializer<'_> {
         name: &'static str,
         visitor: V,
     ) -> Result<V::Value, FieldError> {
-        if name == "Quantity" && self.node.data == Data::Null {
-            let zero = Node {
-                line: self.node.line,
-                data: Data::Integer(0),
-            };
-            let node = &zero;
-            return visitor.visit_newtype_struct(NodeDeserializer { node, ..self });
-        }
-        if name == "Quantity"
-            && let Data::Text(text) = &self.node.data
-            && !is_quantity(text.trim())
-        {
-            return self.type_error(
-                "a quantity such as 500m or 1Gi",
-                "; use a number with a valid suffix",
-            );
+        if name == "Quantity" {
+            return self.quantity(visitor);
         }
         visitor.visit_newtype_struct(self)
     }
@@ -357,20 +368,11 @@ impl de::Error for FieldError {
             Unexpected::Seq => "a list",
             _ => "another type",
         };
-        let expected_type = match expected.to_string().as_str() {
-            "IntOrString" => "a number or a string".to_owned(),
-            "Quantity" => "a quantity such as 500m or 1Gi".to_owned(),
-            other => other.to_owned(),
-        };
-        FieldError::of(format!("expected {expected_type}, found {actual}"))
+        FieldError::of(format!("expected {expected}, found {actual}"))
     }
 
     fn invalid_value(_: Unexpected<'_>, expected: &dyn Expected) -> Self {
-        let expected_type = match expected.to_string().as_str() {
-            "i32" | "a 32-bit integer" => "a 32-bit integer (the value is out of range)".to_owned(),
-            other => other.to_owned(),
-        };
-        FieldError::of(format!("expected {expected_type}"))
+        FieldError::of(format!("expected {expected}"))
     }
 }
 
@@ -459,7 +461,7 @@ mod tests {
             (
                 "spec: {containers: [{livenessProbe: {httpGet: {port: yes}}}]}\n",
                 1,
-                "spec.containers[0].livenessProbe.httpGet.port: expected a number or a string, found a boolean",
+                "spec.containers[0].livenessProbe.httpGet.port: expected IntOrString, found a boolean",
             ),
             (
                 "metadata: x\n",

@@ -98,24 +98,30 @@ impl<'t> Reader<'t> {
                 _ => {}
             }
         }
-        self.scalar(end)
+        self.scalar(
+            end,
+            "invalid Unicode escape; a surrogate must be part of a pair",
+        )
     }
 
     fn literal(&mut self) -> Result<Data, YamlError> {
         let ends = |byte: u8| matches!(byte, b',' | b']' | b'}') || byte.is_ascii_whitespace();
         let rest = self.rest();
         let end = rest.bytes().position(ends).unwrap_or(rest.len());
-        let value: serde_json::Value = self.scalar(end)?;
+        let value: serde_json::Value =
+            self.scalar(end, "the number is out of range; put it in quotes")?;
         Ok(Node::from(value).data)
     }
 
-    fn scalar<T: serde::de::DeserializeOwned>(&mut self, length: usize) -> Result<T, YamlError> {
+    /// Parses the next `length` bytes. The syntax is valid, so `reason` is the only possible error.
+    fn scalar<T: serde::de::DeserializeOwned>(
+        &mut self,
+        length: usize,
+        reason: &str,
+    ) -> Result<T, YamlError> {
         let text = self.rest().get(..length).unwrap_or_default();
-        let value = serde_json::from_str(text).map_err(|error| {
-            let message = error.to_string();
-            let reason = message.split(" at line ").next().unwrap_or(&message);
-            self.error_at_line(reason.to_owned())
-        })?;
+        let value =
+            serde_json::from_str(text).map_err(|_| self.error_at_line(reason.to_owned()))?;
         self.at += length;
         Ok(value)
     }

@@ -79,14 +79,9 @@ impl Documents {
                 }
                 Some(Err(error)) => error,
             };
-            let message = error.to_string();
             let parse_error = YamlError {
                 line: error.line(),
-                reason: message
-                    .split(" at line ")
-                    .next()
-                    .unwrap_or(&message)
-                    .to_owned(),
+                reason: error.to_string(),
             };
             if self.nodes.len() + self.errors.len() > 1 {
                 self.errors.push(parse_error);
@@ -232,6 +227,8 @@ mod tests {
             ),
             ("{\"a\": 1,\n \"b\": 2\n \"c\": 3}", 3, "expected `,`"),
             ("{\"a\": 1}\n{\"b\": 1}\n{\"c\" 1}", 3, "expected `:`"),
+            ("{\"a\": 1,\n \"b\": 1e999}", 2, "out of range"),
+            ("{\"a\": 1,\n \"b\": \"\\ud83d\"}", 2, "surrogate"),
             ("a: 1\n--- b: 2\n", 2, "unexpected content after ---"),
             ("a: 1\n~: 2\n", 2, "the key before the colon is missing"),
             ("a: 1\nb: .inf\n", 2, "not a finite number"),
