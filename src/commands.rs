@@ -22,7 +22,7 @@ mod suggest;
 use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
 
-use clap::error::ErrorKind;
+use clap::error::{ContextKind, ErrorKind};
 use clap::{ArgMatches, CommandFactory as _, FromArgMatches as _, Parser};
 use kubesup_settings::keys;
 use kubesup_settings::printable::one_line;
@@ -170,20 +170,24 @@ fn to_invocation(
                 Ok(Invocation::Print(error.render().to_string()))
             }
             _ => {
-                let text = error.render().to_string();
-                let reason = ["\n\nUsage", "\n\nFor more information"]
-                    .iter()
-                    .fold(&*text, |text, end| {
-                        text.split_once(end).map_or(text, |(reason, _)| reason)
-                    });
-                let reason = reason
-                    .trim_start_matches("error: ")
-                    .replace("\n\n  tip: ", "; ");
-                problems.push(one_line(&reason));
+                problems.push(format_clap_error(error));
                 Err(problems)
             }
         },
     }
+}
+
+/// Formats the cause and the tips on one line. kubesup adds its own prefix and its own reference to the help.
+fn format_clap_error(mut error: clap::Error) -> String {
+    error.remove(ContextKind::Usage);
+    let without_help = clap::Command::new("kubesup").disable_help_flag(true);
+    let text = error.with_cmd(&without_help).render().to_string();
+    let paragraphs: Vec<String> = text
+        .trim_start_matches("error: ")
+        .split("\n\n")
+        .map(one_line)
+        .collect();
+    paragraphs.join("; ")
 }
 
 /// The command name when kubesup runs as a kubectl plugin.
@@ -244,10 +248,10 @@ fn without_unknown_flags(
             .map(|text| text.split('=').next().unwrap_or(text));
         match name {
             Some(name) if !flags.contains(&name) => {
-                problems.push(format!(
-                    "unknown flag --{name}{}",
-                    keys::hint(name, flags.iter().copied()).replace("mean ", "mean --")
-                ));
+                problems.push(match keys::did_you_mean(name, flags.iter().copied()) {
+                    Some(flag) => format!("unknown flag --{name}; did you mean --{flag}?"),
+                    None => format!("unknown flag --{name}"),
+                });
                 // Without `=`, the next argument is the flag's value, unless it is another flag.
                 if !argument.to_string_lossy().contains('=') {
                     rest.next_if(|next| !starts_with_dash(next));
@@ -438,6 +442,23 @@ mod tests {
     fn reports_missing_value_with_other_errors() {
         let problems = parse_line("kubesup run --frobnicate --group").expect_err("problems");
         assert_eq!(problems.len(), 2, "{problems:#?}");
+    }
+
+    #[test]
+    fn clap_error_is_one_line_without_usage() {
+        for (words, expected) in [
+            (
+                "kubesup status -o jsn",
+                "invalid value 'jsn' for '--output <FORMAT>' [possible values: table, wide, json, yaml]; \
+                 tip: a similar value exists: 'json'",
+            ),
+            (
+                "kubesup install",
+                "the following required arguments were not provided: <DIR>",
+            ),
+        ] {
+            assert_eq!(parse_line(words).expect_err(words), [expected]);
+        }
     }
 
     #[test]

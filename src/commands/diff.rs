@@ -101,9 +101,9 @@ fn compare(before: Option<&Version>, after: &Version) -> (i32, String) {
     };
     let observed = match (&after.observed, before.map(|before| &before.observed)) {
         (Ok(observed), _) => observed,
-        (Err(new), Some(Err(old))) if new == old => {
-            let action = "unknown\n  cannot compare the versions, because both have these errors:";
-            return result(EXIT_ERROR, action, new);
+        (Err(problems), Some(Err(_))) => {
+            let action = "unknown\n  cannot compare the versions, because both are invalid; the new version has these errors:";
+            return result(EXIT_ERROR, action, problems);
         }
         (Err(problems), _) => return result(EXIT_ERROR, "rejected", problems),
     };

@@ -49,10 +49,9 @@ pub fn health(status: &Status) -> &str {
 /// Returns whether the service is ready and no error keeps the latest revision from the program.
 pub fn is_ok(status: &Status) -> bool {
     let config = status.checks.iter().filter(|check| check.name == "config");
-    // A setting that waits for a container restart is not an error.
-    let pending = &status.configuration.pending_settings;
-    let mut reasons = config.flat_map(|check| &check.reasons);
-    status.ready && reasons.all(|reason| pending.contains(reason))
+    let reasons: usize = config.map(|check| check.reasons.len()).sum();
+    // The check also has one reason for each setting that waits for a container restart, which is not an error.
+    status.ready && reasons <= status.configuration.pending_settings.len()
 }
 
 /// Creates a placeholder status for a Pod that could not be queried.

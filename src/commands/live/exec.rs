@@ -2,6 +2,8 @@
 //!
 //! Only the control socket serves unredacted output, so these commands cannot use port forwarding.
 
+use std::io::Write as _;
+
 use kubesup_check::{Entrypoint, Subject};
 use kubesup_cluster::port_forward::{self, Cluster, SelectedPod};
 use kubesup_settings::printable;
@@ -89,7 +91,8 @@ async fn in_pod(cluster: &Cluster, selected: &SelectedPod, words: &[&str]) -> Re
         if let Some(stderr) = stderr {
             let mut lines = BufReader::new(stderr.take(MAX_ERROR_BYTES)).lines();
             while let Ok(Some(line)) = lines.next_line().await {
-                print_error(line.trim_start_matches("kubesup: "));
+                // A closed pipe is not an error.
+                let _ = writeln!(std::io::stderr(), "{}", printable::line(&line));
             }
             // Unread output would block stdout.
             let mut rest = lines.into_inner().into_inner().into_inner();
