@@ -1,5 +1,4 @@
-//! Delays an incomplete change set and the deletion of an object. All other objects and the cluster state stay up to
-//! date in the meantime.
+//! Delays an incomplete change set. All other objects and the cluster state stay up to date in the meantime.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -22,16 +21,9 @@ const MAX_NAMED_OBJECTS: usize = 3;
 /// At the limit, kubesup loads the objects as they are.
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long the deletion of an optional or label-selected object takes to have an effect.
-///
-/// Deployment tools often replace an object by deleting and recreating it.
-/// At the limit, kubesup renders the configuration without the object.
-const DELETION_DELAY: Duration = Duration::from_secs(5);
-
 /// The reason for a delay.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 enum Wait {
-    Deletion(Part),
     /// The objects that had this annotation value. `None` before the first start.
     ChangeSet(Option<String>),
 }
@@ -69,16 +61,10 @@ impl InputGate {
         };
         let latest = &observed.inputs.sources;
         let before = loaded.as_ref().map(|loaded| &loaded.sources);
-        let mut held = before
-            .map(|before| before.changes(latest))
-            .unwrap_or_default();
-        held.retain(|part| {
-            let is_deleted = *part != Part::References && !latest.objects.contains_key(part);
-            is_deleted && is_waiting(Wait::Deletion(part.clone()), DELETION_DELAY)
-        });
+        let mut held = Parts::new();
         let timeout = before.map_or(timeout.min(STARTUP_TIMEOUT), |_| timeout);
         let mut warning = None;
-        for (previous, values) in incomplete_sets(before, latest, &held.clone()) {
+        for (previous, values) in incomplete_sets(before, latest) {
             let lag = describe_lag(latest, &values, previous);
             if is_waiting(Wait::ChangeSet(previous.map(str::to_owned)), timeout) {
                 view.problems.push(format!(
@@ -158,21 +144,17 @@ fn values(sources: &Sources) -> Values<'_> {
         .collect()
 }
 
-/// Returns the objects that had the same annotation value and now differ, by that value. A deletion that is still
-/// delayed keeps its value. Before the first start, the objects that the settings name form one change set.
+/// Returns the objects that had the same annotation value and now differ, by that value. Before the first start, the objects that the settings name form one change set.
 fn incomplete_sets<'a>(
     before: Option<&'a Sources>,
     latest: &'a Sources,
-    deleted: &Parts,
 ) -> BTreeMap<Option<&'a str>, Values<'a>> {
     let mut now = values(latest);
     let mut sets: BTreeMap<Option<&str>, Values<'_>> = BTreeMap::new();
     match before {
         Some(before) => {
             for (part, previous) in values(before) {
-                let value = now
-                    .remove(part)
-                    .or(deleted.contains(part).then_some(previous));
+                let value = now.remove(part);
                 sets.entry(Some(previous))
                     .or_default()
                     .extend(value.map(|value| (part, value)));
@@ -344,18 +326,6 @@ mod tests {
                     (4, &[("a", "2", "x2"), ("b", "2", "x2"), ("c", "3", "y3")]),
                 ],
                 vec!["11", "111", "112", "113…", "223"],
-            ),
-            // A deletion takes effect after 5 seconds, unless the object returns.
-            (
-                vec![
-                    (0, &[("a", "1", ""), ("b", "1", "")][..]),
-                    (1, &[("a", "1", "")]),
-                    (2, &[("a", "1", ""), ("b", "1", "")]),
-                    (3, &[("a", "2", "")]),
-                    (7, &[("a", "2", "")]),
-                    (8, &[("a", "2", "")]),
-                ],
-                vec!["11", "11…", "11", "21…", "21…", "2"],
             ),
             // Without the annotation, each edit loads separately.
             (

@@ -39,6 +39,8 @@ impl Service {
     /// Refreshes the observed state from the store.
     pub(super) fn refresh_state(&mut self, clocks: Clocks) {
         let mut observed = self.store.observed_state();
+        self.deletion_delay
+            .apply(&mut observed, clocks.lifecycle.mono);
         let settings = observed.startup_settings.as_ref();
         let settings = settings.unwrap_or_else(|| self.current.settings());
         let (timeout, now) = (settings.change_set_timeout, clocks.lifecycle.mono);
@@ -48,7 +50,8 @@ impl Service {
         // The inputs do not change while a change set is incomplete.
         if observed.restored_at.is_some() {
             self.leadership.set_input_source(InputSource::Cached);
-        } else if self.input_gate.until().is_none() {
+        } else if self.input_gate.until().is_none() && self.deletion_delay.next_deadline().is_none()
+        {
             self.leadership.set_input_source(InputSource::Live);
         }
         if *self.observed == observed {

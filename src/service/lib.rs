@@ -26,6 +26,7 @@ mod blocker_log;
 mod blockers;
 mod control;
 mod current;
+mod deletion_delay;
 mod demotion;
 pub mod history;
 mod input_gate;
@@ -68,6 +69,7 @@ use applier::{Applier, Job};
 use blocker_log::BlockerLog;
 use control::PendingRequests;
 use current::CurrentState;
+use deletion_delay::DeletionDelay;
 use demotion::Demotion;
 use input_gate::InputGate;
 use kubesup_election::{self as election, ElectionConfig, Moment, Role};
@@ -312,7 +314,8 @@ pub enum DrainMode {
 pub struct Service {
     store: Store,
     observed: Arc<ObservedState>,
-    /// Holds back incomplete change sets and recent deletions.
+    deletion_delay: DeletionDelay,
+    /// Holds back incomplete change sets.
     input_gate: InputGate,
     /// The cluster state warnings that were already logged.
     warned: BTreeSet<String>,
@@ -385,6 +388,7 @@ impl Service {
         Service {
             store,
             observed: Arc::default(),
+            deletion_delay: DeletionDelay::default(),
             input_gate: InputGate::default(),
             warned: BTreeSet::new(),
             base,
