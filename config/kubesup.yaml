@@ -319,10 +319,6 @@ debounce: 50ms
 # Maximum time that debouncing can delay a change.
 debounce-max: 500ms
 
-# Maximum time to wait until the kubesup.dev/change-set annotations of the Pod's ConfigMaps and Secrets have the same
-# value.
-change-set-timeout: 60s
-
 # How the members of a group apply a ConfigMap edit: "parallel" (all together) or "rolling" (one canary first, with
 # automatic rollback). "rolling" requires a Service and the ConfigMap kubesup.SERVICE.GROUP.rollout (see
 # manifests/rollout). It behaves as "parallel" without a cluster, and in Jobs and init containers.

@@ -85,7 +85,7 @@ pub(super) fn heading(key: Key) -> &'static str {
         | Key::RenewPeriod | Key::RetryPeriod | Key::DemotionTimeout | Key::LeaseSafetyMargin | Key::OnLostLease | Key::RoleLabel
             => "Leader election",
         Key::CheckTimeout | Key::Reconfigure | Key::ReconfigureTimeout | Key::FileUpdatedTimeout | Key::Debounce
-        | Key::DebounceMax | Key::ChangeSetTimeout | Key::RestartInterval | Key::StabilityWindow | Key::Rollback
+        | Key::DebounceMax | Key::RestartInterval | Key::StabilityWindow | Key::Rollback
         | Key::Rollout | Key::RolloutMaxUnavailable | Key::RolloutTimeout
         | Key::ReconfigureCredentials
             => "Configuration changes",

@@ -39,9 +39,8 @@
 //! [`Input::Peers`] before the first [`Input::Observed`]. After each step, perform the outputs and do the following:
 //!
 //! - **Use only [`Member::selected`]** for the ConfigMaps that the annotations name. Validation, rendering and the
-//!   `check` hook apply to it as usual. It may be a revision that the service has never seen, and counts as a complete
-//!   change set. While it is `None`, the service may start from its offline cache, and reports that in
-//!   [`Local::attempt`].
+//!   `check` hook apply to it as usual. It may be a revision that the service has never seen. While it is `None`, the
+//!   service may start from its offline cache, and reports that in [`Local::attempt`].
 //! - **Start a new attempt whenever the selected revision changes**, even if that revision failed or was verified
 //!   before. Report [`Progress::Verifying`] in the next [`Input::Local`]. An adopted attempt continues.
 //! - **Keep detecting failures after verification**, until the revision equals [`Member::stable`]. Only then is it the

@@ -361,11 +361,10 @@ impl Member {
     fn select(&mut self) {
         let failed = self.failed.as_ref().map(|(revision, _)| *revision);
         let usable = |revision: Revision| {
-            let is_blocked = self.local.irreversible
-                && Some(revision) == self.stable()
-                && self.latest() != Some(revision);
+            if Some(revision) == failed {
+                return None;
+            }
             self.contents(revision)
-                .filter(|_| Some(revision) != failed && !is_blocked)
         };
         let entry = self
             .entry()
@@ -385,7 +384,7 @@ impl Member {
             let is_stuck = entry.is_some()
                 && self.row().is_none()
                 && matches!(self.progress(), Some((_, Progress::Failed(_))));
-            if (Some(selected.revision()) == failed || is_stuck) && !self.local.irreversible {
+            if Some(selected.revision()) == failed || is_stuck {
                 self.stable().and_then(usable)
             } else {
                 Some(selected)

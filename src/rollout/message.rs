@@ -44,10 +44,9 @@ pub enum Input {
 
 /// The status of the local service. Each report replaces the previous report.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
-#[expect(clippy::struct_excessive_bools, reason = "the flags are independent")]
 pub struct Local {
     /// The latest revision, after the debounce period and whether or not it is valid. `None` until the watches have
-    /// synced, and while a required ConfigMap does not exist or a change set is incomplete.
+    /// synced, and while a required ConfigMap does not exist.
     pub latest: Option<Snapshot>,
     /// The revision that the service is applying or running, and its progress. The progress counts only if this is the
     /// selected revision. While nothing is selected, the member adopts a revision that has not failed.
@@ -60,8 +59,6 @@ pub struct Local {
     pub leader: bool,
     /// Whether this Pod is being deleted. A stop of only the container must not set this.
     pub terminating: bool,
-    /// Whether the attempt cannot be rolled back, because its change set also changed a Secret.
-    pub irreversible: bool,
 }
 
 /// The progress of the selected revision on this member.

@@ -41,17 +41,10 @@ impl Service {
         let mut observed = self.store.observed_state();
         self.deletion_delay
             .apply(&mut observed, clocks.lifecycle.mono);
-        let settings = observed.startup_settings.as_ref();
-        let settings = settings.unwrap_or_else(|| self.current.settings());
-        let (timeout, now) = (settings.change_set_timeout, clocks.lifecycle.mono);
-        if let Some(warning) = self.input_gate.hold(&mut observed, timeout, now) {
-            self.log(LogRecord::warn(warning));
-        }
-        // The inputs do not change while a change set is incomplete.
         if observed.restored_at.is_some() {
             self.leadership.set_input_source(InputSource::Cached);
-        } else if self.input_gate.until().is_none() && self.deletion_delay.next_deadline().is_none()
-        {
+        } else if self.deletion_delay.next_deadline().is_none() {
+            // During the delay, a deleted object can still have its cached content.
             self.leadership.set_input_source(InputSource::Live);
         }
         if *self.observed == observed {

@@ -9,10 +9,10 @@
 //! dedicated input, and no order of inputs lets a program remain the leader for too long.
 //!
 //! ```text
-//! Observed ─▶ store ─▶ input gate ─▶ debounce ─▶ Revisions ─▶ Applier ─▶ start gate ─▶ Lifecycle ─▶ Run
-//!                                                   ▲            ▲                         │ ▲
-//!                                                   └─ Verifier ◀│─────────────────────────┘ │
-//!                                       leadership begins or ends┴───────────────────────────┘
+//! Observed ─▶ store ─▶ deletion delay ─▶ debounce ─▶ Revisions ─▶ Applier ─▶ start gate ─▶ Lifecycle ─▶ Run
+//!                                                       ▲            ▲                         │ ▲
+//!                                                       └─ Verifier ◀│─────────────────────────┘ │
+//!                                           leadership begins or ends┴───────────────────────────┘
 //! ```
 //!
 //! `Revisions` selects the inputs, `Applier` renders, checks and writes them, and `Verifier` decides whether the
@@ -29,7 +29,6 @@ mod current;
 mod deletion_delay;
 mod demotion;
 pub mod history;
-mod input_gate;
 mod inputs;
 mod jobs;
 mod leadership;
@@ -71,7 +70,6 @@ use control::PendingRequests;
 use current::CurrentState;
 use deletion_delay::DeletionDelay;
 use demotion::Demotion;
-use input_gate::InputGate;
 use kubesup_election::{self as election, ElectionConfig, Moment, Role};
 use kubesup_lifecycle::control::{ControlRequest, ControlResponse};
 use kubesup_lifecycle::debounce::Debouncer;
@@ -315,8 +313,6 @@ pub struct Service {
     store: Store,
     observed: Arc<ObservedState>,
     deletion_delay: DeletionDelay,
-    /// Holds back incomplete change sets.
-    input_gate: InputGate,
     /// The cluster state warnings that were already logged.
     warned: BTreeSet<String>,
     base: BasePackage,
@@ -389,7 +385,6 @@ impl Service {
             store,
             observed: Arc::default(),
             deletion_delay: DeletionDelay::default(),
-            input_gate: InputGate::default(),
             warned: BTreeSet::new(),
             base,
             local_layers: LocalLayers::new(variables),

@@ -9,6 +9,7 @@
 //!    └── retry ── Rejection        Failure: selects the last known good revision again
 //! ```
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -99,7 +100,7 @@ impl Revision {
 }
 
 /// Parts that are validated and selected together.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Source<'a> {
     /// The annotations and the ConfigMaps that they name.
     Named,
@@ -108,7 +109,6 @@ enum Source<'a> {
     /// The ConfigMaps of a label that are set aside.
     Suspect(&'a Label),
     Local,
-    ChangeSet(&'a str),
 }
 
 /// Some parts of the latest revision, which are waiting for validation.
@@ -274,33 +274,6 @@ impl Revisions {
         }
     }
 
-    /// Returns the change set that a part moves to, if its content changes too.
-    fn change_set<'a>(before: &Revision, after: &'a Revision, part: &Part) -> Option<&'a str> {
-        let object = after.inputs.sources.objects.get(part)?;
-        let is_new = before
-            .inputs
-            .sources
-            .objects
-            .get(part)
-            .is_none_or(|before| {
-                before.change_set != object.change_set && before.content != object.content
-            });
-        object.change_set.as_deref().filter(|_| is_new)
-    }
-
-    /// Returns the other objects that a change set joins to the changed, named ConfigMaps of `latest`.
-    pub(crate) fn joined_to_config_maps(&self, latest: &Revision) -> Parts {
-        let Some(selected) = &self.selected else {
-            return Parts::new();
-        };
-        let change_set = |part: &Part| Self::change_set(selected, latest, part);
-        let changes = selected.changes(latest).into_iter();
-        let (named, mut others): (Parts, Parts) = changes.partition(Part::is_named_config_map);
-        let sets: Vec<&str> = named.iter().filter_map(change_set).collect();
-        others.retain(|part| change_set(part).is_some_and(|it| sets.contains(&it)));
-        others
-    }
-
     /// Returns why the named ConfigMaps are not selected, if they have failed or were rejected on their own.
     pub(crate) fn config_map_error(&self) -> Option<String> {
         let is_named = |parts: &Parts| {
@@ -322,17 +295,17 @@ impl Revisions {
             .retain(|failure| !failure.parts.iter().any(Part::is_named_config_map));
     }
 
-    /// Returns the changes that have not failed, grouped by source. A change set joins sources. Secrets come first.
+    /// Returns the changes that have not failed, grouped by source. Secrets come first.
     fn groups(&self) -> Vec<Parts> {
         let mut changes = self.changes();
-        let (Some(selected), Some(latest)) = (&self.selected, &self.latest) else {
+        let Some(selected) = &self.selected else {
             return changes.into_iter().map(|part| [part].into()).collect();
         };
         for failure in self.failures.iter().filter(|it| it.retry.is_none()) {
             changes.retain(|part| !failure.parts.contains(part));
         }
         let references = &selected.inputs.sources.references;
-        let mut groups: Vec<(Vec<Source<'_>>, Parts)> = Vec::new();
+        let mut groups: BTreeMap<Source<'_>, Parts> = BTreeMap::new();
         for part in &changes {
             let source = match part {
                 Part::Local => Source::Local,
@@ -351,20 +324,9 @@ impl Revisions {
                 }
                 _ => continue,
             };
-            let change_set = Self::change_set(selected, latest, part).map(Source::ChangeSet);
-            let mut sources: Vec<_> = [source].into_iter().chain(change_set).collect();
-            let mut parts = Parts::new();
-            let is_joined =
-                |(known, _): &mut (Vec<_>, _)| sources.iter().any(|it| known.contains(it));
-            for (known, mut known_parts) in groups.extract_if(.., is_joined).collect::<Vec<_>>() {
-                sources.retain(|source| !known.contains(source));
-                sources.extend(known);
-                parts.append(&mut known_parts);
-            }
-            parts.insert(part.clone());
-            groups.push((sources, parts));
+            groups.entry(source).or_default().insert(part.clone());
         }
-        let mut groups: Vec<Parts> = groups.into_iter().map(|(_, parts)| parts).collect();
+        let mut groups: Vec<Parts> = groups.into_values().collect();
         groups.sort();
         groups
     }
@@ -576,26 +538,17 @@ impl Revisions {
         failures.any(|failure| !failure.parts.is_disjoint(&candidate.parts))
     }
 
-    /// Returns the target with the Secrets of `after`, and with the change sets in which a Secret changed. A rollback
-    /// must not restore a revoked credential.
+    /// Returns the target with the Secrets of `after`. A rollback must not restore a revoked credential.
     fn with_secrets(target: &Revision, before: &Revision, after: &Revision) -> Revision {
-        let mut parts = before.changes(after);
+        let parts = before.changes(after);
         if !parts
             .iter()
             .any(|part| part.is_secret() || *part == Part::References)
         {
             return target.clone();
         }
-        let change_set = |part: &Part| Self::change_set(before, after, part);
-        let secrets = parts.iter().filter(|part| part.is_secret());
-        let sets: Vec<&str> = secrets.filter_map(change_set).collect();
-        parts.retain(|part| change_set(part).is_some_and(|it| sets.contains(&it)));
         let newer = &after.inputs.sources;
-        let sources = target
-            .inputs
-            .sources
-            .with_secrets_of(newer)
-            .with(newer, &parts);
+        let sources = target.inputs.sources.with_secrets_of(newer);
         Revision {
             inputs: if sources == *newer {
                 Arc::clone(&after.inputs)

@@ -60,10 +60,6 @@ pub enum RolloutEvent {
 
 /// The state of this Pod's part in the rollout.
 #[derive(Debug, Default)]
-#[expect(
-    clippy::struct_excessive_bools,
-    reason = "the flags are independent facts"
-)]
 pub(super) struct Rollout {
     /// `None` until the cluster state is up to date.
     member: Option<(MemberConfig, Member)>,
@@ -88,8 +84,6 @@ pub(super) struct Rollout {
     on_disk: Option<protocol::Revision>,
     /// Whether the program has passed the stability window, and `Revisions` has not been notified yet.
     has_verdict: bool,
-    /// Whether a change set has changed a Secret since the stable revision.
-    irreversible: bool,
     /// Whether a planned restart was permitted, and the program has not stopped yet.
     is_restarting: bool,
     /// Whether the program has failed, and has not been healthy since.
@@ -415,7 +409,6 @@ impl Service {
             wants_restart: self.restart_gate.wants_slot(),
             leader: self.leadership.shown().is_self_leader(),
             terminating: self.pod_termination.is_some(),
-            irreversible: rollout.irreversible,
         };
         rollout.report(local, now, &mut self.outputs);
     }
@@ -428,20 +421,17 @@ impl Service {
             return;
         };
         let ignores_health = rollout.member().is_some_and(Member::ignores_health);
-        let stable = rollout.member().and_then(Member::stable);
         let Some(attempt) = &mut rollout.attempt else {
             return;
         };
         let selected = self.revisions.selected();
         if let Some(is_written) = attempt.track_disk(selected) {
             rollout.on_disk = is_written.then_some(attempt.revision());
-            rollout.irreversible |= is_written && attempt.changes_secret();
             if is_written && self.verifier.is_verified() {
                 // The files are unchanged, but each attempt has its own stability window.
                 self.verifier.begin(false);
             }
         }
-        rollout.irreversible &= rollout.on_disk != stable;
         let error = if !attempt.is_written() {
             self.revisions.config_map_error()
         } else if self.verifier.has_failed() && !ignores_health {

@@ -29,9 +29,8 @@ type Act = fn(&mut Service, Clocks);
 
 /// The timers in execution order. Each timer sees the effects of the earlier timers.
 #[rustfmt::skip]
-const TIMERS: [(Due, When, Act); 20] = [
+const TIMERS: [(Due, When, Act); 19] = [
     (|it, _| it.deletion_delay.next_deadline(), When::Due,   Service::refresh_state),
-    (|it, _| it.input_gate.until(),          When::Due,      Service::refresh_state),
     (|it, _| it.offline_deadline(),          When::Due,      Service::continue_offline),
     (|it, _| it.ready_wait_deadline(),       When::Due,      Service::end_ready_wait),
     (|it, _| it.debounce_deadline(),         When::Due,      Service::load_changes),

@@ -105,10 +105,9 @@ impl Key {
 }
 
 /// Previous setting names and their replacements. They are used only for suggestions and are never accepted.
-const RENAMED: [(&str, Key); 9] = [
+const RENAMED: [(&str, Key); 8] = [
     ("settle-quiet", Key::Debounce),
     ("settle-max", Key::DebounceMax),
-    ("settle-revision", Key::ChangeSetTimeout),
     ("margin", Key::LeaseSafetyMargin),
     ("drain-linger", Key::DrainDelay),
     ("drain-max", Key::DrainTimeout),

@@ -344,10 +344,6 @@ macro_rules! table {
             DebounceMax ["debounce-max" "DURATION" Pod Is("500ms")]
                 "Maximum time that debouncing can delay a change"
                 { debounce_max: Duration = duration_or_zero() };
-            ChangeSetTimeout ["change-set-timeout" "DURATION" Pod Is("60s")]
-                "Maximum time to wait until the kubesup.dev/change-set annotations of the Pod's ConfigMaps and \
-                 Secrets have the same value"
-                { change_set_timeout: Duration = duration_or_zero() };
             Rollout ["rollout" "STRATEGY" Pod Is("parallel")]
                 "How the members of a group apply a ConfigMap edit: \"parallel\" (all together) or \"rolling\" \
                  (one canary first, with automatic rollback)"

@@ -5,7 +5,6 @@ use std::fmt;
 
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use kubesup_settings::names::CHANGE_SET;
 
 use super::{Blob, Edit};
 
@@ -33,8 +32,6 @@ pub struct Watched {
     pub version: String,
     /// The last known write to the object.
     pub edit: Option<Edit>,
-    /// The change set that the object belongs to, if any.
-    pub change_set: Option<String>,
 }
 
 impl Watched {
@@ -49,7 +46,6 @@ impl Watched {
         self.uid = metadata.uid.clone().unwrap_or_default();
         self.version = metadata.resource_version.clone().unwrap_or_default();
         self.edit = Edit::last(metadata);
-        self.change_set = change_set(metadata);
     }
 
     /// Records that the object does not exist.
@@ -65,18 +61,6 @@ impl fmt::Debug for Watched {
             .field("present", &self.present)
             .finish_non_exhaustive()
     }
-}
-
-/// The number of significant characters in the `kubesup.dev/change-set` annotation.
-///
-/// Versions, timestamps and hashes are shorter, and thousands of objects may have the annotation.
-/// At the limit, values with the same first 100 characters are treated as equal.
-const MAX_CHANGE_SET_CHARS: usize = 100;
-
-/// Returns the object's change set annotation, truncated to the significant length.
-pub fn change_set(metadata: &ObjectMeta) -> Option<String> {
-    let value = metadata.annotations.as_ref()?.get(CHANGE_SET)?;
-    Some(value.chars().take(MAX_CHANGE_SET_CHARS).collect())
 }
 
 /// Returns the previous content if it is equal to the new content, so that the memory stays shared.

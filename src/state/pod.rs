@@ -760,6 +760,20 @@ mod tests {
     }
 
     #[test]
+    fn change_set_annotations_are_unknown() {
+        for annotation in ["kubesup.dev/change-set", "kubesup.dev/change-set-timeout"] {
+            let pod = pod(json!({
+                "metadata": {"name": "demo-0", "annotations": {annotation: "1"}},
+                "spec": {"containers": [{"name": "demo"}]},
+            }));
+            let own = LocalPod::from_api(&pod, &identity()).expect("a valid Pod");
+            let (_, warnings) = layer(&pod, &own, &[]);
+            let expected = format!("unknown annotation {annotation}");
+            assert!(warnings.concat().contains(&expected), "{warnings:#?}");
+        }
+    }
+
+    #[test]
     fn annotations_set_all_keys_except_local_keys() {
         for key in Key::ALL {
             let annotation = format!("{ANNOTATION_PREFIX}{}", key.name());

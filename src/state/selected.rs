@@ -8,9 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use k8s_openapi::api::core::v1::ConfigMap;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 use kubesup_settings::Label;
-use kubesup_settings::names::CHANGE_SET;
 
-use super::config_map::{Content, change_set, content, reuse_if_equal};
+use super::config_map::{Content, content, reuse_if_equal};
 use super::validate::is_relative_directory;
 use super::{Delta, Edit};
 
@@ -110,19 +109,12 @@ fn keep_used_metadata(object: &mut ConfigMap) {
         _ => annotations.and_then(|all| all.get(FOLDER_ANNOTATION).cloned()),
     };
     let all = std::mem::take(&mut object.metadata);
-    let used = [
-        (FOLDER_ANNOTATION, directory),
-        (CHANGE_SET, change_set(&all)),
-    ];
-    let used = used
-        .into_iter()
-        .filter_map(|(key, value)| Some((key.to_owned(), value?)));
     object.metadata = ObjectMeta {
         name: all.name,
         resource_version: all.resource_version,
         creation_timestamp: all.creation_timestamp,
         managed_fields: all.managed_fields,
-        annotations: Some(used.collect()),
+        annotations: directory.map(|path| [(FOLDER_ANNOTATION.to_owned(), path)].into()),
         ..ObjectMeta::default()
     };
 }
@@ -167,8 +159,6 @@ pub struct SelectedConfigMap {
     pub version: String,
     /// The last write to the ConfigMap.
     pub edit: Option<Edit>,
-    /// The change set that the ConfigMap belongs to, if any.
-    pub change_set: Option<String>,
 }
 
 /// Selected ConfigMaps by name, which is also the order of increasing precedence.
@@ -315,7 +305,6 @@ fn selected(object: &ConfigMap, known: Option<&SelectedConfigMap>) -> SelectedCo
         directory: directory(object),
         version: metadata.resource_version.clone().unwrap_or_default(),
         edit: Edit::last(metadata),
-        change_set: change_set(metadata),
     }
 }
 
@@ -479,7 +468,7 @@ mod tests {
     fn listing_keeps_only_used_metadata() {
         let long = "x".repeat(100_000);
         for folder in ["a/b", "a//", "..", &long] {
-            let annotations = json!({FOLDER_ANNOTATION: folder, CHANGE_SET: long, "other": long});
+            let annotations = json!({FOLDER_ANNOTATION: folder, "other": long});
             let metadata = json!({"name": "a", "resourceVersion": "7", "annotations": annotations, "finalizers": [long]});
             let whole: ConfigMap =
                 serde_json::from_value(json!({"metadata": metadata})).expect("a ConfigMap");

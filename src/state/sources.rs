@@ -109,21 +109,13 @@ pub struct Object {
     pub directory: Option<Result<String, String>>,
     /// The UID of a Secret, which salts the revision ID. Empty for a ConfigMap.
     pub uid: String,
-    /// The `kubesup.dev/change-set` annotation.
-    pub change_set: Option<String>,
     /// The `resourceVersion` at which kubesup first saw this version.
     pub version: String,
 }
 
 impl PartialEq for Object {
     fn eq(&self, other: &Object) -> bool {
-        (&self.content, &self.directory, &self.uid, &self.change_set)
-            == (
-                &other.content,
-                &other.directory,
-                &other.uid,
-                &other.change_set,
-            )
+        self.content == other.content && self.directory == other.directory && self.uid == other.uid
     }
 }
 

@@ -480,26 +480,6 @@ fn unkillable_check_does_not_block_later_edits() {
 }
 
 #[test]
-#[ignore = "needs an API server: run make test"]
-fn unrelated_change_sets_do_not_wait_for_each_other() {
-    let namespace = namespace(
-        json!({"kubesup.dev/files": "label:team", "kubesup.dev/change-set-timeout": "1h"}),
-    );
-    let release = |team: &str, value: &str| {
-        let metadata = json!({"name": team, "labels": {"team": team}, "annotations": {"kubesup.dev/change-set": value}});
-        namespace.put::<ConfigMap>(json!({"metadata": metadata, "data": {team: value}}));
-    };
-    release("a", "a-1");
-    release("b", "b-1");
-    let package = greeter();
-    let kubesup = start(kubesup(&namespace, &package), "hello");
-
-    release("a", "a-2");
-
-    wait_file(&kubesup, "files/a", "a-2");
-}
-
-#[test]
 #[ignore = "needs an API server and root: run make test"]
 fn container_starts_with_last_revision_on_full_disk() {
     let namespace = namespace(json!({"kubesup.dev/config": CONFIG}));

@@ -1,7 +1,6 @@
 //! Tests how one Pod renders, validates, delivers and rolls back its configuration.
 
 mod bad_config;
-mod change_set;
 mod check_hook;
 pub mod delivery;
 pub mod edit_safety;

@@ -227,7 +227,6 @@ impl Member {
             // Otherwise, either the target is about to change or this member's watch is stale.
             && self.latest().is_none_or(|latest| latest == entry.target)
             && self.roster.peers().len() <= MAX_MEMBERS
-            && !(self.local.irreversible && entry.failure.is_some())
             && (goal == entry.stable || (is_newest && !has_canary))
     }
 

@@ -501,20 +501,6 @@ fn deleted_config_map_proposes_nothing() {
 }
 
 #[test]
-fn irreversible_failure_stops_without_rollback() {
-    let mut scenario = Scenario::new(3, &[Unhealthy, Good]);
-    scenario.edit(1);
-    scenario
-        .group
-        .update(2, |pod| pod.local.irreversible = true);
-    scenario.run(HOUR);
-    assert_eq!(scenario.entry().phase(), Phase::Failed);
-    assert_eq!(scenario.group.selections, [(2, Unhealthy)]);
-    scenario.edit(HOUR);
-    scenario.assert_settled(Phase::Complete, Good);
-}
-
-#[test]
 fn offline_start_is_adopted() {
     let mut scenario = Scenario::new(2, &[Good]);
     scenario.edit(HOUR);

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use kubesup_rollout::{self as protocol, Progress, Snapshot};
 use kubesup_settings::private::Audience;
-use kubesup_state::{Inputs, Part, Sources};
+use kubesup_state::{Inputs, Sources};
 
 use super::sources;
 use crate::revisions::{Revision, Revisions};
@@ -22,7 +22,6 @@ pub(super) struct Attempt {
     snapshot: Snapshot,
     /// The inputs that `Revisions` last received.
     inputs: Option<Arc<Inputs>>,
-    changes_secret: bool,
     is_written: bool,
     run: Run,
 }
@@ -45,7 +44,6 @@ impl Attempt {
         Attempt {
             snapshot,
             inputs: None,
-            changes_secret: false,
             is_written: false,
             run: Run::default(),
         }
@@ -57,11 +55,6 @@ impl Attempt {
 
     pub(super) fn is_written(&self) -> bool {
         self.is_written
-    }
-
-    /// Returns whether a change set joins a changed Secret to the ConfigMaps.
-    pub(super) fn changes_secret(&self) -> bool {
-        self.changes_secret
     }
 
     pub(super) fn has_references(&self, sources: &Sources) -> bool {
@@ -89,25 +82,17 @@ impl Attempt {
     }
 
     /// Returns the latest revision with this attempt's ConfigMaps. `snapshot` has the ConfigMaps of `latest`.
-    ///
-    /// The other objects of a change set wait for its ConfigMaps.
     pub(super) fn permit(
         &mut self,
         latest: &Revision,
         snapshot: &Snapshot,
         revisions: &Revisions,
     ) -> Revision {
-        let joined = revisions.joined_to_config_maps(latest);
         let mut permitted = latest.clone();
-        if *snapshot == self.snapshot {
-            self.changes_secret |= joined.iter().any(Part::is_secret);
-        } else {
+        if *snapshot != self.snapshot {
             let known = [revisions.selected(), revisions.target(), Some(latest)];
             let known = known.map(|it| it.map(|it| &it.inputs.sources));
             let mut sources = latest.inputs.sources.clone();
-            if let [Some(selected), ..] = known {
-                sources = sources.with(selected, &joined);
-            }
             sources::replace(&mut sources, &self.snapshot, &known);
             let same = self.inputs.take().filter(|it| it.sources == sources);
             permitted.inputs = same.unwrap_or_else(|| Arc::new(sources.into()));

@@ -83,8 +83,6 @@ pub struct Pod {
     pub uid: String,
     /// The endpoints of a group whose members coordinate. They replace `peers`.
     pub endpoints: Option<Vec<Value>>,
-    /// The change set of the Secret and the greeting.
-    pub change_set: Option<u32>,
     /// The container's readiness probe, and the kubelet's verdict.
     pub probe: (Value, bool),
     reloads: bool,
@@ -127,7 +125,6 @@ impl Pod {
             name: "db-0".into(),
             uid: "u-0".into(),
             endpoints: None,
-            change_set: None,
             probe: (Value::Null, true),
             reloads,
             flags: [&[(Key::Service, "db")], method, flags].concat(),
@@ -228,11 +225,6 @@ impl Pod {
             .map(|peer| json!({"addresses": [format!("10.0.1.{peer}")]}))
             .collect();
         let endpoints = self.endpoints.clone().unwrap_or(endpoints);
-        let metadata = |name: &str| {
-            let set = self.change_set.filter(|_| name != "other");
-            let set = set.map(|set| json!({"kubesup.dev/change-set": set.to_string()}));
-            json!({"name": name, "annotations": set})
-        };
         let slice =
             json!({"metadata": {"name": "db-x"}, "addressType": "IPv4", "endpoints": endpoints});
         let quote = if self.greeting.starts_with("Invalid") {
@@ -241,10 +233,10 @@ impl Pod {
             "\""
         };
         let config_map = |name: &str, text: String| {
-            let object = json!({"metadata": metadata(name), "data": {"a.toml": text}});
+            let object = json!({"metadata": {"name": name}, "data": {"a.toml": text}});
             WatchKey::ConfigMap { name: name.into() }.update(Change::ConfigMaps(parse(object)))
         };
-        let secret = json!({"metadata": metadata(self.secret_name), "stringData": {"tls.crt": self.secret.to_string()}});
+        let secret = json!({"metadata": {"name": self.secret_name}, "stringData": {"tls.crt": self.secret.to_string()}});
         self.shell.send(Input::Observed(vec![
             WatchKey::Pod.update(Change::Pods(parse(pod))),
             WatchKey::EndpointSlices {

@@ -172,30 +172,6 @@ fn secret_rotates_while_target_has_failed() {
 }
 
 #[test]
-fn secret_in_change_set_follows_slots_and_is_not_rolled_back() {
-    let mut group = Group::new(3, true);
-    let change = |group: &mut Group, edit, set| {
-        group.each(|pod| (pod.change_set, pod.secret) = (Some(set), set));
-        group.edit(edit, set)
-    };
-    let secrets = |group: &Group| -> Vec<u32> {
-        let disks = group.pods.iter().filter_map(Pod::disk);
-        disks.map(|disk| disk.secret).collect()
-    };
-    change(&mut group, Edit::Refused, 1);
-    group.settle(Failed, OLD);
-    assert_eq!(secrets(&group), [0, 0, 0]);
-    let bad = change(&mut group, Edit::Unhealthy, 2);
-    group.run(100);
-    assert!(group.reason().contains("CRITICAL"));
-    assert_eq!(group.running(), [OLD, OLD, &bad]);
-    assert_eq!(secrets(&group), [0, 0, 2]);
-    let new = change(&mut group, Edit::Good, 3);
-    group.settle(Complete, &new);
-    assert_eq!(secrets(&group), [3, 3, 3]);
-}
-
-#[test]
 fn promote_applies_target_everywhere_without_rollback() {
     let mut group = Group::new(3, true);
     let bad = group.edit(Edit::Unhealthy, 1);

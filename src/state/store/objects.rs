@@ -71,7 +71,6 @@ impl Store {
                             content: selected.content.clone(),
                             directory: Some(selected.directory.clone()),
                             uid: String::new(),
-                            change_set: selected.change_set.clone(),
                             version: selected.version.clone(),
                         };
                         shared(part(name), object)
@@ -189,7 +188,6 @@ fn named_object(kind: Kind, watched: &Watched) -> Option<Object> {
             Kind::Secret => watched.uid.clone(),
             Kind::ConfigMap => String::new(),
         },
-        change_set: watched.change_set.clone(),
         version: watched.version.clone(),
     })
 }

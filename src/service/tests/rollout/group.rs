@@ -69,7 +69,7 @@ impl Group {
         self.created += 1;
         if let Some(other) = self.pods.first() {
             pod.greeting.clone_from(&other.greeting);
-            (pod.secret, pod.change_set) = (other.secret, other.change_set);
+            pod.secret = other.secret;
         }
         prepare(&mut pod);
         pod.start_container();

@@ -190,28 +190,6 @@ fn hooks_and_templates_overlay_package() {
     );
 }
 
-#[test]
-fn change_set_annotation_does_not_affect_revision_id() {
-    let mut store = complete();
-    let before = store.observed_state();
-    assert_eq!(change_sets(&before), BTreeMap::new());
-    let change_set = "r".repeat(1_000);
-    let annotated = json!({"metadata": {"name": "a", "annotations": {"kubesup.dev/change-set": change_set}}, "data": {"k": "1"}});
-    store.apply(
-        WatchKey::ConfigMap { name: "a".into() }
-            .update(Change::ConfigMaps(Delta::Reset(vec![object(annotated)]))),
-    );
-    let observed = store.observed_state();
-    assert_eq!(change_sets(&observed)["ConfigMap shop/a"], "r".repeat(100));
-    let (before, now) = (
-        before.state.expect("a cluster state"),
-        observed.state.expect("a cluster state"),
-    );
-    assert_eq!(before.inputs.revision, now.inputs.revision);
-    store.apply(config("a", Some(json!({"k": "1"}))));
-    assert_eq!(change_sets(&store.observed_state()), BTreeMap::new());
-}
-
 /// The watch manager sees only the result of a batch. Data that is discarded during the batch must be read again.
 #[test]
 fn readded_watch_gets_new_generation() {
@@ -263,13 +241,4 @@ fn excludes_files_from_config_if_also_file_source() {
     ] {
         assert_eq!(keys(annotations.clone()), [every], "{annotations}");
     }
-}
-
-/// Returns the change set of each object that has one.
-fn change_sets(observed: &ObservedState) -> BTreeMap<String, String> {
-    let sources = &observed.state.as_ref().expect("a state").inputs.sources;
-    let objects = sources.objects.iter();
-    objects
-        .filter_map(|(part, object)| Some((sources.name(part), object.change_set.clone()?)))
-        .collect()
 }
