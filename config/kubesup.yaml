@@ -94,9 +94,8 @@ min-members: 1
 # /etc/resolv.conf.
 cluster-domain: cluster.local
 
-# ConfigMaps with configuration values, in order of increasing precedence. A trailing ? marks a ConfigMap as optional,
-# and label:KEY=VALUE selects ConfigMaps by label. Not available as a flag or environment variable. Changes to the
-# annotation apply while kubesup runs.
+# ConfigMaps with configuration values, in order of increasing precedence. A trailing ? marks a ConfigMap as optional.
+# Not available as a flag or environment variable. Changes to the annotation apply while kubesup runs.
 # config: web-config,web-local?
 
 # Secrets with configuration values, in order of increasing precedence. Secrets override ConfigMaps. A trailing ? marks
@@ -113,8 +112,8 @@ cluster-domain: cluster.local
 # templates: web-templates
 
 # ConfigMaps (NAME) or Secrets (secret/NAME) whose keys are written unchanged to files/. A trailing ? marks an object as
-# optional, and NAME=DIR puts the files in a subdirectory. Not available as a flag or environment variable. Changes to
-# the annotation apply while kubesup runs.
+# optional, NAME=DIR puts the files in a subdirectory, and label:KEY=VALUE selects ConfigMaps by label. Not available as
+# a flag or environment variable. Changes to the annotation apply while kubesup runs.
 # files: secret/web-tls
 
 # ConfigMaps (NAME) or Secrets (secret/NAME) whose keys become environment variables. PREFIX_=NAME adds a prefix, and

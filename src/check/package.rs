@@ -71,10 +71,6 @@ pub fn check_package(subject: &Subject, input: &PackageInput<'_>) -> Vec<Finding
         Ok(package) => check_contents(subject, &package, input),
         Err(errors) => errors.iter().map(overlay_finding).collect(),
     };
-    if let Some(state) = input.state {
-        let skipped = overlay::skipped(input.package, &state.inputs.overlay);
-        findings.extend(crate::objects::file_conflicts(&skipped));
-    }
     subject.attach_to(&mut findings);
     findings
 }

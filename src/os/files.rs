@@ -203,7 +203,7 @@ impl ServiceFiles {
         self
     }
 
-    /// Sets directories, such as `config/conf.d`, that later writes create and keep even if they are empty.
+    /// Sets directories, such as `files/conf.d`, that later writes create and keep even if they are empty.
     #[must_use]
     pub fn with_directories(mut self, directories: Vec<String>) -> Self {
         self.permanent = directories;
@@ -246,7 +246,6 @@ impl ServiceFiles {
             self.tree.remove(path)?;
         }
         let wanted = rendered.keys().map(String::as_str).collect();
-        self.create_permanent(ledger::RENDERED, &wanted, &mut ledger)?;
         self.replace_ledger(self.pruned(&ledger, &wanted)?)?;
         let owned = |paths: &[&str]| paths.iter().map(|&path| path.to_owned()).collect();
         Ok(WriteSummary {
@@ -408,14 +407,13 @@ impl ServiceFiles {
         Ok(())
     }
 
-    /// Creates the permanent directories of a scope, unless a wanted file has the path or is an ancestor.
+    /// Creates the permanent directories, unless a wanted file has the path or is an ancestor.
     fn create_permanent(
         &self,
-        scope: ledger::Scope,
         wanted: &BTreeSet<&str>,
         ledger: &mut Ledger,
     ) -> Result<(), FilesError> {
-        for directory in self.permanent.iter().filter(|path| scope.contains(path)) {
+        for directory in &self.permanent {
             let inside = format!("{directory}/");
             if !path::parents(&inside).any(|parent| wanted.contains(parent)) {
                 self.add_missing(ledger, [inside.as_str()].into_iter());

@@ -177,7 +177,6 @@ impl Renderer {
             return Err(Problems::of(dangling_links).into_lines());
         }
         let mut warnings = parsed.templates.warnings();
-        warnings.extend(overlay::skipped(base, &state.inputs.overlay));
         warnings.extend(self.undefined_warnings(&package, undefined));
         warnings.extend(environment::shadowed(&state.inputs.env, container_env));
         if package.command.is_some() && package.hooks.contains_key(&Hook::Run) {

@@ -16,7 +16,7 @@ use std::time::Duration;
 use kubesup_render::package::{BasePackage, Package};
 use kubesup_settings::Label;
 use kubesup_settings::backoff::exponential;
-use kubesup_state::{Inputs, Part, Parts, RevisionId, Sources};
+use kubesup_state::{Inputs, Part, Parts, RevisionId};
 
 use crate::verification::ProgramState;
 
@@ -106,8 +106,6 @@ enum Source<'a> {
     Named,
     Secret(&'a str),
     Label(&'a Label),
-    /// The ConfigMaps of a label that are set aside.
-    Suspect(&'a Label),
     Local,
 }
 
@@ -174,10 +172,6 @@ pub(crate) struct Revisions {
     /// Whether the selected revision differs from the target. Cached, because the comparison visits every object.
     can_roll_back: bool,
     rejections: Vec<Rejection>,
-    /// The label-selected ConfigMaps that are set aside, so that they do not block the others or the first start.
-    suspects: Parts,
-    /// The errors of the complete first revision, while kubesup tries it without the suspects.
-    first_errors: Vec<String>,
     failures: Vec<Failure>,
     /// Lengthens retry delays by this many thousandths, so that members do not retry together.
     jitter: u32,
@@ -241,7 +235,7 @@ impl Revisions {
         let failed = self.failures.iter().filter(|it| it.retry.is_none());
         let rejected = self.rejections.iter().flat_map(|it| &it.errors);
         let failed = failed.map(|failure| &failure.message);
-        failed.chain(&self.first_errors).chain(rejected)
+        failed.chain(rejected)
     }
 
     /// Records the latest revision.
@@ -252,7 +246,6 @@ impl Revisions {
         if edited.is_empty() {
             return;
         }
-        self.suspects.retain(|part| !edited.contains(part));
         let is_new_package = edited.contains(&Part::Local) && before.package() != latest.package();
         // An edit to another object does not retry a failed change. A new package does.
         self.failures
@@ -310,13 +303,7 @@ impl Revisions {
             let source = match part {
                 Part::Local => Source::Local,
                 Part::Secret(name) if references.covers(part) => Source::Secret(name),
-                Part::Selected(label, _) if references.covers(part) => {
-                    if self.suspects.contains(part) {
-                        Source::Suspect(label)
-                    } else {
-                        Source::Label(label)
-                    }
-                }
+                Part::Selected(label, _) if references.covers(part) => Source::Label(label),
                 // A newly referenced object arrives with the annotation that names it.
                 Part::References => Source::Named,
                 _ if references.covers(part) || changes.contains(&Part::References) => {
@@ -355,12 +342,9 @@ impl Revisions {
         let plan = self.plan();
         let new = plan.iter().find(|(_, rejection)| rejection.is_none());
         let candidate = if let Some((parts, _)) = new {
-            // The attempt without the suspects continues the backoff of the first revision.
-            let first = self.rejections.first();
-            let first = first.filter(|_| self.selected.is_none() && !self.suspects.is_empty());
             Candidate {
                 parts: parts.clone(),
-                rejections: first.map_or(0, |it| it.candidate.rejections),
+                rejections: 0,
                 checked_for: Duration::ZERO,
             }
         } else {
@@ -370,14 +354,7 @@ impl Revisions {
         let latest = self.latest.as_ref()?;
         let revision = match &self.selected {
             Some(selected) => selected.with(latest, &candidate.parts),
-            None if self.suspects.is_empty() => latest.clone(),
-            None => {
-                let sources = &latest.inputs.sources;
-                Revision {
-                    inputs: Arc::new(sources.with(&Sources::default(), &self.suspects).into()),
-                    base: latest.base.clone(),
-                }
-            }
+            None => latest.clone(),
         };
         Some((candidate, revision))
     }
@@ -410,7 +387,7 @@ impl Revisions {
         let edited = self.latest.as_ref().map(|latest| revision.changes(latest));
         edited.is_some_and(|edited| match self.selected {
             Some(_) => edited.is_disjoint(&candidate.parts),
-            None => edited.is_subset(&self.suspects),
+            None => edited.is_empty(),
         })
     }
 
@@ -432,7 +409,6 @@ impl Revisions {
             candidate.checked_for = Duration::ZERO;
         }
         let is_latest = self.is_latest(&candidate, revision);
-        let is_reduced = is_latest && self.set_aside(&candidate, revision, &errors);
         let is_replaced = |known: &mut Rejection| {
             let parts = &known.candidate.parts;
             *parts == candidate.parts || (known.is_outdated && parts.is_subset(&candidate.parts))
@@ -444,48 +420,13 @@ impl Revisions {
         }
         if self.is_pending(&candidate) {
             self.rejections.push(Rejection {
-                // The first candidate has the same parts with and without the suspects.
-                is_outdated: !is_latest || (is_reduced && self.selected.is_none()),
+                is_outdated: !is_latest,
                 is_held: retry_at.is_none() && errors.is_empty(),
                 candidate,
                 errors,
                 retry_at,
             });
         }
-    }
-
-    /// Sets aside the label-selected ConfigMaps that the errors name. If they name none, the first revision is tried
-    /// without any selected ConfigMap. Returns whether a ConfigMap was set aside.
-    fn set_aside(&mut self, candidate: &Candidate, revision: &Revision, errors: &[String]) -> bool {
-        let (sources, is_first) = (&revision.inputs.sources, self.selected.is_none());
-        let prefix = format!("ConfigMap {}/", sources.namespace);
-        // Only the first name in a message is its subject. The rest can quote the content.
-        let subjects = errors.iter().filter_map(|error| {
-            let (_, rest) = error.split_once(&prefix)?;
-            rest.split([',', ':', ' ', ')']).next()
-        });
-        let subjects: Vec<&str> = subjects.collect();
-        let selected = sources.objects.keys().filter(|part| {
-            matches!(part, Part::Selected(..)) && (is_first || candidate.parts.contains(part))
-        });
-        let is_subject =
-            |part: &Part| matches!(part, Part::Selected(_, name) if subjects.contains(&&**name));
-        let (mut suspects, others): (Parts, Parts) = selected.cloned().partition(is_subject);
-        if is_first && !errors.is_empty() {
-            if self.suspects.is_empty() {
-                self.first_errors = errors.to_vec();
-            }
-            if suspects.is_empty() {
-                suspects = others;
-            }
-            if suspects.is_empty() {
-                // The selected ConfigMaps are not the cause, so the next attempt includes them.
-                self.suspects.clear();
-            }
-        }
-        let is_reduced = !suspects.is_empty();
-        self.suspects.extend(suspects);
-        is_reduced
     }
 
     /// Records that a candidate has no errors, but cannot be written until [`Revisions::revalidate`] is called.
@@ -498,11 +439,6 @@ impl Revisions {
 
     /// Makes all rejected candidates due, because the cluster state or the selected revision has changed.
     pub(crate) fn revalidate(&mut self) {
-        if self.selected.is_none() {
-            // The first start prefers the complete revision.
-            self.suspects.clear();
-            self.first_errors.clear();
-        }
         for rejection in &mut self.rejections {
             rejection.retry_at = Some(Duration::ZERO);
         }
@@ -513,21 +449,6 @@ impl Revisions {
         if let (Some(target), Some(before)) = (&self.target, &self.selected) {
             self.target = Some(Self::with_secrets(target, before, &revision));
         }
-        let errors = std::mem::take(&mut self.first_errors);
-        if self.selected.is_none() && !self.suspects.is_empty() {
-            // Validate the omitted ConfigMaps again, and keep reporting the errors until then.
-            self.rejections.push(Rejection {
-                candidate: Candidate {
-                    parts: std::mem::take(&mut self.suspects),
-                    ..*candidate
-                },
-                errors,
-                retry_at: None,
-                is_outdated: true,
-                is_held: false,
-            });
-        }
-        self.suspects.retain(|part| !candidate.parts.contains(part));
         self.rejections.retain_mut(|rejection| {
             let parts = &mut rejection.candidate.parts;
             parts.retain(|part| !candidate.parts.contains(part));

@@ -113,12 +113,7 @@ impl Settings {
 
     /// Returns the labels that select ConfigMaps.
     pub fn labels(&self) -> impl Iterator<Item = &Label> {
-        let objects = self
-            .config
-            .iter()
-            .chain(&self.templates)
-            .chain(self.files.iter().map(|files| &files.object));
-        objects.filter_map(ObjectRef::label)
+        self.files.iter().filter_map(|files| files.object.label())
     }
 
     /// Returns whether kubesup manages the role label, which requires both `role-label` and the leader topology.
@@ -168,8 +163,8 @@ pub struct TlsFiles {
 /// The prefix of a label selector in an object reference.
 pub const LABEL: &str = "label:";
 
-/// A reference to objects in an annotation: `name`, `name?` (optional) or `label:key=value`. References to templates and
-/// service files can append `=sub/dir`.
+/// A reference to objects in an annotation: `name`, `name?` (optional) or, for service files, `label:key=value`.
+/// References to templates and service files can append `=sub/dir`.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct ObjectRef {
     /// The name or label that selects the objects.

@@ -57,12 +57,11 @@ impl Settings {
     /// A `kubesup.dev/folder` annotation can name any path under a selector's directory. Such a target counts as a
     /// directory unless its name has an extension other than `.d`, so that a missing file is still an error.
     pub fn linked_directories(&self) -> Vec<String> {
-        let templates = self.templates.iter().map(|object| ("config", object));
-        let files = self.files.iter().map(|files| ("files", &files.object));
-        let selected: Vec<PathBuf> = templates
-            .chain(files)
-            .filter(|(_, object)| object.label().is_some())
-            .map(|(top, object)| Path::new(top).join(&object.directory))
+        let selected: Vec<PathBuf> = self
+            .files
+            .iter()
+            .filter(|files| files.object.label().is_some())
+            .map(|files| Path::new("files").join(&files.object.directory))
             .collect();
         let is_filled = |target: &Path| {
             let is_directory = target.extension().is_none_or(|extension| extension == "d");

@@ -108,8 +108,8 @@ macro_rules! table {
                 { cluster_domain: String = object_name().unwrap_or_default() };
             Config ["config" "NAMES" Live Unset("web-config,web-local?")]
                 "ConfigMaps with configuration values, in order of increasing precedence. A trailing ? marks a \
-                 ConfigMap as optional, and label:KEY=VALUE selects ConfigMaps by label"
-                { config: Vec<ObjectRef> = objects(AcceptedReferences::Labels) };
+                 ConfigMap as optional"
+                { config: Vec<ObjectRef> = objects(AcceptedReferences::Names) };
             Secrets ["secrets" "NAMES" Live Unset("web-passwords")]
                 "Secrets with configuration values, in order of increasing precedence. Secrets override \
                  ConfigMaps. A trailing ? marks a Secret as optional"
@@ -123,7 +123,8 @@ macro_rules! table {
                 { templates: Vec<ObjectRef> = objects(AcceptedReferences::Directories) };
             Files ["files" "NAMES" Live Unset("secret/web-tls")]
                 "ConfigMaps (NAME) or Secrets (secret/NAME) whose keys are written unchanged to files/. A trailing ? \
-                 marks an object as optional, and NAME=DIR puts the files in a subdirectory"
+                 marks an object as optional, NAME=DIR puts the files in a subdirectory, and label:KEY=VALUE selects \
+                 ConfigMaps by label"
                 { files: Vec<FilesRef> = files() };
             Env ["env" "NAMES" Live Unset("web-env")]
                 "ConfigMaps (NAME) or Secrets (secret/NAME) whose keys become environment variables. \

@@ -329,8 +329,6 @@ pub enum Sensitivity {
 pub struct OverlayFile {
     /// The name used in messages, such as `ConfigMap shop/demo-hooks, key run`.
     pub object: String,
-    /// Whether a label selected the ConfigMap. Such a file cannot replace a file of the package.
-    pub is_selected: bool,
     /// The file's bytes.
     pub content: Blob,
 }

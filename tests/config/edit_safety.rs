@@ -408,7 +408,9 @@ fn task_waits_for_api_server_instead_of_using_cache() {
 #[test]
 #[ignore = "needs an API server: run make test"]
 fn recreated_config_maps_do_not_restart_program() {
-    let namespace = namespace(json!({"kubesup.dev/config": "demo-config?,label:team"}));
+    let namespace = namespace(
+        json!({"kubesup.dev/config": "demo-config?", "kubesup.dev/files": "label:team", "kubesup.dev/reconfigure": "restart"}),
+    );
     let put_selected = || {
         let metadata = json!({"name": "numbers", "labels": {"team": "a"}});
         namespace.put::<ConfigMap>(json!({"metadata": metadata, "data": {"server.port": "1"}}));

@@ -316,14 +316,11 @@ fn linked_folder_survives_deletion_of_last_config_map() {
 #[test]
 fn selected_config_map_replaces_no_trusted_file() {
     let (package, dir) = (demo_package(), TestDir::new());
-    package.write("config/own", "package");
-    package.write("config/sub/own", "package");
     let annotations = json!({
         "kubesup.dev/files": "named, secret/tls, label:part",
-        "kubesup.dev/templates": "named, label:part",
     });
     let mut hostile = object("hostile", "", "other");
-    for key in ["ca.pem", "tls.key", "own", "sub"] {
+    for key in ["ca.pem", "tls.key"] {
         hostile["data"][key] = json!("hostile");
     }
     let objects = [
@@ -343,17 +340,32 @@ fn selected_config_map_replaces_no_trusted_file() {
     for (path, text) in [
         ("files/ca.pem", "named"),
         ("files/tls.key", "private"),
-        ("config/ca.pem", "named"),
-        ("config/own", "package"),
-        ("config/sub/own", "package"),
-        ("config/other", "hostile"),
+        ("files/other", "hostile"),
     ] {
         assert_eq!(kubesup.read(path), text, "{path}");
     }
     kubesup.wait_readyz("[+]config ok");
-    for path in ["ca.pem", "tls.key", "config/own", "config/sub"] {
+    for path in ["ca.pem", "tls.key"] {
         let is_reported = |log: &String| log.contains(&format!("ignoring {path},"));
         wait_until(path, || kubesup.log(), is_reported);
+    }
+}
+
+#[test]
+fn label_in_config_or_templates_is_reported_with_fix() {
+    for annotation in ["kubesup.dev/config", "kubesup.dev/templates"] {
+        let (package, dir) = (demo_package(), TestDir::new());
+        let pod = json!({
+            "apiVersion": "v1", "kind": "Pod", "metadata": {"name": "demo", "annotations": {annotation: "label:part"}},
+            "spec": {"containers": [{"name": "main"}]},
+        });
+        dir.write("pod.json", &pod.to_string());
+        let kubesup = Kubesup::builder().manifests(dir.path());
+        let kubesup = kubesup.package(package.path()).start();
+        let report = kubesup.wait_readyz(
+            "only kubesup.dev/files supports label selectors; list each object by name",
+        );
+        assert!(report.contains(annotation), "{report}");
     }
 }
 
@@ -379,54 +391,6 @@ fn growing_config_map_displaces_no_loaded_config_map() {
     let log = wait_until("the limit is reported", || kubesup.log(), is_reported);
     assert!(log.contains("ConfigMap default/a: too much data"), "{log}");
     assert_eq!(files_under(&kubesup.file("files")).len(), 33);
-}
-
-/// Starts a Pod that selects its templates by label, with one good and one bad ConfigMap. Returns after the start.
-fn start_with_bad_template(namespace: &Namespace<'_>, package: &TestDir, text: &str) -> Kubesup {
-    let mut bad = object("bad", "", "bad");
-    bad["data"]["bad"] = json!(text);
-    namespace.put::<ConfigMap>(bad);
-    namespace.put::<ConfigMap>(object("good", "", "good"));
-    namespace.pod(json!({"kubesup.dev/templates": "label:part=dashboard"}));
-    let kubesup = namespace.kubesup().package(package.path()).start();
-    kubesup.wait_ready();
-    kubesup
-}
-
-#[test]
-#[ignore = "needs an API server: run make test"]
-fn invalid_config_map_blocks_neither_start_nor_others() {
-    let all = json!({"apiGroups": [""], "resources": ["configmaps"], "verbs": ["list", "watch"]});
-    let (namespace, package) = (Namespace::granting(&[all]), demo_package());
-    let kubesup = start_with_bad_template(&namespace, &package, "{{#if}}");
-    assert_eq!(kubesup.read("config/good"), "good");
-    let wait_file = |name: &str| {
-        let read = || kubesup.read(&format!("config/{name}"));
-        wait_until("the template is rendered", read, |text| text == name);
-    };
-    namespace.put::<ConfigMap>(object("later", "", "later"));
-    wait_file("later");
-    kubesup.wait_readyz("/bad, key bad");
-    assert!(!kubesup.file("config/bad").exists());
-    assert!(!kubesup.log().contains("valid again"), "{}", kubesup.log());
-    namespace.put::<ConfigMap>(object("bad", "", "bad"));
-    wait_file("bad");
-    kubesup.wait_readyz("[+]config ok");
-}
-
-#[test]
-#[ignore = "needs an API server: run make test"]
-fn config_map_that_fails_check_does_not_block_start() {
-    let all = json!({"apiGroups": [""], "resources": ["configmaps"], "verbs": ["list", "watch"]});
-    let (namespace, package) = (Namespace::granting(&[all]), demo_package());
-    let check = "#!/bin/sh\n! grep -Rq harmful {{pkg.svc_config_path}}/\n";
-    package.write("hooks/check", check);
-    let kubesup = start_with_bad_template(&namespace, &package, "harmful");
-    kubesup.wait_readyz("[-]config failed");
-    assert!(!kubesup.file("config/bad").exists());
-    namespace.put::<ConfigMap>(object("bad", "", "bad"));
-    let read = || kubesup.read("config/good");
-    wait_until("the selection is loaded", read, |text| text == "good");
 }
 
 #[test]

@@ -108,7 +108,7 @@ fn existing_file_is_replaced_only_with_link_replace() {
 
 #[test]
 fn linked_directory_exists_while_selection_is_empty() {
-    const POD: &str = "kind: Pod\nmetadata:\n  name: demo-0\n  annotations: {kubesup.dev/templates: 'label:site=1=conf.d'}\n\
+    const POD: &str = "kind: Pod\nmetadata:\n  name: demo-0\n  annotations: {kubesup.dev/files: 'label:site=1=conf.d'}\n\
         spec: {containers: [{name: main}]}\n";
     const SITE: &str =
         "kind: ConfigMap\nmetadata: {name: site, labels: {site: '1'}}\ndata: {a.conf: a}\n";
@@ -117,7 +117,7 @@ fn linked_directory_exists_while_selection_is_empty() {
     // The staged files also include the directory.
     package.write(
         "hooks/check",
-        "#!/bin/sh\ntest -d {{pkg.svc_config_path}}/conf.d\n",
+        "#!/bin/sh\ntest -d {{pkg.svc_files_path}}/conf.d\n",
     );
     let path = dir.path().join("conf.d");
     let start = || {
@@ -125,7 +125,7 @@ fn linked_directory_exists_while_selection_is_empty() {
             .manifests(manifests.path())
             .package(package.path())
             .flag("--name", "demo")
-            .flag("--link", &format!("conf.d={}", path.display()))
+            .flag("--link", &format!("files/conf.d={}", path.display()))
             .flag("--link-replace", "true")
             .start();
         kubesup.wait_ready();

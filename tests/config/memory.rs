@@ -13,15 +13,15 @@ use crate::support::wait_until;
 /// The most memory that a ConfigMap may add, in bytes.
 pub const MEMORY_LIMIT: u64 = 64 << 20;
 
-/// The Pod's ConfigMaps. It selects the last one by label.
-const NAMES: [&str; 3] = ["values", "templates", "selected"];
+/// The Pod's ConfigMaps.
+const NAMES: [&str; 2] = ["values", "templates"];
 
 fn annotations() -> Value {
-    json!({"kubesup.dev/config": "values, label:name=selected", "kubesup.dev/templates": "templates"})
+    json!({"kubesup.dev/config": "values", "kubesup.dev/templates": "templates"})
 }
 
 fn config_map(name: &str, data: &Value) -> Value {
-    json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name, "labels": {"name": name}}, "data": data})
+    json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name}, "data": data})
 }
 
 fn joined(count: usize, item: impl Fn(usize) -> String) -> String {
@@ -59,8 +59,7 @@ fn hostile() -> Vec<(&'static str, Value, &'static str)> {
     let output = ["{{#each (range 60)}}", &list("x"), "{{/each}}"].concat();
     // The API server times out on far more keys. `files_by_label` tests 80,000 keys in local mode.
     let invalid = keys(11_001, |number| (format!("{number}..x"), String::new()));
-    let mut cases = vec![("selected", documents[0].clone(), "too many values")];
-    cases.extend(documents.map(|data| ("values", data, "too many values")));
+    let mut cases = Vec::from(documents.map(|data| ("values", data, "too many values")));
     cases.extend(templates.map(|data| ("templates", data, "the templates are too large")));
     cases.extend([
         ("templates", json!({"a": copies}), "MiB of values"),

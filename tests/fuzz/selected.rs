@@ -56,9 +56,8 @@ pub fn check_invariants(input: &[u8]) {
         assert_eq!(state, cluster_state(&mut synced_store(&objects)));
     }
     assert!(state.inputs.files.len() <= MAX_KEYS);
-    assert!(state.inputs.overlay.contains_key("config/conf.d/k"));
+    assert!(state.inputs.files.contains_key("conf.d/k"));
     assert_writable(&state.inputs.files);
-    assert_writable(&state.inputs.overlay);
 }
 
 /// Returns whether the API server accepts this key.
@@ -82,8 +81,7 @@ fn synced_store(objects: &BTreeMap<String, ConfigMap>) -> Store {
         above_pod: vec![flags],
     };
     let mut store = Store::new(PodIdentity::default(), layers);
-    let annotations =
-        json!({"kubesup.dev/files": "label:a", "kubesup.dev/templates": "named=conf.d, label:a"});
+    let annotations = json!({"kubesup.dev/files": "named=conf.d, label:a"});
     let pod = json!({
         "metadata": {"name": "db-0", "namespace": "shop", "annotations": annotations},
         "spec": {"containers": [{"name": "db"}]},
@@ -116,7 +114,7 @@ fn cluster_state(store: &mut Store) -> std::sync::Arc<ClusterState> {
 }
 
 /// Asserts that each path stays in its directory, and that no file is also a directory.
-fn assert_writable<F>(files: &BTreeMap<String, F>) {
+fn assert_writable(files: &BTreeMap<String, kubesup_state::ServiceFile>) {
     for path in files.keys() {
         assert!(kubesup_settings::path::check(path).is_ok(), "{path:?}");
         let mut parents = path.match_indices('/').filter_map(|(at, _)| path.get(..at));

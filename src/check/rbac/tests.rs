@@ -59,8 +59,7 @@ fn grants_each_object_once_by_name() {
 fn label_selector_requires_all_config_maps() {
     let settings = settings(&[
         (Key::Config, "a"),
-        (Key::Templates, "label:x=2"),
-        (Key::Files, "label:x=1, secret/s"),
+        (Key::Files, "label:x=2, label:x=1, secret/s"),
     ]);
     assert_eq!(
         descriptions(&settings, PodFeatures::default())[2..4],

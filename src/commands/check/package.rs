@@ -160,10 +160,8 @@ pub(in crate::commands) fn stateful_set_rule(
     };
     let in_config_map = |map: &ConfigMap| {
         let is_in = |references: &[ObjectRef]| {
-            references.iter().any(|reference| match reference.label() {
-                Some(label) => label.matches(map.metadata.labels.as_ref()),
-                None => reference.name() == map.metadata.name.as_deref(),
-            })
+            let name = map.metadata.name.as_deref();
+            references.iter().any(|reference| reference.name() == name)
         };
         let has_hooks = is_in(&settings.hooks);
         let mut data = map.data.iter().flatten();

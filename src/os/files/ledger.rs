@@ -23,7 +23,7 @@ pub(super) struct Scope {
 
 impl Scope {
     /// Returns whether a path belongs in this ledger.
-    pub(super) fn contains(self, path: &str) -> bool {
+    fn contains(self, path: &str) -> bool {
         self.prefixes.iter().any(|top| path.starts_with(top))
     }
 }

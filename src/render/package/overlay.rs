@@ -7,7 +7,6 @@ use kubesup_settings::ignored_files::is_ignored_file;
 use kubesup_settings::path::{self, PathProblem};
 use kubesup_state::OverlayFile;
 
-use super::problems::Problems;
 use super::{CommandLine, Hook, Package, Source};
 
 /// The minimum Jaro-Winkler similarity, from 0 to 1, for suggesting a hook name.
@@ -72,7 +71,7 @@ pub enum OverlayError {
 }
 
 /// Overlays `base` with `files`, which are keyed by `hooks/<name>` or `config/<path>`. A file replaces a base file with
-/// the same path, except for the files in [`skipped`]. Returns all errors together.
+/// the same path. Returns all errors together.
 pub fn overlay(
     base: &Package,
     files: &BTreeMap<String, OverlayFile>,
@@ -80,9 +79,7 @@ pub fn overlay(
     let mut package = base.clone();
     let mut errors = Vec::new();
     for (path, file) in files {
-        if conflict(base, path, file).is_none()
-            && let Err(error) = add_file(&mut package, path, file)
-        {
+        if let Err(error) = add_file(&mut package, path, file) {
             errors.push(error);
         }
     }
@@ -92,28 +89,6 @@ pub fn overlay(
     } else {
         Err(errors)
     }
-}
-
-/// Returns a warning for each label-selected template that conflicts with a template of the package.
-pub fn skipped(base: &Package, files: &BTreeMap<String, OverlayFile>) -> Vec<String> {
-    let lines = files.iter().filter_map(|(path, file)| {
-        Some(format!(
-            "label: {}: ignoring {path}, because the package has config/{}; rename the key or the directory",
-            file.object,
-            conflict(base, path, file)?
-        ))
-    });
-    Problems::of(lines).into_lines()
-}
-
-/// Returns the path of a template in the package that has the path of a label-selected file, contains it or is in it.
-fn conflict<'a>(base: &'a Package, path: &str, file: &OverlayFile) -> Option<&'a String> {
-    let path = path.strip_prefix("config/").filter(|_| file.is_selected)?;
-    let mut paths = path::parents(path).chain([path]);
-    let outer = paths.find_map(|path| base.config.get_key_value(path));
-    // `0` is the character after `/` in ASCII.
-    let inner = || base.config.range(format!("{path}/")..format!("{path}0"));
-    outer.or_else(|| inner().next()).map(|(path, _)| path)
 }
 
 /// Converts the arguments after `--` into a command. Returns `None` if `args` is empty.
@@ -224,7 +199,6 @@ mod tests {
     fn file(object: &str, content: &[u8]) -> OverlayFile {
         OverlayFile {
             object: object.into(),
-            is_selected: false,
             content: content.into(),
         }
     }
@@ -272,23 +246,6 @@ mod tests {
         assert_eq!(overlaid.hooks[&Hook::Init].text, "init");
         assert_eq!(overlaid.config["sub/x"].text, "x");
         assert_eq!(overlaid.config["app.conf"].text, "y");
-    }
-
-    #[test]
-    fn selected_template_that_conflicts_with_package_is_skipped() {
-        let base = overlay(&base(), &files([("config/sub/x", b"x")])).unwrap();
-        for path in ["config/app.conf", "config/app.conf/x", "config/sub"] {
-            let mut selected = files([(path, b"\xff"), ("config/sub/y", b"y")]);
-            for file in selected.values_mut() {
-                file.is_selected = true;
-            }
-            let mut overlaid = overlay(&base, &selected).unwrap();
-            assert_eq!(overlaid.config.remove("sub/y").unwrap().text, "y");
-            assert_eq!(overlaid, base);
-            let warnings = skipped(&base, &selected);
-            assert_eq!(warnings.len(), 1, "{warnings:?}");
-            assert!(warnings[0].contains(&format!("ignoring {path},")));
-        }
     }
 
     #[test]

@@ -578,7 +578,6 @@ mod differences {
     fn lists_hook_by_config_map_key() {
         let file = OverlayFile {
             object: "ConfigMap shop/demo-hooks, key run".to_owned(),
-            is_selected: false,
             content: "".into(),
         };
         let new = with(

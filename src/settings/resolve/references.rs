@@ -14,10 +14,10 @@ use crate::{
 pub(super) enum AcceptedReferences {
     /// Names only.
     Names,
-    /// Names and `label:key=value`.
-    Labels,
-    /// Names and labels, with an optional directory: `name=sub/dir`.
+    /// Names with an optional directory: `name=sub/dir`.
     Directories,
+    /// Names and `label:key=value`, each with an optional directory.
+    DirectoriesAndLabels,
 }
 
 impl Reader<'_> {
@@ -170,7 +170,7 @@ fn service_files(item: &str) -> Result<FilesRef, String> {
             "invalid name {name:?}: expected CONFIGMAP or secret/SECRET"
         ));
     }
-    let object = object(text, AcceptedReferences::Directories)?;
+    let object = object(text, AcceptedReferences::DirectoriesAndLabels)?;
     Ok(FilesRef { kind, object })
 }
 
@@ -190,9 +190,9 @@ fn object(item: &str, takes: AcceptedReferences) -> Result<ObjectRef, String> {
     let trimmed = directory.strip_suffix('/').filter(|rest| !rest.is_empty());
     let directory = trimmed.unwrap_or(directory);
     let object = match before.strip_prefix(LABEL) {
-        Some(_) if takes == AcceptedReferences::Names => {
+        Some(_) if takes != AcceptedReferences::DirectoriesAndLabels => {
             return Err(
-                "only kubesup.dev/config, templates and files support label selectors; list each object by name"
+                "only kubesup.dev/files supports label selectors; list each object by name"
                     .to_owned(),
             );
         }
@@ -202,7 +202,7 @@ fn object(item: &str, takes: AcceptedReferences) -> Result<ObjectRef, String> {
     if let Some(name) = object.name().filter(|name| !is_name(name)) {
         return Err(format!("invalid ConfigMap or Secret name {name:?}"));
     }
-    if equals.is_some() && takes != AcceptedReferences::Directories {
+    if equals.is_some() && takes == AcceptedReferences::Names {
         return Err("only kubesup.dev/templates and files support NAME=DIR".to_owned());
     }
     let mut parts = directory.split('/');

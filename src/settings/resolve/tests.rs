@@ -260,45 +260,32 @@ fn rejects_link_inside_root_directory() {
 }
 
 #[test]
-fn only_config_templates_and_files_accept_labels() {
-    let settings = resolve(
-        &layers(&[
-            (Key::Config, "a, label:example.com/tier=web"),
-            (Key::Templates, "label:part=proxy=conf.d, label:other=x"),
-            (
-                Key::Files,
-                "ca?, label:grafana_dashboard=1, label:any, secret/s",
-            ),
-        ]),
-        None,
-    )
-    .expect("settings");
-    let formatted = |objects: &[ObjectRef]| -> Vec<String> {
-        objects.iter().map(ToString::to_string).collect()
-    };
-    assert_eq!(
-        formatted(&settings.config),
-        ["a", "label:example.com/tier=web"]
-    );
-    assert_eq!(
-        formatted(&settings.templates),
-        ["label:part=proxy=conf.d", "label:other=x"]
-    );
+fn only_files_accept_labels() {
+    let references = [
+        "ca?",
+        "label:example.com/tier=web",
+        "label:part=proxy=conf.d",
+        "label:any",
+        "secret/s",
+    ];
+    let settings =
+        resolve(&layers(&[(Key::Files, &references.join(", "))]), None).expect("settings");
     let files: Vec<_> = settings.files.iter().map(ToString::to_string).collect();
-    assert_eq!(
-        files,
-        ["ca?", "label:grafana_dashboard=1", "label:any", "secret/s"]
-    );
+    assert_eq!(files, references);
+    let fix = "only kubesup.dev/files supports label selectors; list each object by name";
     for (key, text, part) in [
         (Key::Files, "label:a=1?", "remove the ?"),
         (Key::Files, "label:a b=1", "invalid label key"),
         (Key::Files, "label:a=1=..", "invalid directory"),
         (Key::Files, "label:a=1,label:a=1", "duplicate reference"),
         (Key::Files, "secret/label:a=1", "list each Secret by name"),
-        (Key::Config, "label:a=1=x", "only kubesup.dev/templates"),
-        (Key::Templates, "label:a=1=../x", "expected a relative path"),
-        (Key::Hooks, "label:a=1", "list each object by name"),
-        (Key::Secrets, "label:a=1", "list each object by name"),
+        (Key::Config, "a=x", "only kubesup.dev/templates"),
+        (Key::Templates, "a=../x", "expected a relative path"),
+        (Key::Config, "a, label:a=1", fix),
+        (Key::Templates, "label:a=1", fix),
+        (Key::Templates, "label:a=1=conf.d", fix),
+        (Key::Hooks, "label:a=1", fix),
+        (Key::Secrets, "label:a=1", fix),
     ] {
         let problems = problems(&[(key, text)]);
         assert_eq!(problems.len(), 1, "{text}: {problems:?}");

@@ -13,7 +13,7 @@ impl From<Sources> for Inputs {
         let mut warnings = Vec::new();
         let mut config = sources.documents(Kind::ConfigMap, &sources.references.config);
         config.extend(sources.documents(Kind::Secret, &sources.references.secrets));
-        let overlay = sources.overlay(&mut warnings);
+        let overlay = sources.overlay();
         let files = sources.files(&mut warnings);
         let env = sources.env(&mut warnings);
         // The UIDs of the Secrets prevent a reader of the hash from guessing passwords against it.
@@ -75,35 +75,31 @@ impl Sources {
         contents.map(document).collect()
     }
 
-    fn overlay(&self, warnings: &mut Vec<String>) -> BTreeMap<String, OverlayFile> {
-        let mut layout = FileLayout::new();
+    /// Returns the hooks and templates. A later reference overrides an earlier reference.
+    fn overlay(&self) -> BTreeMap<String, OverlayFile> {
+        let mut files = BTreeMap::new();
         for (objects, top) in [
             (&self.references.hooks, "hooks"),
             (&self.references.templates, "config"),
         ] {
             for object in objects {
                 for contents in self.contents(Kind::ConfigMap, object) {
-                    let Some(directory) = layout.directory(&contents) else {
-                        continue;
-                    };
                     for (key, content) in contents.content {
-                        let path = path(&[top, &object.directory, directory, key]);
                         let file = OverlayFile {
                             object: format!("{}, key {key}", contents.display_name()),
-                            is_selected: contents.selected.is_some(),
                             content: content.clone(),
                         };
-                        layout.insert(path, contents, file);
+                        files.insert(path(&[top, &object.directory, key]), file);
                     }
                 }
             }
         }
-        layout.finish(warnings)
+        files
     }
 
     /// Returns the service files. See [`FileLayout`] for conflicting paths.
     fn files(&self, warnings: &mut Vec<String>) -> BTreeMap<String, ServiceFile> {
-        let mut layout = FileLayout::new().with_named_conflicts();
+        let mut layout = FileLayout::default();
         for FilesRef { kind, object } in &self.references.files {
             for contents in self.contents(*kind, object) {
                 let Some(directory) = layout.directory(&contents) else {

@@ -1,11 +1,12 @@
-//! Assigns paths to the files from multiple objects and reports conflicts. A later reference overrides an earlier
-//! reference, but a ConfigMap that is selected by label never overrides a named object.
+//! Assigns paths to the service files from multiple objects and reports conflicts. A later reference overrides an
+//! earlier reference, but a ConfigMap that is selected by label never overrides a named object.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
 use kubesup_settings::Label;
 
+use crate::ServiceFile;
 use crate::config_map::Content;
 use crate::selected::FOLDER_ANNOTATION;
 use crate::validate::MAX_DIRECTORY_DEPTH;
@@ -35,30 +36,14 @@ impl ObjectContent<'_> {
     }
 }
 
-/// A set of files by path.
-#[derive(Debug)]
-pub(super) struct FileLayout<'a, F> {
-    files: BTreeMap<String, (ObjectContent<'a>, F)>,
+/// A set of service files by path.
+#[derive(Debug, Default)]
+pub(super) struct FileLayout<'a> {
+    files: BTreeMap<String, (ObjectContent<'a>, ServiceFile)>,
     lines: Vec<String>,
-    /// Whether to also report conflicts that involve objects that a setting names.
-    has_named_conflicts: bool,
 }
 
-impl<'a, F> FileLayout<'a, F> {
-    pub(super) fn new() -> FileLayout<'a, F> {
-        FileLayout {
-            files: BTreeMap::new(),
-            lines: Vec::new(),
-            has_named_conflicts: false,
-        }
-    }
-
-    /// Reports all conflicts. Unlike templates, service files are not meant to override each other.
-    pub(super) fn with_named_conflicts(mut self) -> Self {
-        self.has_named_conflicts = true;
-        self
-    }
-
+impl<'a> FileLayout<'a> {
     /// Returns the directory for the object's files, or `None` with a warning if the annotation is invalid.
     pub(super) fn directory(&mut self, object: &ObjectContent<'a>) -> Option<&'a str> {
         match object.selected {
@@ -77,7 +62,7 @@ impl<'a, F> FileLayout<'a, F> {
 
     /// Adds a file. Warns about a conflict between objects that the same label selects, because the user did not
     /// specify their order.
-    pub(super) fn insert(&mut self, path: String, object: ObjectContent<'a>, file: F) {
+    pub(super) fn insert(&mut self, path: String, object: ObjectContent<'a>, file: ServiceFile) {
         let selected = |object: &ObjectContent<'a>| object.selected.map(|(label, _)| label);
         match self.files.entry(path) {
             Entry::Vacant(free) => {
@@ -115,8 +100,7 @@ impl<'a, F> FileLayout<'a, F> {
                         object.display_name(),
                         object.name
                     ));
-                } else if self.has_named_conflicts
-                    && let Some(key) = taken.key().rsplit('/').next()
+                } else if let Some(key) = taken.key().rsplit('/').next()
                     && before.content.get(key) != object.content.get(key)
                 {
                     self.lines.push(format!(
@@ -134,7 +118,7 @@ impl<'a, F> FileLayout<'a, F> {
 
     /// Returns the files and appends the warnings. Drops files of selected objects if a path would be both a file and a
     /// directory.
-    pub(super) fn finish(mut self, warnings: &mut Vec<String>) -> BTreeMap<String, F> {
+    pub(super) fn finish(mut self, warnings: &mut Vec<String>) -> BTreeMap<String, ServiceFile> {
         for (path, line) in self.nested_under_files() {
             self.files.remove(&path);
             self.lines.push(line);
@@ -190,7 +174,7 @@ impl<'a, F> FileLayout<'a, F> {
                         file.display_name()
                     );
                     lines.insert(path.clone(), line);
-                } else if self.has_named_conflicts && !object.content.contains_key(path) {
+                } else if !object.content.contains_key(path) {
                     let line = format!(
                         "files: {}: ignoring {path}, because {other} is a file from {}; rename the file or the \
                          directory",

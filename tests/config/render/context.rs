@@ -130,16 +130,14 @@ fn selector_requires_all_labels_and_directories_may_end_with_slash() {
             json!({"name": name, "labels": labels, "annotations": {"kubesup.dev/folder": "shop/"}});
         object("ConfigMap", metadata, "data", json!({name: "text"}))
     };
-    let annotations = json!({"kubesup.dev/templates": "label:part&team=a=sub/"});
+    let annotations = json!({"kubesup.dev/files": "label:part&team=a=sub/"});
     let objects = [
         pod(annotations, json!({"name": "web"})),
         config_map("both", json!({"part": "x", "team": "a"})),
         config_map("one", json!({"team": "a"})),
     ];
-    let (dir, outcome) = rendered(&objects, "", &[]);
-    assert_eq!(outcome.code, Some(0), "{outcome:?}");
-    assert_eq!(read(&dir, "results/config/sub/shop/both"), "text");
-    assert!(!dir.path().join("results/config/sub/shop/one").exists());
+    let template = "{{#each kube.files}}{{@key}}={{this}};{{/each}}";
+    assert_renders(&objects, template, "sub/shop/both=text;");
 }
 
 #[test]

@@ -201,42 +201,20 @@ fn selected_file_never_replaces_file_of_named_object() {
 }
 
 #[test]
-fn templates_use_directory_and_config_merges_by_name() {
-    let mut store = with(json!({
-        "kubesup.dev/templates": format!("label:{LABEL}=conf.d"), "kubesup.dev/config": format!("label:{LABEL}"),
-    }));
+fn selector_directory_contains_annotated_directory() {
+    let mut store = with(json!({"kubesup.dev/files": format!("label:{LABEL}=conf.d")}));
     store.apply(update(Delta::Reset(vec![
-        dashboard("b", "web", json!({"b.conf": "1", "port": "2"})),
+        dashboard("b", "web", json!({"port": "2"})),
         dashboard("a", "", json!({"port": "1"})),
     ])));
-    let observed = store.observed_state();
-    let state = observed.state.expect("a cluster state");
-    let overlay: Vec<_> = state.inputs.overlay.keys().collect();
     assert_eq!(
-        overlay,
+        files(&mut store),
         [
-            "config/conf.d/port",
-            "config/conf.d/web/b.conf",
-            "config/conf.d/web/port"
+            "conf.d/port < ConfigMap shop/a, key port",
+            "conf.d/web/port < ConfigMap shop/b, key port"
         ]
     );
-    let documents = state.inputs.config.iter();
-    let documents: Vec<_> = documents
-        .map(|document| {
-            (
-                &*document.object,
-                document.data.keys().cloned().collect::<Vec<_>>(),
-            )
-        })
-        .collect();
-    let port = || vec!["port".to_owned()];
-    assert_eq!(
-        documents,
-        [("ConfigMap shop/a", port()), ("ConfigMap shop/b", port())],
-        "files are excluded from the configuration"
-    );
-    let versions: Vec<_> = observed.versions.into_iter().collect();
-    assert_eq!(versions[0], ("ConfigMap shop/a".to_owned(), "7".to_owned()));
+    assert_eq!(store.observed_state().versions["ConfigMap shop/a"], "7");
 }
 
 /// The cost of a change must not depend on the unchanged objects.
@@ -341,19 +319,14 @@ fn directories_beyond_limit_are_skipped() {
 
 #[test]
 fn selected_file_does_not_block_directory_of_named_object() {
-    let mut store = with(json!({"kubesup.dev/templates": format!("a=conf.d, label:{LABEL}")}));
+    let mut store = with(json!({"kubesup.dev/files": format!("a=conf.d, label:{LABEL}")}));
     store.apply(config("a", Some(json!({"k": "1"}))));
     let selected = dashboard("m", "", json!({"conf.d": "1"}));
     store.apply(update(Delta::Reset(vec![selected])));
     let observed = store.observed_state();
     let state = observed.state.expect("a cluster state");
-    assert!(state.inputs.overlay.keys().eq(["config/conf.d/k"]));
-    assert!(
-        observed
-            .warnings
-            .concat()
-            .contains("ignoring config/conf.d")
-    );
+    assert!(state.inputs.files.keys().eq(["conf.d/k"]));
+    assert!(observed.warnings.concat().contains("ignoring conf.d,"));
 }
 
 #[test]
