@@ -220,3 +220,59 @@ fn rejects_excessive_total_path_size() {
         "{errors:?}"
     );
 }
+
+fn repeated(count: usize, item: impl Fn(usize) -> String) -> String {
+    (0..count).map(item).collect()
+}
+
+#[test]
+fn megabyte_of_ordinary_values_is_accepted() {
+    let text = repeated(16_000, |number| format!("key_{number:06} = '{:048}'\n", 0));
+    let layers = merge(&package(&text), &[]).expect("layers");
+    assert_eq!(layers.cfg.as_object().map(Map::len), Some(16_000));
+}
+
+#[test]
+fn too_many_values_are_rejected_in_every_format() {
+    let deep = |number: usize| format!("k{number}{}", ".a".repeat(25));
+    let list = |item: &str| item.repeat(1_000_000 / item.len());
+    let one = |key: &str, text: String| vec![(key.to_owned(), text)];
+    let small_document = |file: usize| {
+        let text = repeated(70, |number| deep(file * 70 + number) + "=0\n");
+        (format!("{file}.toml"), text)
+    };
+    let tags = format!(
+        "%TAG ! {}\n---\na: [{}]",
+        "t".repeat(50_000),
+        "!a ,".repeat(4_000)
+    );
+    let cases = [
+        one("list.toml", format!("a=[{}]", list("{},"))),
+        one(
+            "deep.toml",
+            repeated(16_000, |number| deep(number) + "=0\n"),
+        ),
+        one(
+            "list.json",
+            format!(r#"{{"a":[{}0]}}"#, list(r#"{"a":0},"#)),
+        ),
+        one("list.yaml", format!("a: [{}]", list("?,"))),
+        one("tags.yaml", tags),
+        (0..8_000)
+            .map(|number| (deep(number), String::new()))
+            .collect(),
+        (0..200).map(small_document).collect(),
+    ];
+    for data in cases {
+        let document = Document {
+            data: data
+                .iter()
+                .map(|(key, text)| (key.clone(), text.as_str().into()))
+                .collect(),
+            ..config_map("large", [])
+        };
+        let errors = merge(&Package::default(), &[document]).expect_err("too large");
+        let error = errors[0].to_string();
+        assert!(error.contains("too many values"), "{}: {error}", data[0].0);
+    }
+}
