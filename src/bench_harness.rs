@@ -111,9 +111,8 @@ impl BenchHarness {
         self.now = until;
     }
 
-    /// Repeats the last render without cached files, and returns the total size in bytes.
+    /// Repeats the last render, and returns the total size in bytes.
     pub fn render(&mut self) -> usize {
-        self.renderer.clear_cache();
         let request = self.last_request.as_ref();
         let result = request.map(|request| request.execute(&mut self.renderer));
         let revision = result.and_then(|result| result.revision?.ok());

@@ -49,17 +49,9 @@ const SERIES: [Series; 4] = [
         name: "templates",
         axis_label: "templates",
         sizes: &[1, 5, 50, 500],
-        lines: &[
-            ("all read the edited value", |size| {
-                inputs::templates(size, size)
-            }),
-            ("one reads the edited value", |size| {
-                inputs::templates(size, 1)
-            }),
-            ("none reads the edited value", |size| {
-                inputs::templates(size, 0)
-            }),
-        ],
+        lines: &[("all read the edited value", |size| {
+            inputs::templates(size, size)
+        })],
         rate: |_| 1,
     },
     Series {

@@ -11,7 +11,7 @@ use kubesup_os::files::{FilesError, Secrecy, export};
 use kubesup_render::package::redaction::SecretPaths;
 use kubesup_render::package::{Package, Source};
 use kubesup_render::revision::{RenderedConfig, Renderer};
-use kubesup_render::template::budget::Budget;
+use kubesup_render::template::Limits;
 use kubesup_render::template::mock::Mock;
 use kubesup_render::template::{self, Strictness, mock, undefined};
 use kubesup_settings::printable;
@@ -127,7 +127,7 @@ fn render_template(
         log(format!("warning: {warning}"));
     }
     let mut rendered = templates
-        .render(context, &SecretPaths::default(), &Budget::default())
+        .render(context, &SecretPaths::default(), &Limits::default())
         .map_err(|errors| StartError::Problems(lines(errors)))?;
     for warning in undefined::format_warnings(&package, &rendered.absent) {
         log(format!("warning: {warning}"));

@@ -17,16 +17,8 @@ use crate::package::values::Values;
 use crate::package::{
     Environment, Hook, Package, Source, environment, layers, links, overlay, service_files,
 };
-use crate::template::budget::{Budget, Limits};
 use crate::template::undefined::{self, UndefinedRef};
-use crate::template::{self, Bound, Reach, RenderCache, Rendered, Strictness, Templates, context};
-
-/// The maximum number of service files. The values, the templates and the service files also share one limit: the
-/// percentages that they use of their own limits cannot total more than 100.
-///
-/// A file takes up to 5 KiB of memory, and one ConfigMap can supply all three kinds of input.
-/// At the limit, kubesup rejects the change.
-const MAX_SERVICE_FILES: usize = 10_000;
+use crate::template::{self, Bound, Limits, Reach, Rendered, Strictness, Templates, context};
 
 /// A valid configuration and its rendered files.
 #[derive(Debug, Clone)]
@@ -65,14 +57,14 @@ pub enum ReplicaUse {
     Template,
 }
 
-/// Renders configurations. Caches the parsed templates and their last output while the package is unchanged.
+/// Renders configurations. Caches the parsed templates while the package is unchanged.
 #[derive(Debug, Default)]
 pub struct Renderer {
     parsed: Option<Parsed>,
     schema: Option<(Source, Schema)>,
     /// The last warnings about undefined values, cached because finding the line numbers is slower than rendering.
     cached_warnings: Option<CachedWarnings>,
-    cancel: Arc<AtomicBool>,
+    limits: Limits,
 }
 
 #[derive(Debug)]
@@ -88,25 +80,16 @@ struct Parsed {
     strictness: Strictness,
     templates: Templates,
     install: Templates,
-    /// The render cache for each [`Target`].
-    cache: [RenderCache; 2],
-    /// The limits for the revision that is being rendered.
-    limits: Limits,
-}
-
-/// The directory that files are rendered for.
-#[derive(Debug, Clone, Copy)]
-enum Target {
-    Service,
-    /// The staging directory of the `check` hook.
-    Staged,
 }
 
 impl Renderer {
-    /// Creates a renderer that another thread can cancel. While the flag is set, a render fails at its next step.
+    /// Creates a renderer that another thread can cancel. While the flag is set, a render fails at its next block.
     pub fn cancelled_by(cancel: &Arc<AtomicBool>) -> Renderer {
         Renderer {
-            cancel: Arc::clone(cancel),
+            limits: Limits {
+                cancel: Arc::clone(cancel),
+                ..Limits::default()
+            },
             ..Renderer::default()
         }
     }
@@ -135,7 +118,7 @@ impl Renderer {
         let layers = layers::merge(&package, &state.inputs.config)
             .map_err(Problems::of)
             .and_then(|layers| self.check_schema(layers, package.schema.as_ref()));
-        let cancel = Arc::clone(&self.cancel);
+        let limits = self.limits.clone();
         let parsed = self.parse(package, settings);
         let (layers, parsed, environment) = match (layers, parsed, environment) {
             (Ok(layers), Ok(parsed), Ok(environment)) if files.is_empty() => {
@@ -149,7 +132,6 @@ impl Renderer {
                 return Err(problems.into_lines());
             }
         };
-        parsed.limits = parsed.limits_for(&layers, state)?;
         let package = Arc::clone(&parsed.package);
         let input = context::Input {
             state,
@@ -169,7 +151,7 @@ impl Renderer {
         // kubesup cannot determine which variables `envFrom` took from a Secret.
         secret_paths.in_context =
             named.env || (named.files && state.inputs.secret_files().next().is_some());
-        let (files, undefined) = parsed.render(Target::Service, &input, &secret_paths, cancel)?;
+        let (files, undefined) = parsed.render(&input, &secret_paths, &limits)?;
         let directories = settings.linked_directories();
         let dangling_links =
             links::check(&settings.links, &directories, &files, &state.inputs.files);
@@ -212,9 +194,9 @@ impl Renderer {
         settings: &Settings,
         paths: &Paths,
     ) -> Result<RenderedConfig, Vec<String>> {
-        let parsed = self.parsed.as_mut();
-        let parsed = parsed.filter(|_| config.package.hooks.contains_key(&Hook::Check));
-        if let Some(parsed) = parsed {
+        if config.package.hooks.contains_key(&Hook::Check)
+            && let Some(parsed) = &self.parsed
+        {
             let input = context::Input {
                 state,
                 package: &config.package,
@@ -222,8 +204,7 @@ impl Renderer {
                 cfg: &config.cfg,
                 paths: &paths.staged(),
             };
-            let cancel = Arc::clone(&self.cancel);
-            let (files, _) = parsed.render(Target::Staged, &input, &config.secret_paths, cancel)?;
+            let (files, _) = parsed.render(&input, &config.secret_paths, &self.limits)?;
             config.staged = Some(files);
         }
         Ok(config)
@@ -246,17 +227,10 @@ impl Renderer {
         };
         let mut renderer = Renderer::default();
         let parsed = renderer.parse(Package::clone(&config.package), settings);
-        let (parsed, cancel) = (parsed.ok()?, Arc::default());
-        parsed.limits = parsed.limits_for(&Layers::default(), state).ok()?;
-        let result = parsed.render(Target::Service, &input, &config.secret_paths, cancel);
+        let result = parsed
+            .ok()?
+            .render(&input, &config.secret_paths, &Limits::default());
         result.ok().map(|(files, _)| files)
-    }
-
-    /// Clears the cache, so that the next render includes every template.
-    pub fn clear_cache(&mut self) {
-        if let Some(parsed) = &mut self.parsed {
-            parsed.cache = Default::default();
-        }
     }
 
     fn undefined_warnings(
@@ -355,7 +329,7 @@ impl Renderer {
         }
     }
 
-    fn parse(&mut self, package: Package, settings: &Settings) -> Result<&mut Parsed, Problems> {
+    fn parse(&mut self, package: Package, settings: &Settings) -> Result<&Parsed, Problems> {
         let strictness = if settings.strict {
             Strictness::Strict
         } else {
@@ -375,68 +349,34 @@ impl Renderer {
                 strictness,
                 templates,
                 install,
-                cache: Default::default(),
-                limits: Limits::default(),
             });
         }
         self.parsed
-            .as_mut()
+            .as_ref()
             .ok_or_else(|| Problems::of(["invariant: templates were just parsed"]))
     }
 }
 
 impl Parsed {
-    /// Returns the limits for a render, or an error if the inputs exceed their shared limit.
-    fn limits_for(&self, layers: &Layers, state: &ClusterState) -> Result<Limits, Vec<String>> {
-        let values = layers.percent_of_limit();
-        let templates = self.templates.percent_of_limit() + self.install.percent_of_limit();
-        let files = state.inputs.files.len() * 100 / MAX_SERVICE_FILES;
-        let used = values + templates + files;
-        if used > 100 {
-            return Err(vec![format!(
-                "cannot load the configuration: the values use {values}%, the templates {templates}% and the service \
-                 files {files}% of their shared limit; remove values, template expressions or files"
-            )]);
-        }
-        let package = &self.package;
-        let sources = package.config.values().chain(package.hooks.values());
-        let sources = sources.chain(package.config_install.values());
-        let text = sources.chain(&package.install).map(|it| it.text.len());
-        let bound = state.binds.values().map(|group| group.members.len());
-        let members = state.members.len() + bound.sum::<usize>();
-        Ok(Limits::of(text.sum(), members, used))
-    }
-
     /// Renders all templates, including those of the `install` hook.
     fn render(
-        &mut self,
-        target: Target,
+        &self,
         input: &context::Input<'_>,
         secret_paths: &SecretPaths,
-        cancel: Arc<AtomicBool>,
+        limits: &Limits,
     ) -> Result<(Arc<Files>, Vec<UndefinedRef>), Vec<String>> {
-        let ((Target::Service, [cache, _]) | (Target::Staged, [_, cache])) =
-            (target, &mut self.cache);
-        let mut reuse = cache.begin();
-        // All templates share one budget.
-        let budget = Budget::new(self.limits, cancel);
         let tree = context::build(input, self.templates.reach());
-        let rendered = self
-            .templates
-            .render_changed(tree, secret_paths, &budget, &mut reuse);
-        let install = if self.install.is_empty() || budget.exceeded().is_some() {
+        let rendered = self.templates.render(tree, secret_paths, limits);
+        let install = if self.install.is_empty() {
             Ok(Rendered::default())
         } else {
-            let tree = context::install(input);
             self.install
-                .render_changed(tree, secret_paths, &budget, &mut reuse)
+                .render(context::install(input), secret_paths, limits)
         };
         let (mut rendered, install) = both(rendered, install).map_err(lines)?;
         rendered.files.extend(install.files);
         rendered.absent.extend(install.absent);
-        let files = Arc::new(rendered.files);
-        *cache = reuse.finish(&files);
-        Ok((files, rendered.absent))
+        Ok((Arc::new(rendered.files), rendered.absent))
     }
 }
 
@@ -539,7 +479,7 @@ mod tests {
     }
 
     #[test]
-    fn cache_is_not_shared_across_templates_or_targets() {
+    fn edited_template_renders_for_service_and_staging() {
         let mut renderer = Renderer::default();
         for word in ["a", "a", "b"] {
             let template = format!("{word} {{{{pkg.svc_config_path}}}}");

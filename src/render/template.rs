@@ -1,17 +1,15 @@
 //! Parses and renders the templates of a package, and reports all errors. This module performs no I/O.
 
 mod blocks;
-pub mod budget;
 pub mod context;
 pub(crate) mod engine;
 pub mod error;
 mod helpers;
-mod meter;
+pub mod limits;
 pub mod mock;
-mod size_limit;
 pub mod undefined;
 
-mod cache;
+mod checkpoints;
 mod dependencies;
 mod nesting;
 mod partials;
@@ -22,14 +20,14 @@ mod unknown_helpers;
 
 use std::collections::BTreeMap;
 
-use budget::Budget;
-pub use cache::{CachedRender, RenderCache};
 pub use dependencies::{Bound, NamedFields, Reach};
+use engine::Registry;
 pub use engine::Strictness;
-use engine::{Next, Pass, Registry};
 pub use error::TemplateError;
 use handlebars::Context;
 use helpers::Scope;
+use limits::Guard;
+pub use limits::Limits;
 use serde_json::Value;
 use undefined::{UndefinedRef, UndefinedRefs};
 pub use unknown_helpers::unknown;
@@ -48,7 +46,6 @@ pub struct Templates {
     reach: Reach,
     /// Uses of the deprecated path syntax.
     old_paths: Vec<TemplateError>,
-    complexity: usize,
 }
 
 /// The output of a render.
@@ -62,12 +59,7 @@ pub struct Rendered {
 
 /// Parses all templates, or returns all errors.
 pub fn compile(package: &Package, strictness: Strictness) -> Result<Templates, Vec<TemplateError>> {
-    let hooks = package
-        .hooks
-        .iter()
-        .map(|(hook, source)| ("hooks", vec![(hook.name(), source)]));
-    let config = named(&package.config);
-    parse(hooks.chain([("config", config)]).collect(), strictness)
+    parse(groups(package), strictness).map(Templates::with_checkpoints)
 }
 
 /// Parses the templates of the `install` hook, if any.
@@ -83,7 +75,7 @@ pub fn compile_install(
         ("hooks", hook.collect()),
         ("config_install", named(&package.config_install)),
     ];
-    parse(groups, strictness)
+    parse(groups, strictness).map(Templates::with_checkpoints)
 }
 
 /// Returns whether a template is valid and names `kube.replicas`.
@@ -92,12 +84,20 @@ pub fn names_replicas(text: &str) -> bool {
         origin: String::new(),
         text: text.to_owned(),
     };
-    let templates = parse_unmetered(vec![("config", vec![("", &source)])], Strictness::Lenient);
+    let templates = parse(vec![("config", vec![("", &source)])], Strictness::Lenient);
     templates.is_ok_and(|templates| templates.reach.named.replicas)
 }
 
 /// The templates of one registry, with their directory relative to the service directory.
 type Group<'a> = (&'static str, Vec<(&'a str, &'a Source)>);
+
+fn groups(package: &Package) -> Vec<Group<'_>> {
+    let hooks = package
+        .hooks
+        .iter()
+        .map(|(hook, source)| ("hooks", vec![(hook.name(), source)]));
+    hooks.chain([("config", named(&package.config))]).collect()
+}
 
 fn named(files: &BTreeMap<String, Source>) -> Vec<(&str, &Source)> {
     files
@@ -107,30 +107,16 @@ fn named(files: &BTreeMap<String, Source>) -> Vec<(&str, &Source)> {
 }
 
 fn parse(groups: Vec<Group<'_>>, strictness: Strictness) -> Result<Templates, Vec<TemplateError>> {
-    let mut templates = parse_unmetered(groups, strictness)?;
-    let mut registries = templates.registries.iter_mut();
-    let metered = registries.try_for_each(Registry::meter);
-    metered.map_err(|error| vec![error])?;
-    Ok(templates)
-}
-
-/// Parses the templates without adding metering.
-fn parse_unmetered(
-    groups: Vec<Group<'_>>,
-    strictness: Strictness,
-) -> Result<Templates, Vec<TemplateError>> {
-    let files = || groups.iter().flat_map(|(_, files)| files).copied();
-    let sources = || files().map(|(_, source)| source);
-    // Check nesting before size, because the nesting error is more specific.
-    let rejected: Vec<TemplateError> = sources().filter_map(engine::check_limits).collect();
-    if !rejected.is_empty() {
-        return Err(rejected);
+    let sources = || {
+        groups
+            .iter()
+            .flat_map(|(_, files)| files)
+            .map(|(_, source)| *source)
+    };
+    let too_deep: Vec<TemplateError> = sources().filter_map(engine::check_nesting).collect();
+    if !too_deep.is_empty() {
+        return Err(too_deep);
     }
-    let complexity = size_limit::check(files()).map_err(|source| {
-        vec![TemplateError::TooLarge {
-            origin: source.origin.clone(),
-        }]
-    })?;
     let mut errors = Vec::new();
     let mut registries = Vec::new();
     for (directory, files) in groups.iter().filter(|(_, files)| !files.is_empty()) {
@@ -154,7 +140,6 @@ fn parse_unmetered(
             reach: Reach::of(registries.iter().flat_map(Registry::templates)),
             registries,
             old_paths,
-            complexity,
         })
     } else {
         Err(error::with_causes(&old_paths, errors))
@@ -162,8 +147,15 @@ fn parse_unmetered(
 }
 
 impl Templates {
-    /// Renders all templates within the budget, which several renders can share. Returns an error for each file that
-    /// fails.
+    fn with_checkpoints(mut self) -> Templates {
+        for registry in &mut self.registries {
+            registry.insert_checkpoints();
+        }
+        self
+    }
+
+    /// Renders all templates, or returns an error for each file that fails. Stops at the first file that exceeds a
+    /// limit.
     ///
     /// Takes the context by value because cloning is expensive. Messages never include the `cfg` values in
     /// `secret_paths`.
@@ -171,60 +163,32 @@ impl Templates {
         &self,
         context: Value,
         secret_paths: &SecretPaths,
-        budget: &Budget,
+        limits: &Limits,
     ) -> Result<Rendered, Vec<TemplateError>> {
-        self.render_changed(
-            context,
-            secret_paths,
-            budget,
-            &mut RenderCache::default().begin(),
-        )
-    }
-
-    /// Like [`Templates::render`], but renders only the templates whose inputs changed.
-    pub fn render_changed(
-        &self,
-        context: Value,
-        secret_paths: &SecretPaths,
-        budget: &Budget,
-        reuse: &mut CachedRender<'_>,
-    ) -> Result<Rendered, Vec<TemplateError>> {
-        let notes = UndefinedRefs::default();
         let scope = Scope {
-            budget,
+            guard: &Guard::new(limits),
             secret_paths,
-            undefined_refs: &notes,
+            undefined_refs: &UndefinedRefs::default(),
         };
-        let mut owned = Context::null();
-        *owned.data_mut() = context;
-        let mut pass = Pass {
-            context: &owned,
-            scope,
-            fingerprints: reuse.fingerprints(owned.data()),
-            reuse,
-            rendered: Rendered::default(),
-            errors: Vec::new(),
-        };
+        let context = Context::from(context);
+        let mut rendered = Rendered::default();
+        let mut errors = Vec::new();
         for registry in &self.registries {
-            if registry.render(&mut pass) == Next::Stop {
+            errors.extend(registry.render(&context, scope, &mut rendered));
+            if scope.guard.exceeded().is_some() {
                 break;
             }
         }
-        if pass.errors.is_empty() {
-            Ok(pass.rendered)
+        if errors.is_empty() {
+            Ok(rendered)
         } else {
-            Err(error::with_causes(&self.old_paths, pass.errors))
+            Err(error::with_causes(&self.old_paths, errors))
         }
     }
 
     /// Returns whether the set has no templates and therefore needs no context.
     pub fn is_empty(&self) -> bool {
         self.registries.is_empty()
-    }
-
-    /// Returns how much of the complexity limit the templates use, in percent.
-    pub(crate) fn percent_of_limit(&self) -> usize {
-        self.complexity * 100 / size_limit::MAX_COMPLEXITY
     }
 
     /// Returns the context trees that the templates can access.

@@ -48,7 +48,7 @@ pub enum Purpose {
 }
 
 impl Request {
-    /// Merges, validates and renders the configuration, within the render budgets.
+    /// Merges, validates and renders the configuration.
     pub fn execute(&self, renderer: &mut Renderer) -> RenderResult {
         let Request {
             cluster_state,

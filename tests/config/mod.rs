@@ -18,5 +18,6 @@ mod render;
 mod rollback;
 mod service_files;
 pub mod slow_rendering;
+mod template_mistakes;
 mod watched_files;
 mod written_files;

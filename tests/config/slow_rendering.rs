@@ -21,7 +21,7 @@ pub fn loop_values() -> String {
 }
 
 /// Adds the list to the package and starts kubesup.
-fn start_with_list(package: &TestDir) -> Kubesup {
+pub fn start_with_list(package: &TestDir) -> Kubesup {
     package.write(
         "default.toml",
         &format!("greeting = \"hello\"\nport = 8080\n{}", loop_values()),
@@ -101,11 +101,12 @@ fn shutdown_does_not_wait_for_render() {
 
 const STOP: i32 = 19;
 const CONTINUE: i32 = 18;
-/// A template that takes a few seconds to render and stays within all limits.
-const LONG: &str = "{{#each cfg.all as |a|}}{{#each @root.cfg.all as |b|}}{{#each @root.cfg.all as |c|}}{{/each}}{{/each}}{{/each}}done\n";
+/// A template that stays within all limits, and renders slowly enough for the test to interrupt it. A debug build needs
+/// about half a second of CPU time.
+const LONG: &str = "{{#each (range 600)}}{{#each (range 600)}}{{/each}}{{/each}}done\n";
 
 /// Returns whether the render thread is running.
-fn is_rendering(kubesup: &Kubesup) -> bool {
+pub fn is_rendering(kubesup: &Kubesup) -> bool {
     let tasks = std::fs::read_dir(format!("/proc/{}/task", kubesup.pid())).expect("a process");
     let stats = tasks.flatten().map(|task| task.path().join("stat"));
     let mut stats = stats.filter_map(|stat| std::fs::read_to_string(stat).ok());

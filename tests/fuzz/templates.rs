@@ -1,22 +1,21 @@
 //! Fuzzes templates. The input is a `run` hook followed by the files `p` and `q`, which the hook can include, separated
 //! by NUL bytes.
 
-use std::sync::Arc;
-
 use kubesup_render::package::redaction::SecretPaths;
 use kubesup_render::package::{Package, Source};
-use kubesup_render::template::budget::{Budget, Limits};
 use kubesup_render::template::test_support::plain;
-use kubesup_render::template::{Rendered, Strictness, TemplateError, compile};
+use kubesup_render::template::{Limits, Rendered, Strictness, TemplateError, compile};
 use kubesup_settings::Hook;
 use serde_json::{Value, json};
 
 /// Limits far below the production limits, so that small inputs can reach them.
-const LIMITS: Limits = Limits {
-    steps: 20_000,
-    bytes_of_values: 1 << 20,
-    bytes_of_files: 1 << 20,
-};
+fn limits() -> Limits {
+    Limits {
+        blocks: 10_000,
+        output_bytes: 1 << 20,
+        ..Limits::default()
+    }
+}
 
 fn context() -> Value {
     let member =
@@ -32,7 +31,7 @@ fn context() -> Value {
     })
 }
 
-/// Checks that templates render within their work limits or produce errors.
+/// Checks that templates render within their limits or produce errors.
 pub fn check_invariants(input: &[u8]) {
     let Ok(text) = str::from_utf8(input) else {
         return;
@@ -66,19 +65,17 @@ pub fn check_invariants(input: &[u8]) {
 
 fn render(package: &Package, strictness: Strictness) -> Result<Rendered, Vec<TemplateError>> {
     let rendered = compile(package, strictness).and_then(|templates| {
-        let budget = Budget::new(LIMITS, Arc::default());
-        let rendered = templates.render(context(), &SecretPaths::default(), &budget);
+        let rendered = templates.render(context(), &SecretPaths::default(), &limits());
         if let Ok(rendered) = &rendered {
-            assert!(budget.steps() <= LIMITS.steps);
             let bytes: usize = rendered.files.values().map(String::len).sum();
-            assert!(bytes as u64 <= LIMITS.bytes_of_files);
+            assert!(bytes <= limits().output_bytes);
             assert_eq!(
                 rendered.files.len(),
                 package.hooks.len() + package.config.len()
             );
-            // The budget instrumentation must not change the output.
+            // The checkpoints must not change the output.
             let plain = plain(package, strictness).expect("the template parses");
-            let plain = plain.render(context(), &SecretPaths::default(), &Budget::default());
+            let plain = plain.render(context(), &SecretPaths::default(), &Limits::default());
             assert_eq!(plain.as_ref(), Ok(rendered));
         }
         rendered

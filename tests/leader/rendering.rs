@@ -29,7 +29,7 @@ fn slow_render_blocks_neither_renewal_nor_demotion() {
     let first = group.start(0);
     group.wait(&first, "starts leads 1");
 
-    // For twice the lease duration, renewals must continue while each render exhausts the template budget.
+    // For twice the lease duration, renewals must continue while each render runs until it exceeds a limit.
     let (started, mut edit) = (Instant::now(), 0);
     while started.elapsed() < Timing::Short.lease() * 2 {
         assert_eq!(first.kubesup.get("/livez").0, 200);

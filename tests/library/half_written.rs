@@ -7,7 +7,7 @@ use std::path::Path;
 use kubesup_os::files::{FileModes, Secrecy, ServiceFiles, export};
 use kubesup_render::package::redaction::SecretPaths;
 use kubesup_render::package::{Package, Source};
-use kubesup_render::template::budget::Budget;
+use kubesup_render::template::Limits;
 use kubesup_render::template::{self, Strictness};
 use kubesup_settings::Hook;
 use proptest::prelude::*;
@@ -119,7 +119,7 @@ proptest! {
         let mut service = ServiceFiles::open(directory.path().join("svc"), None).expect("a service directory");
         let mut latest = BTreeMap::new();
         for (package, context) in packages {
-            let rendered = template::compile(&package, Strictness::Lenient).and_then(|templates| templates.render(context, &SecretPaths::default(), &Budget::default()));
+            let rendered = template::compile(&package, Strictness::Lenient).and_then(|templates| templates.render(context, &SecretPaths::default(), &Limits::default()));
             if let Ok(rendered) = rendered {
                 service.write(&rendered.files, &BTreeMap::new(), Secrecy::Open).expect("the files are written");
                 let exported = directory.path().join("export");

@@ -61,11 +61,6 @@ impl Default for Layers {
 }
 
 impl Layers {
-    /// Returns how much of the size limit the layers use, in percent.
-    pub(crate) fn percent_of_limit(&self) -> usize {
-        self.size * 100 / size::MAX_SIZE
-    }
-
     /// Adds a TOML document as the top layer.
     pub fn push_toml(&mut self, source: &Source) -> Result<(), LayerError> {
         let table = parse(Format::Toml, &source.text).map_err(|error| LayerError {

@@ -2,12 +2,12 @@
 //!
 //! External references are never fetched.
 
-mod cost;
+mod references;
 
 use std::fmt;
 
 use jsonschema::error::ValidationErrorKind;
-use jsonschema::{PatternOptions, ValidationError, Validator};
+use jsonschema::{ValidationError, Validator};
 use kubesup_settings::printable::one_line;
 use kubesup_settings::truncate;
 use serde_json::Value;
@@ -15,39 +15,26 @@ use serde_json::Value;
 use super::Source;
 use super::document::{DATETIME, is_datetime};
 use super::layers::Layers;
+use super::problems::MAX_PROBLEMS;
 use super::redaction::{SecretPaths, token};
 use super::value_path::dotted;
 
 /// The file name of the schema in a package.
 pub const FILE: &str = "config.schema.json";
 
-use super::problems::MAX_PROBLEMS;
-
 /// The maximum length of a violation message in characters.
 ///
 /// The validator can quote a whole table.
 const MAX_REASON_CHARS: usize = 200;
 
-/// The maximum number of schema validation steps for which kubesup reports all violations together.
+/// The maximum size of `config.schema.json` in bytes.
 ///
-/// Each `anyOf` violation stores the violations of all its subschemas, which takes several KB.
-/// At the limit, kubesup reports only the first violation.
-const MAX_STEPS_FOR_FULL_REPORT: u64 = 20_000;
-
-/// The maximum number of backtracking steps for one pattern and string. Beyond this, the value is invalid.
-///
-/// Only patterns with lookaround or backreferences backtrack.
-const MAX_BACKTRACKS: usize = 10_000;
-
-/// The maximum size of a compiled pattern in bytes.
-///
-/// This is 100 times the size of a typical pattern.
-const MAX_PATTERN_BYTES: usize = 1024 * 1024;
+/// This is the size limit of a ConfigMap. The largest known schema has 200 KB.
+const MAX_SCHEMA_BYTES: usize = 1024 * 1024;
 
 /// A compiled schema.
 pub struct Schema {
     origin: String,
-    schema: Value,
     validator: Validator,
 }
 
@@ -80,25 +67,6 @@ pub enum SchemaError {
         /// The source layer of the value, or `None` if the value is missing.
         layer: Option<String>,
     },
-    /// Validation would take too many steps.
-    #[error(
-        "cannot validate configuration against {origin}: validation would take more than {} steps; simplify \
-         `allOf`, `anyOf` and references, or shorten lists",
-        cost::MAX_STEPS
-    )]
-    TooExpensive {
-        /// The schema file.
-        origin: String,
-    },
-    /// Validation stopped at the first violation.
-    #[error(
-        "configuration does not match {origin}: only the first violation is reported because the configuration \
-         is large"
-    )]
-    FirstOnly {
-        /// The schema file.
-        origin: String,
-    },
     /// Further violations were omitted.
     #[error("configuration does not match {origin}: and {0} more", .more)]
     More {
@@ -122,23 +90,24 @@ impl Schema {
             origin: source.origin.clone(),
             reason: truncate(&reason),
         };
+        if source.text.len() > MAX_SCHEMA_BYTES {
+            let mib = MAX_SCHEMA_BYTES / 1024 / 1024;
+            return Err(invalid(format!("the schema is larger than {mib} MiB")));
+        }
         let schema: Value =
             serde_json::from_str(&source.text).map_err(|error| invalid(error.to_string()))?;
-        if let Some(reason) = cost::check_limits(&source.text, &schema) {
-            return Err(invalid(reason));
-        }
-        let patterns = PatternOptions::fancy_regex()
-            .backtrack_limit(MAX_BACKTRACKS)
-            .size_limit(MAX_PATTERN_BYTES);
-        let options = jsonschema::options().with_pattern_options(patterns);
-        let validator = options.build(&schema).map_err(|error| {
+        references::check(&schema).map_err(|error| invalid(error.to_string()))?;
+        let validator = jsonschema::validator_for(&schema).map_err(|error| {
             let at = error.instance_path().to_string();
-            invalid(format!("{at}: {error}").trim_start_matches(": ").to_owned())
+            if at.is_empty() {
+                invalid(error.to_string())
+            } else {
+                invalid(format!("{at}: {error}"))
+            }
         })?;
         Ok(Schema {
             origin: source.origin.clone(),
             validator,
-            schema,
         })
     }
 
@@ -146,12 +115,6 @@ impl Schema {
     pub fn check(&self, layers: &Layers) -> Vec<SchemaError> {
         let mut instance = layers.cfg.clone();
         stringify_dates(&mut instance);
-        let work = cost::estimate(&self.schema, &instance);
-        if work > cost::MAX_STEPS {
-            return vec![SchemaError::TooExpensive {
-                origin: self.origin.clone(),
-            }];
-        }
         let mut report = Report {
             origin: &self.origin,
             layers,
@@ -159,15 +122,6 @@ impl Schema {
             violations: Vec::new(),
             more: 0,
         };
-        if work > MAX_STEPS_FOR_FULL_REPORT {
-            if let Err(error) = self.validator.validate(&instance) {
-                report.add(&error);
-                report.violations.push(SchemaError::FirstOnly {
-                    origin: self.origin.clone(),
-                });
-            }
-            return report.violations;
-        }
         for error in self.validator.iter_errors(&instance) {
             report.add(&error);
         }
@@ -461,53 +415,30 @@ mod tests {
     }
 
     #[test]
-    fn exponential_references_are_rejected() {
-        let twice = |target: &str| json!({"allOf": [{"$ref": target}, {"$ref": target}]});
+    fn long_reference_chain_is_rejected() {
         let of = |count: usize| {
+            let link = |number: usize| {
+                let next = json!({"$ref": format!("#/$defs/d{}", number + 1)});
+                (format!("d{number}"), json!({"allOf": [next]}))
+            };
             let defs: serde_json::Map<String, Value> = (0..count)
-                .map(|number| {
-                    (
-                        format!("d{number}"),
-                        twice(&format!("#/$defs/d{}", number + 1)),
-                    )
-                })
+                .map(link)
                 .chain([(format!("d{count}"), json!({"type": "object"}))])
                 .collect();
             json!({"$defs": defs, "$ref": "#/$defs/d0"})
         };
-        let error = Schema::parse(&source("s.json", of(30).to_string())).expect_err("too deep");
-        assert!(
-            error
-                .to_string()
-                .contains("nested more than 50 levels deep"),
-            "{error}"
-        );
-        let report = checked(&of(23), "a = 1");
-        assert!(
-            report.len() == 1 && report[0].contains("would take more than 5000000 steps"),
-            "{report:?}"
-        );
-        assert!(checked(&of(5), "a = 1").is_empty());
-        // Each level of the configuration doubles the cost.
-        let doubling =
-            json!({"$defs": {"n": {"properties": {"a": twice("#/$defs/n")}}}, "$ref": "#/$defs/n"});
-        let deep = format!("{} = 1", vec!["a"; 40].join("."));
-        assert!(
-            checked(&doubling, &deep)[0].contains("would take more"),
-            "{doubling}"
-        );
+        let error = schema(&of(30)).expect_err("too deep").to_string();
+        assert!(error.contains("nested more than 50 levels deep"), "{error}");
+        assert!(checked(&of(23), "a = 1").is_empty());
     }
 
-    /// The test only estimates the cost, because validation would not finish.
     #[test]
-    fn work_limit_applies_to_every_reference_syntax() {
-        let doubling = |reference: &str| {
-            let twice = json!({"allOf": [{"$ref": reference}, {"$ref": reference}]});
+    fn cycle_is_found_in_every_reference_syntax() {
+        let circular = |reference: &str| {
             json!({"$id": "https://example.com/s", "$ref": reference,
-                "$defs": {"n": {"$anchor": "n", "properties": {"a": twice}}}})
+                "$defs": {"n": {"$anchor": "n", "allOf": [{"$ref": reference}]}}})
         };
-        let deep = (0..40).fold(json!(1), |inner, _| json!({"a": inner}));
-        let embedded = json!({"$defs": {"n": {}, "s": doubling("#/$defs/n")}, "$ref": "https://example.com/s"});
+        let embedded = json!({"$defs": {"n": {}, "s": circular("#/$defs/n")}, "$ref": "https://example.com/s"});
         let references = [
             "#/%24defs/n",
             "#/$defs/%6E",
@@ -515,14 +446,14 @@ mod tests {
             "https://example.com/s#/$defs/n",
             "https://example.com/s#n",
         ];
-        for value in references.map(doubling).into_iter().chain([embedded]) {
-            assert!(schema(&value).is_ok(), "{value}");
-            assert!(cost::estimate(&value, &deep) > cost::MAX_STEPS, "{value}");
+        for value in references.map(circular).into_iter().chain([embedded]) {
+            let error = schema(&value).expect_err("circular").to_string();
+            assert!(error.contains("is circular"), "{value}: {error}");
         }
     }
 
     #[test]
-    fn reference_with_unknown_cost_is_rejected() {
+    fn unresolved_reference_is_rejected() {
         let value =
             json!({"$id": "https://example.com/s", "$defs": {"n": {}}, "$ref": "x/../s#/$defs/n"});
         let error = schema(&value).expect_err("unresolved").to_string();
@@ -539,28 +470,6 @@ mod tests {
             });
             assert_eq!(checked(&value, "a = 1").len(), 1, "{value}");
         }
-    }
-
-    #[test]
-    fn large_configuration_reports_only_first_violation() {
-        let schema = json!({"properties": {"l": {"items": {"anyOf": [{"type": "string"}, {"type": "boolean"}]}}}});
-        let list = |count: usize| format!("l = [{}]", "1, ".repeat(count));
-        let report = checked(&schema, &list(50_000));
-        assert_eq!(report.len(), 2, "{report:#?}");
-        assert!(
-            report[0].contains("l.0") && report[1].contains("only the first violation is reported"),
-            "{report:#?}"
-        );
-        let report = checked(&schema, &list(100));
-        assert_eq!(report.len(), MAX_PROBLEMS + 1, "{report:#?}");
-        assert!(report[MAX_PROBLEMS].ends_with("and 50 more"), "{report:#?}");
-    }
-
-    #[test]
-    fn excessive_backtracking_is_violation() {
-        let schema = json!({"properties": {"s": {"pattern": "^(?=(a+)+$)(a|aa)+\\1$"}}});
-        let report = checked(&schema, &format!("s = '{}b'", "a".repeat(5_000)));
-        assert_eq!(report.len(), 1, "{report:#?}");
     }
 
     #[test]

@@ -10,11 +10,11 @@ use handlebars::template::{HelperTemplate, Parameter, TemplateElement};
 use handlebars::{Path, PathSeg, Template};
 use serde_json::Value;
 
-use super::helpers::implicit_dependency;
-use super::meter::ENTERING;
+/// Block helpers that use their parameter as the context of their block.
+const ENTERING: &[&str] = &["with", "each", "eachAlive", "eachReady"];
 
 /// The keys from the root of the context to a value.
-pub(super) type Keys = Vec<String>;
+type Keys = Vec<String>;
 
 /// The value that `this` refers to.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -22,18 +22,6 @@ enum This {
     Context,
     /// The argument of a block, or part of that argument.
     BlockArgument,
-}
-
-/// Returns the paths of the subtrees that the template can read.
-///
-/// Returns `None` if the template can read the whole context or the paths cannot be determined. Examples are partials,
-/// which copy the whole context, and computed helper names.
-pub(super) fn reads(template: &Template) -> Option<Vec<Keys>> {
-    let mut collector = Collector::default();
-    collector.body(template, This::Context);
-    let mut all: Vec<Keys> = collector.paths.into_iter().collect();
-    all.dedup_by(|later, earlier| later.starts_with(earlier));
-    (!collector.is_incomplete && !collector.reads_all).then_some(all)
 }
 
 /// The large context trees that a set of templates can read. The other trees are not built.
@@ -116,8 +104,6 @@ struct Collector {
     paths: BTreeSet<Keys>,
     /// Whether a template can read the whole context.
     reads_all: bool,
-    /// Whether the output can depend on more than `paths`, for example on a partial.
-    is_incomplete: bool,
     /// Whether `this` or `lookup` can read keys below `paths` without naming them.
     has_unnamed_keys: bool,
 }
@@ -148,7 +134,6 @@ impl Collector {
             TemplateElement::PartialExpression(partial)
             | TemplateElement::PartialBlock(partial)
             | TemplateElement::DecoratorBlock(partial) => {
-                self.is_incomplete = true;
                 for parameter in partial.params.iter().chain(partial.hash.values()) {
                     self.parameter(parameter, this);
                 }
@@ -170,8 +155,6 @@ impl Collector {
         {
             self.paths.insert(vec!["kube".to_owned(), key.clone()]);
         }
-        let implicit = implicit_dependency(name).map(|keys| keys.iter().map(|&key| key.to_owned()));
-        self.paths.extend(implicit.map(Iterator::collect));
         // A name without arguments is a value, unless a helper has that name.
         let has_no_arguments = helper.params.is_empty() && helper.hash.is_empty();
         let value = has_no_arguments.then_some(&helper.name);
@@ -198,7 +181,6 @@ impl Collector {
             Parameter::Path(Path::Relative((steps, _))) => self.path(steps, this),
             Parameter::Subexpression(inner) => self.element(inner.as_element(), this),
             Parameter::Name(name) => {
-                self.is_incomplete = true;
                 self.paths.insert(vec![name.clone()]);
             }
             _ => self.reads_all = true,
@@ -219,52 +201,6 @@ impl Collector {
             self.reads_all = true;
         } else {
             self.paths.insert(keys);
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn of(text: &str) -> Option<String> {
-        let all = reads(&Template::compile(text).expect("a template"))?;
-        let all: Vec<String> = all.iter().map(|keys| keys.join(".")).collect();
-        Some(all.join(" "))
-    }
-
-    #[test]
-    fn finds_named_paths_and_implicit_helper_dependencies() {
-        for (text, read) in [
-            ("cfg.a {{! cfg.b }}", ""),
-            ("{{cfg.a}} {{{cfg.[b c].[0]}}}", "cfg.a cfg.b c.0"),
-            ("{{cfg.a.b}} {{toJson cfg.a}}", "cfg.a"),
-            (
-                "{{#if (eq a 1) includeZero=b}}{{c}}{{else}}{{d}}{{/if}}",
-                "a b c d",
-            ),
-            (
-                "{{#each a}}{{this}}{{@key}}{{../b}}{{@root.c}}{{/each}}",
-                "a b c",
-            ),
-            ("{{lookup cfg sys.ip}}", "cfg sys.ip"),
-            ("{{pkgPathFor \"core/acl\"}}", "pkg.deps"),
-        ] {
-            assert_eq!(of(text).as_deref(), Some(read), "{text}");
-        }
-    }
-
-    #[test]
-    fn ambiguous_template_depends_on_whole_context() {
-        for text in [
-            "{{toJson this}}",
-            "{{#if a}}{{toJson this}}{{/if}}",
-            "{{#each a}}{{else}}{{toJson this}}{{/each}}",
-            "{{#with a}}{{toJson ../this}}{{/with}}",
-            "{{> part}}",
-            "{{(strConcat a)}}",
-        ] {
-            assert_eq!(of(text), None, "{text}");
         }
     }
 }

@@ -1,23 +1,19 @@
 //! Wraps a Handlebars registry with Habitat's settings: no escaping, all helpers, and lenient mode by default.
 //!
-//! A template cannot crash kubesup. Nesting and output are limited, and a panic becomes an error.
+//! A panic in the engine becomes an error.
 
 use std::collections::BTreeMap;
-use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use handlebars::{
-    Context, Handlebars, Output, RenderContext, RenderError, RenderErrorReason, Renderable as _,
-    Template,
+    Context, Handlebars, RenderContext, RenderError, RenderErrorReason, Renderable as _,
+    StringOutput, Template,
 };
 
-use super::budget::Budget;
-use super::cache::{CacheEntry, CachedRender, Fingerprints};
-use super::dependencies::{Keys, reads};
 use super::error::TemplateError;
 use super::helpers::{Scope, missing};
 use super::partials::PartialError;
-use super::{Rendered, blocks, helpers, meter, nesting, partials};
+use super::{Rendered, blocks, checkpoints, helpers, nesting, partials};
 use crate::package::Source;
 use crate::package::problems::MAX_PROBLEMS;
 
@@ -37,27 +33,6 @@ pub(super) struct Registry {
     handlebars: Handlebars<'static>,
     /// The origin of each template, by name.
     origins: BTreeMap<String, String>,
-    /// The context paths that each template reads, if known.
-    reads: BTreeMap<String, Vec<Keys>>,
-}
-
-/// The state of one render across all registries.
-pub(super) struct Pass<'a, 'f> {
-    pub(super) context: &'a Context,
-    pub(super) scope: Scope<'a>,
-    pub(super) fingerprints: Fingerprints<'a>,
-    pub(super) reuse: &'a mut CachedRender<'f>,
-    pub(super) rendered: Rendered,
-    pub(super) errors: Vec<TemplateError>,
-}
-
-/// Whether to render the remaining templates.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Next {
-    /// Continue with the next template.
-    Continue,
-    /// Stop, because the budget is exhausted.
-    Stop,
 }
 
 impl Registry {
@@ -70,7 +45,6 @@ impl Registry {
             directory,
             handlebars,
             origins: BTreeMap::new(),
-            reads: BTreeMap::new(),
         }
     }
 
@@ -86,8 +60,6 @@ impl Registry {
                 });
             }
         };
-        self.reads
-            .extend(reads(&template).map(|reads| (name.to_owned(), reads)));
         self.handlebars.register_template(name, template);
         self.origins.insert(name.to_owned(), source.origin.clone());
         Ok(())
@@ -111,93 +83,64 @@ impl Registry {
         }
     }
 
-    /// Adds metering to all templates. Call this after all partials are registered.
-    pub(super) fn meter(&mut self) -> Result<(), TemplateError> {
-        let metered = meter::meter(self.handlebars.get_templates());
-        let metered = metered.ok_or_else(|| TemplateError::Panic {
-            origin: self.directory.to_owned(),
-        })?;
-        for (name, template) in metered {
-            self.handlebars.register_template(&name, template);
+    pub(super) fn insert_checkpoints(&mut self) {
+        for name in self.origins.keys() {
+            // The engine gives no mutable access to a registered template.
+            if let Some(mut template) = self.handlebars.get_template(name).cloned() {
+                checkpoints::insert(&mut template);
+                self.handlebars.register_template(name, template);
+            }
         }
-        Ok(())
     }
 
-    pub(super) fn render<'a>(&'a self, pass: &mut Pass<'a, '_>) -> Next {
-        let Scope {
-            budget,
-            undefined_refs,
-            ..
-        } = pass.scope;
-        let max_undefined = pass.rendered.absent.len() + MAX_PROBLEMS;
+    /// Adds the files to `rendered`, and returns the errors.
+    pub(super) fn render(
+        &self,
+        context: &Context,
+        scope: Scope<'_>,
+        rendered: &mut Rendered,
+    ) -> Vec<TemplateError> {
+        let max_undefined = rendered.absent.len() + MAX_PROBLEMS;
+        let mut written: usize = rendered.files.values().map(String::len).sum();
+        let mut errors = Vec::new();
         for (name, origin) in &self.origins {
-            let path = format!("{}/{name}", self.directory);
-            let fingerprint = self
-                .reads
-                .get(name)
-                .map(|reads| pass.fingerprints.of(reads));
-            let cached = fingerprint.and_then(|fingerprint| pass.reuse.find(&path, fingerprint));
-            let before = budget.steps();
-            let (text, undefined) = match cached {
-                // If a cached file exceeds the budget, render it again to find the line for the error.
-                Some((text, trace)) if budget.try_charge_file(trace.steps, text.len()) => {
-                    (Ok(text.clone()), trace.undefined.clone())
-                }
-                _ => (
-                    self.file(name, origin, pass.context, pass.scope),
-                    undefined_refs.take(self.directory),
-                ),
-            };
-            match text {
+            let result = self.file(name, origin, context, scope, written);
+            let undefined = scope.undefined_refs.take(self.directory);
+            match result {
                 Ok(text) => {
-                    pass.rendered.absent.extend_from_slice(&undefined);
-                    // Cache a file only if all of its undefined references are within the reporting limit.
-                    let is_reported = pass.rendered.absent.len() <= max_undefined;
-                    pass.rendered.absent.truncate(max_undefined);
-                    if let Some(fingerprint) = fingerprint.filter(|_| is_reported) {
-                        let steps = budget.steps() - before;
-                        pass.reuse.insert(
-                            path.clone(),
-                            CacheEntry {
-                                fingerprint,
-                                steps,
-                                undefined,
-                            },
-                        );
-                    }
-                    pass.rendered.files.insert(path, text);
+                    written += text.len();
+                    rendered
+                        .files
+                        .insert(format!("{}/{name}", self.directory), text);
+                    rendered.absent.extend(undefined);
+                    rendered.absent.truncate(max_undefined);
                 }
-                Err(error) => pass.errors.push(error),
+                Err(error) => errors.push(error),
             }
-            if budget.exceeded().is_some() {
-                return Next::Stop;
+            if scope.guard.exceeded().is_some() {
+                break;
             }
         }
-        Next::Continue
+        errors
     }
 
-    /// Renders one file.
+    /// Renders one file. The preceding files have `written` bytes.
     fn file(
         &self,
         name: &str,
         origin: &str,
         context: &Context,
         scope: Scope<'_>,
+        written: usize,
     ) -> Result<String, TemplateError> {
-        let mut file = File {
-            text: String::new(),
-            budget: scope.budget,
-        };
-        let render = || self.render_one(name, context, scope, &mut file);
+        let render = || self.render_one(name, context, scope, written);
         let rendered = catch_unwind(AssertUnwindSafe(render));
-        // Release the values even after an error or a panic.
-        scope.budget.release_all();
         let part = |error: &RenderError| {
             let name = error.template_name.as_ref();
             let part = name.and_then(|name| self.origins.get(name));
             part.map_or(origin, String::as_str)
         };
-        if let Some(exceeded) = scope.budget.exceeded() {
+        if let Some(exceeded) = scope.guard.exceeded() {
             let error = rendered.ok().and_then(Result::err);
             return Err(TemplateError::Exceeded {
                 origin: error.as_ref().map_or(origin, part).to_owned(),
@@ -207,7 +150,7 @@ impl Registry {
             });
         }
         match rendered {
-            Ok(Ok(())) => Ok(file.text),
+            Ok(Ok(text)) => Ok(text),
             Ok(Err(error)) => Err(TemplateError::render(part(&error), &error)),
             Err(_) => Err(TemplateError::Panic {
                 origin: origin.to_owned(),
@@ -220,30 +163,20 @@ impl Registry {
         name: &str,
         context: &Context,
         scope: Scope<'_>,
-        to: &mut File<'_>,
-    ) -> Result<(), RenderError> {
+        written: usize,
+    ) -> Result<String, RenderError> {
         let template = self
             .handlebars
             .get_template(name)
             .ok_or_else(|| RenderErrorReason::TemplateNotFound(name.to_owned()))?;
-        // Render as the registry does, but with helpers that charge the budget.
+        // Render as the registry does, but with helpers that can access the scope.
         let mut render = RenderContext::new(template.name.as_ref());
         helpers::register(&mut render, scope);
-        template.render(&self.handlebars, context, &mut render, to)
-    }
-}
-
-/// An output buffer that charges the budget.
-struct File<'b> {
-    text: String,
-    budget: &'b Budget,
-}
-
-impl Output for File<'_> {
-    fn write(&mut self, text: &str) -> io::Result<()> {
-        self.budget.print(text.len()).map_err(io::Error::other)?;
-        self.text.push_str(text);
-        Ok(())
+        checkpoints::register(&mut render, scope.guard);
+        let mut text = StringOutput::new();
+        let mut output = scope.guard.output(&mut text, written);
+        template.render(&self.handlebars, context, &mut render, &mut output)?;
+        Ok(text.into_string()?)
     }
 }
 
@@ -268,13 +201,11 @@ fn explain(source: &Source, error: &handlebars::TemplateError) -> TemplateError 
     }
 }
 
-/// Rejects a template with excessive nesting or partial indentation before the engine parses it. Uses linear time and
-/// limited stack space.
-pub(super) fn check_limits(source: &Source) -> Option<TemplateError> {
-    let origin = source.origin.clone();
-    if let Err(line) = nesting::check(&source.text) {
-        return Some(TemplateError::TooDeep { origin, line });
-    }
-    let line = partials::find_excessive_indent(&source.text)?;
-    Some(TemplateError::IndentTooLarge { origin, line })
+/// Rejects a template whose nesting would overflow the stack of the engine's parser.
+pub(super) fn check_nesting(source: &Source) -> Option<TemplateError> {
+    let line = nesting::check(&source.text).err()?;
+    Some(TemplateError::TooDeep {
+        origin: source.origin.clone(),
+        line,
+    })
 }

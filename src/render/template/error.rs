@@ -3,8 +3,8 @@
 use handlebars::{RenderError, RenderErrorReason, TemplateErrorReason};
 use kubesup_settings::printable::one_line;
 
-use super::budget::Exceeded;
 use super::helpers::unknown_helper_message;
+use super::limits::Exceeded;
 use super::scan::mustaches;
 use crate::package::Source;
 use crate::package::problems::truncate_middle;
@@ -47,27 +47,6 @@ pub enum TemplateError {
         /// The line that exceeds the limit.
         line: usize,
     },
-    /// A standalone partial is indented too far. The engine would repeat the indentation on every line of the partial.
-    #[error(
-        "cannot parse template: {origin}, line {line}: a partial is indented by more than {} characters; reduce \
-         the indentation",
-        super::partials::INDENT
-    )]
-    IndentTooLarge {
-        /// The origin of the template.
-        origin: String,
-        /// The line of the partial.
-        line: usize,
-    },
-    /// Parsing the templates would take too long.
-    #[error(
-        "cannot parse template: {origin}: the templates are too large or have too many {{{{…}}}} expressions in \
-         total; use loops for lists, and close comments with --}}}}"
-    )]
-    TooLarge {
-        /// The template that exceeds the limit.
-        origin: String,
-    },
     /// The partials form a cycle, or a computed partial name prevents the cycle check.
     #[error(
         "cannot use template: {origin}: partials form a cycle or use a computed name; use literal names and \
@@ -86,7 +65,7 @@ pub enum TemplateError {
         /// The template that includes the partials.
         origin: String,
     },
-    /// The render exceeded its budget.
+    /// The render exceeded a limit or was canceled.
     #[error("cannot render template: {origin}{}: {exceeded}", at(*line, *column))]
     Exceeded {
         /// The origin of the template.
@@ -139,11 +118,10 @@ impl TemplateError {
             TemplateError::Parse { line, .. }
             | TemplateError::Render { line, .. }
             | TemplateError::Exceeded { line, .. } => *line,
-            TemplateError::TooDeep { line, .. }
-            | TemplateError::IndentTooLarge { line, .. }
-            | TemplateError::OldPath { line, .. } => Some(*line),
-            TemplateError::TooLarge { .. }
-            | TemplateError::Cycle { .. }
+            TemplateError::TooDeep { line, .. } | TemplateError::OldPath { line, .. } => {
+                Some(*line)
+            }
+            TemplateError::Cycle { .. }
             | TemplateError::DeepPartials { .. }
             | TemplateError::Panic { .. } => None,
         }
@@ -155,8 +133,6 @@ impl TemplateError {
             TemplateError::Parse { origin, .. }
             | TemplateError::Render { origin, .. }
             | TemplateError::TooDeep { origin, .. }
-            | TemplateError::IndentTooLarge { origin, .. }
-            | TemplateError::TooLarge { origin }
             | TemplateError::Cycle { origin }
             | TemplateError::DeepPartials { origin }
             | TemplateError::Exceeded { origin, .. }
@@ -204,7 +180,6 @@ impl TemplateError {
             origin: origin.to_owned(),
             line: error.line_no,
             column: error.column_no,
-            // Thousands of templates can include a partial whose error quotes a long name.
             reason: truncate_middle(&reason),
         }
     }

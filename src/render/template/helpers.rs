@@ -1,9 +1,8 @@
 //! Registers the template helpers: Habitat's ten helpers, including their quirks, and kubesup's additions.
 
 mod each;
-mod engine;
 mod lists;
-mod metered;
+mod log;
 pub(super) mod missing;
 mod numbers;
 mod serialize;
@@ -18,15 +17,15 @@ use handlebars::{
 use kubesup_settings::keys::hint;
 use serde_json::Value;
 
-use super::budget::{BYTES_PER_NODE, Budget, Exceeded};
+use super::limits::Guard;
 use super::undefined::UndefinedRefs;
 use crate::package::redaction::{SecretPaths, token};
 
 /// The state of a render that helpers can access.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Scope<'b> {
-    /// The remaining budget.
-    pub(super) budget: &'b Budget,
+    /// The enforcer of the limits.
+    pub(super) guard: &'b Guard<'b>,
     /// The `cfg` values that messages must not contain.
     pub(super) secret_paths: &'b SecretPaths,
     /// The collector for undefined references.
@@ -56,22 +55,15 @@ impl Scope<'_> {
     }
 }
 
-impl From<Exceeded> for RenderError {
-    fn from(exceeded: Exceeded) -> Self {
-        RenderErrorReason::NestedError(Box::new(exceeded)).into()
-    }
-}
-
 /// Registers all helpers for one render.
 pub(super) fn register<'rc>(render: &mut RenderContext<'_, 'rc>, scope: Scope<'rc>) {
-    metered::register(render, scope);
     render.register_local_helper(
         missing::RECORD,
         Box::new(missing::RecordMissing(scope.undefined_refs)),
     );
-    engine::register(render, scope);
+    render.register_local_helper("log", Box::new(log::Log));
     for each in [EACH_ALIVE, EACH_READY] {
-        render.register_local_helper(each.name, Box::new(each.within(scope.budget)));
+        render.register_local_helper(each.name, Box::new(each));
     }
     for (name, run) in STRING_HELPERS {
         render.register_local_helper(name, Box::new(Text(name, *run, scope)));
@@ -94,11 +86,6 @@ pub(super) fn known() -> impl Iterator<Item = &'static str> {
 /// Returns the error message for an unknown helper.
 pub(super) fn unknown_helper_message(name: &str) -> String {
     format!("unknown helper {name}{}", hint(name, known()))
-}
-
-/// Returns the context path that a helper reads implicitly, if any.
-pub(super) fn implicit_dependency(name: &str) -> Option<&'static [&'static str]> {
-    (name == "pkgPathFor").then_some(&["pkg", "deps"])
 }
 
 /// Returns the names of the helpers that kubesup registers.
@@ -158,7 +145,7 @@ pub(super) struct Arguments<'a> {
     name: &'static str,
     values: Vec<&'a Value>,
     given: &'a [PathAndJson<'a>],
-    /// The whole context. A helper that reads this field must be listed in [`implicit_dependency`].
+    /// The whole context. Only `pkg` is certain to be complete, because the other trees are built on demand.
     context: &'a Value,
     scope: Scope<'a>,
 }
@@ -184,22 +171,6 @@ impl<'a> Arguments<'a> {
         }
     }
 
-    /// Charges for a value that the helper is about to create.
-    fn allocate(&self, bytes: usize) -> Result<(), RenderError> {
-        Ok(self.scope.budget.allocate(bytes)?)
-    }
-
-    /// Charges for a list that the helper is about to create, excluding the content of the items.
-    fn allocate_items(&self, count: usize) -> Result<(), RenderError> {
-        let bytes = (count as u64).saturating_mul(BYTES_PER_NODE);
-        self.allocate(usize::try_from(bytes).unwrap_or(usize::MAX))
-    }
-
-    /// Charges for a copy of the value, or for work proportional to its size.
-    fn copy(&self, value: &Value) -> Result<(), RenderError> {
-        Ok(self.scope.budget.copy(value)?)
-    }
-
     /// Returns whether a message can include the argument.
     fn may_show(&self, index: usize) -> bool {
         let argument = self.given.get(index);
@@ -219,7 +190,6 @@ impl<'a> Arguments<'a> {
     /// Returns a copy of a string, or the text of a number or boolean.
     fn scalar(&self, index: usize) -> Result<String, RenderError> {
         let value = self.value(index)?;
-        self.copy(value)?;
         match value {
             Value::String(text) => Ok(text.clone()),
             Value::Number(_) | Value::Bool(_) => Ok(value.to_string()),
@@ -230,7 +200,6 @@ impl<'a> Arguments<'a> {
     /// Returns an integer. Also accepts a string of digits, because environment variables are strings.
     fn integer(&self, index: usize) -> Result<i64, RenderError> {
         let value = self.value(index)?;
-        self.copy(value)?;
         let integer = value.as_i64().or_else(|| value.as_str()?.parse().ok());
         integer.ok_or_else(|| self.mismatch(index, "an integer"))
     }
@@ -294,7 +263,6 @@ impl HelperDef for Text<'_> {
         // Write directly to the output, as Habitat does. The indentation of a partial is not applied to a multiline
         // result.
         let text = self.1(&Arguments::new(self.0, helper, context, self.2))?;
-        self.2.budget.allocate(text.len())?;
         out.write(&text)?;
         Ok(())
     }

@@ -1,18 +1,11 @@
 //! Detects cycles and excessive nesting among partials, which could overflow the stack.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, HashMap};
 
 use handlebars::template::{DecoratorTemplate, Parameter, TemplateElement};
 use handlebars::{Path, Template};
 
 use super::nesting::LIMIT;
-use super::scan::mustaches;
-
-/// The maximum indentation of a partial in characters.
-///
-/// The engine adds the indentation of all enclosing partials to each line, which is 50 KB for 200 nested
-/// partials.
-pub(super) const INDENT: usize = 256;
 
 /// The reason why the templates cannot be rendered with a limited stack.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -87,29 +80,12 @@ pub(super) fn find_error(templates: &HashMap<String, Template>) -> Option<Partia
     remaining.into_keys().next().map(PartialError::Cycle)
 }
 
-/// Returns the line of the first partial that exceeds the indentation limit.
-pub(super) fn find_excessive_indent(text: &str) -> Option<usize> {
-    let is_wide = |at: usize| {
-        let before = text.get(..at).unwrap_or_default();
-        before.len() - before.trim_end_matches([' ', '\t']).len() > INDENT
-    };
-    let found = mustaches(text)
-        .find(|mustache| mustache.inside.trim_start().starts_with('>') && is_wide(mustache.at));
-    Some(found?.line(text))
-}
-
 fn nodes(templates: &HashMap<String, Template>) -> BTreeMap<String, Node> {
     let mut nodes: BTreeMap<String, Node> = BTreeMap::new();
     for (name, template) in templates {
         walk(&mut nodes, name, template, 0);
     }
     nodes
-}
-
-/// Returns the names of all included partials.
-pub(super) fn included(templates: &HashMap<String, Template>) -> BTreeSet<String> {
-    let includes = nodes(templates).into_values().map(|node| node.includes);
-    includes.flat_map(BTreeMap::into_keys).collect()
 }
 
 /// Records the partials that `template` includes. The template is part of `owner`, at block depth `around`.
@@ -153,7 +129,7 @@ fn walk(nodes: &mut BTreeMap<String, Node>, owner: &str, template: &Template, ar
 }
 
 /// Returns the name that the engine looks up, or `None` if the name is computed.
-pub(super) fn partial_name(partial: &DecoratorTemplate) -> Option<&str> {
+fn partial_name(partial: &DecoratorTemplate) -> Option<&str> {
     match &partial.name {
         Parameter::Name(name) => Some(name),
         Parameter::Path(Path::Relative((_, raw)) | Path::Local((_, _, raw))) => Some(raw),

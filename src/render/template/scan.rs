@@ -199,7 +199,7 @@ impl<'a> Inside<'a> {
     }
 }
 
-pub(super) fn is_name_char(c: char) -> bool {
+fn is_name_char(c: char) -> bool {
     c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '$' | ':' | ']') || !c.is_ascii()
 }
 

@@ -1,14 +1,9 @@
 //! Compiles templates for tests in this crate and its dependents.
 
-use super::{Strictness, TemplateError, Templates, named, parse_unmetered};
+use super::{Strictness, TemplateError, Templates, groups, parse};
 use crate::package::Package;
 
-/// Compiles the templates without work metering, so that a test can compare the output with a metered render.
+/// Compiles the templates without checkpoints, so that a test can verify that the checkpoints do not change the output.
 pub fn plain(package: &Package, strictness: Strictness) -> Result<Templates, Vec<TemplateError>> {
-    let hooks = package.hooks.iter();
-    let groups = hooks.map(|(hook, source)| ("hooks", vec![(hook.name(), source)]));
-    parse_unmetered(
-        groups.chain([("config", named(&package.config))]).collect(),
-        strictness,
-    )
+    parse(groups(package), strictness)
 }

@@ -3,11 +3,10 @@
 mod additions;
 mod bad_input;
 mod binds;
-mod budget;
-mod cache;
 mod context;
 mod engine;
 mod habitat_helpers;
+mod limits;
 mod random;
 mod reachability;
 mod secrets;
@@ -15,7 +14,6 @@ mod undefined;
 
 use serde_json::Value;
 
-use super::budget::Limits;
 use super::*;
 use crate::package::{Hook, Source};
 
@@ -43,18 +41,18 @@ fn render_files(
         config: config.collect(),
         ..Package::default()
     };
-    render_within(&package, context, strictness, &Budget::default())
+    render_within(&package, context, strictness, &Limits::default())
 }
 
 fn render_within(
     package: &Package,
     context: Value,
     strictness: Strictness,
-    budget: &Budget,
+    limits: &Limits,
 ) -> Result<BTreeMap<String, String>, Vec<String>> {
     let templates = compile(package, strictness).map_err(|errors| lines(&errors))?;
     let rendered = templates
-        .render(context, &SecretPaths::default(), budget)
+        .render(context, &SecretPaths::default(), limits)
         .map_err(|errors| lines(&errors))?;
     let strip_config_prefix = |(path, text): (String, String)| {
         let name = path.strip_prefix("config/").expect("a config file");
@@ -107,7 +105,7 @@ fn hooks_are_isolated_and_config_files_share_partials() {
         .render(
             serde_json::json!({"x": 1}),
             &SecretPaths::default(),
-            &Budget::default(),
+            &Limits::default(),
         )
         .expect_err("no such partial");
     assert_eq!(
@@ -123,7 +121,7 @@ fn hooks_are_isolated_and_config_files_share_partials() {
         .render(
             serde_json::json!({"x": 1}),
             &SecretPaths::default(),
-            &Budget::default(),
+            &Limits::default(),
         )
         .expect("files");
     assert_eq!(rendered.files["config/a/b.conf"], "<1>");

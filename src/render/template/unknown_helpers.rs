@@ -19,7 +19,7 @@ pub struct UnknownHelper {
 pub fn unknown(source: &Source) -> Vec<UnknownHelper> {
     let mut found = Vec::new();
     // Deeper templates are rejected anyway, and could overflow the stack.
-    if super::engine::check_limits(source).is_none()
+    if super::engine::check_nesting(source).is_none()
         && let Ok(Ok(template)) = std::panic::catch_unwind(|| Template::compile(&source.text))
     {
         walk(&template, &mut found);
@@ -88,8 +88,7 @@ fn visit_parameters<'a>(
 
 #[cfg(test)]
 mod tests {
-    use super::super::budget::Budget;
-    use super::super::{Strictness, compile};
+    use super::super::{Limits, Strictness, compile};
     use super::*;
     use crate::package::Package;
     use crate::package::redaction::SecretPaths;
@@ -129,7 +128,7 @@ mod tests {
             };
             let templates = compile(&package, Strictness::Lenient).expect("the template parses");
             let context = serde_json::Value::Null;
-            let rendered = templates.render(context, &SecretPaths::default(), &Budget::default());
+            let rendered = templates.render(context, &SecretPaths::default(), &Limits::default());
             rendered.map_err(|errors| errors[0].to_string()).err()
         };
         for name in known() {

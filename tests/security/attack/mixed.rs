@@ -389,7 +389,7 @@ fn apply_final_edits(group: &Group, members: &[Member], proxies: &[Proxy]) {
         member.kubesup.wait_readyz("last_blow");
     }
     if is_long() {
-        // Worst case: the valid edit waits for a render that uses its whole budget, which takes seconds in an
+        // Worst case: the valid edit waits for a render that reaches the block limit, which takes seconds in an
         // unoptimized build.
         group.namespace.config_map("slow", hostile(0));
         std::thread::sleep(BETWEEN_EDITS);

@@ -8,7 +8,6 @@ use handlebars::{
 use serde_json::{Map, Value};
 
 use super::kind;
-use crate::template::budget::Budget;
 
 /// The filter and index base of a block helper.
 #[derive(Debug, Clone, Copy)]
@@ -33,19 +32,7 @@ pub(super) const EACH_READY: Each = Each {
     first_index: 0,
 };
 
-/// An [`Each`] that charges the budget.
-pub(super) struct Charged<'b> {
-    each: Each,
-    budget: &'b Budget,
-}
-
-impl Each {
-    pub(super) fn within(self, budget: &Budget) -> Charged<'_> {
-        Charged { each: self, budget }
-    }
-}
-
-impl HelperDef for Charged<'_> {
+impl HelperDef for Each {
     fn call<'reg: 'rc, 'rc>(
         &self,
         helper: &Helper<'rc>,
@@ -56,7 +43,7 @@ impl HelperDef for Charged<'_> {
     ) -> HelperResult {
         let collection = helper
             .param(0)
-            .ok_or(RenderErrorReason::ParamNotFoundForIndex(self.each.name, 0))?;
+            .ok_or(RenderErrorReason::ParamNotFoundForIndex(self.name, 0))?;
         let Some(template) = helper.template() else {
             return Ok(());
         };
@@ -69,20 +56,13 @@ impl HelperDef for Charged<'_> {
                 None => Ok(()),
             };
         }
-        // Charge for every entry, including entries that are not selected.
-        let entry_count = match collection.value() {
-            Value::Array(list) => list.len(),
-            Value::Object(table) => table.len(),
-            _ => 0,
-        };
-        self.budget.step(entry_count as u64)?;
         let entries = match collection.value() {
-            Value::Array(list) => self.each.of_list(list)?,
-            Value::Object(table) => self.each.of_table(collection.value(), table)?,
+            Value::Array(list) => self.of_list(list)?,
+            Value::Object(table) => self.of_table(collection.value(), table)?,
             other => {
                 return Err(RenderErrorReason::Other(format!(
                     "{}: Param type is not iterable. Argument 1 must be a list or a table, found {}",
-                    self.each.name,
+                    self.name,
                     kind(other)
                 ))
                 .into());
@@ -96,7 +76,7 @@ impl HelperDef for Charged<'_> {
         }
         render.push_block(block);
         for entry in entries {
-            self.each.render(
+            self.render(
                 &entry, collection, template, helper, registry, context, render, out,
             )?;
         }

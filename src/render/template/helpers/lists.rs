@@ -12,9 +12,7 @@ pub(super) fn split(arguments: &Arguments<'_>) -> Result<Value, RenderError> {
     if separator.is_empty() {
         return Err(arguments.error("argument 2 must not be empty"));
     }
-    arguments.allocate(text.len() + separator.len())?;
     let parts = text.split(separator).filter(|_| !text.is_empty());
-    arguments.allocate_items(parts.clone().count())?;
     Ok(parts.collect())
 }
 
@@ -22,8 +20,6 @@ pub(super) fn split(arguments: &Arguments<'_>) -> Result<Value, RenderError> {
 pub(super) fn contains(arguments: &Arguments<'_>) -> Result<Value, RenderError> {
     arguments.at_most(2)?;
     let (collection, value) = (arguments.value(0)?, arguments.value(1)?);
-    arguments.copy(collection)?;
-    arguments.copy(value)?;
     Ok(Value::Bool(match collection {
         Value::String(text) => text.contains(arguments.string(1)?),
         Value::Array(list) => list.contains(value),
@@ -43,9 +39,6 @@ pub(super) fn sort(arguments: &Arguments<'_>) -> Result<Value, RenderError> {
         Some(_) => arguments.string(1)?,
         None => "",
     };
-    arguments.copy(list)?;
-    arguments.allocate(path.len().saturating_mul(items.len()))?;
-    arguments.scope.budget.step(items.len() as u64)?;
     let keyed = items.iter().map(|item| {
         let mut fields = path.split_terminator('.');
         Some((

@@ -5,12 +5,17 @@ use serde_json::Value;
 
 use super::Arguments;
 
+/// The maximum argument of `range`, which creates the whole list in memory. This is enough for all port numbers.
+const MAX_RANGE: usize = 100_000;
+
 /// `{{range 3}}` returns the list `[0, 1, 2]`.
 pub(super) fn range(arguments: &Arguments<'_>) -> Result<Value, RenderError> {
     arguments.at_most(1)?;
     let length = usize::try_from(arguments.integer(0)?)
         .map_err(|_| arguments.error("argument 1 must not be negative"))?;
-    arguments.allocate_items(length)?;
+    if length > MAX_RANGE {
+        return Err(arguments.error(&format!("argument 1 must not exceed {MAX_RANGE}")));
+    }
     Ok((0..length).collect())
 }
 

@@ -10,13 +10,12 @@ use serde::ser::{Serialize, SerializeMap as _, SerializeSeq as _, Serializer};
 use serde_json::{Map, Value};
 
 use super::Arguments;
-use crate::package::document::{DATETIME, is_datetime, size};
+use crate::package::document::{DATETIME, is_datetime};
 use crate::package::redaction::token;
 use crate::package::value_path::dotted;
 
 /// Serializes to JSON with two-space indentation, and preserves the key order.
 pub(super) fn to_json(arguments: &Arguments<'_>) -> Result<String, RenderError> {
-    arguments.copy(arguments.value(0)?)?;
     let text = serde_json::to_string_pretty(&WithDates(Dates::Strings, arguments.value(0)?));
     text.map_err(|_| arguments.error("Can't serialize parameter to JSON"))
 }
@@ -24,8 +23,6 @@ pub(super) fn to_json(arguments: &Arguments<'_>) -> Result<String, RenderError> 
 /// Serializes a table as a TOML document, and any other value as a TOML value.
 pub(super) fn to_toml(arguments: &Arguments<'_>) -> Result<String, RenderError> {
     let value = arguments.value(0)?;
-    // Each table header repeats the path of the table.
-    arguments.allocate(size::of_value(value, 0))?;
     let shown = WithDates(Dates::Native, value);
     let text = if value.is_object() && !is_datetime(value) {
         toml::to_string(&shown)
@@ -50,17 +47,12 @@ pub(super) fn to_toml(arguments: &Arguments<'_>) -> Result<String, RenderError> 
 
 /// Serializes to YAML without the `---` line.
 pub(super) fn to_yaml(arguments: &Arguments<'_>) -> Result<String, RenderError> {
-    arguments.copy(arguments.value(0)?)?;
     yaml(arguments, arguments.value(0)?)
 }
 
 /// Like [`to_yaml`], but quotes strings that a YAML 1.1 parser would read as another type.
 pub(super) fn to_yaml_11(arguments: &Arguments<'_>) -> Result<String, RenderError> {
     let value = arguments.value(0)?;
-    // Charge for the value and its output, in both passes.
-    for _ in 0..4 {
-        arguments.copy(value)?;
-    }
     let text = yaml(arguments, value)?;
     // Find an unused marker to put around these strings. The marker is later replaced with quotes.
     let used: HashSet<usize> = text

@@ -24,7 +24,6 @@ pub(super) fn pkg_path_for(arguments: &Arguments<'_>) -> Result<String, RenderEr
         .and_then(Value::as_array);
     let dependencies =
         dependencies.ok_or_else(|| arguments.error("the context has no pkg.deps"))?;
-    arguments.scope.budget.step(dependencies.len() as u64)?;
     for dependency in dependencies {
         let part = |key: &&str| dependency.get(key).and_then(Value::as_str);
         let Some(ident) = IDENT.iter().map(part).collect::<Option<Vec<_>>>() else {
@@ -47,10 +46,11 @@ fn without_quotes(value: &Value) -> Option<String> {
     (!value.is_object()).then(|| value.to_string().replace('"', ""))
 }
 
+#[expect(
+    clippy::unnecessary_wraps,
+    reason = "all string helpers have the same signature"
+)]
 pub(super) fn str_concat(arguments: &Arguments<'_>) -> Result<String, RenderError> {
-    for value in &arguments.values {
-        arguments.copy(value)?;
-    }
     Ok(arguments
         .values
         .iter()
@@ -63,8 +63,6 @@ pub(super) fn str_join(arguments: &Arguments<'_>) -> Result<String, RenderError>
     let list = arguments.value(0)?.as_array();
     let list = list.ok_or_else(|| arguments.mismatch(0, "a list"))?;
     let separator = arguments.string(1)?;
-    arguments.copy(arguments.value(0)?)?;
-    arguments.allocate(separator.len().saturating_mul(list.len()))?;
     Ok(list
         .iter()
         .filter_map(without_quotes)
@@ -75,29 +73,22 @@ pub(super) fn str_join(arguments: &Arguments<'_>) -> Result<String, RenderError>
 pub(super) fn str_replace(arguments: &Arguments<'_>) -> Result<String, RenderError> {
     let text = arguments.string(0)?;
     let (from, to) = (arguments.string(1)?, arguments.string(2)?);
-    arguments.allocate(text.len())?;
-    let added = to.len().saturating_sub(from.len());
-    arguments.allocate(text.matches(from).count().saturating_mul(added))?;
     Ok(text.replace(from, to))
 }
 
 pub(super) fn to_uppercase(arguments: &Arguments<'_>) -> Result<String, RenderError> {
-    arguments.allocate(arguments.string(0)?.len())?;
     Ok(arguments.string(0)?.to_uppercase())
 }
 
 pub(super) fn to_lowercase(arguments: &Arguments<'_>) -> Result<String, RenderError> {
-    arguments.allocate(arguments.string(0)?.len())?;
     Ok(arguments.string(0)?.to_lowercase())
 }
 
 pub(super) fn b64encode(arguments: &Arguments<'_>) -> Result<String, RenderError> {
-    arguments.allocate(arguments.string(0)?.len())?;
     Ok(STANDARD.encode(arguments.string(0)?))
 }
 
 pub(super) fn b64decode(arguments: &Arguments<'_>) -> Result<String, RenderError> {
-    arguments.allocate(arguments.string(0)?.len())?;
     let bytes = STANDARD
         .decode(arguments.string(0)?.trim())
         .map_err(|_| arguments.error("argument 1 is not base64"))?;
@@ -106,7 +97,6 @@ pub(super) fn b64decode(arguments: &Arguments<'_>) -> Result<String, RenderError
 }
 
 pub(super) fn sha256(arguments: &Arguments<'_>) -> Result<String, RenderError> {
-    arguments.allocate(arguments.string(0)?.len())?;
     let digest = ring::digest::digest(&ring::digest::SHA256, arguments.string(0)?.as_bytes());
     let mut text = String::new();
     for byte in digest.as_ref() {
@@ -130,8 +120,6 @@ pub(super) fn indent(arguments: &Arguments<'_>) -> Result<String, RenderError> {
         .ok_or_else(|| arguments.error("argument 1 must be a number of spaces, at most 256"))?;
     let text = arguments.string(1)?;
     let spaces = " ".repeat(usize::try_from(width).unwrap_or_default());
-    arguments.allocate(text.len())?;
-    arguments.allocate(text.matches('\n').count().saturating_mul(spaces.len()))?;
     let indented = |line: &str| {
         if line.trim_end_matches('\n').is_empty() {
             line.to_owned()
@@ -152,7 +140,6 @@ pub(super) fn trim(arguments: &Arguments<'_>) -> Result<Value, RenderError> {
 pub(super) fn quote(arguments: &Arguments<'_>) -> Result<Value, RenderError> {
     arguments.at_most(1)?;
     let text = arguments.scalar(0)?;
-    arguments.allocate(text.len().saturating_mul(r"\u0000".len()))?;
     Ok(Value::String(text).to_string().into())
 }
 
@@ -165,7 +152,6 @@ pub(super) fn urlencode(arguments: &Arguments<'_>) -> Result<Value, RenderError>
         .remove(b'~');
     arguments.at_most(1)?;
     let text = arguments.scalar(0)?;
-    arguments.allocate(text.len().saturating_mul("%00".len()))?;
     Ok(utf8_percent_encode(&text, RESERVED).to_string().into())
 }
 
@@ -173,7 +159,6 @@ pub(super) fn urlencode(arguments: &Arguments<'_>) -> Result<Value, RenderError>
 pub(super) fn join_host_port(arguments: &Arguments<'_>) -> Result<Value, RenderError> {
     arguments.at_most(2)?;
     let host = arguments.string(0)?;
-    arguments.allocate(host.len())?;
     let port = u16::try_from(arguments.integer(1)?)
         .map_err(|_| arguments.error("argument 2 must be a port from 0 to 65535"))?;
     Ok(if host.contains(':') && !host.starts_with('[') {

@@ -10,7 +10,6 @@ pub(super) fn default(arguments: &Arguments<'_>) -> Result<Value, RenderError> {
     let fallback = arguments.value(0)?;
     let value = arguments.value(1)?;
     let chosen = if is_unset(value) { fallback } else { value };
-    arguments.copy(chosen)?;
     Ok(chosen.clone())
 }
 
@@ -18,10 +17,7 @@ pub(super) fn default(arguments: &Arguments<'_>) -> Result<Value, RenderError> {
 pub(super) fn required(arguments: &Arguments<'_>) -> Result<Value, RenderError> {
     let message = arguments.string(0)?;
     match arguments.values.get(1) {
-        Some(value) if !is_unset(value) => {
-            arguments.copy(value)?;
-            Ok((*value).clone())
-        }
+        Some(value) if !is_unset(value) => Ok((*value).clone()),
         _ if arguments.may_show(0) => Err(arguments.error(message)),
         _ => Err(arguments.error(HIDDEN)),
     }

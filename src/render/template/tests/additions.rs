@@ -221,6 +221,7 @@ fn computing_helpers_return_expected_values() {
     });
     for (text, expected) in [
         ("{{#each (range three)}}{{this}};{{/each}}", "0;1;2;"),
+        ("{{len (range 100000)}}", "100000"),
         ("{{#each (range 0)}}x{{else}}none{{/each}}", "none"),
         ("{{add 1 three 5}} {{sub 1 3}} {{mul 4 three}}", "9 -2 12"),
         ("{{div 7 2}} {{mod 7 2}} {{add (div 5 2) 1}}", "3 1 3"),
@@ -272,6 +273,7 @@ fn invalid_arguments_fail_without_showing_values() {
         ("{{mul 2 0.5}}", "argument 2 must be an integer"),
         ("{{max gone 1}}", "found a missing or null value"),
         ("{{range -1}}", "argument 1 must not be negative"),
+        ("{{range 100001}}", "argument 1 must not exceed 100000"),
         ("{{range 1 5}}", "argument 2 is unexpected"),
         ("{{#range 3}}x{{/range}}", "range: cannot render a block"),
         (
@@ -289,41 +291,6 @@ fn invalid_arguments_fail_without_showing_values() {
         let error = fails(text, context.clone());
         assert!(error.contains(expected), "{text}: {error}");
         assert!(!error.contains("hunter2"), "{text}: {error}");
-    }
-}
-
-#[test]
-fn computing_helpers_are_charged_for_their_work() {
-    let context = json!({"text": "0".repeat(4 << 20), "list": vec![1; 50_000]});
-    for text in ["{{range 9000000000000000000}}", r#"{{split text "0"}}"#] {
-        assert!(fails(text, context.clone()).contains("8 MiB"), "{text}");
-    }
-    let limits = super::Limits {
-        steps: 5_000,
-        ..super::Limits::default()
-    };
-    for call in [
-        "(range 50000)",
-        "(add text 1)",
-        "(trim text)",
-        "(quote text)",
-        "(urlencode text)",
-        "(joinHostPort text 1)",
-        r#"(split text ",")"#,
-        r#"(contains text "1")"#,
-        "(contains list 2)",
-        "(sort list)",
-    ] {
-        let text = format!("{{{{#if {call}}}}}{{{{/if}}}}");
-        let package = super::Package {
-            config: [("t".to_owned(), super::source("t", &text))].into(),
-            ..super::Package::default()
-        };
-        let budget = super::Budget::new(limits, std::sync::Arc::default());
-        let lenient = super::Strictness::Lenient;
-        let rendered = super::render_within(&package, context.clone(), lenient, &budget);
-        let errors = rendered.expect_err(call).concat();
-        assert!(errors.contains("5000 steps"), "{call}: {errors}");
     }
 }
 

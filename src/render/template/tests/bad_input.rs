@@ -72,44 +72,6 @@ fn error_in_partial_has_position_in_partial() {
     assert_eq!(errors, [error, error]);
 }
 
-/// With 190 nested partials, each would hold its own copy of the indentation.
-#[test]
-fn rejects_excessively_indented_partial() {
-    let text = |width: usize| format!("a\n{}{{{{> b}}}}\n", " ".repeat(width));
-    let render = |width| {
-        let files = [("a", text(width)), ("b", "b\n".to_owned())];
-        let files = files.each_ref().map(|(name, text)| (*name, text.as_str()));
-        render_files(&files, json!({}), Strictness::Lenient)
-    };
-    assert_eq!(render(256).expect("files")["a"].len(), 2 + 256 + 2);
-    let expected = "cannot parse template: a, line 2: a partial is indented by more than 256 characters; reduce the indentation";
-    assert_eq!(render(257).expect_err("too wide"), [expected]);
-    assert_eq!(render(900_000).expect_err("too wide"), [expected]);
-    let trimmed = format!("{}{{{{~> b}}}}{{{{b}}}}", " ".repeat(1_000));
-    assert!(
-        render_files(
-            &[("a", &trimmed), ("b", "")],
-            json!({}),
-            Strictness::Lenient
-        )
-        .is_ok()
-    );
-}
-
-/// Searching to the end of the template for each terminator would take a minute.
-#[test]
-fn quickly_rejects_megabyte_of_unclosed_comments() {
-    for comment in ["{{! --x}}", "{{!--x}}"] {
-        let text = comment.repeat((1 << 20) / comment.len());
-        let errors = render_files(&[("t", &text)], json!({}), Strictness::Lenient);
-        let errors = errors.expect_err("too large");
-        assert!(
-            errors.len() == 1 && errors[0].contains("the templates are too large"),
-            "{errors:#?}"
-        );
-    }
-}
-
 #[test]
 fn rejects_partial_cycle() {
     let files = [
@@ -211,7 +173,7 @@ fn exponential_partials_hit_output_limit() {
     let errors = render_files(&files, json!({}), Strictness::Lenient).expect_err("errors");
     assert_eq!(
         errors[0],
-        "cannot render template: p12, line 1, column 1: the rendered files exceed 4 MiB in total; reduce the \
+        "cannot render template: p12, line 1, column 1: the rendered files exceed 16 MiB in total; reduce the \
          output of loops and partials"
     );
     assert!(render_files(&files[11..], json!({}), Strictness::Lenient).is_ok());

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::context::{context_with, keys, member};
 use crate::contract;
 use crate::package::redaction::SecretPaths;
-use crate::template::budget::Budget;
+use crate::template::Limits;
 
 fn pg(members: Vec<Member>) -> BoundGroup {
     let members = members.into_iter();
@@ -163,7 +163,7 @@ fn each_alive_selects_ready_bind_members() {
         let strictness = crate::template::Strictness::Lenient;
         let templates = crate::template::compile(&package, strictness).expect("templates");
         let rendered = templates
-            .render(context, &SecretPaths::default(), &Budget::default())
+            .render(context, &SecretPaths::default(), &Limits::default())
             .expect("a text");
         rendered.files["config/a.conf"].clone()
     };

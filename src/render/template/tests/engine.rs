@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::{Budget, SecretPaths, Strictness, fails, render, render_files, try_render};
+use super::{Limits, SecretPaths, Strictness, fails, render, render_files, try_render};
 
 #[test]
 fn output_is_not_escaped() {
@@ -296,7 +296,7 @@ fn deprecated_path_in_unused_branch_is_warning() {
     );
     assert!(
         templates
-            .render(json!({}), &SecretPaths::default(), &Budget::default())
+            .render(json!({}), &SecretPaths::default(), &Limits::default())
             .is_ok()
     );
 }

@@ -8,7 +8,7 @@ use handlebars::template::TemplateElement;
 use proptest::prelude::*;
 use serde_json::{Map, Value, json};
 
-use super::{Budget, SecretPaths, Strictness, source};
+use super::{Limits, SecretPaths, Strictness, source};
 use crate::package::{Hook, Package};
 use crate::template::test_support::plain;
 use crate::template::{TemplateError, compile, nesting};
@@ -309,16 +309,16 @@ proptest! {
         match compile(&package, strictness) {
             Err(errors) => no_panic(&errors),
             Ok(templates) => {
-                let rendered = templates.render(context.clone(), &SecretPaths::default(), &Budget::default());
+                let rendered = templates.render(context.clone(), &SecretPaths::default(), &Limits::default());
                 match &rendered {
                     Ok(rendered) => prop_assert_eq!(rendered.files.len(), 3),
                     Err(errors) => no_panic(errors),
                 }
-                prop_assert_eq!(&templates.render(context.clone(), &SecretPaths::default(), &Budget::default()), &rendered, "rendering is deterministic");
+                prop_assert_eq!(&templates.render(context.clone(), &SecretPaths::default(), &Limits::default()), &rendered, "rendering is deterministic");
                 let plain = plain(&package, strictness).expect("the templates parse");
-                let plain = plain.render(context, &SecretPaths::default(), &Budget::default());
+                let plain = plain.render(context, &SecretPaths::default(), &Limits::default());
                 // If an expression has two errors, either can be reported.
-                prop_assert_eq!(plain.ok(), rendered.ok(), "uncharged");
+                prop_assert_eq!(plain.ok(), rendered.ok(), "checkpoints do not change the output");
             }
         }
     }
@@ -330,30 +330,6 @@ proptest! {
             && let Some(less) = depth(&template).checked_sub(1)
         {
             prop_assert!(nesting::within(&text, less).is_err(), "{text:?}");
-        }
-    }
-}
-
-proptest! {
-    #![proptest_config(ProptestConfig { cases: CASES / 4, ..ProptestConfig::default() })]
-
-    #[test]
-    #[ignore = "needs time for thousands of random cases: run make test"]
-    fn cached_render_matches_fresh_render(
-        text in template(&[""]),
-        mut now in context(),
-        last in context(),
-    ) {
-        let package = Package { config: [("t".to_owned(), source("t", &text))].into(), ..Package::default() };
-        let mut contexts = vec![now.clone()];
-        for key in ["a", "b", "cfg", "members", "svc"] {
-            now[key] = last[key].clone();
-            contexts.push(now.clone());
-        }
-        now["pkg"]["deps"][0]["version"] = json!("3");
-        contexts.push(now);
-        if let Ok(templates) = compile(&package, Strictness::Lenient) {
-            super::cache::assert_same(&templates, super::Limits::default(), &contexts);
         }
     }
 }

@@ -5,7 +5,7 @@ use base64::engine::general_purpose::STANDARD;
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
-use super::{Budget, SecretPaths, Strictness, compile, lines, source};
+use super::{Limits, SecretPaths, Strictness, compile, lines, source};
 use crate::package::Package;
 
 const HELPERS: [&str; 25] = [
@@ -125,7 +125,7 @@ fn messages(text: &str, part: &str, secret: &str, strictness: Strictness) -> Vec
     };
     let errors = match compile(&package, strictness) {
         Ok(templates) => templates
-            .render(context(secret), &secret_paths(), &Budget::default())
+            .render(context(secret), &secret_paths(), &Limits::default())
             .err(),
         Err(errors) => Some(errors),
     };

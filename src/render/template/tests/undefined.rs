@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{Budget, SecretPaths, Strictness, compile, source};
+use super::{Limits, SecretPaths, Strictness, compile, source};
 use crate::package::{Hook, Package};
 use crate::template::undefined::format_warnings;
 
@@ -19,7 +19,7 @@ fn package(files: &[(&str, &str)]) -> Package {
 fn render_warnings(package: &Package, context: Value) -> Vec<String> {
     let templates = compile(package, Strictness::Lenient).expect("templates");
     let rendered = templates
-        .render(context, &SecretPaths::default(), &Budget::default())
+        .render(context, &SecretPaths::default(), &Limits::default())
         .expect("files");
     format_warnings(package, &rendered.absent)
 }
