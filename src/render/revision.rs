@@ -238,10 +238,10 @@ impl Renderer {
         package: &Arc<Package>,
         undefined: Vec<UndefinedRef>,
     ) -> Vec<String> {
-        let is_known = |cached_warnings: &&CachedWarnings| {
+        let is_current = |cached_warnings: &&CachedWarnings| {
             Arc::ptr_eq(&cached_warnings.package, package) && cached_warnings.undefined == undefined
         };
-        if let Some(cached_warnings) = self.cached_warnings.as_ref().filter(is_known) {
+        if let Some(cached_warnings) = self.cached_warnings.as_ref().filter(is_current) {
             return cached_warnings.lines.clone();
         }
         let lines = undefined::format_warnings(package, &undefined);
@@ -313,7 +313,7 @@ impl Renderer {
         if self
             .schema
             .as_ref()
-            .is_none_or(|(known, _)| known != source)
+            .is_none_or(|(cached, _)| cached != source)
         {
             let schema = Schema::parse(source).map_err(|error| Problems::of([error]))?;
             self.schema = Some((source.clone(), schema));

@@ -73,10 +73,13 @@ pub fn validate<'a>(
     let declared = || metadata.binds.iter().chain(&metadata.binds_optional);
     // A plan without metafiles declares no binds and accepts any bind.
     let must_be_declared = metadata.installed || declared().next().is_some();
-    let undeclared: Vec<&str> = mapped
-        .filter(|_| must_be_declared)
-        .filter(|name| !declared().any(|bind| bind.name == *name))
-        .collect();
+    let undeclared: Vec<&str> = if must_be_declared {
+        mapped
+            .filter(|name| !declared().any(|bind| bind.name == *name))
+            .collect()
+    } else {
+        Vec::new()
+    };
     let mut problems = Vec::new();
     if !missing.is_empty() {
         problems.push(format!(
@@ -86,10 +89,11 @@ pub fn validate<'a>(
         ));
     }
     if !undeclared.is_empty() {
-        let declared: Vec<_> = declared().map(|bind| bind.name.as_str()).collect();
-        let declared = match declared.join(", ") {
-            none if none.is_empty() => "no binds".to_owned(),
-            some => some,
+        let names: Vec<_> = declared().map(|bind| bind.name.as_str()).collect();
+        let declared = if names.is_empty() {
+            "no binds".to_owned()
+        } else {
+            names.join(", ")
         };
         problems.push(format!(
             "Invalid bind(s), {}: package {} declares {declared}",

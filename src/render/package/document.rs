@@ -213,7 +213,8 @@ pub fn scalars(
         if Format::of(key).is_some() {
             continue;
         }
-        tables += size::of_new_tables(key, std::mem::replace(&mut previous, key));
+        tables += size::of_new_tables(key, previous);
+        previous = key;
         if tables > size::MAX_SIZE {
             collector.add(key, None, size::TOO_LARGE.to_owned());
             return (None, collector.all());

@@ -56,13 +56,13 @@ fn problem(link: &Link, all: &[String]) -> String {
         [] => "no files are available".to_owned(),
         shown => format!("available files: {}{more}", shown.join(", ")),
     };
-    let known = if hint.is_empty() {
+    let suggestion = if hint.is_empty() {
         format!("; {available}")
     } else {
         hint
     };
     format!(
-        "cannot link {}: the file {target} does not exist{known}; fix kubesup.dev/link or restore the template",
+        "cannot link {}: the file {target} does not exist{suggestion}; fix kubesup.dev/link or restore the template",
         link.path.display()
     )
 }

@@ -67,11 +67,14 @@ pub fn incarnations(
     numbers: &BTreeMap<String, u64>,
 ) -> BTreeMap<String, u64> {
     let number = |(name, file): (&String, &ServiceFile)| {
-        let known = numbers.get(name).copied().unwrap_or_default();
+        let previous = numbers.get(name).copied().unwrap_or_default();
         let same = before
             .get(name)
             .is_some_and(|before| before.content == file.content);
-        (name.clone(), if same { known.max(1) } else { known + 1 })
+        (
+            name.clone(),
+            if same { previous.max(1) } else { previous + 1 },
+        )
     };
     files.iter().map(number).collect()
 }

@@ -100,8 +100,10 @@ impl<'a> Shebang<'a> {
     /// Returns the program that `env` looks up. Returns `None` if the interpreter is not `env` or the program cannot be
     /// determined.
     pub fn env_program(&self) -> Option<&'a str> {
-        let name = self.interpreter.rsplit('/').next();
-        let argument = self.argument.filter(|_| name == Some("env"))?;
+        if self.interpreter.rsplit('/').next() != Some("env") {
+            return None;
+        }
+        let argument = self.argument?;
         if !argument.starts_with('-') {
             // The kernel does not split the argument.
             return Some(argument).filter(|name| !name.contains('='));

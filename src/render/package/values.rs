@@ -54,14 +54,15 @@ impl Values {
                 path: line(&leaf.path),
                 source: line(&leaf.origin),
             });
-        let values: Vec<ValueEntry> = shown
-            .take_while(|shown| {
-                let size = shown.path.len() + shown.value.len() + shown.source.len();
-                let fits = size <= remaining;
-                remaining = remaining.saturating_sub(size);
-                fits
-            })
-            .collect();
+        let mut values = Vec::new();
+        for entry in shown {
+            let size = entry.path.len() + entry.value.len() + entry.source.len();
+            if size > remaining {
+                break;
+            }
+            remaining -= size;
+            values.push(entry);
+        }
         Values {
             omitted_values: layers.count().saturating_sub(values.len()),
             values,

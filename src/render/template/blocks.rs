@@ -40,9 +40,10 @@ pub(super) fn block_error(text: &str) -> Option<BlockError> {
             });
         } else if let Some(rest) = word.strip_prefix('/') {
             let name = name(rest);
-            if open.pop_if(|block| block.name == name).is_none() {
+            if open.last().is_none_or(|block| block.name != name) {
                 return Some(mismatched_close(text, mustache.at, name, &open));
             }
+            open.pop();
         }
     }
     let last = open.last()?;

@@ -146,9 +146,13 @@ impl Collector {
     }
 
     fn helper(&mut self, helper: &HelperTemplate, this: This) {
-        self.reads_all |= helper.name.as_name().is_none();
+        if helper.name.as_name().is_none() {
+            self.reads_all = true;
+        }
         let name = helper.name.as_name().unwrap_or_default();
-        self.has_unnamed_keys |= name == "lookup";
+        if name == "lookup" {
+            self.has_unnamed_keys = true;
+        }
         // `{{lookup kube "env"}}` names `kube.env`.
         if let ("lookup", [table, Parameter::Literal(Value::String(key))]) = (name, &*helper.params)
             && table.as_name() == Some("kube")

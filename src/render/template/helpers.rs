@@ -79,13 +79,14 @@ const ENGINE: [&str; 17] = [
     "and", "or", "not", "len",
 ];
 
-pub(super) fn known() -> impl Iterator<Item = &'static str> {
+/// Returns the names of all helpers that a template can call.
+pub(super) fn all_names() -> impl Iterator<Item = &'static str> {
     ENGINE.into_iter().chain(names())
 }
 
 /// Returns the error message for an unknown helper.
 pub(super) fn unknown_helper_message(name: &str) -> String {
-    format!("unknown helper {name}{}", hint(name, known()))
+    format!("unknown helper {name}{}", hint(name, all_names()))
 }
 
 /// Returns the names of the helpers that kubesup registers.

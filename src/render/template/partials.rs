@@ -36,21 +36,21 @@ pub(super) fn find_error(templates: &HashMap<String, Template>) -> Option<Partia
     let mut includers: BTreeMap<String, Vec<String>> = BTreeMap::new();
     let mut leaves: Vec<String> = Vec::new();
     for (name, node) in &remaining {
-        let known = node
-            .includes
-            .keys()
-            .filter(|part| remaining.contains_key(*part));
-        let count = known
-            .inspect(|part| {
+        // A computed name is an include that is never removed.
+        let mut count = usize::from(node.computed);
+        for part in node.includes.keys() {
+            if remaining.contains_key(part) {
                 includers
-                    .entry((*part).clone())
+                    .entry(part.clone())
                     .or_default()
                     .push(name.clone());
-            })
-            .count();
-        match count + usize::from(node.computed) {
-            0 => leaves.push(name.clone()),
-            count => drop(pending.insert(name.clone(), count)),
+                count += 1;
+            }
+        }
+        if count == 0 {
+            leaves.push(name.clone());
+        } else {
+            pending.insert(name.clone(), count);
         }
     }
     let mut depths: BTreeMap<String, usize> = BTreeMap::new();
@@ -104,8 +104,8 @@ fn walk(nodes: &mut BTreeMap<String, Node>, owner: &str, template: &Template, ar
                 let node = nodes.entry(owner.to_owned()).or_default();
                 match partial_name(partial) {
                     Some(name) => {
-                        let known = node.includes.entry(name.to_owned()).or_default();
-                        *known = around.max(*known);
+                        let deepest = node.includes.entry(name.to_owned()).or_default();
+                        *deepest = around.max(*deepest);
                     }
                     None => node.computed = true,
                 }

@@ -123,13 +123,15 @@ impl<'a> Scanner<'a> {
 /// Given the input after `{{!`, returns the input after the comment. `{{!--` ends at `--}}`, or otherwise at the next
 /// `}}`.
 fn after_comment(text: &str, has_long_end: bool) -> Option<&str> {
-    let long = text
-        .trim_start_matches([' ', '\t', '\n', '\r'])
-        .strip_prefix("--")
-        .filter(|_| has_long_end);
-    let long = long.and_then(|text| text.split_once(LONG_END));
-    long.or_else(|| text.split_once(CLOSE))
-        .map(|(_, after)| after)
+    let trimmed = text.trim_start_matches([' ', '\t', '\n', '\r']);
+    if has_long_end
+        && let Some(comment) = trimmed.strip_prefix("--")
+        && let Some((_, after)) = comment.split_once(LONG_END)
+    {
+        return Some(after);
+    }
+    let (_, after) = text.split_once(CLOSE)?;
+    Some(after)
 }
 
 struct Inside<'a> {
@@ -175,7 +177,8 @@ impl<'a> Inside<'a> {
                 self.named = false;
             }
             ')' | '"' | '\'' | '[' => self.named = true,
-            _ => self.named |= is_name_char(next),
+            _ if is_name_char(next) => self.named = true,
+            _ => {}
         }
         self.at += length;
         Some(())

@@ -46,11 +46,11 @@ impl UndefinedRefs {
             return;
         };
         let mut recorded = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if recorded.undefined.len() < MAX_PROBLEMS
-            && path.len() <= MAX_MESSAGE_CHARS
-            && recorded.seen.insert((file.clone(), path.to_owned()))
-            && is_undefined(path, context, render)
-        {
+        if recorded.undefined.len() >= MAX_PROBLEMS || path.len() > MAX_MESSAGE_CHARS {
+            return;
+        }
+        let is_new = recorded.seen.insert((file.clone(), path.to_owned()));
+        if is_new && is_undefined(path, context, render) {
             recorded.undefined.push((file.clone(), path.to_owned()));
         }
     }

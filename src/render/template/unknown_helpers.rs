@@ -3,7 +3,7 @@
 use handlebars::Template;
 use handlebars::template::{DecoratorTemplate, HelperTemplate, Parameter, TemplateElement};
 
-use super::helpers::{known, unknown_helper_message};
+use super::helpers::{all_names, unknown_helper_message};
 use crate::package::Source;
 
 /// A call to an unknown helper.
@@ -50,8 +50,9 @@ fn visit_element(element: &TemplateElement, line: usize, found: &mut Vec<Unknown
 fn visit_helper(helper: &HelperTemplate, line: usize, found: &mut Vec<UnknownHelper>) {
     // A name without arguments is a value.
     let is_call = helper.block || !helper.params.is_empty() || !helper.hash.is_empty();
-    if let Some(name) = helper.name.as_name().filter(|_| is_call)
-        && !known().any(|known| known == name)
+    if is_call
+        && let Some(name) = helper.name.as_name()
+        && !all_names().any(|helper| helper == name)
     {
         let text = unknown_helper_message(name);
         found.push(UnknownHelper { text, line });
@@ -131,7 +132,7 @@ mod tests {
             let rendered = templates.render(context, &SecretPaths::default(), &Limits::default());
             rendered.map_err(|errors| errors[0].to_string()).err()
         };
-        for name in known() {
+        for name in all_names() {
             let error = error(name).unwrap_or_default();
             assert!(!error.contains("unknown helper"), "{name}: {error}");
         }

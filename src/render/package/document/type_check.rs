@@ -40,9 +40,8 @@ pub(super) fn parse_over(
     below: &Map<String, Value>,
 ) -> Result<Map<String, Value>, LayerParseError> {
     let mut parsed = Parsed::read(format, text).map_err(LayerParseError::Malformed)?;
-    if restore_strings(below, &mut parsed.table, None)
-        && let Some(raw) = parsed.written()
-    {
+    let overrides_string = restore_strings(below, &mut parsed.table, None);
+    if overrides_string && let Some(raw) = parsed.written() {
         restore_strings(below, &mut parsed.table, raw.as_object());
     }
     let mut checker = TypeChecker::default();
@@ -76,14 +75,16 @@ fn restore_strings(
     table: &mut Map<String, Value>,
     raw: Option<&Map<String, Value>>,
 ) -> bool {
-    let mut wanted = false;
+    let mut overrides_string = false;
     for (key, value) in table {
         if let Some(below) = below.get(key) {
             let raw = raw.and_then(|raw| raw.get(key));
-            wanted |= restore_string(below, value, raw);
+            if restore_string(below, value, raw) {
+                overrides_string = true;
+            }
         }
     }
-    wanted
+    overrides_string
 }
 
 fn restore_string(below: &Value, value: &mut Value, raw: Option<&Value>) -> bool {
@@ -98,12 +99,14 @@ fn restore_string(below: &Value, value: &mut Value, raw: Option<&Value>) -> bool
             let Some(below) = below.first() else {
                 return false;
             };
-            let mut wanted = false;
+            let mut overrides_string = false;
             for (index, value) in list.iter_mut().enumerate() {
                 let raw = raw.and_then(|raw| raw.get(index));
-                wanted |= restore_string(below, value, raw);
+                if restore_string(below, value, raw) {
+                    overrides_string = true;
+                }
             }
-            return wanted;
+            return overrides_string;
         }
         _ => return false,
     }
@@ -127,9 +130,11 @@ impl TypeChecker {
             };
             segments.push(key);
             let is_table = as_table(value).is_some() && unsupported_number(value).is_none();
-            if let Some(date) = value.as_str().filter(|_| is_datetime(below)).and_then(date) {
+            if is_datetime(below)
+                && let Some(date) = value.as_str().and_then(date)
+            {
                 *value = date;
-            } else if let (true, Some(below)) = (is_table, as_table(below)) {
+            } else if is_table && let Some(below) = as_table(below) {
                 if let Value::Object(table) = value {
                     self.check(below, table, segments);
                 }

@@ -12,8 +12,10 @@ pub(super) fn split(arguments: &Arguments<'_>) -> Result<Value, RenderError> {
     if separator.is_empty() {
         return Err(arguments.error("argument 2 must not be empty"));
     }
-    let parts = text.split(separator).filter(|_| !text.is_empty());
-    Ok(parts.collect())
+    if text.is_empty() {
+        return Ok(Value::Array(Vec::new()));
+    }
+    Ok(text.split(separator).collect())
 }
 
 /// `{{contains collection value}}` returns whether a string has a substring, a list an item, or a table a key.

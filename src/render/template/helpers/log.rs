@@ -20,8 +20,8 @@ impl HelperDef for Log {
         let level = helper
             .hash_get("level")
             .and_then(|level| level.value().as_str());
-        let known = |level: &str| LEVELS.iter().any(|known| known.eq_ignore_ascii_case(level));
-        if level.is_none_or(known) {
+        let is_valid = |level: &str| LEVELS.iter().any(|valid| valid.eq_ignore_ascii_case(level));
+        if level.is_none_or(is_valid) {
             Ok(())
         } else {
             let reason = "log: invalid level: expected error, warn, info, debug or trace";

@@ -49,9 +49,9 @@ impl<'a> Reader<'a> {
 
     fn take(&mut self, wanted: char) -> Option<()> {
         self.skip_space();
-        let found = self.rest().starts_with(wanted);
-        self.at += if found { wanted.len_utf8() } else { 0 };
-        found.then_some(())
+        self.rest().strip_prefix(wanted)?;
+        self.at += wanted.len_utf8();
+        Some(())
     }
 
     fn literal(&mut self, depth: usize) -> Option<()> {
