@@ -12,12 +12,9 @@ use ring::digest::{Context, SHA256};
 /// The maximum size of an environment variable in bytes, including the name, the `=` and the terminating NUL.
 ///
 /// Linux cannot start a process with a longer variable (32 pages of 4 KiB).
-/// At the limit, kubesup rejects the change and keeps the current environment.
 const MAX_VARIABLE_BYTES: usize = 128 * 1024;
 
 /// The maximum number of variable names in a warning. The rest are counted.
-///
-/// A few names are enough to find the others.
 const MAX_LISTED_NAMES: usize = 5;
 
 /// An immutable, validated set of environment variables.

@@ -6,8 +6,6 @@ use kubesup_settings::{Link, keys};
 use kubesup_state::ServiceFile;
 
 /// The maximum number of available files that an error lists. The rest are counted.
-///
-/// A short list usually includes the intended file.
 const MAX_LISTED_FILES: usize = 10;
 
 /// Returns an error for each link whose target does not exist. This rejects the removal of a template that the program

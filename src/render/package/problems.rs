@@ -2,7 +2,7 @@
 
 /// The maximum number of errors reported for one configuration change.
 ///
-/// The errors are stored in the log, API responses and the history, and users fix only a few at a time.
+/// The errors are stored in the log, API responses and the history.
 /// At the limit, a final line counts the remaining errors.
 pub const MAX_PROBLEMS: usize = 50;
 

@@ -10,7 +10,7 @@ use super::layers::Layers;
 
 /// The maximum number of configuration values that the HTTP API lists with their source layers.
 ///
-/// Users rarely read more, and `kubesup config --explain` prints all values.
+/// `kubesup config --explain` prints all values.
 /// At the limit, `omitted_values` counts the remaining values.
 const MAX_VALUES: usize = 500;
 

@@ -5,8 +5,6 @@
 use super::scan::mustaches;
 
 /// The maximum length of a block name in a message, in characters.
-///
-/// Longer names make the message hard to read.
 const MAX_NAME_CHARS: usize = 60;
 
 /// An unclosed or mismatched block.

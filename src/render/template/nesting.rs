@@ -5,7 +5,6 @@ use super::scan::mustaches;
 /// The maximum nesting depth in a template, counting blocks, `else if` branches, parentheses, brackets and braces.
 ///
 /// The parser's stack handles 1,000 levels and overflows at 10,000.
-/// At the limit, kubesup rejects the template before parsing it.
 pub(super) const LIMIT: usize = 200;
 
 /// Fails with the number of the line that exceeds the limit.

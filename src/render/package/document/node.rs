@@ -14,12 +14,9 @@ use super::size::{CONTAINER, KEY, MAX_SIZE, TOO_LARGE, VALUE};
 /// The maximum nesting depth of tables and lists in a configuration document, in levels.
 ///
 /// Layers merge up to 30 levels, and `serde_json` parses up to 128.
-/// At the limit, kubesup rejects the document.
 pub const MAX_DEPTH: usize = 64;
 
 /// The maximum length of a key in a configuration document, in bytes.
-///
-/// This is ten times the length of handwritten keys, and templates copy a key in every loop iteration.
 const MAX_KEY_BYTES: usize = 4 * 1024;
 
 /// The YAML key whose mappings are merged into the enclosing mapping.

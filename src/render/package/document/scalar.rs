@@ -10,8 +10,6 @@ use serde_json::{Map, Number, Value};
 use super::{DATETIME, as_table, is_datetime};
 
 /// The maximum number of characters of a value in an error message.
-///
-/// A prefix is enough to recognize the value.
 const MAX_QUOTED_CHARS: usize = 40;
 
 /// Sets the scalar `text` at the dotted path `key` in `table`, with the type of the same path in `lower`. The error is

@@ -6,14 +6,12 @@ use toml_parser::lexer::TokenKind;
 /// The maximum estimated size of all configuration layers in memory, in bytes.
 ///
 /// An edit needs up to ten copies. Allows a 1 MiB document with 16,000 keys.
-/// At the limit, kubesup rejects the change.
 pub(crate) const MAX_SIZE: usize = 4 * 1024 * 1024;
 
 /// The maximum number of tokens in a TOML or YAML document. In TOML, a dot or an opening bracket counts as 8 tokens. In
 /// YAML, a comma, colon, question mark, opening bracket or list item counts as 3 tokens, even in a string.
 ///
 /// These parsers store the whole document before kubesup can measure it, with about 100 bytes for a token.
-/// At the limit, kubesup rejects the document before parsing it.
 const MAX_TOKENS: usize = 200_000;
 
 /// The size of a value, without its path and its content.

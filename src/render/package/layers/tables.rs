@@ -7,7 +7,6 @@ use crate::package::document::as_table;
 /// The maximum depth to which tables from different configuration layers are merged, in levels below the top level.
 ///
 /// Habitat has the same limit.
-/// At the limit, kubesup rejects the configuration.
 pub const MAX_MERGE_DEPTH: usize = 30;
 
 /// An error for tables that exceed the merge depth.

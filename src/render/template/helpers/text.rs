@@ -109,8 +109,6 @@ pub(super) fn sha256(arguments: &Arguments<'_>) -> Result<String, RenderError> {
 /// `{{indent 4 text}}` indents every non-empty line by the given number of spaces.
 pub(super) fn indent(arguments: &Arguments<'_>) -> Result<String, RenderError> {
     /// The maximum number of spaces.
-    ///
-    /// This is wider than any realistic indentation.
     const MAX_INDENT: u64 = 256;
     let width = arguments
         .value(0)?
