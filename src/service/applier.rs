@@ -22,8 +22,7 @@ use crate::{Output, Write};
 
 /// The timeout for rendering one revision.
 ///
-/// The render budgets allow about two seconds of work on one busy core, so only a starved CPU reaches this
-/// timeout.
+/// A large render takes less than a second, so the cause of a timeout is a starved CPU or a slow loop.
 /// At the limit, kubesup rejects the change, keeps the current configuration and retries later.
 pub(crate) const RENDER_TIMEOUT: Duration = Duration::from_secs(10);
 

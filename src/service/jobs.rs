@@ -308,7 +308,7 @@ impl Service {
         {
             let error = format!(
                 "cannot render the configuration: timed out after {RENDER_TIMEOUT:?}; give kubesup more CPU, or \
-                 reduce the size of the templates, ConfigMaps or schema"
+                 shorten the loops in the templates"
             );
             self.reject(job, &[error], Retry::WithBackoff, clocks);
         }
