@@ -152,7 +152,7 @@ impl BenchHarness {
     /// Returns the errors that prevent the latest revision from becoming current.
     pub fn problems(&self) -> Vec<String> {
         let snapshot = self.service.snapshot();
-        let mut problems = snapshot.observed.problems.clone();
+        let mut problems = snapshot.observed.problem_lines();
         problems.extend(snapshot.rejections);
         if snapshot.service.is_none() {
             problems.push("no current revision".to_owned());

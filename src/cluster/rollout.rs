@@ -20,7 +20,7 @@ use kubesup_settings::names::SERVICE_LABEL;
 use kubesup_state::rbac::{
     CONFIG_MAPS, ENDPOINT_SLICES, Permission, ROLLOUT_STATE, ROLLOUT_WRITES,
 };
-use kubesup_state::{Change, Delta, PodIdentity, WatchKey, WatchUpdate};
+use kubesup_state::{Change, Delta, PodIdentity, WatchError, WatchKey, WatchUpdate};
 use tokio::sync::{mpsc, watch};
 
 use super::access::{AccessError, Object, classify_error};
@@ -65,8 +65,8 @@ fn annotation(metadata: &ObjectMeta) -> Option<&str> {
 pub enum StateUpdate {
     /// The current state, or an error of the kind [`ErrorKind::Missing`].
     Seen(Result<StoredState, RolloutError>),
-    /// The watch failed with this message, or recovered. The watch retries by itself.
-    WatchError(Option<String>),
+    /// The watch failed with this error, or recovered. The watch retries by itself.
+    WatchError(Option<WatchError>),
 }
 
 /// A failed request.

@@ -7,7 +7,7 @@ use http::StatusCode;
 use kube::client::AuthError;
 use kube::core::Status;
 use kube::runtime::watcher;
-use kubesup_state::Selector;
+use kubesup_state::{Selector, WatchError, WatchErrorKind};
 
 use super::response::InvalidResponse;
 use super::sanitize::sanitize;
@@ -19,8 +19,21 @@ const RETRYING: &str = "retrying";
 /// The message that hyper's connector wraps around a DNS failure.
 const LOOKUP: &str = "dns error";
 
+/// Converts an error of kube's watcher.
+pub(super) fn classify(target: &Target, error: &watcher::Error) -> WatchError {
+    let kind = if is_watch_forbidden(error) {
+        WatchErrorKind::Forbidden
+    } else if is_server_down(error) {
+        WatchErrorKind::ServerDown
+    } else {
+        WatchErrorKind::Other
+    };
+    let message = watch_line(target, error);
+    WatchError { kind, message }
+}
+
 /// Formats a watch error, such as `cannot watch ConfigMap: shop/demo-config: 403 forbidden; grant {…}`.
-pub(super) fn watch_line(target: &Target, error: &watcher::Error) -> String {
+fn watch_line(target: &Target, error: &watcher::Error) -> String {
     line(target, &explain(target, error))
 }
 

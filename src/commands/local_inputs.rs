@@ -76,6 +76,7 @@ pub(super) fn gather(
         ..identity
     };
     let observed = observe(Store::new(identity, layers), objects.clone());
+    let mut problems = observed.problem_lines();
     let settings = observed.settings.unwrap_or_else(|| Arc::new(settings));
     let settings = Arc::new(with_absolute_paths(&settings));
     let base = kubesup_supervisor::apply_local_layers(
@@ -96,7 +97,6 @@ pub(super) fn gather(
                 .collect(),
         }),
         (_, base) => {
-            let mut problems = observed.problems;
             problems.extend(base.err().unwrap_or_default());
             Err(StartError::Problems(problems))
         }

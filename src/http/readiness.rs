@@ -116,7 +116,7 @@ fn synced(snapshot: &Snapshot) -> Vec<String> {
     if snapshot.observed.problems.is_empty() {
         return vec!["no cluster state received yet".to_owned()];
     }
-    truncate::lines(&snapshot.observed.problems)
+    truncate::lines(&snapshot.observed.problem_lines())
 }
 
 fn watches(snapshot: &Snapshot) -> Vec<String> {
@@ -152,7 +152,7 @@ fn leader(snapshot: &Snapshot) -> Option<Vec<String>> {
             Progress::Finished => Vec::new(),
             _ if watch_error.is_some() => vec![format!(
                 "no leader: {}",
-                truncate::line(watch_error.map_or("", String::as_str))
+                truncate::line(watch_error.map_or("", |error| &error.message))
             )],
             Progress::NoQuorum => vec!["no leader: the API server is unreachable".to_owned()],
             Progress::None | Progress::InProgress => {
@@ -237,7 +237,7 @@ fn config(snapshot: &Snapshot) -> Vec<String> {
     }
     let parts = [
         &snapshot.rejections,
-        &snapshot.observed.problems,
+        &snapshot.observed.problem_lines(),
         &snapshot.pending,
     ];
     let reasons = parts.into_iter().flatten();

@@ -104,7 +104,7 @@ pub(super) fn body(
     let watch_errors = &snapshot.observed.watch_errors;
     let watch_errors: BTreeMap<String, &String> = watch_errors
         .iter()
-        .map(|(key, problem)| (key.to_string(), problem))
+        .map(|(key, problem)| (key.to_string(), &problem.message))
         .collect();
     let state = service.map(|service| &service.cluster_state);
     let state = state.or(snapshot.observed.state.as_ref());

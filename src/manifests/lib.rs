@@ -16,7 +16,7 @@ pub use deserialize::FieldError;
 pub use error::LoadError;
 pub use files::{Depth, Files, Piped};
 use kubesup_os::files::watcher::DirWatcher;
-use kubesup_state::{DesiredWatches, WatchKey, WatchUpdate};
+use kubesup_state::{DesiredWatches, WatchError, WatchKey, WatchUpdate};
 pub use load::{LoadOptions, ScanResult, load, read, scan, synthetic_objects};
 pub use objects::Objects;
 pub use pod::PodFilter;
@@ -55,7 +55,7 @@ pub async fn run(
         }
         let error_update = WatchUpdate::Error {
             watch: WatchKey::Pod,
-            error: state.error.clone(),
+            error: state.error.as_ref().map(WatchError::other),
         };
         let keys = desired.borrow_and_update().keys().cloned().collect();
         let object_updates = state

@@ -3,7 +3,7 @@
 use kubesup_lifecycle::status::{Health, Phase};
 use kubesup_render::package::binds;
 use kubesup_settings::truncate;
-use kubesup_state::WatchKey;
+use kubesup_state::{Problem, WatchKey};
 
 use super::blocker_log::{Blocker, BlockerLog, Reporting};
 use super::{Clocks, Output, Service, StartGate};
@@ -74,20 +74,19 @@ impl Service {
         } else {
             START
         };
-        let watch_errors = &self.observed.watch_errors;
-        let mut errors = truncate::lines(&self.observed.problems);
-        if errors.is_empty() && self.observed.state.is_none() {
-            errors.push(NO_STATE.to_owned());
+        let problems = &self.observed.problems;
+        if problems.is_empty() && self.observed.state.is_none() {
+            return vec![Blocker {
+                name: NO_STATE.to_owned(),
+                impact,
+                text: NO_STATE.to_owned(),
+                reporting: Reporting::Elsewhere,
+            }];
         }
-        let reason = |text: String| {
-            let mut missing = watch_errors.values().filter_map(|error| {
-                let error = truncate::line(error);
-                text.strip_suffix(&error)?.strip_suffix(": ")
-            });
-            let (name, reporting) = match missing.next() {
-                Some(missing) => (missing.to_owned(), Reporting::InLog),
-                // The watch logs its own error.
-                None if text == NO_STATE => (text.clone(), Reporting::Elsewhere),
+        let lines = truncate::lines(&self.observed.problem_lines());
+        let blocker = |(text, problem): (String, &Problem)| {
+            let (name, reporting) = match problem.watch_error {
+                Some(_) => (truncate::line(&problem.description), Reporting::InLog),
                 None => (text.clone(), Reporting::Here),
             };
             Blocker {
@@ -97,7 +96,7 @@ impl Service {
                 reporting,
             }
         };
-        errors.into_iter().map(reason).collect()
+        lines.into_iter().zip(problems).map(blocker).collect()
     }
 
     /// Returns the blocker for a missing leader, including any Lease error.
@@ -107,7 +106,7 @@ impl Service {
         let error = name.and_then(|name| self.observed.watch_errors.get(&WatchKey::Lease { name }));
         let (text, reporting) = match error {
             Some(error) => (
-                format!("{NO_LEADER}: {}", truncate::line(error)),
+                format!("{NO_LEADER}: {}", truncate::line(&error.message)),
                 Reporting::InLog,
             ),
             None => (NO_LEADER.to_owned(), Reporting::Elsewhere),

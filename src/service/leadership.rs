@@ -20,7 +20,7 @@ use kubesup_election::{
 };
 use kubesup_lifecycle::status::{Health, Phase, Status};
 use kubesup_settings::{Settings, Topology};
-use kubesup_state::{ClusterState, LocalPod};
+use kubesup_state::{ClusterState, LocalPod, WatchError};
 pub use promotion::PromotionProgress;
 
 use super::{Clocks, LeaseRequest, Output};
@@ -348,7 +348,7 @@ impl Leadership {
     }
 
     /// Returns the Lease name and any error that prevents watching, writing or acquiring the Lease.
-    pub fn errors(&self) -> Option<(&str, Option<String>)> {
+    pub fn errors(&self) -> Option<(&str, Option<WatchError>)> {
         let elector = self.elector()?;
         Some((&elector.config.lease, elector.errors()))
     }

@@ -18,7 +18,7 @@ use kubesup_rollout::{
     Snapshot, Variant,
 };
 use kubesup_settings::Settings;
-use kubesup_state::{ClusterState, Members, WatchKey, WatchUpdate};
+use kubesup_state::{ClusterState, Members, WatchError, WatchErrorKind, WatchKey, WatchUpdate};
 pub use status::RolloutStatus;
 
 use crate::demotion::Demotion;
@@ -52,8 +52,8 @@ pub enum RolloutRequest {
 pub enum RolloutEvent {
     /// The watch delivered the state, or found that the object does not exist.
     Seen(Observation),
-    /// The watch failed with this message, or recovered.
-    WatchError(Option<String>),
+    /// The watch failed with this error, or recovered.
+    WatchError(Option<WatchError>),
     /// The result of the request with this ID.
     Response(u64, Result<Response, String>),
 }
@@ -69,7 +69,7 @@ pub(super) struct Rollout {
     peers: Option<Arc<Members>>,
     /// The last state from the watch, and the watch's current error.
     seen: Option<Observation>,
-    watch_error: Option<String>,
+    watch_error: Option<WatchError>,
     /// The ID of the last request. A new member must not receive the response to its predecessor's request.
     request: u64,
     /// The container's variant and template at startup. The Pod shows a new image before the kubelet replaces the
@@ -153,8 +153,8 @@ impl Rollout {
 
     fn observation(&self) -> Option<Observation> {
         match &self.watch_error {
-            Some(error) if error.contains("403 forbidden") => {
-                Some(Observation::Unusable(error.clone()))
+            Some(error) if error.kind == WatchErrorKind::Forbidden => {
+                Some(Observation::Unusable(error.to_string()))
             }
             Some(_) => Some(Observation::Disconnected),
             None => self.seen.clone(),

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use super::members::{self, Member, Members, Slice};
 use super::validate::{self, InvalidValues};
-use super::{Delta, LocalPod, WatchKey};
+use super::{Delta, LocalPod, Problem, WatchError, WatchKey};
 
 /// The service group that a bind refers to.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -196,8 +196,8 @@ impl BindStore {
         binds: &[Bind],
         own: &LocalPod,
         local_namespace: &str,
-        watch_errors: &BTreeMap<WatchKey, String>,
-        problems: &mut Vec<String>,
+        watch_errors: &BTreeMap<WatchKey, WatchError>,
+        problems: &mut Vec<Problem>,
     ) -> BTreeMap<String, BoundGroup> {
         let desired_watches = BindStore::desired_watches(binds, local_namespace);
         let mut groups = BTreeMap::new();
@@ -208,10 +208,10 @@ impl BindStore {
             let mut unread = Vec::new();
             for watch in bind_watches.filter(|watch| !self.has_synced(watch)) {
                 if let Some(error) = watch_errors.get(watch) {
-                    unread.push(error.clone());
+                    unread.push(error.to_string());
                 } else {
                     let line = format!("{watch} has not been read yet");
-                    problems.push(format!("bind {}: {line}", bind.name));
+                    problems.push(format!("bind {}: {line}", bind.name).into());
                     unread.push(line);
                 }
             }

@@ -13,6 +13,7 @@ pub mod file_keys;
 mod inputs;
 mod members;
 pub mod pod;
+mod problem;
 pub mod rbac;
 mod replicas;
 mod selected;
@@ -41,6 +42,7 @@ use kubesup_settings::{Label, Settings};
 pub use members::{Member, Members, Names, peers, stable_id};
 pub use pod::Container;
 pub use pod::{DEFAULT_GRACE_SECONDS, LocalPod};
+pub use problem::{Problem, WatchError, WatchErrorKind};
 pub use replicas::{Replicas, ordinal};
 pub use selected::Listing;
 use serde::{Deserialize, Serialize};
@@ -93,8 +95,8 @@ pub enum WatchUpdate {
     Error {
         /// The affected watch.
         watch: WatchKey,
-        /// A single line with the operation, object, cause and suggested fix, or `None` if the watch recovered.
-        error: Option<String>,
+        /// The error, or `None` if the watch recovered.
+        error: Option<WatchError>,
     },
     /// The connection to the API server was refused or has no route. A watch that has not received data yet sends this
     /// update after its `Error`. A server that is slow, fails or rejects a request is not unreachable.
@@ -392,8 +394,8 @@ pub struct ObservedState {
     pub identity: Option<PodIdentity>,
     /// Whether this Pod has the readiness gate `kubesup.dev/healthy`.
     pub gated: bool,
-    /// One line for each missing or invalid object, as shown by `/readyz?verbose`.
-    pub problems: Vec<String>,
+    /// The missing and invalid objects.
+    pub problems: Vec<Problem>,
     /// The `resourceVersion` of each existing referenced ConfigMap and Secret, by names such as `ConfigMap
     /// shop/demo-config`.
     pub versions: BTreeMap<String, String>,
@@ -401,7 +403,7 @@ pub struct ObservedState {
     /// since.
     pub restored_at: Option<Arc<str>>,
     /// The error of each failing watch. After the first sync, an error means that the state may be stale.
-    pub watch_errors: BTreeMap<WatchKey, String>,
+    pub watch_errors: BTreeMap<WatchKey, WatchError>,
     /// One line for each ignored annotation on this Pod and for invalid values that were ignored in other objects.
     pub warnings: Vec<String>,
     /// Set if this Pod is terminating or deleted.
@@ -409,6 +411,13 @@ pub struct ObservedState {
     /// This Pod's `kubesup.dev/role` label. kubesup writes the label, so it is excluded from the snapshot and never
     /// triggers a render.
     pub role: Option<String>,
+}
+
+impl ObservedState {
+    /// Returns one line for each problem, as shown by `/readyz?verbose`.
+    pub fn problem_lines(&self) -> Vec<String> {
+        self.problems.iter().map(Problem::to_string).collect()
+    }
 }
 
 /// The deletion state of this Pod.

@@ -28,7 +28,7 @@ use super::selected::Selection;
 use super::validate::InvalidValues;
 use super::{
     Change, ClusterState, DesiredWatches, LocalPod, ObservedState, Part, PodIdentity,
-    PodTermination, References, Replicas, WatchKey, WatchUpdate,
+    PodTermination, References, Replicas, WatchError, WatchKey, WatchUpdate,
 };
 
 /// The data received from all watches.
@@ -57,7 +57,7 @@ pub struct Store {
     replicas: Replicas,
     /// The variables from `envFrom`, determined at the first sync.
     inherited: Option<BTreeMap<String, Part>>,
-    watch_errors: BTreeMap<WatchKey, String>,
+    watch_errors: BTreeMap<WatchKey, WatchError>,
     watches: DesiredWatches,
     /// The last generation number that was assigned to a watch.
     watch_generation: u64,

@@ -109,7 +109,7 @@ fn list(store: &mut Store, objects: &BTreeMap<String, ConfigMap>) {
 
 fn cluster_state(store: &mut Store) -> std::sync::Arc<ClusterState> {
     let observed = store.observed_state();
-    assert_eq!(observed.problems, Vec::<String>::new());
+    assert_eq!(observed.problem_lines(), Vec::<String>::new());
     observed.state.expect("a cluster state")
 }
 

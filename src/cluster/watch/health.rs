@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use kubesup_state::WatchUpdate;
+use kubesup_state::{WatchError, WatchUpdate};
 use tokio::time::Instant;
 use tracing::{debug, info, warn};
 
@@ -43,13 +43,13 @@ pub(super) struct WatchHealth {
     /// Whether additional undecodable objects exceeded the limit. Only a relist clears this flag.
     unnamed: bool,
     /// The last error that was sent to the store.
-    reported: Option<String>,
+    reported: Option<WatchError>,
 }
 
 #[derive(Debug)]
 struct Failed {
     kind: Failure,
-    line: String,
+    line: WatchError,
     since: Instant,
     logged: Instant,
 }
@@ -69,7 +69,7 @@ impl WatchHealth {
     /// Records a failure at `now`. `error` provides details for the log.
     pub(super) fn failed(
         &mut self,
-        line: String,
+        line: WatchError,
         kind: Failure,
         error: &dyn std::fmt::Display,
         now: Instant,
@@ -92,10 +92,12 @@ impl WatchHealth {
         let logged = known.filter(|_| !due).map_or(now, |failure| failure.logged);
         match (due, kind) {
             (true, Failure::NoResponse) => {
-                warn!(error = line, cause = %error, "the API server is unreachable, continuing with the last known state");
+                warn!(error = line.message, cause = %error, "the API server is unreachable, continuing with the last known state");
             }
-            (true, Failure::BadResponse) => warn!(error = line, cause = %error, "watch failed"),
-            (false, _) => debug!(error = line, cause = %error, "watch failed again"),
+            (true, Failure::BadResponse) => {
+                warn!(error = line.message, cause = %error, "watch failed");
+            }
+            (false, _) => debug!(error = line.message, cause = %error, "watch failed again"),
         }
         if kind == Failure::BadResponse {
             self.end_outage(now);
@@ -116,7 +118,7 @@ impl WatchHealth {
             match failure.kind {
                 Failure::NoResponse => debug!(seconds, "watch recovered"),
                 Failure::BadResponse => {
-                    info!(seconds, error = failure.line, "watch recovered");
+                    info!(seconds, error = failure.line.message, "watch recovered");
                 }
             }
         }
@@ -164,11 +166,16 @@ impl WatchHealth {
         self.undecodable.is_empty() && !self.unnamed
     }
 
-    fn problem(&self) -> Option<String> {
+    fn problem(&self) -> Option<WatchError> {
         let undecodable = || {
             let (object, reason) = self.undecodable.first_key_value()?;
             let others = self.undecodable.len() - 1;
-            Some(undecodable_line(&self.target, object, reason, others))
+            Some(WatchError::other(undecodable_line(
+                &self.target,
+                object,
+                reason,
+                others,
+            )))
         };
         self.failure
             .as_ref()
@@ -188,7 +195,7 @@ impl WatchHealth {
         self.report(None)
     }
 
-    fn report(&mut self, problem: Option<String>) -> Option<WatchUpdate> {
+    fn report(&mut self, problem: Option<WatchError>) -> Option<WatchUpdate> {
         if problem == self.reported {
             return None;
         }
@@ -221,7 +228,9 @@ mod tests {
     /// Returns the reported error, `well` for a recovery, or `None` if the error is unchanged.
     fn reported(health: &mut WatchHealth) -> Option<String> {
         health.take_update().map(|take_update| match take_update {
-            WatchUpdate::Error { error: problem, .. } => problem.unwrap_or("recovered".into()),
+            WatchUpdate::Error { error: problem, .. } => {
+                problem.map_or("recovered".into(), |error| error.message)
+            }
             other => panic!("{other:?}"),
         })
     }
@@ -231,11 +240,11 @@ mod tests {
         let mut health = health();
         let now = Instant::now();
         assert_eq!(reported(&mut health), None);
-        health.failed("a".into(), Failure::BadResponse, &"", now);
+        health.failed(WatchError::other("a"), Failure::BadResponse, &"", now);
         assert_eq!(reported(&mut health), Some("a".into()));
-        health.failed("a".into(), Failure::BadResponse, &"", now);
+        health.failed(WatchError::other("a"), Failure::BadResponse, &"", now);
         assert_eq!(reported(&mut health), None);
-        health.failed("b".into(), Failure::BadResponse, &"", now);
+        health.failed(WatchError::other("b"), Failure::BadResponse, &"", now);
         assert_eq!(reported(&mut health), Some("b".into()));
         health.recovered(now);
         assert_eq!(reported(&mut health), Some("recovered".into()));
@@ -248,7 +257,7 @@ mod tests {
         let start = Instant::now();
         let logged = [0, 300, 600, 900, 1200].map(|seconds| {
             health.failed(
-                "a".into(),
+                WatchError::other("a"),
                 Failure::BadResponse,
                 &"",
                 start + Duration::from_secs(seconds),
@@ -269,7 +278,12 @@ mod tests {
             problem.starts_with("cannot read ConfigMap: shop/c: data: not a map; "),
             "{problem}"
         );
-        health.failed("a".into(), Failure::BadResponse, &"", Instant::now());
+        health.failed(
+            WatchError::other("a"),
+            Failure::BadResponse,
+            &"",
+            Instant::now(),
+        );
         assert_eq!(reported(&mut health), Some("a".into()));
         health.recovered(Instant::now());
         assert_eq!(reported(&mut health), Some(problem));
@@ -297,7 +311,12 @@ mod tests {
     fn stopped_watch_clears_its_error() {
         let mut health = health();
         assert_eq!(health.clear_on_stop(Instant::now()), None);
-        health.failed("a".into(), Failure::BadResponse, &"", Instant::now());
+        health.failed(
+            WatchError::other("a"),
+            Failure::BadResponse,
+            &"",
+            Instant::now(),
+        );
         health.take_update();
         assert!(health.clear_on_stop(Instant::now()).is_some());
     }

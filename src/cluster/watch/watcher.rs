@@ -9,7 +9,7 @@ use futures::StreamExt as _;
 use kube::core::{NamespaceResourceScope, ObjectMeta};
 use kube::runtime::watcher::{self, Event, watcher};
 use kube::{Api, Resource, ResourceExt as _};
-use kubesup_state::{Change, Delta, Listing, WatchUpdate, edit};
+use kubesup_state::{Change, Delta, Listing, WatchError, WatchUpdate, edit};
 use serde::de::DeserializeOwned;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -27,8 +27,8 @@ use crate::sanitize::sanitize;
 use crate::streaming::Streaming;
 use crate::timeouts::Timeouts;
 use crate::watch_error::{
-    is_expired, is_server_down, is_watch_forbidden, needs_new_list, probe_pending_line,
-    server_responded, watch_line,
+    classify, is_expired, is_server_down, is_watch_forbidden, needs_new_list, probe_pending_line,
+    server_responded,
 };
 use crate::watch_spec::Target;
 
@@ -267,7 +267,7 @@ impl<K: Watched> Watcher<K> {
 
     /// Reports that the version probe after a lost connection is still pending.
     async fn report_pending_probe(&mut self) -> Result<NextStep, Closed> {
-        let line = probe_pending_line(&self.target);
+        let line = WatchError::other(probe_pending_line(&self.target));
         self.last_failure = Failure::NoResponse;
         self.report_error(line, &"no response yet").await?;
         Ok(NextStep::Continue)
@@ -322,7 +322,7 @@ impl<K: Watched> Watcher<K> {
             self.failed_at = Some(Instant::now());
         } else {
             let whole = sanitize(&error.to_string());
-            self.report_error(watch_line(&self.target, error), &whole)
+            self.report_error(classify(&self.target, error), &whole)
                 .await?;
             if self.lists == 0 && is_server_down(error) {
                 self.send_update(WatchUpdate::ServerUnreachable).await?;
@@ -357,7 +357,7 @@ impl<K: Watched> Watcher<K> {
 
     async fn report_error(
         &mut self,
-        line: String,
+        line: WatchError,
         error: &(dyn std::fmt::Display + Sync),
     ) -> Result<(), Closed> {
         let now = Instant::now();

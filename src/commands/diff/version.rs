@@ -60,13 +60,13 @@ impl Observed {
         assumptions: &mut Vec<String>,
     ) -> Result<Observed, Vec<String>> {
         let container = container::read(&user.subject);
-        let mut observed = observe(user.store(), objects.scoped_to(user.subject.pod.clone()));
-        let errors = container.findings.into_iter().map(|error| error.message);
-        observed.problems.extend(errors);
-        let (state, settings) = match (observed.state, observed.settings) {
-            (Some(state), Some(settings)) if observed.problems.is_empty() => (state, settings),
-            _ => return Err(observed.problems),
-        };
+        let observed = observe(user.store(), objects.scoped_to(user.subject.pod.clone()));
+        let mut problems = observed.problem_lines();
+        problems.extend(container.findings.into_iter().map(|error| error.message));
+        if !problems.is_empty() {
+            return Err(problems);
+        }
+        let (state, settings) = observed.state.zip(observed.settings).ok_or(problems)?;
         // Omit the caller's variables, which can be the credentials of a CI job.
         let mut environment = container.environment;
         let layer_names = [

@@ -59,13 +59,16 @@ async fn native_responses_are_truncated_to_1_mib() {
     snapshot.status.pid = None;
     snapshot.status.reconfigure_failure = Some("\u{1}".repeat(3_000_000));
     let view = Arc::make_mut(&mut snapshot.observed);
-    view.problems = many(80_000);
+    view.problems = many(80_000).into_iter().map(Into::into).collect();
     view.warnings = vec!["\u{1}".repeat(100_000); 100];
     for number in 0..5000 {
         let key = WatchKey::ConfigMap {
             name: format!("config-{number}"),
         };
-        view.watch_errors.insert(key, "\u{1}".repeat(10_000));
+        view.watch_errors.insert(
+            key,
+            kubesup_state::WatchError::other("\u{1}".repeat(10_000)),
+        );
     }
     let router = TestRouter::with_watches(snapshot, 5000);
     let history = busy_history();

@@ -167,9 +167,10 @@ async fn failed_required_check_returns_503_with_reason() {
 #[tokio::test]
 async fn outage_and_rejected_revision_are_informational() {
     let outage = with_observed_state(demo().snapshot(), |observed| {
-        observed
-            .watch_errors
-            .insert(WatchKey::Pod, "connection refused".to_owned());
+        observed.watch_errors.insert(
+            WatchKey::Pod,
+            kubesup_state::WatchError::other("connection refused"),
+        );
     });
     let rejected = Snapshot {
         rejections: vec!["port is no integer".to_owned()],

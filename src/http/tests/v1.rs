@@ -64,9 +64,10 @@ async fn status_shows_watches_configuration_and_recent_changes() {
         ..demo().snapshot()
     };
     let mut observed = (*snapshot.observed).clone();
-    observed
-        .watch_errors
-        .insert(WatchKey::Pod, "connection refused".to_owned());
+    observed.watch_errors.insert(
+        WatchKey::Pod,
+        kubesup_state::WatchError::other("connection refused"),
+    );
     snapshot.observed = Arc::new(observed);
     let router = TestRouter::new(snapshot);
     for number in 0..12 {

@@ -5,6 +5,7 @@ use kubesup_election::{
     Candidate, Directive, ElectionConfig, Input, LeaderElector, LeadershipEndReason, Lease, Notice,
     ObservedBy, Purpose, WriteOutcome, acquire_version,
 };
+use kubesup_state::{WatchError, WatchErrorKind};
 
 use crate::{Clocks, LeaseRequest, LogRecord, Output};
 
@@ -14,7 +15,7 @@ pub enum LeaseEvent {
     /// The watch reported the Lease.
     Seen(LeaseSnapshot),
     /// The watch failed with this error, or recovered (`None`).
-    Watch(Option<String>),
+    Watch(Option<WatchError>),
     /// The write with this ID completed or timed out.
     Written(u64, WriteOutcome),
     /// Writes fail with an error that requires operator action, or succeed again (`None`).
@@ -44,7 +45,7 @@ pub(super) struct Elector {
     pub(super) acquire_versions: acquire_version::AcquireVersionTracker,
     /// The last term in which this member's leadership ended, and the reason.
     pub(super) ended: Option<(u64, LeadershipEndReason)>,
-    watch: Option<String>,
+    watch: Option<WatchError>,
     write_error: Option<String>,
     /// The error if the term has reached its maximum.
     exhausted: Option<String>,
@@ -65,10 +66,19 @@ impl Elector {
         }
     }
 
-    pub(super) fn errors(&self) -> Option<String> {
-        let all = [&self.watch, &self.write_error, &self.exhausted];
-        let all: Vec<&str> = all.into_iter().filter_map(Option::as_deref).collect();
-        (!all.is_empty()).then(|| all.join("; "))
+    /// Combines the errors of the watch, the writes and the term. The result has the kind of the watch's error.
+    pub(super) fn errors(&self) -> Option<WatchError> {
+        let watch = self.watch.as_ref();
+        let messages = [
+            watch.map(|error| error.message.as_str()),
+            self.write_error.as_deref(),
+            self.exhausted.as_deref(),
+        ];
+        let messages: Vec<&str> = messages.into_iter().flatten().collect();
+        (!messages.is_empty()).then(|| WatchError {
+            kind: watch.map_or(WatchErrorKind::Other, |error| error.kind),
+            message: messages.join("; "),
+        })
     }
 
     pub(super) fn handle_event(

@@ -191,7 +191,7 @@ fn maximum_term_reports_error_and_prevents_writes() {
     let (lease, error) = member.leadership.errors().expect("a candidate");
     assert_eq!(lease, "kubesup.db.default");
     assert_eq!(
-        error.as_deref(),
+        error.map(|error| error.message).as_deref(),
         Some(
             "cannot acquire Lease shop/kubesup.db.default: term 2147483647 is the maximum; delete the Lease and \
              recreate it from manifests/leader/lease.yaml"

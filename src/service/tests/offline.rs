@@ -84,7 +84,7 @@ fn offline_start_uses_cache_then_applies_one_change() {
 fn watch_error(message: &str) -> WatchUpdate {
     WatchUpdate::Error {
         watch: WatchKey::Pod,
-        error: Some(message.to_owned()),
+        error: Some(kubesup_state::WatchError::other(message)),
     }
 }
 

@@ -195,7 +195,7 @@ fn restart_completes_during_api_server_outage() {
         watch: WatchKey::EndpointSlices {
             service: "db".into(),
         },
-        error: Some("connection refused".into()),
+        error: Some(kubesup_state::WatchError::other("connection refused")),
     }]));
     assert_eq!(wait(&mut shell), 30);
     shell.advance(10 * S);

@@ -110,7 +110,7 @@ impl Member {
     fn errors(&self) -> Vec<String> {
         let snapshot = self.shell.service.snapshot();
         let mut errors = snapshot.rejections;
-        errors.extend(snapshot.observed.problems.clone());
+        errors.extend(snapshot.observed.problem_lines());
         errors.extend(snapshot.status.reconfigure_failure);
         errors
     }

@@ -68,7 +68,7 @@ fn db_group(bound: &BindStore) -> BoundGroup {
         &watch_errors,
         &mut problems,
     );
-    assert_eq!(problems, Vec::<String>::new());
+    assert_eq!(problems, []);
     groups.remove("db").expect("the bind")
 }
 
@@ -104,12 +104,13 @@ fn unsynced_watch_blocks_but_failing_watch_does_not() {
             "bind db: EndpointSlices of bound Service pg has not been read yet",
             "bind db: bound Service pg has not been read yet",
         ]
+        .map(|line| Problem::from(line.to_owned()))
     );
     problems.clear();
-    watch_errors.insert(slices_of(&["pg"]), "403 forbidden".to_owned());
-    watch_errors.insert(service_of("pg"), "404".to_owned());
+    watch_errors.insert(slices_of(&["pg"]), WatchError::other("403 forbidden"));
+    watch_errors.insert(service_of("pg"), WatchError::other("404"));
     let groups = bound.groups(&all, &own(), "shop", &watch_errors, &mut problems);
-    assert_eq!(problems, Vec::<String>::new());
+    assert_eq!(problems, []);
     assert_eq!(groups["db"].unread.as_deref(), Some("403 forbidden; 404"));
 }
 
@@ -311,7 +312,7 @@ fn bound_group_leader_is_lease_holder() {
 #[test]
 fn unreadable_lease_is_unknown_until_first_read() {
     let mut bound = bound();
-    let watch_errors = BTreeMap::from([(lease_of_pg(), "403 forbidden".to_owned())]);
+    let watch_errors = BTreeMap::from([(lease_of_pg(), WatchError::other("403 forbidden"))]);
     let leader = |bound: &BindStore| {
         let mut problems = Vec::new();
         let groups = bound.groups(
@@ -321,11 +322,7 @@ fn unreadable_lease_is_unknown_until_first_read() {
             &watch_errors,
             &mut problems,
         );
-        assert_eq!(
-            problems,
-            Vec::<String>::new(),
-            "a Lease error does not block the sync"
-        );
+        assert_eq!(problems, [], "a Lease error does not block the sync");
         groups["db"].leader.clone()
     };
     assert_eq!(leader(&bound), BoundLeader::Unknown);

@@ -7,20 +7,22 @@ use kubesup_settings::Settings;
 
 use super::restored::RestoredState;
 use super::{PodState, Store};
-use crate::{ClusterState, Election, Inputs, LocalPod, References, Sources, WatchKey, members};
+use crate::{
+    ClusterState, Election, Inputs, LocalPod, Problem, References, Sources, WatchKey, members,
+};
 
 /// The inputs from ConfigMaps and Secrets, with a message for each missing object.
 #[derive(Debug)]
 pub(super) struct CollectedInputs {
     inputs: Option<Arc<Inputs>>,
-    problems: Vec<String>,
+    problems: Vec<Problem>,
 }
 
 impl Store {
     /// Returns the cluster state, and adds missing and invalid objects to `problems`.
     ///
     /// The first state requires all objects. Afterward, a problem with one object does not block updates to the others.
-    pub(super) fn build(&self, problems: &mut Vec<String>) -> Option<ClusterState> {
+    pub(super) fn build(&self, problems: &mut Vec<Problem>) -> Option<ClusterState> {
         let own = self.own_pod(problems)?;
         let settings = self.effective.as_ref()?;
         // If the Pod is invalid, the other objects belong to outdated settings, so omit their problems.
@@ -32,7 +34,7 @@ impl Store {
             &mut omitted
         };
         if own.ip.is_empty() {
-            others.push(format!("Pod {} has no IP yet", self.pod_display_name()));
+            others.push(format!("Pod {} has no IP yet", self.pod_display_name()).into());
         }
         self.check_slices(settings, others);
         let gathered = self.gathered.get_or_init(|| self.gather(settings));
@@ -79,15 +81,15 @@ impl Store {
     }
 
     /// Returns this Pod, or its last valid version. Adds its errors to `problems`.
-    fn own_pod(&self, problems: &mut Vec<String>) -> Option<&LocalPod> {
+    fn own_pod(&self, problems: &mut Vec<Problem>) -> Option<&LocalPod> {
         let object = self.pod_display_name();
         match &self.pod {
             PodState::Present(present) => {
-                problems.extend_from_slice(&present.problems);
+                problems.extend(present.problems.iter().cloned().map(Problem::from));
                 return Some(&present.own);
             }
             PodState::Invalid(reason) => {
-                problems.push(format!("Pod {object}: {reason}"));
+                problems.push(format!("Pod {object}: {reason}").into());
                 return Some(&self.state.as_ref()?.pod);
             }
             PodState::Unknown => problems.push(self.with_watch_error(
@@ -96,7 +98,7 @@ impl Store {
             )),
             PodState::Absent => problems.push(format!(
                 "Pod {object} does not exist or was replaced by a Pod with the same name; check the namespace"
-            )),
+            ).into()),
         }
         None
     }
@@ -124,7 +126,7 @@ impl Store {
         }
     }
 
-    fn check_slices(&self, settings: &Settings, problems: &mut Vec<String>) {
+    fn check_slices(&self, settings: &Settings, problems: &mut Vec<Problem>) {
         let Some(service) = &settings.service else {
             return;
         };
@@ -137,7 +139,7 @@ impl Store {
             Some(slices) if slices.is_empty() => problems.push(format!(
                 "Service {object} has no EndpointSlices: the Service does not exist or has no selector; create \
                  it, or specify another Service with the annotation kubesup.dev/service"
-            )),
+            ).into()),
             Some(_) => {}
         }
     }

@@ -8,7 +8,7 @@ use kubesup_settings::{Label, ObjectKind as Kind, ObjectRef, ObjectSelector};
 use super::Store;
 use crate::config_map::{MAX_KEYS, Watched};
 use crate::selected::{Objects, Selection};
-use crate::{Edit, Object, Part, References, Sources, WatchKey};
+use crate::{Edit, Object, Part, Problem, References, Sources, WatchKey};
 
 impl Store {
     pub(super) fn watched(&self, kind: Kind, name: &str) -> Option<&Watched> {
@@ -29,7 +29,7 @@ impl Store {
         &self,
         references: &Arc<References>,
         before: &Sources,
-        problems: &mut Vec<String>,
+        problems: &mut Vec<Problem>,
     ) -> Option<Sources> {
         let mut objects = BTreeMap::new();
         let mut is_complete = true;
@@ -92,7 +92,7 @@ impl Store {
         kind: Kind,
         name: &str,
         present: Option<bool>,
-    ) -> Option<String> {
+    ) -> Option<Problem> {
         let display_name = self.object_display_name(kind, name);
         match present {
             None => Some(self.with_watch_error(
@@ -102,16 +102,16 @@ impl Store {
             Some(false) => Some(format!(
                 "{display_name} does not exist; create it, or write \"{name}?\" in the annotation \
                  kubesup.dev/{setting} to make it optional"
-            )),
+            ).into()),
             Some(true) => self.watched(kind, name)?.has_too_many_keys.then(|| {
-                format!("{display_name} has more than {MAX_KEYS} keys; remove keys, or combine them into a document")
+                format!("{display_name} has more than {MAX_KEYS} keys; remove keys, or combine them into a document").into()
             }),
         }
     }
 
     /// Reports a label watch that is unsynced. Reports each problem once, because several settings
     /// can use the same label.
-    fn check_selected(&self, label: &Label, problems: &mut Vec<String>) {
+    fn check_selected(&self, label: &Label, problems: &mut Vec<Problem>) {
         let display_name = format!(
             "ConfigMaps in {} with the label {label}",
             self.identity.namespace
@@ -171,11 +171,11 @@ impl Store {
         format!("{} {}/{name}", kind.name(), self.identity.namespace)
     }
 
-    /// Appends the watch's error, if any, to a message about a missing object.
-    pub(super) fn with_watch_error(&self, watch: &WatchKey, missing: String) -> String {
-        match self.watch_errors.get(watch) {
-            Some(error) => format!("{missing}: {error}"),
-            None => missing,
+    /// Returns the problem of an object that has not been read, with the error of its watch.
+    pub(super) fn with_watch_error(&self, watch: &WatchKey, description: String) -> Problem {
+        Problem {
+            description,
+            watch_error: self.watch_errors.get(watch).cloned(),
         }
     }
 }

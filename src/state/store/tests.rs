@@ -101,7 +101,7 @@ fn pod_annotations_determine_watches() {
 fn reports_missing_objects_until_synced() {
     let mut store = store();
     assert_eq!(
-        store.observed_state().problems,
+        store.observed_state().problem_lines(),
         ["Pod shop/demo-0 has not been read yet"]
     );
     store.apply(pods("u1", json!({"kubesup.dev/config": "a,b?"})));
@@ -109,7 +109,7 @@ fn reports_missing_objects_until_synced() {
     store.apply(slices(&["10.0.0.2"]));
     store.apply(config("a", None));
     store.apply(config("b", None));
-    let problems = store.observed_state().problems;
+    let problems = store.observed_state().problem_lines();
     assert_eq!(problems.len(), 1, "{problems:#?}");
     assert!(
         problems[0].starts_with("ConfigMap shop/a does not exist; create it"),
@@ -117,7 +117,7 @@ fn reports_missing_objects_until_synced() {
     );
     store.apply(config("a", Some(json!({"k": "1"}))));
     let observed = store.observed_state();
-    assert_eq!(observed.problems, Vec::<String>::new());
+    assert_eq!(observed.problem_lines(), Vec::<String>::new());
     assert_eq!(observed.state.expect("a cluster state").members.len(), 2);
 }
 
@@ -178,10 +178,10 @@ fn problem_includes_watch_error() {
     let mut store = store();
     store.apply(WatchUpdate::Error {
         watch: WatchKey::Pod,
-        error: Some("403 forbidden".into()),
+        error: Some(crate::WatchError::other("403 forbidden")),
     });
     assert_eq!(
-        store.observed_state().problems,
+        store.observed_state().problem_lines(),
         ["Pod shop/demo-0 has not been read yet: 403 forbidden"]
     );
     store.apply(WatchUpdate::Error {
@@ -221,7 +221,7 @@ fn reports_error_from_group_lease_watch() {
     let mut store = complete();
     let watch_error = |name: &str| WatchUpdate::Error {
         watch: WatchKey::Lease { name: name.into() },
-        error: Some("403".into()),
+        error: Some(crate::WatchError::other("403")),
     };
     let leader = json!({"kubesup.dev/topology": "leader", "kubesup.dev/service": "db"});
     store.apply(pods("u1", leader));

@@ -1,5 +1,7 @@
 //! Tests error reporting and retries of failing watches.
 
+use kubesup_state::{WatchError, WatchErrorKind};
+
 use super::*;
 
 #[tokio::test]
@@ -28,7 +30,7 @@ async fn forbidden_watch_is_isolated_and_recovers_when_granted() {
         received.sort_by_key(|update| matches!(update, WatchUpdate::Error { .. }));
         let problem = "cannot watch ConfigMap: shop/conf: 403 forbidden; grant {apiGroups: [\"\"], resources: [configmaps], \
          resourceNames: [\"conf\"], verbs: [list, watch]} (kubesup rbac prints the complete Role)";
-        let error_update = WatchUpdate::Error { watch: config_map_key(), error: Some(problem.into()) };
+        let error_update = WatchUpdate::Error { watch: config_map_key(), error: Some(WatchError { kind: WatchErrorKind::Forbidden, message: problem.into() }) };
         assert_eq!(received, [WatchKey::Pod.update(Change::Pods(Delta::Reset(vec![]))), error_update]);
         let errors = |all: &Freshness, key| all.watches.get(key).map(|watch| watch.errors);
         assert_eq!(errors(&harness.freshness.borrow(), &WatchKey::Pod), Some(0));

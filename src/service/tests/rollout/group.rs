@@ -121,7 +121,7 @@ impl Group {
             let pod = &mut self.pods[index];
             pod.is_api_down = is_down;
             pod.sync();
-            let error = is_down.then(|| "connection refused".to_owned());
+            let error = is_down.then(|| kubesup_state::WatchError::other("connection refused"));
             pod.shell
                 .send(Input::Rollout(RolloutEvent::WatchError(error)));
             self.notify(index);

@@ -49,8 +49,15 @@ fn later_env_reference_takes_precedence() {
 
     store.apply(secret("app", None));
     let observed = store.observed_state();
-    assert_eq!(observed.problems.len(), 1, "{:#?}", observed.problems);
-    assert!(observed.problems[0].contains("write \"app?\" in the annotation kubesup.dev/env"));
+    assert_eq!(
+        observed.problems.len(),
+        1,
+        "{:#?}",
+        observed.problem_lines()
+    );
+    assert!(
+        observed.problem_lines()[0].contains("write \"app?\" in the annotation kubesup.dev/env")
+    );
     assert!(Arc::ptr_eq(
         &state,
         &observed.state.expect("the last state is retained")

@@ -23,7 +23,7 @@ fn first_sync_waits_for_pod_ip() {
     store.apply(with(none(), none(), json!({"podIP": null})));
     store.apply(slices(&["10.0.0.2"]));
     let observed = store.observed_state();
-    assert_eq!(observed.problems, ["Pod shop/demo-0 has no IP yet"]);
+    assert_eq!(observed.problem_lines(), ["Pod shop/demo-0 has no IP yet"]);
     assert_eq!(observed.state, None);
     store.apply(with(none(), none(), none()));
     let state = store.observed_state().state.expect("a cluster state");
@@ -95,7 +95,7 @@ fn startup_settings_are_fixed_after_first_sync() {
     store.apply(with(edit, none(), none()));
     let observed = store.observed_state();
     assert_eq!(store.required_watches(), watches);
-    assert_eq!(observed.problems, Vec::<String>::new());
+    assert_eq!(observed.problem_lines(), Vec::<String>::new());
     assert_eq!(
         observed.startup_settings, before.startup_settings,
         "the startup settings are unchanged"
@@ -151,7 +151,7 @@ fn any_setting_can_change_before_first_sync() {
     store.apply(with(none(), none(), none()));
     store.apply(slices(&["10.0.0.2"]));
     let observed = store.observed_state();
-    assert_eq!(observed.problems, Vec::<String>::new());
+    assert_eq!(observed.problem_lines(), Vec::<String>::new());
     assert_eq!(
         observed
             .startup_settings
@@ -171,9 +171,9 @@ fn renamed_pod_counts_as_deleted() {
     let observed = store.observed_state();
     assert_eq!(observed.termination, Some(PodTermination::Gone));
     assert!(
-        observed.problems[0].starts_with("Pod shop/demo-0 does not exist"),
+        observed.problem_lines()[0].starts_with("Pod shop/demo-0 does not exist"),
         "{:#?}",
-        observed.problems
+        observed.problem_lines()
     );
     assert_eq!(
         observed.state.expect("the last cluster state").pod.name,

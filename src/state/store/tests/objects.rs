@@ -32,7 +32,7 @@ fn unread_config_map_holds_inputs_but_not_pod_data() {
     let before = store.observed_state().state.expect("a cluster state");
     store.apply(pods("u1", json!({"kubesup.dev/config": "a,z"})));
     let observed = store.observed_state();
-    assert!(observed.problems[0].contains("ConfigMap shop/z has not been read yet"));
+    assert!(observed.problem_lines()[0].contains("ConfigMap shop/z has not been read yet"));
     let state = observed.state.expect("a cluster state");
     assert!(Arc::ptr_eq(&before.inputs, &state.inputs));
     assert_eq!(state.pod.annotations["kubesup.dev/config"], "a,z");
@@ -60,7 +60,7 @@ fn recreated_config_map_replaces_content() {
     assert_eq!(store.observed_state().problems.len(), 1);
     store.apply(update(Delta::Apply(Box::new(named(json!({"other": "2"}))))));
     let observed = store.observed_state();
-    assert_eq!(observed.problems, Vec::<String>::new());
+    assert_eq!(observed.problem_lines(), Vec::<String>::new());
     let state = observed.state.expect("a cluster state");
     let keys: Vec<_> = state.inputs.config[0].data.keys().collect();
     assert_eq!(keys, ["other"], "the old keys are removed");
@@ -71,12 +71,12 @@ fn failing_watch_does_not_block_other_watches() {
     let mut store = complete();
     store.apply(WatchUpdate::Error {
         watch: WatchKey::ConfigMap { name: "a".into() },
-        error: Some("403 forbidden".into()),
+        error: Some(crate::WatchError::other("403 forbidden")),
     });
     store.apply(slices(&["10.0.0.2", "10.0.0.3"]));
     let observed = store.observed_state();
     assert_eq!(observed.watch_errors.len(), 1);
-    assert_eq!(observed.problems, Vec::<String>::new());
+    assert_eq!(observed.problem_lines(), Vec::<String>::new());
     let state = observed.state.expect("a cluster state");
     assert_eq!((state.members.len(), state.inputs.config.len()), (3, 1));
 }
@@ -103,7 +103,7 @@ fn secrets_follow_config_maps_and_are_sensitive() {
         .collect();
     assert_eq!(named[2..], ["ConfigMap a", "Secret a", "Secret s"]);
     assert_eq!(
-        store.observed_state().problems,
+        store.observed_state().problem_lines(),
         [
             "Secret shop/a has not been read yet",
             "Secret shop/s has not been read yet"
@@ -111,7 +111,7 @@ fn secrets_follow_config_maps_and_are_sensitive() {
     );
     store.apply(secret("a", None));
     store.apply(secret("s", None));
-    let problems = store.observed_state().problems;
+    let problems = store.observed_state().problem_lines();
     assert_eq!(problems.len(), 1, "{problems:#?}");
     assert!(problems[0].contains("kubesup.dev/secrets"), "{problems:#?}");
     store.apply(secret("a", Some(json!({"k": "hunter2"}))));
@@ -149,7 +149,7 @@ fn later_service_file_overrides_across_kinds() {
     store.apply(slices(&[]));
     store.apply(config("f", Some(json!({"a": "1", "b": "1"}))));
     assert_eq!(
-        store.observed_state().problems,
+        store.observed_state().problem_lines(),
         ["Secret shop/f has not been read yet"]
     );
     store.apply(secret("f", Some(json!({"b": "2"}))));
@@ -202,7 +202,7 @@ fn readded_watch_gets_new_generation() {
     let after = store.watches();
     assert!(after.get(&key) > before.get(&key), "{after:?}");
     assert_eq!(after.get(&WatchKey::Pod), before.get(&WatchKey::Pod));
-    let problems = store.observed_state().problems;
+    let problems = store.observed_state().problem_lines();
     assert!(
         problems[0].contains("ConfigMap shop/a has not been read yet"),
         "{problems:#?}"

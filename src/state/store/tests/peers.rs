@@ -45,15 +45,20 @@ fn waits_for_service_created_later() {
     let mut store = synced_store(vec![]);
     let observed = store.observed_state();
     assert_eq!(observed.state, None);
-    assert_eq!(observed.problems.len(), 1, "{:#?}", observed.problems);
-    assert!(
-        observed.problems[0].starts_with("Service shop/demo has no EndpointSlices: ")
-            && observed.problems[0].contains("kubesup.dev/service"),
+    assert_eq!(
+        observed.problems.len(),
+        1,
         "{:#?}",
-        observed.problems
+        observed.problem_lines()
+    );
+    assert!(
+        observed.problem_lines()[0].starts_with("Service shop/demo has no EndpointSlices: ")
+            && observed.problem_lines()[0].contains("kubesup.dev/service"),
+        "{:#?}",
+        observed.problem_lines()
     );
     store.apply(put(slice("x", &[])));
-    assert_eq!(store.observed_state().problems, Vec::<String>::new());
+    assert_eq!(store.observed_state().problem_lines(), Vec::<String>::new());
     assert_eq!(
         members(&mut store),
         ["1"],
@@ -88,7 +93,11 @@ fn endpoint_survives_stepwise_move_between_slices() {
     for (number, step) in steps.into_iter().enumerate() {
         store.apply(step);
         let observed = store.observed_state();
-        assert_eq!(observed.problems, Vec::<String>::new(), "step {number}");
+        assert_eq!(
+            observed.problem_lines(),
+            Vec::<String>::new(),
+            "step {number}"
+        );
         let now = observed.state.expect("a cluster state");
         assert!(
             Arc::ptr_eq(&state, &now),
@@ -103,14 +112,14 @@ fn deleted_service_reports_problem_and_keeps_self() {
     let mut store = synced_store(vec![slice("x", &["1", "2"])]);
     assert_eq!(members(&mut store), ["1", "2"]);
     store.apply(delete("x"));
-    let problems = store.observed_state().problems;
+    let problems = store.observed_state().problem_lines();
     assert!(
         problems[0].contains("has no EndpointSlices"),
         "{problems:#?}"
     );
     assert_eq!(members(&mut store), ["1"]);
     store.apply(put(slice("x-anew", &["2", "3"])));
-    assert_eq!(store.observed_state().problems, Vec::<String>::new());
+    assert_eq!(store.observed_state().problem_lines(), Vec::<String>::new());
     assert_eq!(members(&mut store), ["1", "2", "3"]);
 }
 
@@ -132,7 +141,7 @@ fn skips_invalid_endpoints_and_keeps_valid_endpoints() {
     );
     let mut store = synced_store(vec![fqdn, invalid, slice("x", &["2"])]);
     let observed = store.observed_state();
-    assert_eq!(observed.problems, Vec::<String>::new());
+    assert_eq!(observed.problem_lines(), Vec::<String>::new());
     let state = observed.state.expect("a cluster state");
     let ips: BTreeSet<_> = state
         .members

@@ -65,16 +65,16 @@ fn label_uses_one_watch_and_allows_no_matches() {
     assert_eq!(store.required_watches().len(), 3);
     store.apply(WatchUpdate::Error {
         watch,
-        error: Some("403 forbidden".into()),
+        error: Some(crate::WatchError::other("403 forbidden")),
     });
     assert_eq!(
-        store.observed_state().problems,
+        store.observed_state().problem_lines(),
         [
             "ConfigMaps in shop with the label grafana_dashboard=1 have not been read yet: 403 forbidden"
         ]
     );
     store.apply(update(Delta::Reset(vec![])));
-    assert_eq!(store.observed_state().problems, Vec::<String>::new());
+    assert_eq!(store.observed_state().problem_lines(), Vec::<String>::new());
     assert_eq!(files(&mut store), Vec::<String>::new());
 }
 
@@ -111,7 +111,10 @@ fn tracks_added_modified_and_deleted_config_maps() {
         store.apply(step);
         assert_eq!(files(&mut store), expected, "step {number}");
         let observed = store.observed_state();
-        assert_eq!((observed.problems, observed.warnings), (vec![], vec![]));
+        assert_eq!(
+            (observed.problem_lines(), observed.warnings),
+            (vec![], vec![])
+        );
     }
 }
 
@@ -153,7 +156,11 @@ fn warns_about_invalid_files_and_keeps_others() {
             store.apply(put(name, directory, json!({*key: *name})));
         }
         let observed = store.observed_state();
-        assert_eq!(observed.problems, Vec::<String>::new(), "{objects:?}");
+        assert_eq!(
+            observed.problem_lines(),
+            Vec::<String>::new(),
+            "{objects:?}"
+        );
         let state = observed.state.expect("a cluster state");
         let found = state.inputs.files.iter();
         let found: Vec<String> = found
@@ -258,7 +265,7 @@ fn excess_is_skipped_with_warning_and_relisted_later() {
     let number = store.watches().get(&watch).copied();
     store.apply(put("b", "", json!({"b": large})));
     let observed = store.observed_state();
-    assert_eq!(observed.problems, Vec::<String>::new());
+    assert_eq!(observed.problem_lines(), Vec::<String>::new());
     let warnings = observed.warnings.concat();
     assert!(
         warnings.contains("ignoring ConfigMap shop/b: too much data"),
@@ -277,7 +284,7 @@ fn excess_is_skipped_with_warning_and_relisted_later() {
         json!({"b": large}),
     )])));
     assert_eq!(files(&mut store), ["b < ConfigMap shop/b, key b"]);
-    assert_eq!(store.observed_state().problems, Vec::<String>::new());
+    assert_eq!(store.observed_state().problem_lines(), Vec::<String>::new());
 }
 
 #[test]
@@ -296,7 +303,7 @@ fn object_with_many_keys_or_long_paths_is_skipped() {
         let data: Value = (0..keys).map(|key| (format!("k{key}"), "")).collect();
         store.apply(put("bad", directory, data));
         let observed = store.observed_state();
-        assert_eq!(observed.problems, Vec::<String>::new());
+        assert_eq!(observed.problem_lines(), Vec::<String>::new());
         let warnings = observed.warnings.concat();
         assert!(warnings.contains(reason), "{keys}: {warnings}");
         assert_eq!(files(&mut store), before);
@@ -336,9 +343,9 @@ fn named_object_with_too_many_keys_keeps_previous_content() {
     let before = files(&mut store);
     let data: Value = (0..11_001).map(|key| (format!("k{key}"), "")).collect();
     store.apply(config("a", Some(data)));
-    let problems = store.observed_state().problems.concat();
+    let problems = store.observed_state().problem_lines().concat();
     assert!(problems.contains("more than 11000 keys"), "{problems}");
     assert_eq!(files(&mut store), before);
     store.apply(config("a", Some(json!({"k": "2"}))));
-    assert_eq!(store.observed_state().problems, Vec::<String>::new());
+    assert_eq!(store.observed_state().problem_lines(), Vec::<String>::new());
 }
