@@ -103,8 +103,8 @@ fn process_env() -> ProcessEnv {
 }
 
 fn start_log(process_env: &ProcessEnv, lines: log::WriteMode) -> Result<(), StartError> {
-    let filter = process_env.environment.get("KUBESUP_LOG");
-    let filter = log::filter(filter.map(String::as_str));
+    let variable = process_env.environment.get("KUBESUP_LOG");
+    let filter = log::filter(variable.map(String::as_str));
     log::start(
         filter.map_err(|problem| StartError::Usage(vec![problem]))?,
         lines,

@@ -148,8 +148,9 @@ impl Supervisor {
         last_event_id: Option<u64>,
         timeout: Duration,
     ) -> Result<Response, Failure> {
-        let found = locate::find(&self.location, &self.process_env).await;
-        let found = found.map_err(Failure::Query)?;
+        let found = locate::find(&self.location, &self.process_env)
+            .await
+            .map_err(Failure::Query)?;
         let headers = RequestHeaders {
             last_event_id,
             ..RequestHeaders::default()

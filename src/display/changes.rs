@@ -90,8 +90,8 @@ impl Change {
 
     /// Formats the summary, followed by indented details. `pod` labels the entry if the output covers several Pods.
     pub fn lines(&self, pod: Option<&str>, color: ColorMode) -> String {
-        let at = i64::try_from(self.last_seen_at).unwrap_or(i64::MAX);
-        let at = Timestamp::from_second(at)
+        let seconds = i64::try_from(self.last_seen_at).unwrap_or(i64::MAX);
+        let at = Timestamp::from_second(seconds)
             .map_or_else(|_| self.last_seen_at.to_string(), |at| at.to_string());
         let pod = pod.map(|pod| format!("{pod}  ")).unwrap_or_default();
         let heading = format!("{at}  {pod}{}", self.summary());

@@ -77,8 +77,7 @@ pub fn effective(layers: &Layers, pod: Option<&Layer>) -> Vec<(Key, String, Stri
         .map(|(key, (origin, value))| {
             let line = value.line.map(|line| format!(", line {line}"));
             let field = value.field.as_ref().map(|field| format!(", {field}"));
-            let place = line.or(field).unwrap_or_default();
-            let place = format!("{origin}{place}");
+            let place = format!("{origin}{}", line.or(field).unwrap_or_default());
             (key, value.text.clone(), place)
         })
         .collect()

@@ -73,8 +73,10 @@ async fn in_pod(cluster: &Cluster, selected: &SelectedPod, words: &[&str]) -> Re
         Entrypoint::Other | Entrypoint::ImageDefault => None,
     };
     let command = [&[binary.as_deref().unwrap_or("kubesup")], words].concat();
-    let process = cluster.exec(&selected.name, subject.container, command);
-    let mut process = process.await.map_err(Failure::Query)?;
+    let mut process = cluster
+        .exec(&selected.name, subject.container, command)
+        .await
+        .map_err(Failure::Query)?;
     let (stdout, stderr, status) = (process.stdout(), process.stderr(), process.take_status());
     let copy_output = async {
         let Some(mut stdout) = stdout.map(BufReader::new) else {

@@ -184,13 +184,13 @@ async fn gather(
         .map(|token| token.as_encoded_bytes());
     let (count, mut all) = (pods.len(), Vec::new());
     let cluster = &cluster;
-    let pending = pods.iter().enumerate().map(|(index, pod)| async move {
+    let queries = pods.iter().enumerate().map(|(index, pod)| async move {
         (
             index,
             pod_result(cluster, pod, remote.port, path, token).await,
         )
     });
-    let mut pending = stream::iter(pending).buffer_unordered(MAX_CONCURRENT_QUERIES);
+    let mut pending = stream::iter(queries).buffer_unordered(MAX_CONCURRENT_QUERIES);
     let mut seconds = interval_at(Instant::now() + PROGRESS_INTERVAL, PROGRESS_INTERVAL);
     let mut progress = Progress::default();
     loop {

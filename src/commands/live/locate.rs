@@ -20,11 +20,11 @@ pub(super) async fn find(
         let found = control_socket::connect(socket).await;
         return found.map_err(|error| format!("cannot connect to {}: {error}", socket.display()));
     }
-    let explicit_root = process_env.environment.get(&Key::Root.environment_name());
+    let variable = process_env.environment.get(&Key::Root.environment_name());
     let explicit_root = location
         .root
         .clone()
-        .or_else(|| explicit_root.map(PathBuf::from));
+        .or_else(|| variable.map(PathBuf::from));
     let (roots, fallback) = match explicit_root {
         Some(root) => (vec![root], Vec::new()),
         None => roots(process_env),

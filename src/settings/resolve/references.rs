@@ -116,8 +116,8 @@ impl Reader<'_> {
         let mut objects: Vec<ObjectRef> = Vec::new();
         for item in items(&text) {
             let is_duplicate = |new: &ObjectRef| {
-                let mut known = objects.iter();
-                known
+                objects
+                    .iter()
                     .any(|other| other.selector == new.selector && other.directory == new.directory)
             };
             match object(item, takes) {
@@ -175,13 +175,18 @@ fn service_files(item: &str) -> Result<FilesRef, String> {
 }
 
 fn object(item: &str, takes: AcceptedReferences) -> Result<ObjectRef, String> {
-    let label = item.strip_prefix(LABEL);
     // In a selector, the first `=` of the last label separates the key from the value.
-    let last_label = label.and_then(|_| item.rfind('&')).unwrap_or_default();
-    let mut equals = item.match_indices('=').filter(|(at, _)| *at >= last_label);
-    let equals = equals.nth(usize::from(label.is_some()));
+    let equals = if item.starts_with(LABEL) {
+        let last_label = item.rfind('&').unwrap_or_default();
+        item.match_indices('=')
+            .map(|(at, _)| at)
+            .filter(|at| *at >= last_label)
+            .nth(1)
+    } else {
+        item.find('=')
+    };
     let (before, directory) = match equals {
-        Some((at, _)) => (
+        Some(at) => (
             item.get(..at).unwrap_or_default(),
             item.get(at + 1..).unwrap_or_default(),
         ),

@@ -31,9 +31,12 @@ pub(super) async fn authorization(
                 })?;
                 watched_file::read(&path).map_err(|error| error.to_string())
             };
-            let read = Blocking::spawn("credentials", read).wait().await;
-            let read = read.transpose().map_err(|error| error.to_string());
-            (name, read.and_then(|read| read.unwrap_or(Ok(None))))
+            let text = match Blocking::spawn("credentials", read).wait().await {
+                Some(Ok(text)) => text,
+                Some(Err(error)) => Err(error.to_string()),
+                None => Ok(None),
+            };
+            (name, text)
         }
     };
     let text = read
