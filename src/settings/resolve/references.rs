@@ -48,7 +48,7 @@ impl Reader<'_> {
         let mut files: Vec<FilesRef> = Vec::new();
         for item in items(&text) {
             match service_files(item) {
-                Err(reason) => self.problem(key, with_item(item, reason)),
+                Err(reason) => self.problem(key, format!("{item:?}: {reason}")),
                 Ok(new) if files.iter().any(|other| is_same(other, &new)) => {
                     self.problem(key, format!("duplicate reference {item:?}"));
                 }
@@ -63,7 +63,7 @@ impl Reader<'_> {
         let mut env: Vec<EnvRef> = Vec::new();
         for item in items(&text) {
             match EnvRef::parse(item) {
-                Err(reason) => self.problem(key, with_item(item, reason)),
+                Err(reason) => self.problem(key, format!("{item:?}: {reason}")),
                 Ok(new) if env.contains(&new) => {
                     self.problem(key, format!("duplicate reference {item:?}"));
                 }
@@ -121,7 +121,7 @@ impl Reader<'_> {
                     .any(|other| other.selector == new.selector && other.directory == new.directory)
             };
             match object(item, takes) {
-                Err(reason) => self.problem(key, with_item(item, reason)),
+                Err(reason) => self.problem(key, format!("{item:?}: {reason}")),
                 Ok(new) if is_duplicate(&new) => {
                     self.problem(key, format!("duplicate reference {item:?}"));
                 }
@@ -135,16 +135,6 @@ impl Reader<'_> {
 fn items(text: &str) -> impl Iterator<Item = &str> {
     let items = text.split(',').map(str::trim);
     items.filter(|item| !item.is_empty())
-}
-
-/// Prefixes `reason` with the invalid item, unless `reason` already quotes it.
-fn with_item(item: &str, reason: String) -> String {
-    let quoted = format!("{item:?}");
-    if reason.contains(&quoted) {
-        reason
-    } else {
-        format!("{quoted}: {reason}")
-    }
 }
 
 fn is_same(one: &FilesRef, other: &FilesRef) -> bool {
@@ -166,9 +156,7 @@ fn service_files(item: &str) -> Result<FilesRef, String> {
     let name = text.split('=').next().unwrap_or_default();
     let name = name.strip_suffix('?').unwrap_or(name);
     if !text.starts_with(LABEL) && !is_name(name) {
-        return Err(format!(
-            "invalid name {name:?}: expected CONFIGMAP or secret/SECRET"
-        ));
+        return Err("invalid name: expected CONFIGMAP or secret/SECRET".to_owned());
     }
     let object = object(text, AcceptedReferences::DirectoriesAndLabels)?;
     Ok(FilesRef { kind, object })
@@ -204,8 +192,8 @@ fn object(item: &str, takes: AcceptedReferences) -> Result<ObjectRef, String> {
         Some(text) => selected(text, directory)?,
         None => named(before, directory),
     };
-    if let Some(name) = object.name().filter(|name| !is_name(name)) {
-        return Err(format!("invalid ConfigMap or Secret name {name:?}"));
+    if object.name().is_some_and(|name| !is_name(name)) {
+        return Err("invalid ConfigMap or Secret name".to_owned());
     }
     if equals.is_some() && takes == AcceptedReferences::Names {
         return Err("only kubesup.dev/templates and files support NAME=DIR".to_owned());
