@@ -143,10 +143,10 @@ fn exit_event(change: &Change) -> Option<PodEvent> {
             _ => reported(true, "ProgramFailed", format!("run hook {EXITED_CLEANLY}")),
         });
     }
-    let mut lines = run.into_iter().flat_map(|run| run.output.iter().rev());
+    // If no process ran, the output is the spawn error, which the cause already contains.
+    let started = run.filter(|run| run.pid.is_some());
+    let mut lines = started.into_iter().flat_map(|run| run.output.iter().rev());
     let last_output = lines.find(|line| !line.trim().is_empty());
-    // For a spawn failure, the cause already contains the output.
-    let last_output = last_output.filter(|last_output| !change.cause.contains(last_output.trim()));
     let last_output = last_output.map(|last_output| format!("; {}", last_line(last_output.trim())));
     let text = format!(
         "{} ({}){}",

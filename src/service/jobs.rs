@@ -8,7 +8,7 @@ use kubesup_lifecycle::{Command, Event, Files};
 use kubesup_render::revision::RenderedConfig;
 use kubesup_settings::Hook;
 use kubesup_settings::truncate;
-use kubesup_state::ClusterState;
+use kubesup_state::{ClusterState, Part};
 
 use crate::applier::{self, Job, RENDER_TIMEOUT};
 use crate::demotion::Demotion;
@@ -546,9 +546,9 @@ impl Service {
     /// Records a job in the history. `before` contains the previous files.
     fn record(&mut self, job: &Job, before: &Files, rejections: &[String], clocks: Clocks) {
         let store = &self.store;
-        let edited = |object: &str| {
+        let edited = |part: &Part, object: &str| {
             // The object may have changed again since the render.
-            let edit = store.edit(object, job.info.objects.get(object)?)?;
+            let edit = store.edit(part, job.info.objects.get(object)?)?;
             Some(Edited {
                 object: object.to_owned(),
                 manager: edit.manager.clone(),

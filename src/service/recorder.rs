@@ -12,7 +12,7 @@ use kubesup_lifecycle::status::TerminationReason;
 use kubesup_lifecycle::{Command, Event, Files, Now};
 use kubesup_render::package::BasePackage;
 use kubesup_settings::Hook;
-use kubesup_state::ClusterState;
+use kubesup_state::{ClusterState, Part};
 
 use super::Output;
 use crate::history::difference::{between, of_files, of_packages};
@@ -80,8 +80,8 @@ pub(super) struct RenderOutcome<'a> {
     pub(super) rejections: &'a [String],
     /// Whether the render reused the current inputs and package. It does not revert a rejected edit.
     pub(super) keeps_inputs: bool,
-    /// Returns the last write to an object, given a name such as `ConfigMap shop/demo-config`.
-    pub(super) edited: &'a dyn Fn(&str) -> Option<Edited>,
+    /// Returns the last write to an object, given its part and its name in messages.
+    pub(super) edited: &'a dyn Fn(&Part, &str) -> Option<Edited>,
     pub(super) duration: Duration,
 }
 
@@ -183,7 +183,7 @@ impl Recorder {
         }
         let before = before.map(|known| &known.inputs.revision);
         let is_new_revision = before != Some(&cluster_state.inputs.revision);
-        let edits = edits(&differences, rendered.edited);
+        let edits = edits(&differences, rendered);
         let rejections = rendered.rejections.to_vec();
         self.history.record_render(
             Attempt {
@@ -299,11 +299,20 @@ impl Recorder {
 }
 
 /// Returns the last write to each changed object.
-fn edits(all: &[Difference], edited: &dyn Fn(&str) -> Option<Edited>) -> Vec<Edited> {
-    let mut edits: Vec<Edited> = Vec::new();
-    for Difference { object, .. } in all {
-        if !edits.iter().any(|known| known.object == *object) {
-            edits.extend(edited(object));
+fn edits(differences: &[Difference], rendered: &RenderOutcome<'_>) -> Vec<Edited> {
+    if !differences.iter().any(|difference| difference.is_user_edit) {
+        return Vec::new();
+    }
+    let sources = &rendered.cluster_state.inputs.sources;
+    let mut parts: BTreeMap<String, &Part> = sources
+        .objects
+        .keys()
+        .map(|part| (sources.name(part), part))
+        .collect();
+    let mut edits = Vec::new();
+    for Difference { object, .. } in differences {
+        if let Some(part) = parts.remove(object) {
+            edits.extend((rendered.edited)(part, object));
         }
     }
     edits

@@ -84,19 +84,19 @@ impl Inputs {
             }
         }
         let overlay_files = overlay.iter();
-        let overlay_files = overlay_files.map(|(path, file)| (path, &file.object, &file.content));
+        let overlay_files = overlay_files.map(|(path, file)| (path, &file.origin, &file.content));
         let service_files = files.iter();
-        let service_files = service_files.map(|(name, file)| (name, &file.object, &file.content));
+        let service_files = service_files.map(|(name, file)| (name, &file.origin, &file.content));
         digest.count(overlay.len());
-        for (name, object, content) in overlay_files.chain(service_files) {
+        for (name, origin, content) in overlay_files.chain(service_files) {
             digest.text(name.as_bytes());
-            digest.text(object.as_bytes());
+            digest.text(origin.to_string().as_bytes());
             digest.text(content.digest());
         }
         digest.count(env.len());
         for (name, variable) in &env {
             digest.text(name.as_bytes());
-            digest.text(variable.object.as_bytes());
+            digest.text(variable.origin.to_string().as_bytes());
             digest.text(variable.value.as_ref().map_or(&[], Blob::digest));
         }
         Inputs {
@@ -200,7 +200,7 @@ mod tests {
     fn variable_name_and_value_affect_revision_id() {
         let revision_of = |name: &str, value: Option<&str>| {
             let variable = Variable {
-                object: "ConfigMap shop/env, key A".to_owned(),
+                origin: crate::ObjectKey::new("ConfigMap shop/env", "A"),
                 sensitivity: Sensitivity::Public,
                 value: value.map(Blob::from),
             };

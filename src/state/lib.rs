@@ -326,11 +326,36 @@ pub enum Sensitivity {
     Secret,
 }
 
+/// One key of a ConfigMap or Secret. Displays as `ConfigMap shop/demo-hooks, key run`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ObjectKey {
+    /// The object's name in messages, such as `ConfigMap shop/demo-hooks`.
+    pub object: String,
+    /// The key.
+    pub key: String,
+}
+
+impl ObjectKey {
+    /// Creates the key of an object.
+    pub fn new(object: impl Into<String>, key: impl Into<String>) -> ObjectKey {
+        ObjectKey {
+            object: object.into(),
+            key: key.into(),
+        }
+    }
+}
+
+impl fmt::Display for ObjectKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}, key {}", self.object, self.key)
+    }
+}
+
 /// One file of the package that came from a ConfigMap.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OverlayFile {
-    /// The name used in messages, such as `ConfigMap shop/demo-hooks, key run`.
-    pub object: String,
+    /// The object and key that provide the content.
+    pub origin: ObjectKey,
     /// The file's bytes.
     pub content: Blob,
 }
@@ -338,8 +363,8 @@ pub struct OverlayFile {
 /// A ConfigMap or Secret key that is written unchanged to `<svc>/files`.
 #[derive(Clone, PartialEq, Eq)]
 pub struct ServiceFile {
-    /// The name used in messages, such as `Secret shop/demo-tls, key tls.key`.
-    pub object: String,
+    /// The object and key that provide the content.
+    pub origin: ObjectKey,
     /// Whether the content may be displayed.
     pub sensitivity: Sensitivity,
     /// The subdirectory of `files` that the object specifies. Empty for the top level.
@@ -352,7 +377,7 @@ pub struct ServiceFile {
 impl fmt::Debug for ServiceFile {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("ServiceFile")
-            .field("object", &self.object)
+            .field("origin", &self.origin)
             .field("bytes", &self.content.len())
             .finish_non_exhaustive()
     }
@@ -361,8 +386,8 @@ impl fmt::Debug for ServiceFile {
 /// An environment variable from a ConfigMap or Secret key.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Variable {
-    /// The name used in messages, such as `Secret shop/demo-env, key PASSWORD`.
-    pub object: String,
+    /// The object and key that provide the content.
+    pub origin: ObjectKey,
     /// Whether the value may be displayed.
     pub sensitivity: Sensitivity,
     /// The value, or `None` if a required key is missing.
@@ -373,7 +398,7 @@ pub struct Variable {
 impl fmt::Debug for Variable {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Variable")
-            .field("object", &self.object)
+            .field("origin", &self.origin)
             .finish_non_exhaustive()
     }
 }

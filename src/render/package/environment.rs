@@ -80,7 +80,7 @@ impl Environment {
                     environment.variables.insert(name.clone(), value);
                 }
                 Err(reason) => errors.push(EnvironmentError {
-                    object: variable.object.clone(),
+                    object: variable.origin.to_string(),
                     reason,
                 }),
             }
@@ -228,7 +228,7 @@ mod tests {
         variables
             .map(|(name, sensitivity, value)| {
                 let variable = Variable {
-                    object: format!("Secret shop/env, key {name}"),
+                    origin: kubesup_state::ObjectKey::new("Secret shop/env", *name),
                     sensitivity: *sensitivity,
                     value: value.map(Blob::from),
                 };

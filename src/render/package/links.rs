@@ -76,7 +76,7 @@ mod tests {
         let rendered = ["config/app.conf", "config/conf.d/a", "hooks/run"];
         let rendered = rendered.map(|path| (path.to_owned(), String::new())).into();
         let file = ServiceFile {
-            object: String::new(),
+            origin: kubesup_state::ObjectKey::new("ConfigMap shop/files", "ca.pem"),
             sensitivity: Sensitivity::Public,
             folder: String::new(),
             content: "".into(),

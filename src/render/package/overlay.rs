@@ -152,7 +152,7 @@ fn add_file(package: &mut Package, path: &str, file: &OverlayFile) -> Result<(),
     if path.rsplit('/').next().is_some_and(is_ignored_file) {
         return Ok(());
     }
-    let object = || file.object.clone();
+    let object = || file.origin.to_string();
     let text = || match str::from_utf8(&file.content) {
         Ok(text) => Ok(Source {
             origin: object(),
@@ -196,9 +196,9 @@ mod tests {
     use super::super::Run;
     use super::*;
 
-    fn file(object: &str, content: &[u8]) -> OverlayFile {
+    fn file(key: &str, content: &[u8]) -> OverlayFile {
         OverlayFile {
-            object: object.into(),
+            origin: kubesup_state::ObjectKey::new("ConfigMap shop/files", key),
             content: content.into(),
         }
     }
@@ -206,12 +206,7 @@ mod tests {
     fn files<const N: usize>(files: [(&str, &[u8]); N]) -> BTreeMap<String, OverlayFile> {
         files
             .into_iter()
-            .map(|(path, content)| {
-                (
-                    path.into(),
-                    file(&format!("ConfigMap shop/files, key {path}"), content),
-                )
-            })
+            .map(|(path, content)| (path.into(), file(path, content)))
             .collect()
     }
 

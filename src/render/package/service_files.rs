@@ -30,7 +30,7 @@ pub enum ServiceFileError {
 /// Returns all invalid names. The API server rejects such keys, but local manifests can contain them.
 pub fn check(files: &BTreeMap<String, ServiceFile>) -> Vec<ServiceFileError> {
     let problem = |(name, file): (&String, &ServiceFile)| {
-        let object = || file.object.clone();
+        let object = || file.origin.to_string();
         let directory = format!("{}/", file.folder);
         let key = name.strip_prefix(&directory).unwrap_or(name);
         match path::check(name) {
@@ -81,13 +81,13 @@ pub fn incarnations(
 
 #[cfg(test)]
 mod tests {
-    use kubesup_state::Sensitivity;
+    use kubesup_state::{ObjectKey, Sensitivity};
 
     use super::*;
 
     fn file(object: &str, content: &str) -> ServiceFile {
         ServiceFile {
-            object: object.to_owned(),
+            origin: ObjectKey::new(object, "k"),
             sensitivity: Sensitivity::Public,
             folder: String::new(),
             content: content.into(),
@@ -127,8 +127,11 @@ mod tests {
     fn rejects_names_that_could_escape_directory() {
         let names = ["tls.crt", "..", "/etc/passwd", "a/b", "a\nb", ""];
         let files = names.map(|name| {
-            let object = format!("ConfigMap shop/files, key {name}");
-            (name.to_owned(), file(&object, ""))
+            let file = ServiceFile {
+                origin: ObjectKey::new("ConfigMap shop/files", name),
+                ..file("", "")
+            };
+            (name.to_owned(), file)
         });
         let errors = check(&files.into());
         assert_eq!(errors.len(), 5, "{errors:#?}");

@@ -174,6 +174,13 @@ const MAX_OUTPUT_BYTES: usize = 4 * 1024;
 const MAX_ERRORS: usize = 60;
 
 impl Change {
+    /// Returns whether the entry records an edit to a ConfigMap, a Secret or the package.
+    pub(super) fn is_user_edit(&self) -> bool {
+        self.changed
+            .iter()
+            .any(|difference| difference.is_user_edit)
+    }
+
     pub(super) fn add_hook(&mut self, run: HookRun) {
         if self.hooks.len() >= MAX_HOOKS {
             self.hooks.remove(0);

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use kubesup_render::package::Package;
 use kubesup_settings::names::EXPORT_PREFIX;
-use kubesup_state::{ClusterState, Document, Members};
+use kubesup_state::{ClusterState, Document, Members, ObjectKey};
 use serde::{Deserialize, Serialize};
 
 /// One changed object or key.
@@ -18,6 +18,9 @@ pub struct Difference {
     pub key: Option<String>,
     /// The kind of change.
     pub change: Kind,
+    /// Whether the change is an edit to a ConfigMap, a Secret or the package.
+    #[serde(skip)]
+    pub is_user_edit: bool,
 }
 
 /// The kind of a change.
@@ -39,29 +42,24 @@ pub enum Kind {
 /// At the limit, kubesup omits the other items.
 pub(super) const MAX_ITEMS: usize = 50;
 
-impl Difference {
-    /// Returns whether the change is an edit to a ConfigMap, a Secret or the package.
-    pub(super) fn is_user_edit(&self) -> bool {
-        let kind = self.object.split([' ', '/']).next();
-        kind.is_some_and(|kind| ["ConfigMap", "Secret", "package"].contains(&kind))
-    }
-}
-
 /// Returns the differences between two cluster states. Without `old`, all configuration keys count as added.
 pub fn between(old: Option<&ClusterState>, new: &ClusterState) -> Vec<Difference> {
-    let mut found = Collector::default();
+    let (mut cluster, mut edits) = (Collector::default(), Collector::default());
     match old {
         Some(old) => {
-            found.pod(old, new);
-            found.members("EndpointSlices", &old.members, &new.members);
-            found.binds(old, new);
-            found.maps("watched files", &old.watched, &new.watched);
-            found.documents(&old.inputs.config, &new.inputs.config);
-            found.overlay(old, new);
+            cluster.pod(old, new);
+            cluster.members("EndpointSlices", &old.members, &new.members);
+            cluster.binds(old, new);
+            cluster.maps("watched files", &old.watched, &new.watched);
+            edits.documents(&old.inputs.config, &new.inputs.config);
+            edits.overlay(old, new);
         }
-        None => found.documents(&[], &new.inputs.config),
+        None => edits.documents(&[], &new.inputs.config),
     }
-    found.0
+    let mut differences = cluster.0;
+    differences.extend(edits.into_user_edits());
+    differences.truncate(MAX_ITEMS);
+    differences
 }
 
 /// Returns a title that names the changed objects, such as `ConfigMap shop/demo-config changed`.
@@ -100,7 +98,7 @@ pub fn of_packages(old: &Package, new: &Package) -> Vec<Difference> {
             .collect()
     };
     found.maps(&object, &files(old), &files(new));
-    found.0
+    found.into_user_edits()
 }
 
 /// Returns the paths of the files that were added, changed or removed.
@@ -117,12 +115,20 @@ pub fn of_files(old: &BTreeMap<String, String>, new: &BTreeMap<String, String>) 
 struct Collector(Vec<Difference>);
 
 impl Collector {
+    fn into_user_edits(mut self) -> Vec<Difference> {
+        for difference in &mut self.0 {
+            difference.is_user_edit = true;
+        }
+        self.0
+    }
+
     fn add(&mut self, object: &str, key: Option<&str>, change: Kind) {
         if self.0.len() < MAX_ITEMS {
             self.0.push(Difference {
                 object: object.to_owned(),
                 key: key.map(str::to_owned),
                 change,
+                is_user_edit: false,
             });
         }
     }
@@ -269,28 +275,24 @@ impl Collector {
 
     fn overlay(&mut self, old: &ClusterState, new: &ClusterState) {
         self.named(&old.inputs.overlay, &new.inputs.overlay, |file| {
-            &file.object
+            &file.origin
         });
-        self.named(&old.inputs.files, &new.inputs.files, |file| &file.object);
+        self.named(&old.inputs.files, &new.inputs.files, |file| &file.origin);
         self.named(&old.inputs.env, &new.inputs.env, |variable| {
-            &variable.object
+            &variable.origin
         });
     }
 
-    /// Compares files whose source includes a key, such as `ConfigMap shop/demo-hooks, key run`.
+    /// Compares files or variables, and lists the keys that provide them.
     fn named<F: PartialEq>(
         &mut self,
         old: &BTreeMap<String, F>,
         new: &BTreeMap<String, F>,
-        object: impl Fn(&F) -> &String,
+        origin: impl Fn(&F) -> &ObjectKey,
     ) {
         let mut record = |file: &F, kind| {
-            let text = object(file);
-            let (object, key) = match text.split_once(", key ") {
-                Some((object, key)) => (object, Some(key)),
-                None => (text.as_str(), None),
-            };
-            self.add(object, key, kind);
+            let ObjectKey { object, key } = origin(file);
+            self.add(object, Some(key), kind);
         };
         for (path, file) in new {
             match old.get(path) {

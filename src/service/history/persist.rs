@@ -4,6 +4,8 @@
 
 use std::sync::Arc;
 
+use serde::{Deserialize, Serialize};
+
 use super::{Change, History, State};
 
 /// The maximum size of a stored history file, in bytes.
@@ -21,13 +23,34 @@ const SEQUENCE_GAP: u64 = 1000;
 /// Every JSON parser represents smaller integers exactly, and a larger value could overflow the counters.
 const MAX_ID: u64 = 1 << 53;
 
+/// One line of the stored history: an entry, and a fact that its retention depends on but that the API omits.
+#[derive(Serialize, Deserialize)]
+struct Stored<C> {
+    #[serde(flatten)]
+    change: C,
+    #[serde(default)]
+    is_user_edit: bool,
+}
+
+fn parse(line: &[u8]) -> Option<Change> {
+    let mut stored: Stored<Change> = serde_json::from_slice(line).ok()?;
+    for difference in &mut stored.change.changed {
+        difference.is_user_edit = stored.is_user_edit;
+    }
+    Some(stored.change)
+}
+
 impl History {
     /// Serializes the history.
     pub fn record(&self) -> Vec<u8> {
         let mut lines = Vec::new();
         for change in &self.changes {
+            let stored = Stored {
+                change: &**change,
+                is_user_edit: change.is_user_edit(),
+            };
             // Serialization cannot fail, because all map keys are strings.
-            lines.extend(serde_json::to_vec(&**change).unwrap_or_default());
+            lines.extend(serde_json::to_vec(&stored).unwrap_or_default());
             lines.push(b'\n');
         }
         lines
@@ -39,8 +62,8 @@ impl History {
             return;
         }
         let lines = record.split(|byte| *byte == b'\n');
-        let changes = lines.filter_map(|line| serde_json::from_slice::<Change>(line).ok());
-        let mut changes: Vec<Change> = changes
+        let mut changes: Vec<Change> = lines
+            .filter_map(parse)
             .filter(|change| change.id < MAX_ID && change.sequence < MAX_ID)
             .collect();
         changes.sort_by_key(|change| change.id);

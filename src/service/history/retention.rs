@@ -48,7 +48,7 @@ impl RetentionClass {
     }
 
     pub(super) fn of(change: &Change) -> RetentionClass {
-        let is_user_edit = change.changed.iter().any(super::Difference::is_user_edit);
+        let is_user_edit = change.is_user_edit();
         // Only other cluster objects changed, such as endpoints.
         let is_live = !change.changed.is_empty() && !is_user_edit;
         let is_quiet = match (change.action, change.result.state) {

@@ -29,6 +29,7 @@ fn edit(files: &[&str]) -> Attempt {
             object: "ConfigMap shop/demo".to_owned(),
             key: Some("app.toml".to_owned()),
             change: Kind::Changed,
+            is_user_edit: true,
         }],
         revision: None,
         edits: Vec::new(),
@@ -577,7 +578,7 @@ mod differences {
     #[test]
     fn lists_hook_by_config_map_key() {
         let file = OverlayFile {
-            object: "ConfigMap shop/demo-hooks, key run".to_owned(),
+            origin: kubesup_state::ObjectKey::new("ConfigMap shop/demo-hooks", "run"),
             content: "".into(),
         };
         let new = with(
@@ -598,7 +599,7 @@ mod differences {
     #[test]
     fn lists_service_file_by_object_and_key() {
         let file = |content: &[u8]| ServiceFile {
-            object: "Secret shop/demo-tls, key tls.key".to_owned(),
+            origin: kubesup_state::ObjectKey::new("Secret shop/demo-tls", "tls.key"),
             sensitivity: Sensitivity::Secret,
             folder: String::new(),
             content: content.into(),

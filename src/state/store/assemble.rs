@@ -6,7 +6,9 @@ use kubesup_settings::{FilesRef, ObjectKind as Kind, ObjectRef, ObjectSelector};
 
 use super::file_layout::{FileLayout, ObjectContent};
 use crate::file_keys::is_file;
-use crate::{Document, Inputs, Object, OverlayFile, Part, Sensitivity, ServiceFile, Sources};
+use crate::{
+    Document, Inputs, Object, ObjectKey, OverlayFile, Part, Sensitivity, ServiceFile, Sources,
+};
 
 impl From<Sources> for Inputs {
     fn from(sources: Sources) -> Inputs {
@@ -86,7 +88,7 @@ impl Sources {
                 for contents in self.contents(Kind::ConfigMap, object) {
                     for (key, content) in contents.content {
                         let file = OverlayFile {
-                            object: format!("{}, key {key}", contents.display_name()),
+                            origin: ObjectKey::new(contents.display_name(), key),
                             content: content.clone(),
                         };
                         files.insert(path(&[top, &object.directory, key]), file);
@@ -108,7 +110,7 @@ impl Sources {
                 let directory = path(&[&object.directory, directory]);
                 for (key, content) in contents.content {
                     let file = ServiceFile {
-                        object: format!("{}, key {key}", contents.display_name()),
+                        origin: ObjectKey::new(contents.display_name(), key),
                         sensitivity: sensitivity(*kind),
                         folder: directory.clone(),
                         content: content.clone(),

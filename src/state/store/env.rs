@@ -8,7 +8,7 @@ use kubesup_settings::{EnvRef, Keys, ObjectKind as Kind};
 
 use super::assemble::sensitivity;
 use super::file_layout::ObjectContent;
-use crate::{Blob, ClusterState, Part, Sources, Variable};
+use crate::{Blob, ClusterState, ObjectKey, Part, Sources, Variable};
 
 /// The maximum number of invalid keys listed in a warning. Further keys are only counted.
 ///
@@ -32,7 +32,7 @@ impl Sources {
         {
             for held in self.contents(*kind, object) {
                 let variable = |key: &str, value| Variable {
-                    object: format!("{}, key {key}", held.display_name()),
+                    origin: ObjectKey::new(held.display_name(), key),
                     sensitivity: sensitivity(*kind),
                     value,
                 };

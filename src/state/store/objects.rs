@@ -7,7 +7,7 @@ use kubesup_settings::{Label, ObjectKind as Kind, ObjectRef, ObjectSelector};
 
 use super::Store;
 use crate::config_map::{MAX_KEYS, Watched};
-use crate::selected::{Objects, Selection};
+use crate::selected::Objects;
 use crate::{Edit, Object, Part, Problem, References, Sources, WatchKey};
 
 impl Store {
@@ -148,23 +148,19 @@ impl Store {
             .collect()
     }
 
-    /// Returns the write that produced this version of an object, such as `ConfigMap shop/demo-config`. Returns `None`
-    /// if the version is outdated or the writer is unknown.
-    pub fn edit(&self, display_name: &str, version: &str) -> Option<&Edit> {
-        let (kind, name) = display_name.split_once(' ')?;
-        let kind = [Kind::ConfigMap, Kind::Secret]
-            .into_iter()
-            .find(|known| known.name() == kind)?;
-        let (_, name) = name.rsplit_once('/')?;
-        let named = self.watched(kind, name);
-        let named = named.map(|watched| (&watched.version, &watched.edit));
-        let by_label = self.selected.values().filter_map(Selection::current);
-        let selected = by_label.filter(|_| kind == Kind::ConfigMap);
-        let selected = selected.filter_map(|objects| objects.get(name));
-        let selected = selected.map(|selected| (&selected.version, &selected.edit));
-        let mut known = named.into_iter().chain(selected);
-        let (_, edit) = known.find(|(known, _)| *known == version)?;
-        edit.as_ref()
+    /// Returns the write that produced this version of an object. Returns `None` if the version is outdated or the
+    /// writer is unknown.
+    pub fn edit(&self, part: &Part, version: &str) -> Option<&Edit> {
+        let watched = match part {
+            Part::Selected(label, name) => {
+                let selected = self.selected(label)?.get(name)?;
+                return (selected.version == version).then_some(selected.edit.as_ref()?);
+            }
+            Part::ConfigMap(name) => self.config_maps.get(name)?,
+            Part::Secret(name) => self.secrets.get(name)?,
+            Part::References | Part::Local => return None,
+        };
+        (watched.version == version).then_some(watched.edit.as_ref()?)
     }
 
     fn object_display_name(&self, kind: Kind, name: &str) -> String {

@@ -54,6 +54,14 @@ fn restored_entries_are_marked_as_previous_container() {
 }
 
 #[test]
+fn restored_edit_keeps_its_retention_class() {
+    let mut previous = running();
+    previous.record_render(edit(&["config/app.conf"]), at(10));
+    let history = restored(&previous.record());
+    assert!(last(&history).is_user_edit());
+}
+
+#[test]
 fn invalid_lines_are_skipped() {
     let good = running().record();
     let mut record = b"\xff\xfe\0\n{\"id\":1}\n[]\n".to_vec();

@@ -12,6 +12,7 @@ fn flip(peer: &str, files: &[&str]) -> Attempt {
             object: "EndpointSlices".to_owned(),
             key,
             change: Kind::Changed,
+            is_user_edit: false,
         }],
         ..edit(files)
     }

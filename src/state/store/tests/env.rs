@@ -4,9 +4,9 @@ use super::objects::secret;
 use super::*;
 
 /// Returns each variable with its source object and key.
-fn variables(state: &ClusterState) -> Vec<(&str, &str)> {
+fn variables(state: &ClusterState) -> Vec<(&str, String)> {
     let env = state.inputs.env.iter();
-    env.map(|(name, variable)| (name.as_str(), variable.object.as_str()))
+    env.map(|(name, variable)| (name.as_str(), variable.origin.to_string()))
         .collect()
 }
 
@@ -34,13 +34,16 @@ fn later_env_reference_takes_precedence() {
     assert_eq!(
         variables(&state),
         [
-            ("A", "ConfigMap shop/app, key A"),
-            ("APP_A", "ConfigMap shop/app, key A"),
-            ("APP_B", "ConfigMap shop/app, key B"),
-            ("APP_log.level", "ConfigMap shop/app, key log.level"),
-            ("B", "Secret shop/app, key B"),
-            ("LEVEL", "ConfigMap shop/app, key log.level"),
-            ("log.level", "ConfigMap shop/app, key log.level"),
+            ("A", "ConfigMap shop/app, key A".to_owned()),
+            ("APP_A", "ConfigMap shop/app, key A".to_owned()),
+            ("APP_B", "ConfigMap shop/app, key B".to_owned()),
+            (
+                "APP_log.level",
+                "ConfigMap shop/app, key log.level".to_owned()
+            ),
+            ("B", "Secret shop/app, key B".to_owned()),
+            ("LEVEL", "ConfigMap shop/app, key log.level".to_owned()),
+            ("log.level", "ConfigMap shop/app, key log.level".to_owned()),
         ]
     );
     assert_eq!(state.inputs.env["B"].sensitivity, Sensitivity::Secret);

@@ -158,13 +158,13 @@ fn later_service_file_overrides_across_kinds() {
         .inputs
         .files
         .iter()
-        .map(|(name, file)| (name.as_str(), file.object.as_str(), file.sensitivity))
+        .map(|(name, file)| (name.as_str(), file.origin.to_string(), file.sensitivity))
         .collect();
     assert_eq!(
         files,
         [
-            ("a", "ConfigMap shop/f, key a", Sensitivity::Public),
-            ("b", "Secret shop/f, key b", Sensitivity::Secret)
+            ("a", "ConfigMap shop/f, key a".into(), Sensitivity::Public),
+            ("b", "Secret shop/f, key b".into(), Sensitivity::Secret)
         ]
     );
 }
@@ -185,7 +185,7 @@ fn hooks_and_templates_overlay_package() {
         ["config/sub/dir/app.conf", "hooks/run"]
     );
     assert_eq!(
-        state.inputs.overlay["hooks/run"].object,
+        state.inputs.overlay["hooks/run"].origin.to_string(),
         "ConfigMap shop/h, key run"
     );
 }

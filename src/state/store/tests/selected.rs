@@ -49,7 +49,7 @@ fn files(store: &mut Store) -> Vec<String> {
     let state = store.observed_state().state.expect("a cluster state");
     let files = state.inputs.files.iter();
     files
-        .map(|(path, file)| format!("{path} < {}", file.object))
+        .map(|(path, file)| format!("{path} < {}", file.origin))
         .collect()
 }
 
