@@ -195,7 +195,7 @@ fn merged(package: &Package, state: &ClusterState) -> Vec<Finding> {
     };
     let validated = Renderer::default().validate(merged, package.schema.as_ref());
     let to_finding = |line| Finding::violation(Rule::Configuration, line);
-    let lines = validated.err().unwrap_or_default();
+    let lines = validated.err().unwrap_or_default().lines();
     lines.into_iter().map(to_finding).collect()
 }
 
@@ -213,7 +213,8 @@ fn environment(state: &ClusterState) -> Vec<Finding> {
 fn rendered(package: &Package, state: &ClusterState, input: &PackageInput<'_>) -> Vec<Finding> {
     let result = Renderer::default().make(state, input.package, input.settings, input.paths);
     match result {
-        Err(lines) => {
+        Err(errors) => {
+            let lines = errors.lines();
             let to_finding = |line| Finding::violation(Rule::Rendering, line);
             lines.into_iter().map(to_finding).collect()
         }

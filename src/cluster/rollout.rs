@@ -16,6 +16,7 @@ use kubesup_rollout::{
     Contents, Patch, Peer, Revision, STATE_ANNOTATION, Snapshot, SnapshotError, State, StateError,
     snapshot_key,
 };
+pub use kubesup_rollout::{ErrorKind, RolloutError};
 use kubesup_settings::names::SERVICE_LABEL;
 use kubesup_state::rbac::{
     CONFIG_MAPS, ENDPOINT_SLICES, Permission, ROLLOUT_STATE, ROLLOUT_WRITES,
@@ -67,29 +68,6 @@ pub enum StateUpdate {
     Seen(Result<StoredState, RolloutError>),
     /// The watch failed with this error, or recovered. The watch retries by itself.
     WatchError(Option<WatchError>),
-}
-
-/// A failed request.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{message}")]
-pub struct RolloutError {
-    /// The kind of the failure.
-    pub kind: ErrorKind,
-    /// One printable line with the operation, the object, the cause and the fix.
-    pub message: String,
-}
-
-/// The kind of a [`RolloutError`].
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ErrorKind {
-    /// The state object does not exist.
-    Missing,
-    /// The state changed after it was read, so the patch had no effect.
-    Conflict,
-    /// The request had no effect, and fails until an operator changes a permission, a policy or the credentials.
-    Rejected,
-    /// The request failed or timed out. A patch may have taken effect.
-    Unknown,
 }
 
 /// A handle to the objects of a group's rollout.

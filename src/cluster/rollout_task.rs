@@ -33,7 +33,6 @@ pub async fn run(
             }) = requests.recv().await
             {
                 let response = send(&rollout, request, &config_maps).await;
-                let response = response.map_err(|error| error.message);
                 let _service_exited = events.send(RolloutEvent::Response(number, response)).await;
             }
         };
@@ -48,7 +47,7 @@ fn event(update: StateUpdate) -> RolloutEvent {
         StateUpdate::Seen(Ok(StoredState { version, state })) => {
             RolloutEvent::Seen(Observation::Present { version, state })
         }
-        StateUpdate::Seen(Err(error)) => RolloutEvent::Seen(Observation::Unusable(error.message)),
+        StateUpdate::Seen(Err(error)) => RolloutEvent::Seen(Observation::Unusable(error)),
         StateUpdate::WatchError(error) => RolloutEvent::WatchError(error),
     }
 }

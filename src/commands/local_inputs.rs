@@ -97,7 +97,7 @@ pub(super) fn gather(
                 .collect(),
         }),
         (_, base) => {
-            problems.extend(base.err().unwrap_or_default());
+            problems.extend(base.err().unwrap_or_default().lines());
             Err(StartError::Problems(problems))
         }
     }

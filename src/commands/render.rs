@@ -154,7 +154,7 @@ fn render_package(
     } = inputs;
     let paths = kubesup_service::paths(&settings, address(&settings));
     let result = Renderer::default().make(&state, &base, &settings, &paths);
-    let mut revision = result.map_err(StartError::Problems)?;
+    let mut revision = result.map_err(|errors| StartError::Problems(errors.lines()))?;
     revision.warnings.extend(warnings);
     Ok((revision, settings.file_modes.clone()))
 }

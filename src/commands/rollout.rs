@@ -82,8 +82,9 @@ async fn missing_write_permission(target: &GroupTarget, settings: &Settings) -> 
         .ok()?;
     let grant = ROLLOUT_WRITES.grant(&rule.names);
     (!denied.is_empty()).then(|| {
-        Problem::Request(format!(
-            "cannot update the rollout state: 403 forbidden; {grant}"
+        Problem::Request(RolloutError::new(
+            kubesup_rollout::ErrorKind::Rejected,
+            format!("cannot update the rollout state: 403 forbidden; {grant}"),
         ))
     })
 }

@@ -48,6 +48,7 @@ use kubesup_settings::Hook;
 pub use kubesup_settings::{Files, RemainingProcesses};
 use kubesup_settings::{Settings, SignalTarget};
 pub use machine::Lifecycle;
+pub use reconfigure::ReloadError;
 use status::TerminationReason;
 
 /// A point in time, with monotonic time for decisions and wall clock time for display.
@@ -297,12 +298,8 @@ pub enum Notice {
     },
     /// A reload failed and will be retried.
     ReconfigureFailed {
-        /// The `reconfigure` or `file-updated` hook.
-        hook: Hook,
-        /// The exit status.
-        code: i32,
-        /// The error message, if no process ran that could log it.
-        error: Option<String>,
+        /// The failure.
+        error: ReloadError,
         /// The time until the retry.
         retry: Duration,
     },
@@ -394,14 +391,8 @@ impl fmt::Display for Notice {
             Notice::TimedOut(job) => write!(f, "{} hook timed out and was killed", job.name()),
             Notice::Reconfigured { signaled: false } => write!(f, "reconfigured the program"),
             Notice::Reconfigured { signaled: true } => write!(f, "signaled the program to reload"),
-            Notice::ReconfigureFailed {
-                hook,
-                code,
-                error,
-                retry,
-            } => {
-                let failure = reconfigure::failure(*hook, *code, error.as_deref());
-                write!(f, "{failure}, retrying in {retry:.1?}")
+            Notice::ReconfigureFailed { error, retry } => {
+                write!(f, "{error}, retrying in {retry:.1?}")
             }
             Notice::RestartRequested(hook) => decision::Cause::HookRequest(*hook).fmt(f),
             Notice::HookFailed { job, code } => {

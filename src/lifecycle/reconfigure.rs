@@ -1,5 +1,6 @@
 //! Tracks the running reload, its retries and the reload signals of one main process.
 
+use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -35,8 +36,8 @@ pub(super) struct Reconfigure {
     /// When to repeat the last signal of a burst.
     pub(super) repeat_at: Option<Duration>,
     attempts: u32,
-    /// The hook that failed last, and its message.
-    last: Option<(Hook, String)>,
+    /// The error of the last attempt, while a hook is failing.
+    last: Option<ReloadError>,
 }
 
 impl Reconfigure {
@@ -62,21 +63,20 @@ impl Reconfigure {
     /// Records a failure and returns the backoff.
     pub(super) fn failed(
         &mut self,
-        hook: Hook,
+        error: ReloadError,
         now: Duration,
-        message: String,
         jitter: &mut Jitter,
     ) -> Duration {
         let backoff = hook_backoff(self.attempts, jitter);
         self.attempts += 1;
-        self.last = Some((hook, message));
+        self.last = Some(error);
         self.retry_at = Some(now + backoff);
         backoff
     }
 
     /// Returns whether the last failure belongs to this hook.
     pub(super) fn has_failed(&self, hook: Hook) -> bool {
-        matches!(self.last, Some((failed, _)) if failed == hook)
+        self.last.as_ref().is_some_and(|error| error.hook == hook)
     }
 
     /// Resets the backoff after a new render.
@@ -84,23 +84,31 @@ impl Reconfigure {
         self.attempts = 0;
     }
 
-    /// Returns the error of the last attempt while a hook is failing.
-    pub(super) fn error(&self) -> Option<&str> {
-        self.last.as_ref().map(|(_, message)| message.as_str())
-    }
-
     /// Returns the message for `/readyz?verbose` while a hook is failing.
     pub(super) fn failure(&self) -> Option<String> {
-        let (message, attempts) = (self.error()?, self.attempts);
-        Some(format!("{message}; retrying (failed attempts: {attempts})"))
+        let (error, attempts) = (self.last.as_ref()?, self.attempts);
+        Some(format!("{error}; retrying (failed attempts: {attempts})"))
     }
 }
 
-/// Describes a failed attempt. `error` is set if no process ran that could log it.
-pub(super) fn failure(hook: Hook, code: i32, error: Option<&str>) -> String {
-    match error {
-        Some(error) => format!("{} failed: {error}", hook.name()),
-        None => format!("{} hook failed with status {code}", hook.name()),
+/// A failed reload.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ReloadError {
+    /// The `reconfigure` or `file-updated` hook.
+    pub hook: Hook,
+    /// The exit status.
+    pub code: i32,
+    /// The cause, if no process ran that could log it.
+    pub cause: Option<String>,
+}
+
+impl fmt::Display for ReloadError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let hook = self.hook.name();
+        match &self.cause {
+            Some(cause) => write!(f, "{hook} failed: {cause}"),
+            None => write!(f, "{hook} hook failed with status {}", self.code),
+        }
     }
 }
 
@@ -110,8 +118,12 @@ mod tests {
     use super::*;
 
     fn fail(reconfigure: &mut Reconfigure, jitter: &mut Jitter) -> Duration {
-        let message = failure(Hook::Reconfigure, 4, None);
-        reconfigure.failed(Hook::Reconfigure, Duration::ZERO, message, jitter)
+        let error = ReloadError {
+            hook: Hook::Reconfigure,
+            code: 4,
+            cause: None,
+        };
+        reconfigure.failed(error, Duration::ZERO, jitter)
     }
 
     #[test]

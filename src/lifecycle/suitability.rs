@@ -34,9 +34,23 @@ pub enum Finding {
     /// The value changed.
     Value(u64),
     /// The hook began to fail with this error. The suitability is 0.
-    Failing(String),
+    Failing(SuitabilityError),
     /// The hook returned a value after a failure.
     Recovered(u64),
+}
+
+/// The reason why the `suitability` hook reported no value.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum SuitabilityError {
+    /// kubesup killed the hook after its timeout.
+    #[error("timed out and was killed")]
+    TimedOut,
+    /// The hook exited with this status.
+    #[error("exited with status {0}")]
+    Exited(i32),
+    /// The last line of the output, which begins with this text, is not a number.
+    #[error("invalid last line of output {0:?}: expected a number from 0 to 2^64-1")]
+    InvalidOutput(String),
 }
 
 /// The state of the `suitability` hook.
@@ -144,17 +158,16 @@ impl SuitabilityHook {
     }
 }
 
-fn reading(code: i32, killed: bool, stdout: &str) -> Result<u64, String> {
+fn reading(code: i32, killed: bool, stdout: &str) -> Result<u64, SuitabilityError> {
     if killed {
-        return Err("timed out and was killed".to_owned());
+        return Err(SuitabilityError::TimedOut);
     }
     if code != 0 {
-        return Err(format!("exited with status {code}"));
+        return Err(SuitabilityError::Exited(code));
     }
     parse(stdout).ok_or_else(|| {
         let last = stdout.lines().last().unwrap_or_default();
-        let last: String = last.chars().take(100).collect();
-        format!("invalid last line of output {last:?}: expected a number from 0 to 2^64-1")
+        SuitabilityError::InvalidOutput(last.chars().take(100).collect())
     })
 }
 
@@ -256,10 +269,7 @@ mod tests {
         hook.step(at(70), CADENCE);
         assert_eq!(hook.step(at(75), CADENCE), Some(HookAction::Kill));
         let finding = hook.ended(137, "9\n");
-        assert_eq!(
-            finding,
-            Some(Finding::Failing("timed out and was killed".to_owned()))
-        );
+        assert_eq!(finding, Some(Finding::Failing(SuitabilityError::TimedOut)));
         assert_eq!(value(&hook), 0);
     }
 

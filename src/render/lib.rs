@@ -3,6 +3,7 @@
 //! [`package`] merges the configuration layers, [`template`] renders Handlebars templates, and [`revision`] combines both into
 //! the rendered files or a list of errors.
 
+pub mod error;
 pub mod package;
 pub mod revision;
 pub mod template;

@@ -9,8 +9,8 @@ use kubesup_settings::Settings;
 use kubesup_settings::paths::Paths;
 use kubesup_state::ClusterState;
 
+use crate::error::{ConfigErrorKind as Kind, ConfigErrors};
 use crate::package::layers::Layers;
-use crate::package::problems::Problems;
 use crate::package::redaction::SecretPaths;
 use crate::package::schema::Schema;
 use crate::package::values::Values;
@@ -94,30 +94,33 @@ impl Renderer {
         }
     }
 
-    /// Renders the configuration for this cluster state, or returns all errors as one-line messages.
+    /// Renders the configuration for this cluster state, or returns all errors.
     pub fn make(
         &mut self,
         state: &ClusterState,
         base: &Package,
         settings: &Settings,
         paths: &Paths,
-    ) -> Result<RenderedConfig, Vec<String>> {
+    ) -> Result<RenderedConfig, ConfigErrors> {
         let package = effective_package(base, state, settings)?;
         if package.run().is_none() {
-            return Err(vec![format!(
-                "package {} has no run hook: add hooks/run, list a ConfigMap with a run key in the \
+            return Err(ConfigErrors::of(
+                Kind::Package,
+                [format!(
+                    "package {} has no run hook: add hooks/run, list a ConfigMap with a run key in the \
                  kubesup.dev/hooks annotation, or pass a command after -- (the container command in manifests is \
                  not used)",
-                package.metadata.name
-            )]);
+                    package.metadata.name
+                )],
+            ));
         }
         // Collect all errors, so that the operator can fix them together.
         let files = service_files::check(&state.inputs.files);
         let container_env = &state.pod.container.variables;
         let environment = Environment::new(&state.inputs.env, container_env);
         let layers = layers::merge(&package, &state.inputs.config)
-            .map_err(Problems::of)
-            .and_then(|layers| self.check_schema(layers, package.schema.as_ref()));
+            .map_err(|errors| ConfigErrors::of(Kind::Layer, errors))
+            .and_then(|layers| self.validate(layers, package.schema.as_ref()));
         let limits = self.limits.clone();
         let parsed = self.parse(package, settings);
         let (layers, parsed, environment) = match (layers, parsed, environment) {
@@ -125,11 +128,14 @@ impl Renderer {
                 (layers, parsed, environment)
             }
             (layers, parsed, environment) => {
-                let mut problems = Problems::of(files);
-                problems.extend(environment.err().unwrap_or_default());
-                problems.append(layers.err().unwrap_or_default());
-                problems.append(parsed.err().unwrap_or_default());
-                return Err(problems.into_lines());
+                let mut errors = ConfigErrors::of(Kind::ServiceFile, files);
+                errors.append(ConfigErrors::of(
+                    Kind::Environment,
+                    environment.err().unwrap_or_default(),
+                ));
+                errors.append(layers.err().unwrap_or_default());
+                errors.append(parsed.err().unwrap_or_default());
+                return Err(errors);
             }
         };
         let package = Arc::clone(&parsed.package);
@@ -146,7 +152,10 @@ impl Renderer {
             && state.pod.stateful_set.is_some()
             && let Err(cause) = state.pod.desired_replicas()
         {
-            return Err(vec![format!("cannot render kube.replicas: {cause}")]);
+            return Err(ConfigErrors::of(
+                Kind::Template,
+                [format!("cannot render kube.replicas: {cause}")],
+            ));
         }
         // kubesup cannot determine which variables `envFrom` took from a Secret.
         secret_paths.in_context =
@@ -156,7 +165,7 @@ impl Renderer {
         let dangling_links =
             links::check(&settings.links, &directories, &files, &state.inputs.files);
         if !dangling_links.is_empty() {
-            return Err(Problems::of(dangling_links).into_lines());
+            return Err(ConfigErrors::of(Kind::Link, dangling_links));
         }
         let mut warnings = parsed.templates.warnings();
         warnings.extend(self.undefined_warnings(&package, undefined));
@@ -193,7 +202,7 @@ impl Renderer {
         state: &ClusterState,
         settings: &Settings,
         paths: &Paths,
-    ) -> Result<RenderedConfig, Vec<String>> {
+    ) -> Result<RenderedConfig, ConfigErrors> {
         if config.package.hooks.contains_key(&Hook::Check)
             && let Some(parsed) = &self.parsed
         {
@@ -297,16 +306,7 @@ impl Renderer {
         &mut self,
         layers: Layers,
         schema: Option<&Source>,
-    ) -> Result<Layers, Vec<String>> {
-        let check_schema = self.check_schema(layers, schema);
-        check_schema.map_err(Problems::into_lines)
-    }
-
-    fn check_schema(
-        &mut self,
-        layers: Layers,
-        schema: Option<&Source>,
-    ) -> Result<Layers, Problems> {
+    ) -> Result<Layers, ConfigErrors> {
         let Some(source) = schema else {
             return Ok(layers);
         };
@@ -315,7 +315,8 @@ impl Renderer {
             .as_ref()
             .is_none_or(|(cached, _)| cached != source)
         {
-            let schema = Schema::parse(source).map_err(|error| Problems::of([error]))?;
+            let schema =
+                Schema::parse(source).map_err(|error| ConfigErrors::of(Kind::Schema, [error]))?;
             self.schema = Some((source.clone(), schema));
         }
         let violations = match &self.schema {
@@ -325,11 +326,11 @@ impl Renderer {
         if violations.is_empty() {
             Ok(layers)
         } else {
-            Err(Problems::of(violations))
+            Err(ConfigErrors::of(Kind::Schema, violations))
         }
     }
 
-    fn parse(&mut self, package: Package, settings: &Settings) -> Result<&Parsed, Problems> {
+    fn parse(&mut self, package: Package, settings: &Settings) -> Result<&Parsed, ConfigErrors> {
         let strictness = if settings.strict {
             Strictness::Strict
         } else {
@@ -343,7 +344,7 @@ impl Renderer {
                 template::compile(&package, strictness),
                 template::compile_install(&package, strictness),
             )
-            .map_err(Problems::of)?;
+            .map_err(|errors| ConfigErrors::of(Kind::Template, errors))?;
             self.parsed = Some(Parsed {
                 package: Arc::new(package),
                 strictness,
@@ -351,9 +352,9 @@ impl Renderer {
                 install,
             });
         }
-        self.parsed
-            .as_ref()
-            .ok_or_else(|| Problems::of(["invariant: templates were just parsed"]))
+        self.parsed.as_ref().ok_or_else(|| {
+            ConfigErrors::of(Kind::Internal, ["invariant: templates were just parsed"])
+        })
     }
 }
 
@@ -364,7 +365,7 @@ impl Parsed {
         input: &context::Input<'_>,
         secret_paths: &SecretPaths,
         limits: &Limits,
-    ) -> Result<(Arc<Files>, Vec<UndefinedRef>), Vec<String>> {
+    ) -> Result<(Arc<Files>, Vec<UndefinedRef>), ConfigErrors> {
         let tree = context::build(input, self.templates.reach());
         let rendered = self.templates.render(tree, secret_paths, limits);
         let install = if self.install.is_empty() {
@@ -373,7 +374,8 @@ impl Parsed {
             self.install
                 .render(context::install(input), secret_paths, limits)
         };
-        let (mut rendered, install) = both(rendered, install).map_err(lines)?;
+        let (mut rendered, install) =
+            both(rendered, install).map_err(|errors| ConfigErrors::of(Kind::Template, errors))?;
         rendered.files.extend(install.files);
         rendered.absent.extend(install.absent);
         Ok((Arc::new(rendered.files), rendered.absent))
@@ -385,8 +387,9 @@ fn effective_package(
     base: &Package,
     state: &ClusterState,
     settings: &Settings,
-) -> Result<Package, Vec<String>> {
-    let package = overlay::overlay(base, &state.inputs.overlay).map_err(lines)?;
+) -> Result<Package, ConfigErrors> {
+    let package = overlay::overlay(base, &state.inputs.overlay)
+        .map_err(|errors| ConfigErrors::of(Kind::Package, errors))?;
     Ok(with_metadata(package, settings))
 }
 
@@ -427,10 +430,6 @@ const NO_VERSION: &str = "0.0.0";
 /// The length of a Habitat release, which is a timestamp with seconds.
 const RELEASE_DIGITS: usize = 14;
 
-fn lines<E: ToString>(errors: Vec<E>) -> Vec<String> {
-    Problems::of(errors).into_lines()
-}
-
 #[cfg(test)]
 mod tests {
     use kubesup_settings::{Key, Layer, Layers, Origin, load, resolve};
@@ -450,7 +449,7 @@ mod tests {
         renderer: &mut Renderer,
         defaults: &str,
         template: &str,
-    ) -> Result<RenderedConfig, Vec<String>> {
+    ) -> Result<RenderedConfig, ConfigErrors> {
         let source = |origin: &str, text: &str| Source {
             origin: origin.into(),
             text: text.into(),
@@ -473,7 +472,9 @@ mod tests {
 
     #[test]
     fn value_and_template_errors_are_reported_together() {
-        let problems = make(&mut Renderer::default(), "= =", "{{#if a}}").expect_err("two");
+        let problems = make(&mut Renderer::default(), "= =", "{{#if a}}")
+            .expect_err("two")
+            .lines();
         assert_eq!(problems.len(), 2, "{problems:#?}");
         assert!(problems[0].contains("default.toml") && problems[1].contains("config/t"));
     }

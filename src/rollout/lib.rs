@@ -67,6 +67,7 @@
 //! - `kubesup rollout retry` and `promote` call [`State::retry`] or [`State::promote`], and send [`Patch::new`]. After
 //!   a conflict, they read the state and start again.
 
+mod error;
 mod id;
 mod member;
 mod message;
@@ -79,6 +80,7 @@ mod summary;
 #[cfg(test)]
 mod tests;
 
+pub use error::{ErrorKind, RolloutError};
 pub use id::{PodId, Revision, Variant};
 pub use kubesup_settings::MaxUnavailable;
 pub use member::Member;

@@ -8,7 +8,8 @@ use std::time::Duration;
 use crate::roster::Roster;
 use crate::{
     Entry, Event, Health, Input, Local, MemberConfig, Observation, Output, Peer, PodId, Problem,
-    Progress, Request, Response, Revision, Row, RowState, Snapshot, SnapshotError, State, Summary,
+    Progress, Request, Response, Revision, RolloutError, Row, RowState, Snapshot, SnapshotError,
+    State, Summary,
 };
 
 /// The delay between the writes of members with consecutive ranks.
@@ -65,7 +66,7 @@ pub struct Member {
     /// The end of the delay for this member's rank.
     due: Option<Duration>,
     /// The error of the last request.
-    error: Option<String>,
+    error: Option<RolloutError>,
     #[cfg(test)]
     pub(crate) disabled: Option<Safeguard>,
 }
@@ -250,7 +251,7 @@ impl Member {
     fn observe(&mut self, observation: Observation) {
         self.watch = match observation {
             Observation::Disconnected => Watch::Disconnected,
-            Observation::Unusable(message) => Watch::Broken(Problem::Request(message)),
+            Observation::Unusable(error) => Watch::Broken(Problem::Request(error)),
             Observation::Present {
                 state: Err(error), ..
             } => Watch::Broken(error.into()),
@@ -278,7 +279,7 @@ impl Member {
         };
     }
 
-    fn receive(&mut self, response: Result<Response, String>, now: Duration) -> Vec<Event> {
+    fn receive(&mut self, response: Result<Response, RolloutError>, now: Duration) -> Vec<Event> {
         let Some(InFlight { is_current, events }) = self.in_flight.take() else {
             return Vec::new();
         };

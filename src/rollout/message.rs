@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use crate::{
-    Failure, Patch, Peer, PodId, Revision, Settings, Snapshot, SnapshotError, State, StateError,
-    Variant,
+    Failure, Patch, Peer, PodId, Revision, RolloutError, Settings, Snapshot, SnapshotError, State,
+    StateError, Variant,
 };
 
 /// The fixed properties of a member. If one changes, create a new member.
@@ -35,9 +35,8 @@ pub enum Input {
     Peers(Vec<Peer>),
     /// The watch of the state object reported a change.
     Observed(Observation),
-    /// The request completed. An error, including a timeout, is a message that names the operation, the object, the
-    /// cause and the fix. A write that reported an error may still take effect.
-    Response(Result<Response, String>),
+    /// The request completed or timed out. A write that reported an error may still take effect.
+    Response(Result<Response, RolloutError>),
     /// Time has passed. See [`Member::next_deadline`](crate::Member::next_deadline).
     Tick,
 }
@@ -95,8 +94,8 @@ pub enum Observation {
         /// The result of [`State::parse`].
         state: Result<State, StateError>,
     },
-    /// The object does not exist, or the watch is forbidden. The message names the object, the cause and the fix.
-    Unusable(String),
+    /// The object does not exist, or the watch is forbidden.
+    Unusable(RolloutError),
     /// The watch failed for another reason.
     Disconnected,
 }

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use crate::{
-    Entry, Phase, PodId, Revision, Row, RowState, Settings, SnapshotError, State, StateError,
-    Variant,
+    Entry, Phase, PodId, Revision, RolloutError, Row, RowState, Settings, SnapshotError, State,
+    StateError, Variant,
 };
 
 /// The maximum number of members in a group that uses `rollout: rolling`.
@@ -109,9 +109,9 @@ pub enum Problem {
     /// The state annotation cannot be used.
     #[error(transparent)]
     State(#[from] StateError),
-    /// A request failed. The message names the operation, the object, the cause and the fix.
-    #[error("{0}")]
-    Request(String),
+    /// A request failed.
+    #[error(transparent)]
+    Request(RolloutError),
     /// The snapshot of the stable revision cannot be used.
     #[error(
         "cannot use the snapshot of stable revision {0}: {1}; new Pods start with the latest revision until a rollout stores a new snapshot"

@@ -15,6 +15,7 @@ use kubesup_settings::Hook;
 use kubesup_settings::backoff::exponential;
 use kubesup_state::ClusterState;
 
+use crate::error::{ApplyError, DiskError};
 use crate::request::{Purpose, Request};
 use crate::revisions::{Candidate, Revision};
 use crate::snapshot::RevisionInfo;
@@ -92,7 +93,7 @@ enum Work {
 #[derive(Debug)]
 struct FailedRefresh {
     job: Job,
-    errors: Vec<String>,
+    error: Option<ApplyError>,
     retry_at: Option<Duration>,
     failures: u32,
 }
@@ -154,14 +155,14 @@ impl Applier {
     }
 
     /// Returns why the selected revision and the cluster state are not on disk.
-    pub(crate) fn errors(&self) -> &[String] {
-        self.failed.as_ref().map_or(&[], |failed| &failed.errors)
+    pub(crate) fn error(&self) -> Option<&ApplyError> {
+        self.failed.as_ref()?.error.as_ref()
     }
 
     /// Returns whether the selected revision failed in a way that a retry cannot fix.
     pub(crate) fn cannot_render(&self) -> bool {
         let failed = self.failed.as_ref();
-        failed.is_some_and(|failed| failed.retry_at.is_none() && !failed.errors.is_empty())
+        failed.is_some_and(|failed| failed.retry_at.is_none() && failed.error.is_some())
     }
 
     /// Returns how often this job has failed before.
@@ -337,28 +338,30 @@ impl Applier {
         outputs.push(Output::Run(Command::Kill(Hook::Check)));
     }
 
-    /// Ends the check, and returns its job and its errors. Returns `None` if the job was canceled. `secrets` contains
+    /// Ends the check, and returns its job and its error. Returns `None` if the job was canceled. `secrets` contains
     /// the current Secret values, which the hook can also read.
     pub(crate) fn checked(
         &mut self,
-        ended: Result<Event, Vec<String>>,
+        ended: Result<Event, Vec<DiskError>>,
         secrets: &Secrets,
         now: Duration,
-    ) -> Option<(Job, Write, Vec<String>)> {
+    ) -> Option<(Job, Write, Option<ApplyError>)> {
         let has_timed_out = std::mem::take(&mut self.has_killed_hook);
         let Work::Checking(_, _, Some(since)) = self.work else {
             return None;
         };
         let (job, write, _) = self.take_check()?;
-        let errors = match ended {
-            Ok(event) => Vec::from_iter(check_hook::error(&write, &event, has_timed_out, secrets)),
-            Err(errors) => errors,
+        let error = match ended {
+            Ok(event) => {
+                check_hook::error(&write, &event, has_timed_out, secrets).map(ApplyError::Check)
+            }
+            Err(errors) => Some(ApplyError::Disk(errors)),
         };
-        if errors.is_empty() {
+        if error.is_none() {
             self.check_duration = Some(now.saturating_sub(since));
         }
         self.wake();
-        Some((job, write, errors))
+        Some((job, write, error))
     }
 
     /// Starts writing a job's files.
@@ -383,18 +386,18 @@ impl Applier {
     }
 
     /// Records that a job did not reach the disk. `retry_at` is `None` if only a change can help.
-    pub(crate) fn failed(&mut self, job: &Job, errors: &[String], retry_at: Option<Duration>) {
+    pub(crate) fn failed(
+        &mut self,
+        job: &Job,
+        error: Option<&ApplyError>,
+        retry_at: Option<Duration>,
+    ) {
         self.has_candidate_failed = job.candidate.is_some();
         if job.candidate.is_none() {
             self.failed = Some(FailedRefresh {
-                failures: self.failures(job) + u32::from(!errors.is_empty()),
+                failures: self.failures(job) + u32::from(error.is_some()),
                 job: job.clone(),
-                errors: if errors.is_empty() {
-                    self.errors()
-                } else {
-                    errors
-                }
-                .to_vec(),
+                error: error.or(self.error()).cloned(),
                 retry_at,
             });
         }

@@ -7,11 +7,11 @@ use std::time::Duration;
 use kubesup_lifecycle::{Command, Event, Files};
 use kubesup_render::revision::RenderedConfig;
 use kubesup_settings::Hook;
-use kubesup_settings::truncate;
 use kubesup_state::{ClusterState, Part};
 
-use crate::applier::{self, Job, RENDER_TIMEOUT};
+use crate::applier::{self, Job};
 use crate::demotion::Demotion;
+use crate::error::{ApplyError, DiskError};
 use crate::history::Edited;
 use crate::recorder::RenderOutcome;
 use crate::request::{Purpose, RenderResult, Request};
@@ -23,13 +23,6 @@ use crate::{
     Clocks, DrainMode, LogRecord, Output, Service, Write, WriteError, WriteReport, policy,
     startup_log,
 };
-
-/// Whether a failed job can succeed without a change.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Retry {
-    WithBackoff,
-    OnChange,
-}
 
 impl Service {
     /// Returns when the debounce period ends.
@@ -194,9 +187,9 @@ impl Service {
         let Some(candidate) = job.candidate.clone() else {
             return self.applier.invalidate();
         };
-        self.applier.failed(&job, &[], None);
+        self.applier.failed(&job, None, None);
         self.revisions
-            .reject(candidate, &job.revision, Vec::new(), Some(now));
+            .reject(candidate, &job.revision, None, Some(now));
     }
 
     /// Cancels the running check, but not the render for a demotion.
@@ -290,7 +283,7 @@ impl Service {
                 settings: Arc::clone(self.current.settings()),
                 paths: self.current.paths(),
             },
-            Err(errors) => return self.reject(job, &errors, Retry::OnChange, clocks),
+            Err(errors) => return self.reject(job, ApplyError::Config(errors), clocks),
         };
         if self.needs_check(&write) {
             self.applier.check(job, write);
@@ -306,11 +299,7 @@ impl Service {
             .applier
             .cancel(clocks.lifecycle.mono, &mut self.outputs)
         {
-            let error = format!(
-                "cannot render the configuration: timed out after {RENDER_TIMEOUT:?}; give kubesup more CPU, or \
-                 shorten the loops in the templates"
-            );
-            self.reject(job, &[error], Retry::WithBackoff, clocks);
+            self.reject(job, ApplyError::RenderTimeout, clocks);
         }
     }
 
@@ -349,13 +338,13 @@ impl Service {
     }
 
     /// Handles the exit of the `check` hook or a staging error.
-    pub(super) fn on_checked(&mut self, ended: Result<Event, Vec<String>>, clocks: Clocks) {
+    pub(super) fn on_checked(&mut self, ended: Result<Event, Vec<DiskError>>, clocks: Clocks) {
         if let Ok(event) = &ended {
             self.recorder
                 .record_step(event, &[], clocks.lifecycle, &mut self.outputs);
         }
         let secrets = self.secrets();
-        let Some((job, write, errors)) =
+        let Some((job, write, error)) =
             self.applier.checked(ended, &secrets, clocks.lifecycle.mono)
         else {
             return self.start_check(clocks);
@@ -365,13 +354,16 @@ impl Service {
             .as_ref()
             .is_some_and(|it| !self.revisions.is_pending(it));
         if is_reverted || self.is_frozen() {
-            self.applier.invalidate();
-        } else if errors.is_empty() || self.defer_first_check(&job, &write) {
-            // A newer edit or cluster state follows. Otherwise, frequent changes would never reach the disk.
-            self.start_write(job, write, clocks);
-        } else {
-            self.reject(job, &errors, Retry::WithBackoff, clocks);
+            return self.applier.invalidate();
         }
+        if let Some(error) = error {
+            let is_deferred = self.defer_first_check(&job, &write);
+            if !is_deferred {
+                return self.reject(job, error, clocks);
+            }
+        }
+        // A newer edit or cluster state follows. Otherwise, frequent changes would never reach the disk.
+        self.start_write(job, write, clocks);
     }
 
     fn start_write(&mut self, job: Job, write: Write, clocks: Clocks) {
@@ -404,7 +396,7 @@ impl Service {
                         .record_torn_write(&rendered.tracked, clocks.lifecycle);
                     self.applier.torn(&job);
                 }
-                self.reject(job, &error.errors, Retry::WithBackoff, clocks);
+                self.reject(job, ApplyError::Disk(error.errors), clocks);
             }
         }
     }
@@ -466,28 +458,29 @@ impl Service {
 
     /// Records a job that must wait for a bind, for the leader of a bound group, or for a restart.
     fn hold(&mut self, job: Job) {
-        self.applier.failed(&job, &[], None);
+        self.applier.failed(&job, None, None);
         if let Some(candidate) = job.candidate {
             self.revisions.hold(candidate, &job.revision);
         }
     }
 
     /// Records a job that failed.
-    fn reject(&mut self, job: Job, errors: &[String], retry: Retry, clocks: Clocks) {
-        // Truncate once for the log, the API and the history.
-        let errors = truncate::lines(errors);
+    fn reject(&mut self, job: Job, error: ApplyError, clocks: Clocks) {
+        let lines = error.lines();
         let on_disk = Arc::clone(self.current.on_disk());
-        self.record(&job, &on_disk, &errors, clocks);
+        self.record(&job, &on_disk, &lines, clocks);
         let backoff = applier::backoff(self.applier.failures(&job));
-        let retry_at = (retry == Retry::WithBackoff).then(|| clocks.lifecycle.mono + backoff);
-        self.applier.failed(&job, &errors, retry_at);
+        let retry_at = error
+            .is_temporary()
+            .then(|| clocks.lifecycle.mono + backoff);
+        self.applier.failed(&job, Some(&error), retry_at);
         if let Purpose::Demotion(term) = job.purpose {
             self.demotion_failed(term, clocks);
         } else if self.is_task() {
-            self.cannot_start(&errors, crate::startup::EX_CONFIG, clocks);
+            self.cannot_start(&lines, crate::startup::EX_CONFIG, clocks);
         } else if let Some(candidate) = job.candidate {
             self.revisions
-                .reject(candidate, &job.revision, errors, retry_at);
+                .reject(candidate, &job.revision, Some(error), retry_at);
         }
     }
 

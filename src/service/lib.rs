@@ -28,6 +28,7 @@ mod control;
 mod current;
 mod deletion_delay;
 mod demotion;
+mod error;
 pub mod history;
 mod inputs;
 mod jobs;
@@ -70,6 +71,8 @@ use control::PendingRequests;
 use current::CurrentState;
 use deletion_delay::DeletionDelay;
 use demotion::Demotion;
+use error::ApplyError;
+pub use error::DiskError;
 use kubesup_election::{self as election, ElectionConfig, Moment, Role};
 use kubesup_lifecycle::control::{ControlRequest, ControlResponse};
 use kubesup_lifecycle::debounce::Debouncer;
@@ -77,6 +80,7 @@ use kubesup_lifecycle::suitability::SuitabilityHook;
 use kubesup_lifecycle::{Command, Event, Files, Lifecycle, Now};
 use kubesup_render::package::{BasePackage, LocalLayers, UserToml};
 use kubesup_render::revision::RenderedConfig;
+pub use kubesup_rollout::{ErrorKind as RolloutErrorKind, RolloutError};
 pub use kubesup_settings::log_record::{Level, LogRecord};
 use kubesup_settings::paths::Paths;
 use kubesup_settings::truncate;
@@ -141,7 +145,7 @@ pub enum Input {
     /// The response to [`Output::Render`].
     Rendered(RenderResult),
     /// The response to [`Output::Check`]: the hook's exit event, or the errors from staging its files.
-    Checked(Result<Event, Vec<String>>),
+    Checked(Result<Event, Vec<DiskError>>),
     /// The response to [`Output::Write`].
     WriteReport(Result<WriteReport, WriteError>),
     /// The result of an [`Output::Run`] or an [`Output::Drain`].
@@ -191,8 +195,8 @@ pub struct WriteReport {
 /// A failure to write a rendered configuration to disk.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct WriteError {
-    /// The error messages, one line each.
-    pub errors: Vec<String>,
+    /// All errors.
+    pub errors: Vec<DiskError>,
     /// Whether the write failed after it had begun to replace files.
     pub partial: bool,
 }
@@ -340,7 +344,7 @@ pub struct Service {
     last_sent: Option<Job>,
     /// The cluster state that the program last loaded.
     applied: Option<Arc<ClusterState>>,
-    /// The rejections that were already logged.
+    /// The log messages about the current rejections and rollbacks.
     logged_rejections: Vec<String>,
     /// The configuration that the main process started with. The process still knows those values.
     started_with: Option<Arc<snapshot::CurrentConfig>>,
@@ -519,16 +523,18 @@ impl Service {
 
     /// Returns the reasons why the latest revision is not current, one line each.
     fn rejections(&self) -> Vec<String> {
-        let mut lines = Vec::new();
+        let rollbacks = self.revisions.rollbacks().map(ToString::to_string);
+        rollbacks.chain(self.error_lines()).collect()
+    }
+
+    /// Returns the distinct errors that keep the latest revision from the disk, one line each.
+    fn error_lines(&self) -> Vec<String> {
+        let errors = self.revisions.errors().chain(self.applier.error());
         let rollout = self.rollout.as_ref().and_then(|it| it.rejection());
-        for line in self
-            .revisions
-            .errors()
-            .chain(self.applier.errors())
-            .chain(rollout)
-        {
-            if !lines.contains(line) {
-                lines.push(line.clone());
+        let mut lines = Vec::new();
+        for line in errors.flat_map(ApplyError::lines).chain(rollout.cloned()) {
+            if !lines.contains(&line) {
+                lines.push(line);
             }
         }
         lines

@@ -4,6 +4,7 @@
 
 use std::sync::Arc;
 
+use kubesup_render::error::ConfigErrors;
 use kubesup_render::package::BasePackage;
 use kubesup_render::revision::{RenderedConfig, Renderer, ReplicaUse};
 use kubesup_settings::Settings;
@@ -29,7 +30,7 @@ pub struct Request {
 #[derive(Debug)]
 pub struct RenderResult {
     /// The rendered configuration or all errors. `None` if a Lease or the StatefulSet must be read first.
-    pub revision: Option<Result<RenderedConfig, Vec<String>>>,
+    pub revision: Option<Result<RenderedConfig, ConfigErrors>>,
     /// Whether the templates read the leaders of bound groups. `None` if no binds exist or the templates are invalid.
     pub reads_leaders: Option<bool>,
     /// Whether the package needs the replica count. `None` if the Pod has no StatefulSet or the templates are invalid.

@@ -18,6 +18,7 @@ use kubesup_settings::Label;
 use kubesup_settings::backoff::exponential;
 use kubesup_state::{Inputs, Part, Parts, RevisionId};
 
+use crate::error::{ApplyError, RevisionError, Rollback};
 use crate::verification::ProgramState;
 
 /// The delay before kubesup first retries a failed revision while the older revision works.
@@ -129,8 +130,8 @@ impl Candidate {
 #[derive(Debug)]
 struct Rejection {
     candidate: Candidate,
-    /// Empty if the candidate is held or its validation was interrupted.
-    errors: Vec<String>,
+    /// `None` if the candidate is held or its validation was interrupted.
+    error: Option<ApplyError>,
     /// `None` if only a change can make the candidate valid.
     retry_at: Option<Duration>,
     /// Whether one of the parts has changed since. The errors stay visible until the next result.
@@ -142,7 +143,7 @@ struct Rejection {
 #[derive(Debug)]
 struct Failure {
     parts: Parts,
-    message: String,
+    rollback: Rollback,
     at: Duration,
     /// The number of failed attempts that count toward the limit on retries.
     attempts: u32,
@@ -220,9 +221,10 @@ impl Revisions {
         self.failures.iter().any(|failure| failure.retry.is_none())
     }
 
-    /// Returns whether this line of [`Revisions::errors`] reports a rollback.
-    pub(crate) fn is_failure(&self, line: &str) -> bool {
-        self.failures.iter().any(|failure| failure.message == line)
+    /// Returns the changes that are rolled back.
+    pub(crate) fn rollbacks(&self) -> impl Iterator<Item = &Rollback> {
+        let failed = self.failures.iter().filter(|it| it.retry.is_none());
+        failed.map(|failure| &failure.rollback)
     }
 
     /// Returns whether a failed change is being tried again.
@@ -230,12 +232,9 @@ impl Revisions {
         self.failures.iter().any(|failure| failure.retry.is_some())
     }
 
-    /// Returns why parts of the latest revision are not selected. Lines can repeat.
-    pub(crate) fn errors(&self) -> impl Iterator<Item = &String> {
-        let failed = self.failures.iter().filter(|it| it.retry.is_none());
-        let rejected = self.rejections.iter().flat_map(|it| &it.errors);
-        let failed = failed.map(|failure| &failure.message);
-        failed.chain(rejected)
+    /// Returns why parts of the latest revision were rejected. Errors can repeat.
+    pub(crate) fn errors(&self) -> impl Iterator<Item = &ApplyError> {
+        self.rejections.iter().filter_map(|it| it.error.as_ref())
     }
 
     /// Records the latest revision.
@@ -268,18 +267,20 @@ impl Revisions {
     }
 
     /// Returns why the named ConfigMaps are not selected, if they have failed or were rejected on their own.
-    pub(crate) fn config_map_error(&self) -> Option<String> {
+    pub(crate) fn config_map_error(&self) -> Option<RevisionError> {
         let is_named = |parts: &Parts| {
             parts.contains(&Part::References) || parts.iter().any(Part::is_named_config_map)
         };
         let mut failures = self.failures.iter();
         if let Some(failure) = failures.find(|it| it.retry.is_none() && is_named(&it.parts)) {
-            return Some(failure.message.clone());
+            return Some(RevisionError::RolledBack(Box::new(
+                failure.rollback.clone(),
+            )));
         }
         let group = self.groups().into_iter().find(is_named)?;
         let mut current = self.rejections.iter().filter(|it| !it.is_outdated);
-        let errors = &current.find(|it| it.candidate.parts == group)?.errors;
-        (!errors.is_empty()).then(|| errors.join("; "))
+        let rejection = current.find(|it| it.candidate.parts == group)?;
+        rejection.error.clone().map(RevisionError::Rejected)
     }
 
     /// Forgets the failures of the named ConfigMaps, because a rollout has started a new attempt.
@@ -396,15 +397,15 @@ impl Revisions {
         !self.changes().is_disjoint(&candidate.parts)
     }
 
-    /// Records that a candidate did not reach the disk. Without errors, the validation was only interrupted.
+    /// Records that a candidate did not reach the disk. Without an error, the validation was only interrupted.
     pub(crate) fn reject(
         &mut self,
         mut candidate: Candidate,
         revision: &Revision,
-        mut errors: Vec<String>,
+        mut error: Option<ApplyError>,
         retry_at: Option<Duration>,
     ) {
-        if !errors.is_empty() {
+        if error.is_some() {
             candidate.rejections += 1;
             candidate.checked_for = Duration::ZERO;
         }
@@ -414,16 +415,16 @@ impl Revisions {
             *parts == candidate.parts || (known.is_outdated && parts.is_subset(&candidate.parts))
         };
         for known in self.rejections.extract_if(.., is_replaced) {
-            if errors.is_empty() && !known.is_outdated {
-                errors = known.errors;
+            if error.is_none() && !known.is_outdated {
+                error = known.error;
             }
         }
         if self.is_pending(&candidate) {
             self.rejections.push(Rejection {
                 is_outdated: !is_latest,
-                is_held: retry_at.is_none() && errors.is_empty(),
+                is_held: retry_at.is_none() && error.is_none(),
                 candidate,
-                errors,
+                error,
                 retry_at,
             });
         }
@@ -434,7 +435,7 @@ impl Revisions {
         self.rejections
             .retain(|known| known.candidate.parts != candidate.parts);
         (candidate.rejections, candidate.checked_for) = (0, Duration::ZERO);
-        self.reject(candidate, revision, Vec::new(), None);
+        self.reject(candidate, revision, None, None);
     }
 
     /// Makes all rejected candidates due, because the cluster state or the selected revision has changed.
@@ -522,13 +523,13 @@ impl Revisions {
     }
 
     /// Selects the target and records the failure. `counts` is false if the cause was outside the program.
-    pub(crate) fn roll_back(&mut self, message: String, counts: bool, now: Duration) {
+    pub(crate) fn roll_back(&mut self, rollback: Rollback, counts: bool, now: Duration) {
         let (Some(target), Some(failed)) = (self.target.clone(), &self.selected) else {
             return;
         };
         let mut failure = Failure {
             parts: target.changes(failed),
-            message,
+            rollback,
             at: now,
             attempts: 0,
             backoffs: 0,
@@ -640,10 +641,7 @@ impl Revisions {
             };
             self.failures.extend((!parts.is_empty()).then(|| Failure {
                 parts,
-                message: format!(
-                    "revision {} failed in a previous container and stays rolled back",
-                    latest.id()
-                ),
+                rollback: Rollback::InPreviousContainer(latest.id().clone()),
                 at: Duration::ZERO,
                 attempts: attempts.count,
                 backoffs: 0,

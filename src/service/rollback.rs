@@ -6,9 +6,9 @@ use kubesup_lifecycle::status::Phase;
 use kubesup_lifecycle::{Command, Notice, Verification};
 use kubesup_settings::Hook;
 use kubesup_settings::signal::KILL;
-use kubesup_settings::{printable, truncate};
 use kubesup_state::Part;
 
+use crate::error::{RevisionError, Rollback};
 use crate::revisions::{Candidate, Revision};
 use crate::verification::{Cause, Observation, ProgramState, Verdict};
 use crate::{Clocks, LogRecord, Service, StartGate};
@@ -33,8 +33,7 @@ impl Service {
                 job: Hook::Reconfigure | Hook::FileUpdated,
                 ..
             } => self.verifier.reloading(),
-            Command::Notify(Notice::ReconfigureFailed { .. }) => {
-                let error = self.lifecycle.reconfigure_error().unwrap_or_default();
+            Command::Notify(Notice::ReconfigureFailed { error, .. }) => {
                 if let Some(rollout) = &mut self.rollout {
                     rollout.reload_failed(error);
                 }
@@ -54,17 +53,12 @@ impl Service {
                             && ended.cause.out_of_memory.is_none()
                             && !ended.killed
                     });
+                let error = RevisionError::Exited(Box::new(notice.clone()));
                 if let Some(rollout) = &mut self.rollout {
-                    rollout.exited(
-                        &notice.to_string(),
-                        matches!(notice, Notice::Unhealthy { .. }),
-                    );
+                    rollout.exited(&error, matches!(notice, Notice::Unhealthy { .. }));
                 }
                 self.revisions.exited();
-                self.verifier.exited(Cause {
-                    message: notice.to_string(),
-                    is_external,
-                });
+                self.verifier.exited(Cause { error, is_external });
             }
             _ => {}
         }
@@ -136,10 +130,12 @@ impl Service {
                     .is_some_and(|(job, selected)| job.revision.has_same_content(selected)),
             };
             let settings = self.current.settings();
-            match self
-                .verifier
-                .step(observed, || status.health_line(), settings, now)
-            {
+            match self.verifier.step(
+                observed,
+                || RevisionError::unhealthy(&status),
+                settings,
+                now,
+            ) {
                 Some(Verdict::Verified) => match &mut self.rollout {
                     Some(rollout) => rollout.verified(),
                     None => self.revisions.verified(),
@@ -147,7 +143,7 @@ impl Service {
                 Some(Verdict::Failed(cause))
                     if self.can_roll_back() && self.handles_failure(clocks) =>
                 {
-                    self.roll_back(&cause, clocks);
+                    self.roll_back(cause, clocks);
                 }
                 _ if self.verifier.state() == ProgramState::Healthy => {
                     self.revisions.became_healthy();
@@ -199,45 +195,41 @@ impl Service {
         self.revisions.can_roll_back() && self.current.settings().rollback && !is_promoted
     }
 
-    pub(super) fn roll_back(&mut self, cause: &Cause, clocks: Clocks) {
+    pub(super) fn roll_back(&mut self, cause: Cause, clocks: Clocks) {
         let (Some(failed), Some(target)) = (self.revisions.selected(), self.revisions.target())
         else {
             return;
         };
-        let (failed, target, reason) = (failed.id(), target.id(), &cause.message);
-        let line = if failed == target {
-            format!(
-                "the change to the package or user.toml failed: {reason}; rolling back to the previous files"
-            )
-        } else {
-            format!("revision {failed} failed: {reason}; rolling back to revision {target}")
+        let rollback = Rollback::Failed {
+            failed: failed.id().clone(),
+            target: target.id().clone(),
+            error: cause.error,
         };
-        let line = truncate::line(&printable::line(&line));
-        self.recorder.record_rollback(&line, clocks.lifecycle);
+        self.recorder
+            .record_rollback(&rollback.to_string(), clocks.lifecycle);
         if self.demotion == crate::demotion::Demotion::Settled {
             self.interrupt(clocks);
         }
         self.revisions
-            .roll_back(line, !cause.is_external, clocks.lifecycle.mono);
+            .roll_back(rollback, !cause.is_external, clocks.lifecycle.mono);
         self.verifier.begin(true);
         self.applier.wake();
     }
 
     /// Logs each new reason why the latest revision is not current, and logs when no reason remains.
     pub(super) fn log_rejections(&mut self) {
-        let rejections = self.rejections();
-        for error in &rejections {
-            if !self.logged_rejections.contains(error) {
-                let prefix = if self.revisions.is_failure(error) {
-                    ""
-                } else {
-                    "configuration rejected: "
-                };
-                self.log(LogRecord::warn(format!("{prefix}{error}")));
+        let rollbacks = self.revisions.rollbacks().map(Rollback::to_string);
+        let errors = self.error_lines().into_iter();
+        let messages: Vec<String> = rollbacks
+            .chain(errors.map(|line| format!("configuration rejected: {line}")))
+            .collect();
+        for message in &messages {
+            if !self.logged_rejections.contains(message) {
+                self.log(LogRecord::warn(message.clone()));
             }
         }
         // A failed revision that is retried is not known to work yet.
-        let was_rejected = !std::mem::replace(&mut self.logged_rejections, rejections).is_empty();
+        let was_rejected = !std::mem::replace(&mut self.logged_rejections, messages).is_empty();
         if was_rejected && self.logged_rejections.is_empty() && !self.revisions.is_retrying() {
             self.log(LogRecord::info("configuration is valid again"));
         }

@@ -12,16 +12,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use attempt::Attempt;
+use kubesup_lifecycle::ReloadError;
 use kubesup_lifecycle::status::{Condition, Phase};
 use kubesup_rollout::{
-    self as protocol, Health, Local, Member, MemberConfig, Observation, PodId, Request, Response,
-    Snapshot, Variant,
+    self as protocol, ErrorKind, Health, Local, Member, MemberConfig, Observation, PodId, Request,
+    Response, RolloutError, Snapshot, Variant,
 };
 use kubesup_settings::Settings;
 use kubesup_state::{ClusterState, Members, WatchError, WatchErrorKind, WatchKey, WatchUpdate};
 pub use status::RolloutStatus;
 
 use crate::demotion::Demotion;
+use crate::error::RevisionError;
 use crate::revisions::Revision;
 use crate::verification::{Cause, ProgramState};
 use crate::{Clocks, ElectionMode, Output, Service, StartGate};
@@ -55,7 +57,7 @@ pub enum RolloutEvent {
     /// The watch failed with this error, or recovered.
     WatchError(Option<WatchError>),
     /// The result of the request with this ID.
-    Response(u64, Result<Response, String>),
+    Response(u64, Result<Response, RolloutError>),
 }
 
 /// The state of this Pod's part in the rollout.
@@ -89,7 +91,7 @@ pub(super) struct Rollout {
     /// Whether the program has failed, and has not been healthy since.
     is_failing: bool,
     /// A failure of the latest revision on this member that the state does not show yet.
-    failure: Option<(protocol::Revision, String)>,
+    failure: Option<(protocol::Revision, RevisionError)>,
     status: Arc<RolloutStatus>,
     due: Option<Duration>,
 }
@@ -119,14 +121,14 @@ impl Rollout {
     }
 
     /// Records an unexpected exit of the program. `is_unhealthy` means that kubesup stopped it after a health check.
-    pub(super) fn exited(&mut self, message: &str, is_unhealthy: bool) {
+    pub(super) fn exited(&mut self, error: &RevisionError, is_unhealthy: bool) {
         let is_ignored = is_unhealthy && self.member().is_some_and(Member::ignores_health);
         if let Some(attempt) = self.attempt.as_mut().filter(|_| !is_ignored) {
-            attempt.exited(message);
+            attempt.exited(error);
         }
     }
 
-    pub(super) fn reload_failed(&mut self, error: &str) {
+    pub(super) fn reload_failed(&mut self, error: &ReloadError) {
         if let Some(attempt) = &mut self.attempt {
             attempt.reload_failed(error);
         }
@@ -154,7 +156,8 @@ impl Rollout {
     fn observation(&self) -> Option<Observation> {
         match &self.watch_error {
             Some(error) if error.kind == WatchErrorKind::Forbidden => {
-                Some(Observation::Unusable(error.to_string()))
+                let error = RolloutError::new(ErrorKind::Rejected, error.to_string());
+                Some(Observation::Unusable(error))
             }
             Some(_) => Some(Observation::Disconnected),
             None => self.seen.clone(),
@@ -352,7 +355,7 @@ impl Service {
             return false;
         };
         let previous = rollout.attempt.as_ref();
-        let failure = previous.and_then(|it| Some((it.revision(), it.failure()?.to_owned())));
+        let failure = previous.and_then(|it| Some((it.revision(), it.failure()?.clone())));
         if failure.is_none() && previous.map(Attempt::revision) == revision {
             return false;
         }
@@ -361,17 +364,17 @@ impl Service {
         rollout.attempt = Some(Attempt::new(selected));
         rollout.failure = failure.clone().filter(|it| Some(it.0) != revision);
         rollout.refresh_status();
-        if let Some((_, message)) = failure
+        if let Some((_, error)) = failure
             && is_target
             && self.may_verify()
             && self.can_roll_back()
         {
             // Unlike a new candidate, a rollback skips the `check` hook and precedes the next start of the program.
             let cause = Cause {
-                message,
+                error,
                 is_external: false,
             };
-            self.roll_back(&cause, clocks);
+            self.roll_back(cause, clocks);
         } else if self.demotion == Demotion::Settled {
             self.interrupt(clocks);
         }
@@ -436,8 +439,8 @@ impl Service {
             self.revisions.config_map_error()
         } else if self.verifier.has_failed() && !ignores_health {
             Some(match self.lifecycle.condition() {
-                Condition::Failing(_) => self.lifecycle.status().health_line(),
-                _ => format!("the program did not become healthy within {timeout:?}"),
+                Condition::Failing(_) => RevisionError::unhealthy(&self.lifecycle.status()),
+                _ => RevisionError::Timeout(timeout),
             })
         } else {
             None
@@ -451,7 +454,9 @@ impl Service {
         let condition = self.program_condition();
         let is_serving = self.lifecycle.status().phase == Phase::Running && !self.is_frozen();
         let cannot_start = self.applier.written().is_none()
-            && (self.revisions.errors().next().is_some() || !self.applier.errors().is_empty());
+            && (self.revisions.has_failures()
+                || self.revisions.errors().next().is_some()
+                || self.applier.error().is_some());
         let is_failing = cannot_start || self.verifier.state() == ProgramState::Failing;
         let Some(rollout) = &mut self.rollout else {
             return Health::Starting;

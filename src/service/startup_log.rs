@@ -100,7 +100,7 @@ mod tests {
             of(&package, &[(Key::Group, "blue"), (Key::Service, "db")]),
             "blue: package /package, Pod shop/db-0, members from Service db"
         );
-        let broken: BasePackage = Err(vec!["x".to_owned()]);
+        let broken: BasePackage = Err(kubesup_render::error::ConfigErrors::default());
         assert!(line(&settings(&[]), &broken, &pod).contains("unreadable package"));
     }
 

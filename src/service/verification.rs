@@ -2,8 +2,11 @@
 
 use std::time::Duration;
 
+use kubesup_lifecycle::ReloadError;
 use kubesup_lifecycle::status::Condition;
 use kubesup_settings::Settings;
+
+use crate::error::RevisionError;
 
 /// The number of program exits within the stability window that causes a rollback.
 ///
@@ -42,7 +45,7 @@ pub(crate) enum Verdict {
 /// The reason why a change failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Cause {
-    pub(crate) message: String,
+    pub(crate) error: RevisionError,
     /// Whether another process killed the program, so that the change may not be at fault.
     pub(crate) is_external: bool,
 }
@@ -142,11 +145,11 @@ impl Verifier {
     }
 
     /// Records a failed reload. The change fails if it keeps other updates from reaching the program.
-    pub(crate) fn reload_failed(&mut self, error: &str, blocks_updates: bool) {
+    pub(crate) fn reload_failed(&mut self, error: &ReloadError, blocks_updates: bool) {
         self.has_reload_failed = self.has_reloaded && self.earlier_failures.is_none();
         if self.has_reload_failed && blocks_updates {
             self.failure = Some(Cause {
-                message: format!("{error}, which blocks other updates"),
+                error: RevisionError::ReloadBlocksUpdates(error.clone()),
                 is_external: false,
             });
         }
@@ -156,7 +159,7 @@ impl Verifier {
     pub(crate) fn step(
         &mut self,
         observed: Observation,
-        health: impl FnOnce() -> String,
+        health: impl FnOnce() -> RevisionError,
         settings: &Settings,
         now: Duration,
     ) -> Option<Verdict> {
@@ -186,19 +189,14 @@ impl Verifier {
         };
         self.was_failing &= !is_healthy;
         let failure = self.failure.take().or_else(|| {
-            let message = match (is_unhealthy, is_overdue) {
+            let error = match (is_unhealthy, is_overdue) {
                 _ if self.was_failing || self.is_verified => return None,
                 (true, _) => health(),
-                (_, true) => {
-                    format!(
-                        "the program did not become healthy within {:?}",
-                        observed.timeout
-                    )
-                }
+                (_, true) => RevisionError::Timeout(observed.timeout),
                 _ => return None,
             };
             Some(Cause {
-                message,
+                error,
                 is_external: false,
             })
         });

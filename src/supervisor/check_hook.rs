@@ -1,7 +1,7 @@
 //! Runs the `check` hook for a revision: stages the files, starts the hook, and removes the files.
 
 use kubesup_lifecycle::Event;
-use kubesup_service::{Input, Write};
+use kubesup_service::{DiskError, Input, Write};
 use kubesup_settings::Hook;
 
 use super::Supervisor;
@@ -30,7 +30,7 @@ impl Supervisor {
     }
 
     /// Handles the result of staging.
-    pub(super) fn on_staged(&mut self, result: Result<(), Vec<String>>) {
+    pub(super) fn on_staged(&mut self, result: Result<(), Vec<DiskError>>) {
         let Some(PendingCheck { write, is_killed }) = self.pending_check.take() else {
             return;
         };

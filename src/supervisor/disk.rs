@@ -17,7 +17,7 @@ use kubesup_os::files::{FilesError, Links, Owner, Secrecy, ServiceFiles};
 use kubesup_os::process::{Ids, users};
 use kubesup_render::package::PackageMetadata;
 use kubesup_render::revision::RenderedConfig;
-use kubesup_service::{Write, WriteError, WriteReport};
+use kubesup_service::{DiskError, Write, WriteError, WriteReport};
 use kubesup_settings::Hook;
 use kubesup_settings::Settings;
 use kubesup_state::ServiceFile;
@@ -137,7 +137,7 @@ impl Disk {
         })
     }
 
-    fn try_write(&mut self, write: &Write) -> Result<WriteReport, Vec<String>> {
+    fn try_write(&mut self, write: &Write) -> Result<WriteReport, Vec<DiskError>> {
         let Write {
             revision,
             cluster_state: state,
@@ -149,7 +149,7 @@ impl Disk {
             let secrecy = secrecy(revision);
             if let Err(error) = self.sync_files(&revision.files, uploaded, secrecy) {
                 self.mark_uncertain(&revision.files, uploaded);
-                return Err(vec![error.to_string()]);
+                return Err(vec![DiskError::Files(error.to_string())]);
             }
         }
         self.link()?;
@@ -164,7 +164,7 @@ impl Disk {
     }
 
     /// Opens the service directory and checks that the hooks of the revision can be started.
-    fn prepare(&mut self, write: &Write) -> Result<(), Vec<String>> {
+    fn prepare(&mut self, write: &Write) -> Result<(), Vec<DiskError>> {
         let Write {
             revision,
             settings,
@@ -173,14 +173,14 @@ impl Disk {
         } = write;
         if self.files.is_none() {
             let metadata = &revision.package.metadata;
-            self.user = user(settings, metadata).map_err(|error| vec![error])?;
+            self.user = user(settings, metadata).map_err(|error| vec![DiskError::User(error)])?;
             self.protect(write)?;
             let owner = self.user.as_ref().map(|ids| Owner {
                 uid: ids.uid,
                 gid: ids.gid,
             });
             let files = ServiceFiles::open_exclusive(paths.svc.clone(), owner)
-                .map_err(|error| vec![error.to_string()])?
+                .map_err(|error| vec![DiskError::Files(error.to_string())])?
                 .with_directories(settings.linked_directories());
             self.files = Some(files.with_modes(settings.file_modes.clone()));
             let links = settings.links.clone();
@@ -458,7 +458,9 @@ mod tests {
             let mut second = Disk::new(&[]);
             let rejected = second.write(&write).expect_err("the directory is locked");
             assert!(
-                rejected.errors[0].contains("locked by another kubesup process"),
+                rejected.errors[0]
+                    .to_string()
+                    .contains("locked by another kubesup process"),
                 "{rejected:?}"
             );
             drop(first);

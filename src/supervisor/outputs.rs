@@ -4,7 +4,8 @@ use kubesup_election::WriteOutcome;
 use kubesup_lifecycle::Command;
 use kubesup_os::files::watched_file::WatchedFile;
 use kubesup_service::{
-    Input, LeaseEvent, LeaseRequest, Level, LogRecord, Output, RolloutEvent, RolloutRequest,
+    Input, LeaseEvent, LeaseRequest, Level, LogRecord, Output, RolloutError, RolloutErrorKind,
+    RolloutEvent, RolloutRequest,
 };
 use kubesup_settings::Hook;
 use kubesup_settings::private::Audience;
@@ -126,7 +127,10 @@ impl Supervisor {
         if let Err(error) = self.channels.rollout_requests_tx.try_send(request)
             && let RolloutRequest::Send { number, .. } = error.into_inner()
         {
-            let error = "cannot access the rollout state: too many requests are pending".to_owned();
+            let error = RolloutError::new(
+                RolloutErrorKind::Unknown,
+                "cannot access the rollout state: too many requests are pending",
+            );
             let event = RolloutEvent::Response(number, Err(error));
             self.inputs.push_back(Input::Rollout(event));
         }

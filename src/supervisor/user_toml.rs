@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use kubesup_os::files::watched_file::{self, WatchedFile};
+use kubesup_render::error::{ConfigErrorKind, ConfigErrors};
 use kubesup_render::package::{BasePackage, LocalLayers, Source, UserToml};
 use kubesup_service::Input;
 use tokio::runtime::Handle;
@@ -114,11 +115,10 @@ impl UserTomlFile {
                 content
             }
             Err(Error::TimedOut(_)) => {
-                let path = self.path.display();
-                Err(format!(
-                    "cannot load {path}: read timed out after {READ_TIMEOUT:?}; check whether the \
-                     volume is stalled"
-                ))
+                let cause = format!(
+                    "read timed out after {READ_TIMEOUT:?}; check whether the volume is stalled"
+                );
+                Err(read_error(&self.path, cause))
             }
         };
         if !rescan_requested && self.content.as_ref() == Some(&content) {
@@ -162,8 +162,13 @@ fn read(path: &Path) -> UserToml {
     let origin = path.display().to_string();
     match watched_file::read(path) {
         Ok(text) => Ok(text.map(|text| Source { origin, text })),
-        Err(error) => Err(format!("cannot load {origin}: {error}")),
+        Err(error) => Err(read_error(path, error)),
     }
+}
+
+fn read_error(path: &Path, cause: impl std::fmt::Display) -> ConfigErrors {
+    let message = format!("cannot load {}: {cause}", path.display());
+    ConfigErrors::of(ConfigErrorKind::Layer, [message])
 }
 
 #[cfg(test)]
@@ -184,6 +189,7 @@ mod tests {
         let Input::UserToml(Err(reason)) = file.next().await else {
             panic!("an error")
         };
+        let reason = reason.lines().concat();
         assert!(
             reason.contains("user.toml: read timed out after 10s"),
             "{reason}"

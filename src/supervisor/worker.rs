@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc;
 use std::thread;
 
+use kubesup_render::error::{ConfigErrorKind, ConfigErrors};
 use kubesup_render::revision::Renderer;
 use kubesup_service::{RenderResult, Request};
 use tokio::sync::oneshot;
@@ -100,7 +101,7 @@ fn thread_exited() -> RenderResult {
 
 fn failed(reason: &str) -> RenderResult {
     RenderResult {
-        revision: Some(Err(vec![reason.to_owned()])),
+        revision: Some(Err(ConfigErrors::of(ConfigErrorKind::Internal, [reason]))),
         reads_leaders: None,
         reads_replicas: None,
     }

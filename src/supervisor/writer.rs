@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
-use kubesup_service::{Write, WriteError, WriteReport};
+use kubesup_service::{DiskError, Write, WriteError, WriteReport};
 
 use super::blocking::Blocking;
 use super::disk::{Disk, SpawnContext};
@@ -42,7 +42,7 @@ pub(super) enum Done {
     /// The result of a write.
     Written(Result<WriteReport, WriteError>),
     /// The result of staging, with all errors on failure.
-    Staged(Result<(), Vec<String>>),
+    Staged(Result<(), Vec<DiskError>>),
     /// Any other task has completed.
     Other,
 }
@@ -175,15 +175,12 @@ impl Writer {
     }
 }
 
-const PANICKED: &str =
-    "internal error: writing this configuration panicked; please report this bug";
-
 impl Disk {
     fn try_work(&mut self, task: &Task) -> Done {
         let done = catch_unwind(AssertUnwindSafe(|| self.work(task)));
         done.unwrap_or_else(|_panic| {
             self.invalidate();
-            let errors = vec![PANICKED.to_owned()];
+            let errors = vec![DiskError::Panicked];
             match task {
                 Task::Write(_) => Done::Written(Err(WriteError {
                     errors,

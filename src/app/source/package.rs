@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use kubesup_os::blocking::Blocking;
 use kubesup_os::files::watcher::DirWatcher;
+use kubesup_render::error::{ConfigErrorKind, ConfigErrors};
 use kubesup_render::package::habitat::environment;
 use kubesup_render::package::{BasePackage, Package, overlay};
 use kubesup_supervisor::package;
@@ -47,12 +48,10 @@ impl PackageSource {
 
     fn read_with(&self, warnings: &mut Vec<String>) -> BasePackage {
         let mut read = |directory: &Path| {
-            let read = package::read(directory).map_err(|errors| {
-                let lines = errors.iter().map(ToString::to_string);
-                lines.collect::<Vec<_>>()
-            })?;
+            let read = package::read(directory)
+                .map_err(|errors| ConfigErrors::of(ConfigErrorKind::Package, errors))?;
             warnings.extend(read.warnings);
-            Ok::<_, Vec<String>>(read.package)
+            Ok::<_, ConfigErrors>(read.package)
         };
         let mut package = match &self.directory {
             None => Package::default(),

@@ -86,8 +86,8 @@ pub(super) fn scan(
     );
     let base = match base {
         Ok(base) => base,
-        Err(lines) => {
-            let lines = lines.into_iter();
+        Err(errors) => {
+            let lines = errors.lines().into_iter();
             let errors =
                 lines.map(|line| Finding::violation(kubesup_check::Rule::Configuration, line));
             result.findings.extend(errors);

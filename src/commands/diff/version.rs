@@ -92,12 +92,15 @@ impl Observed {
             environment: environment.clone(),
             ..PackageSource::default()
         };
-        let mut package = Arc::unwrap_or_clone(kubesup_supervisor::apply_local_layers(
-            &source.read(),
-            &settings.name,
-            environment,
-            &kubesup_service::user_toml(&settings),
-        )?);
+        let mut package = Arc::unwrap_or_clone(
+            kubesup_supervisor::apply_local_layers(
+                &source.read(),
+                &settings.name,
+                environment,
+                &kubesup_service::user_toml(&settings),
+            )
+            .map_err(|errors| errors.lines())?,
+        );
         if user.package.is_some() {
             PACKAGE_PATH.clone_into(&mut package.metadata.path);
         }
@@ -271,7 +274,9 @@ impl Version {
             ..
         } = self.observed.as_ref().map_err(Clone::clone)?;
         let paths = kubesup_service::paths(settings, address(settings));
-        let config = Renderer::default().make(state, package, settings, &paths)?;
+        let config = Renderer::default()
+            .make(state, package, settings, &paths)
+            .map_err(|errors| errors.lines())?;
         Ok(Render {
             state,
             settings,

@@ -9,7 +9,7 @@ use super::exit::JobExit;
 use super::{Lifecycle, Running};
 use crate::action;
 use crate::decision::{DecisionState, RESTART_EXIT_CODE};
-use crate::reconfigure::{self, Attempt, RELOAD_HOOKS, Reconfigure};
+use crate::reconfigure::{Attempt, RELOAD_HOOKS, Reconfigure, ReloadError};
 use crate::status::TerminationReason;
 use crate::{Command, Files, Hook, Notice, Now, ReconfigureKind};
 
@@ -192,15 +192,15 @@ impl Lifecycle {
         let hook = attempt.hook;
         let has_newer_files = self.rendered.as_ref() != Some(&attempt.files);
         self.record_incomplete(attempt);
-        let message = reconfigure::failure(hook, code, error.as_deref());
-        let jitter = &mut self.jitter;
-        let retry = self.reconfigure.failed(hook, now.mono, message, jitter);
-        let failure = Notice::ReconfigureFailed {
+        let error = ReloadError {
             hook,
             code,
-            error,
-            retry,
+            cause: error,
         };
+        let retry = self
+            .reconfigure
+            .failed(error.clone(), now.mono, &mut self.jitter);
+        let failure = Notice::ReconfigureFailed { error, retry };
         self.hook_exited(DecisionState::Failed, Some(failure.to_string()), commands);
         commands.push(Command::Notify(failure));
         if has_newer_files {

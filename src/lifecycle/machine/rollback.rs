@@ -95,9 +95,4 @@ impl Lifecycle {
     pub(super) fn may_restart(&self) -> bool {
         (!self.is_terminating() && !self.awaits.write) || self.is_urgent
     }
-
-    /// Returns the error of the last reload attempt while the reload is failing.
-    pub fn reconfigure_error(&self) -> Option<&str> {
-        self.reconfigure.error()
-    }
 }

@@ -7,12 +7,13 @@ use kubesup_state::Container;
 
 use super::redaction::Secrets;
 use super::{Package, Source, variables};
+use crate::error::ConfigErrors;
 
 /// The package as read from its directory, or the errors from reading it.
-pub type BasePackage = Result<Arc<Package>, Vec<String>>;
+pub type BasePackage = Result<Arc<Package>, ConfigErrors>;
 
 /// The content of `user.toml`, or the error from reading it.
-pub type UserToml = Result<Option<Source>, String>;
+pub type UserToml = Result<Option<Source>, ConfigErrors>;
 
 /// The layers between a package's `default.toml` and the ConfigMaps.
 #[derive(Debug)]
@@ -51,7 +52,7 @@ impl LocalLayers {
             (Ok(package), Ok(user)) => (package, user),
             (base, user) => {
                 let mut problems = base.clone().err().unwrap_or_default();
-                problems.extend(user.err());
+                problems.append(user.err().unwrap_or_default());
                 return Err(problems);
             }
         };
@@ -119,14 +120,10 @@ mod tests {
     #[test]
     fn package_and_user_toml_errors_are_reported_together() {
         let mut local = LocalLayers::new(BTreeMap::new());
-        local.user = Some(Err("b".into()));
-        assert_eq!(
-            local.apply(&Err(vec!["a".into()]), "demo"),
-            Err(vec!["a".into(), "b".into()])
-        );
-        assert_eq!(
-            local.apply(&Ok(package(PackageMetadata::default())), "demo"),
-            Err(vec!["b".into()])
-        );
+        let error = |text| ConfigErrors::of(crate::error::ConfigErrorKind::Layer, [text]);
+        local.user = Some(Err(error("b")));
+        let lines = |base| local.apply(&base, "demo").expect_err("errors").lines();
+        assert_eq!(lines(Err(error("a"))), ["a", "b"]);
+        assert_eq!(lines(Ok(package(PackageMetadata::default()))), ["b"]);
     }
 }

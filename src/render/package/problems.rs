@@ -38,12 +38,6 @@ impl Problems {
         }
     }
 
-    /// Adds the errors from another list.
-    pub fn append(&mut self, other: Problems) {
-        self.extend(other.messages);
-        self.omitted += other.omitted;
-    }
-
     /// Returns whether the list has no errors.
     pub fn is_empty(&self) -> bool {
         self.messages.is_empty()
@@ -75,9 +69,7 @@ mod tests {
     #[test]
     fn errors_beyond_fifty_are_counted() {
         let mut problems = Problems::of((0..80_000).map(|number| format!("wrong: {number}")));
-        problems.append(Problems::of(
-            (0..60).map(|number| format!("worse: {number}")),
-        ));
+        problems.extend((0..60).map(|number| format!("worse: {number}")));
         let lines = problems.into_lines();
         assert_eq!(lines.len(), MAX_PROBLEMS + 1);
         assert_eq!(

@@ -569,7 +569,10 @@ impl Group {
                 if let Some(Request::Write(patch)) = self.pod(index).request.take() {
                     self.delayed.push(patch);
                 }
-                self.step(index, Input::Response(Err(String::new())));
+                self.step(
+                    index,
+                    Input::Response(Err(crate::RolloutError::new(crate::ErrorKind::Unknown, ""))),
+                );
             }
             Fault::Delete => {
                 let pod = self.pod(index);

@@ -127,9 +127,10 @@ impl Scenario {
             self.writes += 1;
             if self.is_forbidden {
                 self.group.pod(index).request = None;
-                return self
-                    .group
-                    .step(index, Input::Response(Err("403 Forbidden".into())));
+                return self.group.step(
+                    index,
+                    Input::Response(Err(RolloutError::new(ErrorKind::Rejected, "403 Forbidden"))),
+                );
             }
         }
         self.group.apply(action);
@@ -387,8 +388,8 @@ fn unusable_state_holds_members_and_starts_latest() {
     };
     for (observation, problem) in [
         (
-            Observation::Unusable("not found".into()),
-            Problem::Request("not found".into()),
+            Observation::Unusable(RolloutError::new(ErrorKind::Missing, "not found")),
+            Problem::Request(RolloutError::new(ErrorKind::Missing, "not found")),
         ),
         (invalid(StateError::Edited), StateError::Edited.into()),
         (invalid(StateError::Newer(2)), StateError::Newer(2).into()),
@@ -426,7 +427,10 @@ fn revoked_permission_delays_report_but_not_rollback() {
     assert_eq!(scenario.group.selections, [(2, Unhealthy), (2, Initial)]);
     assert_eq!(
         scenario.problems(2),
-        [Problem::Request("403 Forbidden".into())]
+        [Problem::Request(RolloutError::new(
+            ErrorKind::Rejected,
+            "403 Forbidden"
+        ))]
     );
     assert!(scenario.writes < 60, "{} writes", scenario.writes);
     scenario.is_forbidden = false;

@@ -4,6 +4,7 @@ use kubesup_lifecycle::Event;
 use kubesup_render::package::redaction::Secrets;
 
 use crate::Write;
+use crate::error::{CheckError, CheckExit};
 
 /// The number of bytes of `check` hook output in a rejection message.
 ///
@@ -17,7 +18,7 @@ pub(super) fn error(
     ended: &Event,
     has_timed_out: bool,
     known: &Secrets,
-) -> Option<String> {
+) -> Option<CheckError> {
     let Event::Ended {
         code,
         output,
@@ -27,15 +28,18 @@ pub(super) fn error(
     else {
         return None;
     };
-    let outcome = match has_timed_out.then_some(write.settings.check_timeout) {
-        Some(time) => format!("timed out after {time:?} and was killed"),
-        None if *code == 0 => return None,
-        None if cause.signal.is_some() => cause.with_code(*code),
-        None => format!("exited with status {code}"),
+    let exit = if has_timed_out {
+        CheckExit::TimedOut(write.settings.check_timeout)
+    } else if *code == 0 {
+        return None;
+    } else {
+        CheckExit::Exited {
+            code: *code,
+            cause: *cause,
+        }
     };
-    let hook_output = shown_output(write, output, known);
-    let colon = if hook_output.is_empty() { "" } else { ": " };
-    Some(format!("the check hook {outcome}{colon}{hook_output}"))
+    let output = shown_output(write, output, known);
+    Some(CheckError { exit, output })
 }
 
 /// Returns the tail of the hook's output as one line, with staging paths made relative to the service directory.

@@ -3,11 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use kubesup_lifecycle::ReloadError;
 use kubesup_rollout::{self as protocol, Progress, Snapshot};
 use kubesup_settings::private::Audience;
 use kubesup_state::{Inputs, Sources};
 
 use super::sources;
+use crate::error::RevisionError;
 use crate::revisions::{Revision, Revisions};
 
 /// The number of failed reloads that fails a revision in a rollout.
@@ -32,9 +34,9 @@ struct Run {
     is_verified: bool,
     reload_failures: u32,
     /// An exit or a repeated reload failure. It counts until the program passes the stability window.
-    incident: Option<String>,
+    incident: Option<RevisionError>,
     /// A rejection, bad health or a timeout. It counts only while it lasts.
-    error: Option<String>,
+    error: Option<RevisionError>,
     /// When the program must be healthy, and whether that time has passed.
     deadline: Option<(Duration, bool)>,
 }
@@ -62,14 +64,14 @@ impl Attempt {
         inputs.is_some_and(|inputs| inputs.sources.references == sources.references)
     }
 
-    pub(super) fn failure(&self) -> Option<&str> {
-        self.run.incident.as_deref().or(self.run.error.as_deref())
+    pub(super) fn failure(&self) -> Option<&RevisionError> {
+        self.run.incident.as_ref().or(self.run.error.as_ref())
     }
 
     pub(super) fn report(&self) -> (Snapshot, Progress) {
         let progress = match self.failure() {
             // Other Pods read the reason, so it must not quote the output of a hook.
-            Some(reason) => Progress::Failed(Audience::Public.view(reason).into_owned()),
+            Some(error) => Progress::Failed(Audience::Public.view(&error.to_string()).into_owned()),
             None if self.run.is_verified => Progress::Verified,
             None => Progress::Verifying,
         };
@@ -118,7 +120,7 @@ impl Attempt {
     /// Records the current error, if any. `timeout` is `None` while the program is not supposed to run.
     pub(super) fn update(
         &mut self,
-        error: Option<String>,
+        error: Option<RevisionError>,
         is_healthy: bool,
         timeout: Option<Duration>,
         now: Duration,
@@ -133,23 +135,21 @@ impl Attempt {
             matches!(run.deadline, Some((_, true))) && !(is_healthy && self.is_written);
         run.error = error.or_else(|| {
             let timeout = timeout.filter(|_| is_overdue)?;
-            Some(format!(
-                "the program did not become healthy within {timeout:?}"
-            ))
+            Some(RevisionError::Timeout(timeout))
         });
     }
 
-    pub(super) fn exited(&mut self, message: &str) {
+    pub(super) fn exited(&mut self, error: &RevisionError) {
         if self.is_written {
-            self.run.incident = Some(message.to_owned());
+            self.run.incident = Some(error.clone());
         }
     }
 
-    pub(super) fn reload_failed(&mut self, error: &str) {
+    pub(super) fn reload_failed(&mut self, error: &ReloadError) {
         if self.is_written && !self.run.is_verified {
             self.run.reload_failures += 1;
             if self.run.reload_failures >= MAX_RELOAD_FAILURES {
-                self.run.incident = Some(error.to_owned());
+                self.run.incident = Some(RevisionError::Reload(error.clone()));
             }
         }
     }

@@ -87,9 +87,9 @@ impl Rollout {
         self.failure.take_if(|(failed, _)| {
             Some(*failed) != latest || recorded.is_some_and(|(target, _)| target == *failed)
         });
-        let recorded = recorded.map(|(target, it)| (target, &it.pod, &it.reason));
+        let recorded = recorded.map(|(target, it)| (target, &it.pod, it.reason.clone()));
         let own = self.failure.as_ref();
-        let failure = own.map(|(failed, reason)| (*failed, &config.name, reason));
+        let failure = own.map(|(failed, error)| (*failed, &config.name, error.to_string()));
         let failure = failure.or(recorded).map(|(revision, pod, reason)| {
             let text = format!("the rollout of revision {revision} failed on Pod {pod}: {reason}");
             (revision, line(&text))

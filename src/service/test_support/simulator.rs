@@ -350,7 +350,7 @@ impl Simulator {
                 self.program.on_write(self.has_leader_files(), self.now);
                 let written = if self.fails_writes || self.tears_writes {
                     Err(WriteError {
-                        errors: vec!["the disk is full".to_owned()],
+                        errors: vec![crate::DiskError::Files("the disk is full".to_owned())],
                         partial: !self.fails_writes,
                     })
                 } else {

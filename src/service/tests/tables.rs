@@ -1,5 +1,7 @@
 //! Table-driven tests that cover every cause of one decision.
 
+use kubesup_render::error::{ConfigErrorKind, ConfigErrors};
+
 use super::*;
 
 /// The name and the setup of a test case.
@@ -64,7 +66,10 @@ fn rejection_changes_no_files_and_counts_no_action() {
         ("timed out", |shell| shell.holds_renders = true),
         ("unreadable", |shell| {
             shell.see_config("a");
-            shell.send(Input::Package(Err(vec!["unreadable".into()])));
+            shell.send(Input::Package(Err(ConfigErrors::of(
+                ConfigErrorKind::Package,
+                ["unreadable"],
+            ))));
         }),
     ];
     for (expected, trigger) in cases {

@@ -2,13 +2,14 @@
 //! but tolerate errors.
 
 use kubesup_os::files::ServiceFiles;
+use kubesup_service::DiskError;
 use tracing::{info, warn};
 
 use super::Disk;
 
 impl Disk {
     /// Creates the links, unless an earlier call succeeded. On failure, returns all errors.
-    pub(super) fn link(&mut self) -> Result<(), Vec<String>> {
+    pub(super) fn link(&mut self) -> Result<(), Vec<DiskError>> {
         if self.is_linked {
             return Ok(());
         }
@@ -31,7 +32,10 @@ impl Disk {
                     .into_iter()
                     .partition(|error| links.is_replaced_by_program(error, &recorded));
                 if !errors.is_empty() {
-                    return Err(errors.iter().map(ToString::to_string).collect());
+                    return Err(errors
+                        .iter()
+                        .map(|error| DiskError::Link(error.to_string()))
+                        .collect());
                 }
                 for error in replaced {
                     warn!(%error, "the link was replaced while a previous container ran, keeping the program's file");

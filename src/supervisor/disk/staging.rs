@@ -1,6 +1,6 @@
 //! Stages and removes the files that the `check` hook validates.
 
-use kubesup_service::Write;
+use kubesup_service::{DiskError, Write};
 use kubesup_settings::paths::STAGED;
 use tracing::warn;
 
@@ -8,7 +8,7 @@ use super::{Disk, contents, secrecy};
 
 impl Disk {
     /// Stages a revision for its `check` hook. On failure, returns all errors.
-    pub(crate) fn stage(&mut self, write: &Write) -> Result<(), Vec<String>> {
+    pub(crate) fn stage(&mut self, write: &Write) -> Result<(), Vec<DiskError>> {
         self.prepare(write)?;
         let revision = &write.revision;
         let (Some(files), Some(staged)) = (&self.files, &revision.staged) else {
@@ -18,7 +18,7 @@ impl Disk {
         let result = files.write_check_dir(STAGED, staged, &uploaded, secrecy(revision));
         result.map_err(|error| {
             self.unstage();
-            vec![error.to_string()]
+            vec![DiskError::Files(error.to_string())]
         })
     }
 

@@ -9,12 +9,13 @@ use kubesup_render::package::Run;
 use kubesup_render::package::redaction::Secrets;
 use kubesup_render::package::shebang::shebang;
 use kubesup_render::revision::RenderedConfig;
+use kubesup_service::DiskError;
 
 use super::Disk;
 
 impl Disk {
     /// Returns an error for each new or changed hook that cannot be started, and for an oversized environment.
-    pub(super) fn start_errors(&self, revision: &RenderedConfig) -> Vec<String> {
+    pub(super) fn start_errors(&self, revision: &RenderedConfig) -> Vec<DiskError> {
         let from_package = &revision.package.metadata.env;
         let from_objects = revision.environment.get("PATH").map(OsStr::from_bytes);
         let path = from_package
@@ -31,8 +32,10 @@ impl Disk {
                 && self.on_disk.get(file) != Some(text)
                 && let Some(error) = lookup.error(text)
             {
-                let error = sanitize(&error, text, revision);
-                errors.push(format!("cannot start hook {name}: {error}"));
+                errors.push(DiskError::Hook {
+                    name: name.to_owned(),
+                    cause: sanitize(&error, text, revision),
+                });
             }
         }
         errors.extend(no_room(revision));
@@ -57,7 +60,7 @@ fn sanitize(error: &str, hook: &str, revision: &RenderedConfig) -> String {
 }
 
 /// Returns an error if the variables from ConfigMaps and Secrets push a process over the kernel's size limit.
-fn no_room(revision: &RenderedConfig) -> Option<String> {
+fn no_room(revision: &RenderedConfig) -> Option<DiskError> {
     if revision.environment.is_empty() {
         return None;
     }
@@ -79,9 +82,7 @@ fn no_room(revision: &RenderedConfig) -> Option<String> {
         .chain(from_objects)
         .map(|(name, value)| name + 1 + value);
     let error = process::no_room(variables.chain(arguments))?;
-    Some(format!(
-        "cannot use environment: {error}; provide large values as files with kubesup.dev/files"
-    ))
+    Some(DiskError::Environment(error))
 }
 
 /// The user and the search path for resolving interpreters.

@@ -1,7 +1,7 @@
 //! Lists the paths that kubesup relies on, and protects them before any process runs.
 
 use kubesup_os::files::trust::Trusted;
-use kubesup_service::Write;
+use kubesup_service::{DiskError, Write};
 use kubesup_settings::{Credentials, TerminationLog};
 use tracing::info;
 
@@ -12,7 +12,7 @@ impl Disk {
     ///
     /// A program that starts as root can drop privileges itself, so kubesup then protects its own directories from all
     /// other users. If that fails, the program still starts, because it might never switch users.
-    pub(super) fn protect(&self, write: &Write) -> Result<(), Vec<String>> {
+    pub(super) fn protect(&self, write: &Write) -> Result<(), Vec<DiskError>> {
         let own = rustix::process::geteuid().as_raw();
         let user = self
             .user
@@ -27,9 +27,9 @@ impl Disk {
             Trusted::Binary(path) if path.starts_with(&write.paths.root) => true,
             _ => user.is_some(),
         });
-        let errors: Vec<String> = paths
+        let errors: Vec<DiskError> = paths
             .filter_map(|path| path.protect(user).err())
-            .map(|error| error.to_string())
+            .map(|error| DiskError::UntrustedPath(error.to_string()))
             .collect();
         if user.is_some() && !errors.is_empty() {
             return Err(errors);

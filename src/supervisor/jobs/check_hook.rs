@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use kubesup_lifecycle::Event;
 use kubesup_os::process::{Forwarding, GroupRole, OutputMode, ProcessSpec, Stdin};
-use kubesup_service::Write;
+use kubesup_service::{DiskError, Write};
 use kubesup_settings::Hook;
 use kubesup_settings::signal::KILL;
 use tokio_util::sync::CancellationToken;
@@ -51,16 +51,12 @@ impl Jobs {
     }
 
     /// Returns an error if too many abandoned `check` hooks are still running.
-    pub(crate) fn check_limit_error(&mut self) -> Option<String> {
+    pub(crate) fn check_limit_error(&mut self) -> Option<DiskError> {
         let processes = &self.processes;
         self.abandoned_checks
             .retain(|pid| processes.signal(*pid, KILL));
-        (self.abandoned_checks.len() >= MAX_ABANDONED).then(|| {
-            format!(
-                "cannot run the check hook: {MAX_ABANDONED} earlier checks are still running after SIGKILL; check \
-                 the volumes that the hook reads"
-            )
-        })
+        (self.abandoned_checks.len() >= MAX_ABANDONED)
+            .then_some(DiskError::AbandonedChecks(MAX_ABANDONED))
     }
 
     /// Starts the `check` hook of a staged revision and returns the resulting event.

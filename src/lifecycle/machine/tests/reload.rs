@@ -81,7 +81,10 @@ fn failed_file_updated_is_reported_and_retried_after_revert() {
     assert_eq!(life.ended(Hook::FileUpdated, 7), NOTHING);
     assert!(matches!(
         life.notified.last(),
-        Some(Notice::ReconfigureFailed { code: 7, .. })
+        Some(Notice::ReconfigureFailed {
+            error: crate::ReloadError { code: 7, .. },
+            ..
+        })
     ));
     let failure = life.machine.status().reconfigure_failure;
     assert!(failure.is_some_and(|text| text.starts_with("file-updated hook failed with status 7")));

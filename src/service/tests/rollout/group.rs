@@ -128,10 +128,13 @@ impl Group {
         }
     }
 
-    fn respond(&mut self, index: usize, request: Request) -> Result<Response, String> {
+    fn respond(&mut self, index: usize, request: Request) -> Result<Response, crate::RolloutError> {
         let pod = &self.pods[index];
         if pod.is_api_down {
-            return Err("connection refused".to_owned());
+            return Err(crate::RolloutError::new(
+                crate::RolloutErrorKind::Unknown,
+                "connection refused",
+            ));
         }
         Ok(match request {
             Request::ConfigMaps => {
@@ -156,7 +159,12 @@ impl Group {
                 Response::Snapshot(self.version.to_string(), snapshot)
             }
             Request::Write(patch) => {
-                self.write_error.map_or(Ok(()), Err)?;
+                if let Some(message) = self.write_error {
+                    return Err(crate::RolloutError::new(
+                        crate::RolloutErrorKind::Rejected,
+                        message,
+                    ));
+                }
                 let patch = patch.to_json();
                 if patch["metadata"]["resourceVersion"] != json!(self.version.to_string()) {
                     return Ok(Response::Conflict);

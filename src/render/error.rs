@@ -1,0 +1,93 @@
+//! Defines the errors that reject a configuration.
+
+use std::fmt;
+
+use crate::package::problems::{MAX_PROBLEMS, truncate_middle};
+
+/// One reason why a configuration cannot be rendered.
+///
+/// The underlying error can quote a whole document. The message is therefore formatted and truncated when the error is
+/// created, which keeps that work and that memory away from the supervising thread.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{message}")]
+pub struct ConfigError {
+    /// The kind of input that is invalid.
+    pub kind: ConfigErrorKind,
+    message: String,
+}
+
+/// The kind of input that a [`ConfigError`] concerns.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ConfigErrorKind {
+    /// The package directory, or the hooks and templates that ConfigMaps add to it.
+    Package,
+    /// A configuration layer, such as `user.toml` or a ConfigMap.
+    Layer,
+    /// The package's schema, or a value that violates it.
+    Schema,
+    /// A template.
+    Template,
+    /// The name of a service file.
+    ServiceFile,
+    /// An environment variable.
+    Environment,
+    /// The target of a link.
+    Link,
+    /// No input is at fault, because kubesup has a bug.
+    Internal,
+}
+
+/// The first errors of a configuration, and the number of further errors.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct ConfigErrors {
+    errors: Vec<ConfigError>,
+    omitted: usize,
+}
+
+impl ConfigErrors {
+    /// Collects errors of one kind. Errors beyond [`MAX_PROBLEMS`] are counted without being formatted.
+    pub fn of(
+        kind: ConfigErrorKind,
+        errors: impl IntoIterator<Item = impl fmt::Display>,
+    ) -> ConfigErrors {
+        let mut errors = errors.into_iter();
+        let first = errors.by_ref().take(MAX_PROBLEMS).map(|error| ConfigError {
+            kind,
+            message: truncate_middle(&error.to_string()),
+        });
+        ConfigErrors {
+            errors: first.collect(),
+            omitted: errors.count(),
+        }
+    }
+
+    /// Adds the errors from another list.
+    pub fn append(&mut self, other: ConfigErrors) {
+        self.errors.extend(other.errors);
+        self.omitted += other.omitted + self.errors.len().saturating_sub(MAX_PROBLEMS);
+        self.errors.truncate(MAX_PROBLEMS);
+    }
+
+    /// Returns one line for each error, followed by a count of any omitted errors.
+    pub fn lines(&self) -> Vec<String> {
+        let mut lines: Vec<String> = self.errors.iter().map(ConfigError::to_string).collect();
+        if self.omitted > 0 {
+            lines.push(format!("and {} more", self.omitted));
+        }
+        lines
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn errors_keep_their_kind_and_excess_is_counted() {
+        let mut errors = ConfigErrors::of(ConfigErrorKind::Layer, 0..30);
+        errors.append(ConfigErrors::of(ConfigErrorKind::Template, 30..80_000));
+        assert_eq!(errors.errors[29].kind, ConfigErrorKind::Layer);
+        assert_eq!(errors.errors[30].kind, ConfigErrorKind::Template);
+        assert_eq!(errors.lines()[49..], ["49", "and 79950 more"]);
+    }
+}

@@ -1,0 +1,34 @@
+//! Defines the errors of requests for the rollout state.
+
+/// A failed request.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, thiserror::Error)]
+#[error("{message}")]
+pub struct RolloutError {
+    /// The kind of the failure.
+    pub kind: ErrorKind,
+    /// One printable line with the operation, the object, the cause and the fix.
+    pub message: String,
+}
+
+impl RolloutError {
+    /// Creates an error.
+    pub fn new(kind: ErrorKind, message: impl Into<String>) -> RolloutError {
+        RolloutError {
+            kind,
+            message: message.into(),
+        }
+    }
+}
+
+/// The kind of a [`RolloutError`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum ErrorKind {
+    /// The state object does not exist.
+    Missing,
+    /// The state changed after it was read, so the patch had no effect.
+    Conflict,
+    /// The request had no effect, and fails until an operator changes a permission, a policy or the credentials.
+    Rejected,
+    /// The request failed or timed out. A patch may have taken effect.
+    Unknown,
+}

@@ -1,0 +1,188 @@
+//! Defines why a revision did not reach the disk, and why kubesup gave up on a revision.
+//!
+//! The service passes these values on unchanged. It formats them only for the log, the status, the history and the
+//! rollout state.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use kubesup_lifecycle::status::{Health, Status, health_line};
+use kubesup_lifecycle::{ExitCause, Notice, ReloadError};
+use kubesup_render::error::ConfigErrors;
+use kubesup_settings::{printable, truncate};
+use kubesup_state::RevisionId;
+
+use crate::applier::RENDER_TIMEOUT;
+
+/// A failure to stage or write rendered files. Each `String` is the redacted text of an error from the operating system
+/// layer, which names the path.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum DiskError {
+    /// The service user cannot be determined.
+    #[error("{0}")]
+    User(String),
+    /// The service user can modify a path that kubesup trusts.
+    #[error("{0}")]
+    UntrustedPath(String),
+    /// The service directory cannot be opened or written.
+    #[error("{0}")]
+    Files(String),
+    /// A link cannot be created.
+    #[error("{0}")]
+    Link(String),
+    /// A hook cannot be started.
+    #[error("cannot start hook {name}: {cause}")]
+    Hook {
+        /// The name of the hook.
+        name: String,
+        /// The problem with the hook's interpreter, and the fix.
+        cause: String,
+    },
+    /// The environment exceeds the kernel's size limit.
+    #[error("cannot use environment: {0}; provide large values as files with kubesup.dev/files")]
+    Environment(String),
+    /// This many killed `check` hooks have not exited.
+    #[error(
+        "cannot run the check hook: {0} earlier checks are still running after SIGKILL; check the volumes that the \
+         hook reads"
+    )]
+    AbandonedChecks(usize),
+    /// The writer thread panicked.
+    #[error("internal error: writing this configuration panicked; please report this bug")]
+    Panicked,
+}
+
+/// A failure of the `check` hook.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct CheckError {
+    pub(crate) exit: CheckExit,
+    /// The end of the hook's output, redacted and marked as private.
+    pub(crate) output: String,
+}
+
+/// How a failed `check` hook ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum CheckExit {
+    TimedOut(Duration),
+    Exited { code: i32, cause: ExitCause },
+}
+
+impl fmt::Display for CheckError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("the check hook ")?;
+        match self.exit {
+            CheckExit::TimedOut(timeout) => {
+                write!(f, "timed out after {timeout:?} and was killed")?;
+            }
+            CheckExit::Exited { code, cause } if cause.signal.is_some() => {
+                f.write_str(&cause.with_code(code))?;
+            }
+            CheckExit::Exited { code, .. } => write!(f, "exited with status {code}")?,
+        }
+        if !self.output.is_empty() {
+            write!(f, ": {}", self.output)?;
+        }
+        Ok(())
+    }
+}
+
+/// The reason why the files of a revision did not reach the disk.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum ApplyError {
+    Config(ConfigErrors),
+    RenderTimeout,
+    Check(CheckError),
+    Disk(Vec<DiskError>),
+}
+
+impl ApplyError {
+    /// Returns whether a retry can succeed without a change to the revision or the cluster state.
+    pub(crate) fn is_temporary(&self) -> bool {
+        !matches!(self, ApplyError::Config(_))
+    }
+
+    /// Returns one truncated line for each error.
+    pub(crate) fn lines(&self) -> Vec<String> {
+        let lines = match self {
+            ApplyError::Config(errors) => errors.lines(),
+            ApplyError::RenderTimeout => vec![format!(
+                "cannot render the configuration: timed out after {RENDER_TIMEOUT:?}; give kubesup more CPU, or \
+                 shorten the loops in the templates"
+            )],
+            ApplyError::Check(error) => vec![error.to_string()],
+            ApplyError::Disk(errors) => errors.iter().map(DiskError::to_string).collect(),
+        };
+        truncate::lines(&lines)
+    }
+}
+
+/// The reason why a revision does not work on this member.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum RevisionError {
+    #[error("{}", .0.lines().join("; "))]
+    Rejected(ApplyError),
+    /// The program exited or could not be started, or kubesup restarts it because of its health.
+    #[error("{0}")]
+    Exited(Box<Notice>),
+    #[error("{0}")]
+    Reload(ReloadError),
+    #[error("{0}, which blocks other updates")]
+    ReloadBlocksUpdates(ReloadError),
+    #[error("{}", health_line(*.health, .reason.as_deref()))]
+    Unhealthy {
+        health: Health,
+        reason: Option<Arc<str>>,
+    },
+    #[error("the program did not become healthy within {0:?}")]
+    Timeout(Duration),
+    #[error("{0}")]
+    RolledBack(Box<Rollback>),
+}
+
+impl RevisionError {
+    /// Returns the error for the last health check.
+    pub(crate) fn unhealthy(status: &Status) -> RevisionError {
+        RevisionError::Unhealthy {
+            health: status.health,
+            reason: status.health_reason.clone(),
+        }
+    }
+}
+
+/// A change that kubesup rolled back.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Rollback {
+    /// The IDs are equal if only the package or `user.toml` changed.
+    Failed {
+        failed: RevisionId,
+        target: RevisionId,
+        error: RevisionError,
+    },
+    InPreviousContainer(RevisionId),
+}
+
+impl fmt::Display for Rollback {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let line = match self {
+            Rollback::Failed {
+                failed,
+                target,
+                error,
+            } if failed == target => format!(
+                "the change to the package or user.toml failed: {error}; rolling back to the previous files"
+            ),
+            Rollback::Failed {
+                failed,
+                target,
+                error,
+            } => {
+                format!("revision {failed} failed: {error}; rolling back to revision {target}")
+            }
+            Rollback::InPreviousContainer(failed) => {
+                format!("revision {failed} failed in a previous container and stays rolled back")
+            }
+        };
+        f.write_str(&truncate::line(&printable::line(&line)))
+    }
+}
