@@ -257,7 +257,7 @@ pub fn resolve_pod(input: &CheckInput<'_>) -> ResolvedPod {
     };
     match LocalPod::from_api(pod, &identity) {
         Err(problem) => findings.push(
-            Finding::violation(Rule::AmbiguousContainer, problem)
+            Finding::violation(Rule::AmbiguousContainer, problem.to_string())
                 .with_field("/spec/containers")
                 .with_suggestion(&[
                     "env:",

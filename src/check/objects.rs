@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use kubesup_settings::{Key, Label, ObjectKind, ObjectRef, Settings};
 use kubesup_state::{Replicas, pod};
+use kubesup_state::{Warning, WarningKind};
 
 use super::{Finding, Inventory, Rule, Subject, network, rollout, services, volumes};
 use crate::rbac::{self, ACCOUNT, Admission, Policy, Verdict};
@@ -166,12 +167,11 @@ fn check_label(label: &Label, namespace: &str, found: Option<&bool>) -> Option<F
 }
 
 /// Returns the warnings about conflicting files and invalid directories.
-pub fn file_conflicts(warnings: &[String]) -> Vec<Finding> {
-    let file_conflicts = warnings
+pub fn file_conflicts(warnings: &[Warning]) -> Vec<Finding> {
+    warnings
         .iter()
-        .filter(|line| line.starts_with("label") || line.starts_with("files:"));
-    file_conflicts
-        .map(|line| Finding::violation(Rule::FileConflict, line.clone()))
+        .filter(|warning| warning.kind == WarningKind::ServiceFile)
+        .map(|warning| Finding::violation(Rule::FileConflict, warning.message.clone()))
         .collect()
 }
 

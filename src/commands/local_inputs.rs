@@ -93,7 +93,7 @@ pub(super) fn gather(
             warnings: objects
                 .warnings()
                 .into_iter()
-                .chain(observed.warnings)
+                .chain(observed.warnings.into_iter().map(|warning| warning.message))
                 .collect(),
         }),
         (_, base) => {

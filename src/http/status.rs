@@ -150,7 +150,7 @@ pub(super) fn body(
             last_known_good: snapshot.revisions.last_known_good.as_ref().map(revision),
         },
         rollout: snapshot.rollout.as_ref().map(|it| it.body.clone()),
-        warnings: truncate::lines(&snapshot.observed.warnings),
+        warnings: truncate::lines(&snapshot.observed.warning_lines()),
         watches: watches
             .into_iter()
             .take(MAX_WATCHES)

@@ -31,10 +31,25 @@ pub(super) struct Blocker {
     pub(super) name: String,
     /// The consequence, used as the message prefix.
     pub(super) impact: &'static str,
+    /// The description in the message that reports the end of the blocker.
+    pub(super) summary: String,
     /// The full description, including the suggested fix.
     pub(super) text: String,
     /// Which component reports the blocker.
     pub(super) reporting: Reporting,
+}
+
+impl Blocker {
+    /// Creates a blocker that its text identifies.
+    pub(super) fn new(impact: &'static str, text: String, reporting: Reporting) -> Blocker {
+        Blocker {
+            name: text.clone(),
+            impact,
+            summary: text.clone(),
+            text,
+            reporting,
+        }
+    }
 }
 
 /// Which component reports a blocker.
@@ -139,9 +154,8 @@ impl ActiveBlocker {
 
     fn resolved(&self, now: Duration) -> LogRecord {
         let lasted = HumanDuration(now.saturating_sub(self.since));
-        // Omit the suggested fix.
-        let text = self.blocker.text.split("; ").next().unwrap_or_default();
-        LogRecord::info(format!("resolved after {lasted}: {text}"))
+        let summary = &self.blocker.summary;
+        LogRecord::info(format!("resolved after {lasted}: {summary}"))
     }
 }
 
@@ -167,12 +181,7 @@ mod tests {
     use crate::Level;
 
     fn blocker(text: &str, reporting: Reporting) -> Blocker {
-        Blocker {
-            name: text.to_owned(),
-            impact: "cannot start yet",
-            text: text.to_owned(),
-            reporting,
-        }
+        Blocker::new("cannot start yet", text.to_owned(), reporting)
     }
 
     /// Returns the messages, with their times, for blockers that change at the given seconds.
@@ -197,7 +206,10 @@ mod tests {
     #[test]
     fn blocker_is_logged_repeated_and_resolved() {
         let missing = "ConfigMap shop/c does not exist; create it";
-        let blockers = [blocker(missing, Reporting::Here)];
+        let blockers = [Blocker {
+            summary: "ConfigMap shop/c does not exist".to_owned(),
+            ..blocker(missing, Reporting::Here)
+        }];
         let text = |line: &str| line.replace("MISSING", missing);
         assert_eq!(
             logged(&[(10, &blockers), (500, &[])], 600),
@@ -243,8 +255,8 @@ mod tests {
     #[test]
     fn blocker_keeps_identity_when_text_changes() {
         let worded = |text: &str, reporting| Blocker {
-            text: text.to_owned(),
-            ..blocker("Pod shop/a", reporting)
+            name: "Pod shop/a".to_owned(),
+            ..blocker(text, reporting)
         };
         let before = [worded("Pod shop/a has not been read yet", Reporting::Here)];
         let after = [worded(

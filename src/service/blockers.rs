@@ -28,15 +28,13 @@ impl Service {
 
     pub(super) fn reasons(&self) -> Vec<Blocker> {
         let mut reasons = self.missing_inputs();
-        let logged_elsewhere = |impact, text: String| Blocker {
-            name: text.clone(),
-            impact,
-            text,
-            reporting: Reporting::Elsewhere,
-        };
-        let rejections = self.rejections();
-        let rejections = rejections.into_iter();
-        reasons.extend(rejections.map(|text| logged_elsewhere("configuration rejected", text)));
+        for text in self.rejections() {
+            reasons.push(Blocker::new(
+                "configuration rejected",
+                text,
+                Reporting::Elsewhere,
+            ));
+        }
         match self.gate {
             StartGate::WaitsForBinds => {
                 let errors = self
@@ -45,10 +43,11 @@ impl Service {
                     .iter()
                     .flat_map(binds::Status::problems);
                 let errors = truncate::lines(errors);
-                reasons.extend(errors.into_iter().map(|text| Blocker {
-                    reporting: Reporting::InLog,
-                    ..logged_elsewhere(START, text)
-                }));
+                reasons.extend(
+                    errors
+                        .into_iter()
+                        .map(|text| Blocker::new(START, text, Reporting::InLog)),
+                );
             }
             StartGate::WaitsForLeader => {
                 reasons.push(self.missing_leader());
@@ -58,9 +57,7 @@ impl Service {
         reasons.extend(self.rollout.iter().flat_map(|it| it.blockers(START)));
         reasons.extend(self.missing_members.iter().map(|text| Blocker {
             name: "min-members".to_owned(),
-            impact: START,
-            text: text.clone(),
-            reporting: Reporting::Here,
+            ..Blocker::new(START, text.clone(), Reporting::Here)
         }));
         reasons.extend(self.pending_write());
         reasons.extend(self.not_ready());
@@ -76,22 +73,23 @@ impl Service {
         };
         let problems = &self.observed.problems;
         if problems.is_empty() && self.observed.state.is_none() {
-            return vec![Blocker {
-                name: NO_STATE.to_owned(),
+            return vec![Blocker::new(
                 impact,
-                text: NO_STATE.to_owned(),
-                reporting: Reporting::Elsewhere,
-            }];
+                NO_STATE.to_owned(),
+                Reporting::Elsewhere,
+            )];
         }
         let lines = truncate::lines(&self.observed.problem_lines());
         let blocker = |(text, problem): (String, &Problem)| {
-            let (name, reporting) = match problem.watch_error {
-                Some(_) => (truncate::line(&problem.description), Reporting::InLog),
-                None => (text.clone(), Reporting::Here),
+            let reporting = match problem.watch_error() {
+                Some(_) => Reporting::InLog,
+                None => Reporting::Here,
             };
+            let summary = truncate::line(&problem.summary());
             Blocker {
-                name,
+                name: summary.clone(),
                 impact,
+                summary,
                 text,
                 reporting,
             }
@@ -113,9 +111,7 @@ impl Service {
         };
         Blocker {
             name: NO_LEADER.to_owned(),
-            impact: START,
-            text,
-            reporting,
+            ..Blocker::new(START, text, reporting)
         }
     }
 
@@ -129,13 +125,12 @@ impl Service {
             _ => START,
         };
         let svc = self.current.paths().svc;
+        let summary = format!("still writing files to {}", svc.display());
         Some(Blocker {
             name: "write".to_owned(),
             impact,
-            text: format!(
-                "still writing files to {}; check the disk or volume",
-                svc.display()
-            ),
+            text: format!("{summary}; check the disk or volume"),
+            summary,
             reporting: Reporting::Here,
         })
     }
@@ -154,9 +149,7 @@ impl Service {
         };
         Some(Blocker {
             name: impact.to_owned(),
-            impact,
-            text,
-            reporting: Reporting::Elsewhere,
+            ..Blocker::new(impact, text, Reporting::Elsewhere)
         })
     }
 }

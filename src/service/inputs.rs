@@ -50,10 +50,9 @@ impl Service {
         if *self.observed == observed {
             return;
         }
-        for warning in &observed.warnings {
+        for warning in observed.warning_lines() {
             if self.warned.len() < MAX_WARNINGS && self.warned.insert(warning.clone()) {
-                self.outputs
-                    .push(Output::Log(LogRecord::warn(warning.clone())));
+                self.outputs.push(Output::Log(LogRecord::warn(warning)));
             }
         }
         let before = std::mem::replace(&mut self.observed, Arc::new(observed));

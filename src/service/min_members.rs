@@ -27,7 +27,7 @@ fn missing(min_members: MinMembers, state: &ClusterState) -> Option<String> {
     }
     let replicas = state.pod.desired_replicas();
     let Some(needed) = min_members.resolve(replicas.as_ref().ok().copied()) else {
-        let cause = replicas.err().unwrap_or_default();
+        let cause = replicas.err()?;
         return Some(format!("min-members needs the replica count: {cause}"));
     };
     let count = members().count();

@@ -210,9 +210,11 @@ impl BindStore {
                 if let Some(error) = watch_errors.get(watch) {
                     unread.push(error.to_string());
                 } else {
-                    let line = format!("{watch} has not been read yet");
-                    problems.push(format!("bind {}: {line}", bind.name).into());
-                    unread.push(line);
+                    problems.push(Problem::BindNotRead {
+                        bind: bind.name.clone(),
+                        watch: watch.clone(),
+                    });
+                    unread.push(format!("{watch} has not been read yet"));
                 }
             }
             let lease = lease_of(bind, local_namespace);

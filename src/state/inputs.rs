@@ -9,7 +9,7 @@ use std::fmt::{self, Write as _};
 use ring::digest::{Context, SHA256};
 use serde::{Deserialize, Serialize, Serializer};
 
-use super::{Blob, Document, OverlayFile, Sensitivity, ServiceFile, Sources, Variable};
+use super::{Blob, Document, OverlayFile, Sensitivity, ServiceFile, Sources, Variable, Warning};
 
 /// The immutable content of a service's ConfigMaps and Secrets.
 ///
@@ -29,8 +29,8 @@ pub struct Inputs {
     pub revision: RevisionId,
     /// The objects that the other fields were assembled from.
     pub sources: Sources,
-    /// One line for each file conflict and for invalid keys.
-    pub warnings: Vec<String>,
+    /// The file conflicts and the invalid keys.
+    pub warnings: Vec<Warning>,
 }
 
 impl Serialize for Inputs {

@@ -42,8 +42,8 @@ use kubesup_settings::{Label, Settings};
 pub use members::{Member, Members, Names, peers, stable_id};
 pub use pod::Container;
 pub use pod::{DEFAULT_GRACE_SECONDS, LocalPod};
-pub use problem::{Problem, WatchError, WatchErrorKind};
-pub use replicas::{Replicas, ordinal};
+pub use problem::{Problem, Warning, WarningKind, WatchError, WatchErrorKind};
+pub use replicas::{Replicas, ReplicasError, ordinal};
 pub use selected::Listing;
 use serde::{Deserialize, Serialize};
 pub use sources::{Object, Part, Parts, References, Sources};
@@ -429,8 +429,8 @@ pub struct ObservedState {
     pub restored_at: Option<Arc<str>>,
     /// The error of each failing watch. After the first sync, an error means that the state may be stale.
     pub watch_errors: BTreeMap<WatchKey, WatchError>,
-    /// One line for each ignored annotation on this Pod and for invalid values that were ignored in other objects.
-    pub warnings: Vec<String>,
+    /// The ignored annotations of this Pod, and the ignored parts of other objects.
+    pub warnings: Vec<Warning>,
     /// Set if this Pod is terminating or deleted.
     pub termination: Option<PodTermination>,
     /// This Pod's `kubesup.dev/role` label. kubesup writes the label, so it is excluded from the snapshot and never
@@ -442,6 +442,14 @@ impl ObservedState {
     /// Returns one line for each problem, as shown by `/readyz?verbose`.
     pub fn problem_lines(&self) -> Vec<String> {
         self.problems.iter().map(Problem::to_string).collect()
+    }
+
+    /// Returns one line for each warning.
+    pub fn warning_lines(&self) -> Vec<String> {
+        self.warnings
+            .iter()
+            .map(|warning| warning.message.clone())
+            .collect()
     }
 }
 

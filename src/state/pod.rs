@@ -218,8 +218,8 @@ const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 const NAME: &str = "app.kubernetes.io/name";
 
 impl LocalPod {
-    /// Converts the API object. Fails with a suggested fix if this container cannot be identified.
-    pub fn from_api(pod: &Pod, identity: &PodIdentity) -> Result<LocalPod, String> {
+    /// Converts the API object. Fails if this container cannot be identified.
+    pub fn from_api(pod: &Pod, identity: &PodIdentity) -> Result<LocalPod, ContainerError> {
         let spec = pod.spec.as_ref();
         let status = pod.status.as_ref();
         let name = pod.metadata.name.clone().unwrap_or_default();
@@ -290,37 +290,52 @@ impl LocalPod {
 /// The API server's default for `terminationGracePeriodSeconds`.
 pub const DEFAULT_GRACE_SECONDS: i64 = 30;
 
-fn container(pod: &Pod, identity: &PodIdentity) -> Result<Container, String> {
+/// The reason why the container that runs kubesup cannot be identified.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum ContainerError {
+    /// The Pod has no container with the configured name.
+    #[error(
+        "cannot find container {name:?} in the Pod (containers: {}); fix --container or KUBESUP_CONTAINER",
+        containers.join(", ")
+    )]
+    NotFound {
+        /// The configured name.
+        name: String,
+        /// The names of the Pod's containers.
+        containers: Vec<String>,
+    },
+    /// No name is configured, and the Pod has several containers.
+    #[error(
+        "cannot determine which container runs kubesup (containers: {}); set --container NAME, or add to the \
+         container's env: - {{name: {CONTAINER_VARIABLE}, value: NAME}}",
+        containers.join(", ")
+    )]
+    Ambiguous {
+        /// The names of the Pod's containers.
+        containers: Vec<String>,
+    },
+}
+
+fn container(pod: &Pod, identity: &PodIdentity) -> Result<Container, ContainerError> {
     let spec = pod.spec.as_ref();
     let containers = spec.map(|spec| spec.containers.as_slice());
     let containers = containers.unwrap_or_default();
     // An init container is selected only by name. It does not count when kubesup defaults to the only container.
     let init = spec.and_then(|spec| spec.init_containers.as_deref());
     let all = || containers.iter().chain(init.unwrap_or_default());
-    let names = || {
-        all()
-            .map(|container| container.name.as_str())
-            .collect::<Vec<_>>()
-            .join(", ")
-    };
+    let names = || all().map(|container| container.name.clone()).collect();
     let found = match (&identity.container, containers) {
         (Some(name), _) => all()
             .find(|container| container.name == *name)
-            .ok_or_else(|| {
-                format!(
-                    "cannot find container {name:?} in the Pod (containers: {}); fix --container or KUBESUP_CONTAINER",
-                    names()
-                )
+            .ok_or_else(|| ContainerError::NotFound {
+                name: name.clone(),
+                containers: names(),
             })?,
         (None, [only]) => only,
         (None, _) => all()
             .find(|container| is_marked_as_self(container))
-            .ok_or_else(|| {
-                format!(
-                    "cannot determine which container runs kubesup (containers: {}); set --container NAME, or \
-                     add to the container's env: - {{name: {CONTAINER_VARIABLE}, value: NAME}}",
-                    names()
-                )
+            .ok_or_else(|| ContainerError::Ambiguous {
+                containers: names(),
             })?,
     };
     let status = pod.status.as_ref().and_then(|status| {
@@ -677,7 +692,9 @@ mod tests {
         let pod = pod(
             json!({"metadata": {"name": "demo-0"}, "spec": {"containers": [{"name": "a"}, {"name": "b"}]}}),
         );
-        let error = LocalPod::from_api(&pod, &identity()).expect_err("ambiguous");
+        let error = LocalPod::from_api(&pod, &identity())
+            .expect_err("ambiguous")
+            .to_string();
         assert!(
             error.contains("a, b") && error.contains("KUBESUP_CONTAINER"),
             "{error}"
@@ -731,7 +748,9 @@ mod tests {
         let setup = own(Some("setup")).expect("a container");
         assert_eq!(setup.stop_signal.as_deref(), Some("SIGINT"));
         assert_eq!(own(None).map(|own| own.name), Ok("demo".to_owned()));
-        let error = own(Some("proxy")).expect_err("no such container");
+        let error = own(Some("proxy"))
+            .expect_err("no such container")
+            .to_string();
         assert!(error.contains("(containers: demo, setup)"), "{error}");
     }
 

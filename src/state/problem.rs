@@ -1,6 +1,9 @@
-//! The errors of watches, and the problems with the objects that the cluster state needs.
+//! Defines the errors of watches, and the problems and warnings about the objects of the cluster state.
 
 use std::fmt;
+
+use crate::pod::ContainerError;
+use crate::{MAX_KEYS, WatchKey};
 
 /// The reason why a watch does not deliver the current state.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -34,28 +37,132 @@ impl WatchError {
 }
 
 /// An object that is missing, invalid or not read yet.
+///
+/// `object` is a name such as `ConfigMap shop/demo-config`. `pod` and `service` are names such as `shop/demo-0`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Problem {
-    /// One line that names the object and the problem.
-    pub description: String,
-    /// The error of the watch that cannot read the object.
-    pub watch_error: Option<WatchError>,
+#[expect(missing_docs, reason = "the enum's comment documents the fields")]
+pub enum Problem {
+    /// The watch of one object has not delivered it.
+    NotRead {
+        object: String,
+        watch_error: Option<WatchError>,
+    },
+    /// The watch of several objects has not delivered its first list.
+    NotListed {
+        objects: String,
+        watch_error: Option<WatchError>,
+    },
+    /// A watch that a bind needs has not delivered its first list.
+    BindNotRead { bind: String, watch: WatchKey },
+    /// This Pod does not exist, or has another UID.
+    PodMissing { pod: String },
+    /// This Pod has no IP address.
+    NoAddress { pod: String },
+    /// The container that runs kubesup cannot be identified.
+    UnknownContainer { pod: String, error: ContainerError },
+    /// A setting of this Pod is invalid.
+    InvalidSetting(kubesup_settings::Problem),
+    /// The peer Service has no EndpointSlices.
+    NoEndpointSlices { service: String },
+    /// A required ConfigMap or Secret does not exist. `setting` refers to it as `name`.
+    ObjectMissing {
+        object: String,
+        name: String,
+        setting: &'static str,
+    },
+    /// A ConfigMap or Secret has more than [`MAX_KEYS`] keys.
+    TooManyKeys { object: String },
 }
 
-impl From<String> for Problem {
-    fn from(description: String) -> Problem {
-        Problem {
-            description,
-            watch_error: None,
+impl Problem {
+    /// Returns the error of the watch that cannot read the object.
+    pub fn watch_error(&self) -> Option<&WatchError> {
+        match self {
+            Problem::NotRead { watch_error, .. } | Problem::NotListed { watch_error, .. } => {
+                watch_error.as_ref()
+            }
+            _ => None,
+        }
+    }
+
+    /// Returns the start of the message, which does not change with the watch's error.
+    pub fn summary(&self) -> String {
+        match self {
+            Problem::NotRead { object, .. } => format!("{object} has not been read yet"),
+            Problem::NotListed { objects, .. } => format!("{objects} have not been read yet"),
+            Problem::BindNotRead { bind, watch } => {
+                format!("bind {bind}: {watch} has not been read yet")
+            }
+            Problem::PodMissing { pod } => {
+                format!("Pod {pod} does not exist or was replaced by a Pod with the same name")
+            }
+            Problem::NoAddress { pod } => format!("Pod {pod} has no IP yet"),
+            Problem::UnknownContainer { pod, error } => format!("Pod {pod}: {error}"),
+            Problem::InvalidSetting(problem) => problem.to_string(),
+            Problem::NoEndpointSlices { service } => {
+                format!(
+                    "Service {service} has no EndpointSlices: the Service does not exist or has no selector"
+                )
+            }
+            Problem::ObjectMissing { object, .. } => format!("{object} does not exist"),
+            Problem::TooManyKeys { object } => format!("{object} has more than {MAX_KEYS} keys"),
         }
     }
 }
 
+/// Formats the summary, followed by the watch's error or the fix.
 impl fmt::Display for Problem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.watch_error {
-            Some(error) => write!(f, "{}: {error}", self.description),
-            None => f.write_str(&self.description),
+        f.write_str(&self.summary())?;
+        if let Some(error) = self.watch_error() {
+            return write!(f, ": {error}");
         }
+        match self {
+            Problem::PodMissing { .. } => f.write_str("; check the namespace"),
+            Problem::NoEndpointSlices { .. } => f.write_str(
+                "; create it, or specify another Service with the annotation kubesup.dev/service",
+            ),
+            Problem::ObjectMissing { name, setting, .. } => write!(
+                f,
+                "; create it, or write \"{name}?\" in the annotation kubesup.dev/{setting} to make it optional"
+            ),
+            Problem::TooManyKeys { .. } => {
+                f.write_str("; remove keys, or combine them into a document")
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+/// A part of an object that kubesup ignores.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Warning {
+    /// The kind of the ignored part.
+    pub kind: WarningKind,
+    /// One line that names the object, the cause and the fix. Only for output.
+    pub message: String,
+}
+
+/// The kind of a [`Warning`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum WarningKind {
+    /// An annotation of this Pod sets no setting.
+    Annotation,
+    /// An EndpointSlice or a Service has an invalid value, or a key is not a valid variable name.
+    InvalidValue,
+    /// A service file conflicts with another file, has an invalid directory or exceeds the limits of a selection.
+    ServiceFile,
+}
+
+impl WarningKind {
+    /// Returns a warning of this kind for each message.
+    pub(crate) fn warnings(
+        self,
+        messages: impl IntoIterator<Item = String>,
+    ) -> impl Iterator<Item = Warning> {
+        messages.into_iter().map(move |message| Warning {
+            kind: self,
+            message,
+        })
     }
 }

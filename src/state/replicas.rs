@@ -61,18 +61,34 @@ impl LocalPod {
     }
 
     /// Returns the desired replica count, or the reason why it is unknown.
-    pub fn desired_replicas(&self) -> Result<u32, String> {
-        let Some(name) = &self.stateful_set else {
-            return Err("this Pod does not belong to a StatefulSet".to_owned());
-        };
-        let object = format!("StatefulSet {}/{name}", self.namespace);
+    pub fn desired_replicas(&self) -> Result<u32, ReplicasError> {
+        let name = self
+            .stateful_set
+            .clone()
+            .ok_or(ReplicasError::NoStatefulSet)?;
+        let namespace = self.namespace.clone();
         match self.replicas {
             Replicas::Known { count, .. } => Ok(count),
-            Replicas::NotRead => Err(format!("{object} has not been read yet")),
-            Replicas::Unavailable => Err(format!(
-                "cannot read {object}; check that it exists, and {}",
-                STATEFUL_SETS.grant(std::slice::from_ref(name))
-            )),
+            Replicas::NotRead => Err(ReplicasError::NotRead { namespace, name }),
+            Replicas::Unavailable => Err(ReplicasError::Unavailable { namespace, name }),
         }
     }
+}
+
+/// The reason why the replica count is unknown.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[expect(missing_docs, reason = "the fields identify the StatefulSet")]
+pub enum ReplicasError {
+    /// No StatefulSet owns this Pod.
+    #[error("this Pod does not belong to a StatefulSet")]
+    NoStatefulSet,
+    /// See [`Replicas::NotRead`].
+    #[error("StatefulSet {namespace}/{name} has not been read yet")]
+    NotRead { namespace: String, name: String },
+    /// See [`Replicas::Unavailable`].
+    #[error(
+        "cannot read StatefulSet {namespace}/{name}; check that it exists, and {}",
+        STATEFUL_SETS.grant(std::slice::from_ref(name))
+    )]
+    Unavailable { namespace: String, name: String },
 }

@@ -24,11 +24,13 @@ use restored::RestoredState;
 use super::binds::BindStore;
 use super::config_map::Watched;
 use super::members::{Members, Slice};
+use super::pod::ContainerError;
 use super::selected::Selection;
 use super::validate::InvalidValues;
 use super::{
     Change, ClusterState, DesiredWatches, LocalPod, ObservedState, Part, PodIdentity,
-    PodTermination, References, Replicas, WatchError, WatchKey, WatchUpdate,
+    PodTermination, Problem, References, Replicas, Warning, WarningKind, WatchError, WatchKey,
+    WatchUpdate,
 };
 
 /// The data received from all watches.
@@ -81,7 +83,7 @@ enum PodState {
     /// The API server reports that the Pod does not exist.
     Absent,
     /// The Pod exists but cannot be used, for the given reason.
-    Invalid(String),
+    Invalid(ContainerError),
     /// The Pod exists and is valid.
     Present(Box<Present>),
 }
@@ -92,8 +94,8 @@ struct Present {
     source: Arc<Pod>,
     /// Shared with each observed state.
     own: Arc<LocalPod>,
-    /// One line for each error in the Pod's settings.
-    problems: Vec<String>,
+    /// The errors in the Pod's settings.
+    problems: Vec<Problem>,
     warnings: Vec<String>,
     role: Option<String>,
 }
@@ -294,11 +296,11 @@ impl Store {
         }
     }
 
-    fn warnings(&self) -> Vec<String> {
-        let mut warnings = match &self.pod {
-            PodState::Present(present) => present.warnings.clone(),
-            _ => Vec::new(),
-        };
+    fn warnings(&self) -> Vec<Warning> {
+        let mut warnings = Vec::new();
+        if let PodState::Present(present) = &self.pod {
+            warnings.extend(WarningKind::Annotation.warnings(present.warnings.clone()));
+        }
         for (service, slices) in &self.slices {
             let mut invalid = InvalidValues::default();
             for slice in slices.values() {
@@ -308,11 +310,12 @@ impl Store {
                 "EndpointSlices of Service {}/{service}",
                 self.identity.namespace
             );
-            warnings.extend(invalid.line(&object));
+            warnings.extend(WarningKind::InvalidValue.warnings(invalid.line(&object)));
         }
-        warnings.extend(self.bound.invalid_values());
+        warnings.extend(WarningKind::InvalidValue.warnings(self.bound.invalid_values()));
         for (label, selection) in &self.selected {
-            warnings.extend(selection.warning(label, &self.identity.namespace));
+            let message = selection.warning(label, &self.identity.namespace);
+            warnings.extend(WarningKind::ServiceFile.warnings(message));
         }
         warnings
     }

@@ -51,7 +51,7 @@ pub fn check_invariants(input: &[u8]) {
         }
     }
     let state = cluster_state(&mut store);
-    let warnings = store.observed_state().warnings;
+    let warnings = store.observed_state().warning_lines();
     if !warnings.iter().any(|line| line.contains("too much data")) {
         assert_eq!(state, cluster_state(&mut synced_store(&objects)));
     }

@@ -60,8 +60,15 @@ async fn native_responses_are_truncated_to_1_mib() {
     snapshot.status.pid = None;
     snapshot.status.reconfigure_failure = Some("\u{1}".repeat(3_000_000));
     let view = Arc::make_mut(&mut snapshot.observed);
-    view.problems = many(80_000).into_iter().map(Into::into).collect();
-    view.warnings = vec!["\u{1}".repeat(100_000); 100];
+    view.problems = many(80_000)
+        .into_iter()
+        .map(|pod| kubesup_state::Problem::NoAddress { pod })
+        .collect();
+    let warning = kubesup_state::Warning {
+        kind: kubesup_state::WarningKind::InvalidValue,
+        message: "\u{1}".repeat(100_000),
+    };
+    view.warnings = vec![warning; 100];
     for number in 0..5000 {
         let key = WatchKey::ConfigMap {
             name: format!("config-{number}"),

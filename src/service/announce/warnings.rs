@@ -27,7 +27,7 @@ impl WarningTracker {
         let waits = event_if_new(&mut self.waiting, &snapshot.waiting, "WaitingForDependency");
         let ignored = event_if_new(
             &mut self.ignored,
-            &snapshot.observed.warnings,
+            &snapshot.observed.warning_lines(),
             "InputIgnored",
         );
         let status = &snapshot.status;
@@ -102,7 +102,10 @@ mod tests {
     fn ignored_annotation_is_reported_once() {
         let typo = "unknown annotation kubesup.dev/confg; did you mean kubesup.dev/config?";
         let view = kubesup_state::ObservedState {
-            warnings: vec![typo.to_owned()],
+            warnings: vec![kubesup_state::Warning {
+                kind: kubesup_state::WarningKind::Annotation,
+                message: typo.to_owned(),
+            }],
             ..Default::default()
         };
         let snapshot = Snapshot {

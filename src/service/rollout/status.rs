@@ -118,12 +118,7 @@ impl Rollout {
 
     /// Returns the conditions that stop the rollout, or that keep the program from starting.
     pub(crate) fn blockers(&self, start: &'static str) -> Vec<Blocker> {
-        let blocker = |impact, text: String| Blocker {
-            name: text.clone(),
-            impact,
-            text,
-            reporting: Reporting::Here,
-        };
+        let blocker = |impact, text| Blocker::new(impact, text, Reporting::Here);
         let errors = self.status.body.errors.iter().cloned();
         let mut blockers: Vec<_> = errors.map(|it| blocker("rollout error", it)).collect();
         if self.member.is_some() && self.attempt.is_none() {

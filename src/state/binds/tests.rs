@@ -99,12 +99,11 @@ fn unsynced_watch_blocks_but_failing_watch_does_not() {
     let all = binds(&["db:pg"]);
     drop(bound.groups(&all, &own(), "shop", &watch_errors, &mut problems));
     assert_eq!(
-        problems,
+        problems.iter().map(Problem::to_string).collect::<Vec<_>>(),
         [
             "bind db: EndpointSlices of bound Service pg has not been read yet",
             "bind db: bound Service pg has not been read yet",
         ]
-        .map(|line| Problem::from(line.to_owned()))
     );
     problems.clear();
     watch_errors.insert(slices_of(&["pg"]), WatchError::other("403 forbidden"));

@@ -13,7 +13,7 @@ use kubesup_settings::{Layer, resolve};
 use super::{PodState, Present, Store, restored};
 use crate::config_map::{Content, Watched, content, secret_content};
 use crate::members::Slice;
-use crate::{Change, Delta, LocalPod, Replicas, WatchKey, pod};
+use crate::{Change, Delta, LocalPod, Problem, Replicas, WatchKey, pod};
 
 impl Store {
     pub(super) fn apply_change(&mut self, watch: WatchKey, change: Change) {
@@ -75,10 +75,10 @@ impl Store {
 
     /// Resolves the settings with the Pod's layer. If they are invalid, keeps the previous settings and returns the
     /// errors.
-    fn update_settings(&mut self, own: &LocalPod, layer: &Layer) -> Vec<String> {
+    fn update_settings(&mut self, own: &LocalPod, layer: &Layer) -> Vec<Problem> {
         let mut settings = match resolve(&self.layers, Some(layer)) {
             Ok(settings) => settings,
-            Err(errors) => return errors.iter().map(ToString::to_string).collect(),
+            Err(errors) => return errors.into_iter().map(Problem::InvalidSetting).collect(),
         };
         if let Some(version) = own.labels.get("app.kubernetes.io/version") {
             settings.version.clone_from(version);
@@ -126,7 +126,7 @@ impl Store {
                     }),
                 }))
             }
-            Err(reason) => PodState::Invalid(reason),
+            Err(error) => PodState::Invalid(error),
         };
     }
 

@@ -8,6 +8,7 @@ use super::file_layout::{FileLayout, ObjectContent};
 use crate::file_keys::is_file;
 use crate::{
     Document, Inputs, Object, ObjectKey, OverlayFile, Part, Sensitivity, ServiceFile, Sources,
+    Warning,
 };
 
 impl From<Sources> for Inputs {
@@ -100,7 +101,7 @@ impl Sources {
     }
 
     /// Returns the service files. See [`FileLayout`] for conflicting paths.
-    fn files(&self, warnings: &mut Vec<String>) -> BTreeMap<String, ServiceFile> {
+    fn files(&self, warnings: &mut Vec<Warning>) -> BTreeMap<String, ServiceFile> {
         let mut layout = FileLayout::default();
         for FilesRef { kind, object } in &self.references.files {
             for contents in self.contents(*kind, object) {

@@ -11,7 +11,7 @@ use crate::{
     ClusterState, Election, Inputs, LocalPod, Problem, References, Sources, WatchKey, members,
 };
 
-/// The inputs from ConfigMaps and Secrets, with a message for each missing object.
+/// The inputs from ConfigMaps and Secrets, with a problem for each missing object.
 #[derive(Debug)]
 pub(super) struct CollectedInputs {
     inputs: Option<Arc<Inputs>>,
@@ -34,7 +34,9 @@ impl Store {
             &mut omitted
         };
         if own.ip.is_empty() {
-            others.push(format!("Pod {} has no IP yet", self.pod_display_name()).into());
+            others.push(Problem::NoAddress {
+                pod: self.pod_display_name(),
+            });
         }
         self.check_slices(settings, others);
         let gathered = self.gathered.get_or_init(|| self.gather(settings));
@@ -82,23 +84,24 @@ impl Store {
 
     /// Returns this Pod, or its last valid version. Adds its errors to `problems`.
     fn own_pod(&self, problems: &mut Vec<Problem>) -> Option<&LocalPod> {
-        let object = self.pod_display_name();
+        let pod = self.pod_display_name();
         match &self.pod {
             PodState::Present(present) => {
-                problems.extend(present.problems.iter().cloned().map(Problem::from));
+                problems.extend_from_slice(&present.problems);
                 return Some(&present.own);
             }
-            PodState::Invalid(reason) => {
-                problems.push(format!("Pod {object}: {reason}").into());
+            PodState::Invalid(error) => {
+                problems.push(Problem::UnknownContainer {
+                    pod,
+                    error: error.clone(),
+                });
                 return Some(&self.state.as_ref()?.pod);
             }
-            PodState::Unknown => problems.push(self.with_watch_error(
-                &WatchKey::Pod,
-                format!("Pod {object} has not been read yet"),
-            )),
-            PodState::Absent => problems.push(format!(
-                "Pod {object} does not exist or was replaced by a Pod with the same name; check the namespace"
-            ).into()),
+            PodState::Unknown => problems.push(Problem::NotRead {
+                object: format!("Pod {pod}"),
+                watch_error: self.watch_errors.get(&WatchKey::Pod).cloned(),
+            }),
+            PodState::Absent => problems.push(Problem::PodMissing { pod }),
         }
         None
     }
@@ -133,13 +136,15 @@ impl Store {
         let key = WatchKey::EndpointSlices {
             service: service.clone(),
         };
-        let object = format!("{}/{service}", self.identity.namespace);
+        let name = format!("{}/{service}", self.identity.namespace);
         match self.slices.get(service) {
-            None => problems.push(self.with_watch_error(&key, format!("EndpointSlices of Service {object} have not been read yet"))),
-            Some(slices) if slices.is_empty() => problems.push(format!(
-                "Service {object} has no EndpointSlices: the Service does not exist or has no selector; create \
-                 it, or specify another Service with the annotation kubesup.dev/service"
-            ).into()),
+            None => problems.push(Problem::NotListed {
+                objects: format!("EndpointSlices of Service {name}"),
+                watch_error: self.watch_errors.get(&key).cloned(),
+            }),
+            Some(slices) if slices.is_empty() => {
+                problems.push(Problem::NoEndpointSlices { service: name });
+            }
             Some(_) => {}
         }
     }

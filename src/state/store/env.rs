@@ -8,7 +8,7 @@ use kubesup_settings::{EnvRef, Keys, ObjectKind as Kind};
 
 use super::assemble::sensitivity;
 use super::file_layout::ObjectContent;
-use crate::{Blob, ClusterState, ObjectKey, Part, Sources, Variable};
+use crate::{Blob, ClusterState, ObjectKey, Part, Sources, Variable, Warning, WarningKind};
 
 /// The maximum number of invalid keys listed in a warning. Further keys are only counted.
 ///
@@ -22,7 +22,7 @@ const MAX_KEY_CHARS: usize = 60;
 impl Sources {
     /// Returns the variables that the settings request, by name. Like `envFrom`, skips keys that are not valid variable
     /// names.
-    pub(super) fn env(&self, warnings: &mut Vec<String>) -> BTreeMap<String, Variable> {
+    pub(super) fn env(&self, warnings: &mut Vec<Warning>) -> BTreeMap<String, Variable> {
         let mut env = BTreeMap::new();
         for EnvRef {
             kind,
@@ -56,7 +56,8 @@ impl Sources {
                                 invalid.push(key.as_str());
                             }
                         }
-                        warnings.extend(invalid_keys_warning(held, &invalid));
+                        let message = invalid_keys_warning(held, &invalid);
+                        warnings.extend(WarningKind::InvalidValue.warnings(message));
                     }
                 }
             }

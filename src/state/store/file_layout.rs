@@ -6,10 +6,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kubesup_settings::Label;
 
-use crate::ServiceFile;
 use crate::config_map::Content;
 use crate::selected::FOLDER_ANNOTATION;
 use crate::validate::MAX_DIRECTORY_DEPTH;
+use crate::{ServiceFile, Warning, WarningKind};
 
 /// The maximum number of warnings about files from ConfigMaps that are selected by label.
 ///
@@ -118,19 +118,19 @@ impl<'a> FileLayout<'a> {
 
     /// Returns the files and appends the warnings. Drops files of selected objects if a path would be both a file and a
     /// directory.
-    pub(super) fn finish(mut self, warnings: &mut Vec<String>) -> BTreeMap<String, ServiceFile> {
+    pub(super) fn finish(mut self, warnings: &mut Vec<Warning>) -> BTreeMap<String, ServiceFile> {
         for (path, line) in self.nested_under_files() {
             self.files.remove(&path);
             self.lines.push(line);
         }
         let more = self.lines.len().saturating_sub(MAX_WARNINGS);
         self.lines.truncate(MAX_WARNINGS);
-        warnings.append(&mut self.lines);
         if more > 0 {
-            warnings.push(format!(
+            self.lines.push(format!(
                 "label: {more} more file conflicts or invalid directories in selected ConfigMaps"
             ));
         }
+        warnings.extend(WarningKind::ServiceFile.warnings(self.lines));
         let files = self.files.into_iter();
         files.map(|(path, (_, file))| (path, file)).collect()
     }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use kubesup_settings::{Label, ObjectKind as Kind, ObjectRef, ObjectSelector};
 
 use super::Store;
-use crate::config_map::{MAX_KEYS, Watched};
+use crate::config_map::Watched;
 use crate::selected::Objects;
 use crate::{Edit, Object, Part, Problem, References, Sources, WatchKey};
 
@@ -85,45 +85,47 @@ impl Store {
         })
     }
 
-    /// Returns a message if a named object is unread, does not exist or has too many keys.
+    /// Returns a problem if a named object is unread, does not exist or has too many keys.
     fn missing_object(
         &self,
-        setting: &str,
+        setting: &'static str,
         kind: Kind,
         name: &str,
         present: Option<bool>,
     ) -> Option<Problem> {
-        let display_name = self.object_display_name(kind, name);
+        let object = format!("{} {}/{name}", kind.name(), self.identity.namespace);
         match present {
-            None => Some(self.with_watch_error(
-                &watch_of(kind, name),
-                format!("{display_name} has not been read yet"),
-            )),
-            Some(false) => Some(format!(
-                "{display_name} does not exist; create it, or write \"{name}?\" in the annotation \
-                 kubesup.dev/{setting} to make it optional"
-            ).into()),
-            Some(true) => self.watched(kind, name)?.has_too_many_keys.then(|| {
-                format!("{display_name} has more than {MAX_KEYS} keys; remove keys, or combine them into a document").into()
+            None => Some(Problem::NotRead {
+                object,
+                watch_error: self.watch_errors.get(&watch_of(kind, name)).cloned(),
             }),
+            Some(false) => Some(Problem::ObjectMissing {
+                object,
+                name: name.to_owned(),
+                setting,
+            }),
+            Some(true) => self
+                .watched(kind, name)?
+                .has_too_many_keys
+                .then_some(Problem::TooManyKeys { object }),
         }
     }
 
-    /// Reports a label watch that is unsynced. Reports each problem once, because several settings
-    /// can use the same label.
+    /// Reports a label watch that is unsynced. Reports each problem once, because several entries can use the same label.
     fn check_selected(&self, label: &Label, problems: &mut Vec<Problem>) {
-        let display_name = format!(
-            "ConfigMaps in {} with the label {label}",
-            self.identity.namespace
-        );
         if self.selected(label).is_some() {
             return;
         }
         let watch = WatchKey::SelectedConfigMaps {
             label: label.clone(),
         };
-        let problem =
-            self.with_watch_error(&watch, format!("{display_name} have not been read yet"));
+        let problem = Problem::NotListed {
+            objects: format!(
+                "ConfigMaps in {} with the label {label}",
+                self.identity.namespace
+            ),
+            watch_error: self.watch_errors.get(&watch).cloned(),
+        };
         if !problems.contains(&problem) {
             problems.push(problem);
         }
@@ -161,18 +163,6 @@ impl Store {
             Part::References | Part::Local => return None,
         };
         (watched.version == version).then_some(watched.edit.as_ref()?)
-    }
-
-    fn object_display_name(&self, kind: Kind, name: &str) -> String {
-        format!("{} {}/{name}", kind.name(), self.identity.namespace)
-    }
-
-    /// Returns the problem of an object that has not been read, with the error of its watch.
-    pub(super) fn with_watch_error(&self, watch: &WatchKey, description: String) -> Problem {
-        Problem {
-            description,
-            watch_error: self.watch_errors.get(watch).cloned(),
-        }
     }
 }
 

@@ -30,7 +30,7 @@ fn later_env_reference_takes_precedence() {
     assert_eq!(names[2..], ["ConfigMap app", "Secret app"]);
     store.apply(secret("app", Some(json!({"B": "hunter2"}))));
     let observed = store.observed_state();
-    let state = observed.state.expect("a cluster state");
+    let state = observed.state.clone().expect("a cluster state");
     assert_eq!(
         variables(&state),
         [
@@ -47,7 +47,7 @@ fn later_env_reference_takes_precedence() {
         ]
     );
     assert_eq!(state.inputs.env["B"].sensitivity, Sensitivity::Secret);
-    assert_eq!(observed.warnings, Vec::<String>::new());
+    assert_eq!(observed.warning_lines(), Vec::<String>::new());
     assert_eq!(observed.versions.len(), 2);
 
     store.apply(secret("app", None));
@@ -83,11 +83,11 @@ fn skips_invalid_names_with_warning_and_binary_silently() {
     let mut store = synced_store("app", data);
     let observed = store.observed_state();
     assert_eq!(
-        variables(&observed.state.expect("a cluster state")).len(),
+        variables(&observed.state.clone().expect("a cluster state")).len(),
         1
     );
     let line = r#"ConfigMap shop/app: skipping keys that are not valid environment variable names: "\n", "A=", "größe" and 1 more"#;
-    assert_eq!(observed.warnings, [line]);
+    assert_eq!(observed.warning_lines(), [line]);
 
     let binary =
         json!({"metadata": {"name": "app"}, "data": {"A": "1"}, "binaryData": {"logo": "/w=="}});
@@ -97,8 +97,8 @@ fn skips_invalid_names_with_warning_and_binary_silently() {
     );
     let observed = store.observed_state();
     assert_eq!(
-        variables(&observed.state.expect("a cluster state")).len(),
+        variables(&observed.state.clone().expect("a cluster state")).len(),
         1
     );
-    assert_eq!(observed.warnings, Vec::<String>::new());
+    assert_eq!(observed.warning_lines(), Vec::<String>::new());
 }

@@ -171,7 +171,7 @@ fn invalid_slice_values_produce_one_warning_until_fixed() {
             "endpoints": [{"addresses": ["$(reboot)"]}, {"addresses": ["10.0.0.9"], "zone": "a\nb"}]}))
     };
     let mut store = synced_store(vec![invalid("demo-a"), invalid("demo-b")]);
-    let warnings = store.observed_state().warnings;
+    let warnings = store.observed_state().warning_lines();
     let line = "EndpointSlices of Service shop/demo: ignoring 4 invalid values, starting with address \"$(reboot)\"";
     assert_eq!(warnings, [line]);
     assert_eq!(
@@ -180,5 +180,5 @@ fn invalid_slice_values_produce_one_warning_until_fixed() {
         "this Pod and the endpoint with a valid address"
     );
     store.apply(update(Delta::Reset(vec![slice("demo-a", &["2"])])));
-    assert_eq!(store.observed_state().warnings, Vec::<String>::new());
+    assert_eq!(store.observed_state().warning_lines(), Vec::<String>::new());
 }

@@ -112,7 +112,7 @@ fn tracks_added_modified_and_deleted_config_maps() {
         assert_eq!(files(&mut store), expected, "step {number}");
         let observed = store.observed_state();
         assert_eq!(
-            (observed.problem_lines(), observed.warnings),
+            (observed.problem_lines(), observed.warning_lines()),
             (vec![], vec![])
         );
     }
@@ -161,13 +161,13 @@ fn warns_about_invalid_files_and_keeps_others() {
             Vec::<String>::new(),
             "{objects:?}"
         );
-        let state = observed.state.expect("a cluster state");
+        let state = observed.state.clone().expect("a cluster state");
         let found = state.inputs.files.iter();
         let found: Vec<String> = found
             .map(|(path, file)| format!("{path} < {}", String::from_utf8_lossy(&file.content)))
             .collect();
         assert_eq!(found, expected, "{objects:?}");
-        let warnings = observed.warnings;
+        let warnings = observed.warning_lines();
         assert_eq!(warnings.len(), 1, "{warnings:#?}");
         assert!(
             warnings[0].starts_with("label grafana_dashboard=1: ") && warnings[0].contains(part),
@@ -181,7 +181,7 @@ fn truncates_warnings_after_twenty() {
     let mut store = files_store();
     let all = (0..200).map(|number| dashboard(&format!("d{number}"), "..", json!({"k": "1"})));
     store.apply(update(Delta::Reset(all.collect())));
-    let warnings = store.observed_state().warnings;
+    let warnings = store.observed_state().warning_lines();
     assert_eq!(warnings.len(), 21);
     assert!(warnings[20].starts_with("label: 180 more"), "{warnings:#?}");
 }
@@ -201,7 +201,7 @@ fn selected_file_never_replaces_file_of_named_object() {
             "3 < ConfigMap shop/z, key 3"
         ]
     );
-    let warnings = store.observed_state().warnings;
+    let warnings = store.observed_state().warning_lines();
     assert_eq!(warnings.len(), 2, "{warnings:?}");
     let is_ignored = |line: &String| line.contains("ConfigMap shop/m: ignoring");
     assert!(warnings.iter().all(is_ignored), "{warnings:?}");
@@ -266,7 +266,7 @@ fn excess_is_skipped_with_warning_and_relisted_later() {
     store.apply(put("b", "", json!({"b": large})));
     let observed = store.observed_state();
     assert_eq!(observed.problem_lines(), Vec::<String>::new());
-    let warnings = observed.warnings.concat();
+    let warnings = observed.warning_lines().concat();
     assert!(
         warnings.contains("ignoring ConfigMap shop/b: too much data"),
         "{warnings}"
@@ -304,7 +304,7 @@ fn object_with_many_keys_or_long_paths_is_skipped() {
         store.apply(put("bad", directory, data));
         let observed = store.observed_state();
         assert_eq!(observed.problem_lines(), Vec::<String>::new());
-        let warnings = observed.warnings.concat();
+        let warnings = observed.warning_lines().concat();
         assert!(warnings.contains(reason), "{keys}: {warnings}");
         assert_eq!(files(&mut store), before);
     }
@@ -320,7 +320,7 @@ fn directories_beyond_limit_are_skipped() {
     store.apply(update(Delta::Reset((0..501).map(object).collect())));
     store.apply(put("shared", "7/1", json!({"k": ""})));
     assert_eq!(files(&mut store).len(), 501);
-    let warnings = store.observed_state().warnings.concat();
+    let warnings = store.observed_state().warning_lines().concat();
     assert!(warnings.contains("ConfigMap shop/d500: too"), "{warnings}");
 }
 
@@ -331,9 +331,14 @@ fn selected_file_does_not_block_directory_of_named_object() {
     let selected = dashboard("m", "", json!({"conf.d": "1"}));
     store.apply(update(Delta::Reset(vec![selected])));
     let observed = store.observed_state();
-    let state = observed.state.expect("a cluster state");
+    let state = observed.state.clone().expect("a cluster state");
     assert!(state.inputs.files.keys().eq(["conf.d/k"]));
-    assert!(observed.warnings.concat().contains("ignoring conf.d,"));
+    assert!(
+        observed
+            .warning_lines()
+            .concat()
+            .contains("ignoring conf.d,")
+    );
 }
 
 #[test]
