@@ -132,22 +132,22 @@ impl BindStore {
     /// Applies a change to EndpointSlices. Ignores slices without the Service name label.
     pub(super) fn apply_slices(&mut self, watch: WatchKey, delta: Delta<EndpointSlice>) {
         let name = |slice: &EndpointSlice| slice.metadata.name.clone().unwrap_or_default();
-        let known = self.slices.entry(watch).or_default();
+        let slices = self.slices.entry(watch).or_default();
         match delta {
             Delta::Reset(all) => {
-                *known = all
+                *slices = all
                     .iter()
                     .filter_map(|slice| Some((name(slice), read(slice)?)))
                     .collect();
             }
             Delta::Apply(slice) => {
                 match read(&slice) {
-                    Some(read) => known.insert(name(&slice), read),
-                    None => known.remove(&name(&slice)),
+                    Some(read) => slices.insert(name(&slice), read),
+                    None => slices.remove(&name(&slice)),
                 };
             }
             Delta::Delete(slice) => {
-                known.remove(&name(&slice));
+                slices.remove(&name(&slice));
             }
         }
     }

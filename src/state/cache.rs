@@ -31,8 +31,7 @@ pub struct CachedState {
 impl CachedState {
     /// Returns the name of any Secret in the cached state, such as `Secret shop/tls`.
     pub fn secret(&self) -> Option<String> {
-        let last_known_good = self.last_known_good.as_ref();
-        let last_known_good = last_known_good.and_then(|last_known_good| last_known_good.secret());
+        let last_known_good = self.last_known_good.as_deref().and_then(Inputs::secret);
         self.cluster_state.inputs.secret().or(last_known_good)
     }
 

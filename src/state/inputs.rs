@@ -83,10 +83,12 @@ impl Inputs {
                 digest.text(value.digest());
             }
         }
-        let overlay_files = overlay.iter();
-        let overlay_files = overlay_files.map(|(path, file)| (path, &file.origin, &file.content));
-        let service_files = files.iter();
-        let service_files = service_files.map(|(name, file)| (name, &file.origin, &file.content));
+        let overlay_files = overlay
+            .iter()
+            .map(|(path, file)| (path, &file.origin, &file.content));
+        let service_files = files
+            .iter()
+            .map(|(name, file)| (name, &file.origin, &file.content));
         digest.count(overlay.len());
         for (name, origin, content) in overlay_files.chain(service_files) {
             digest.text(name.as_bytes());

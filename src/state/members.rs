@@ -57,10 +57,14 @@ impl Slice {
     pub fn from_api(slice: &EndpointSlice, service: &str) -> Slice {
         let mut invalid_values = InvalidValues::default();
         let ports = Arc::new(ports(slice, &mut invalid_values));
-        let is_name = slice.address_type == "FQDN";
-        let endpoints = slice.endpoints.iter().filter(|_| !is_name);
+        let endpoints = if slice.address_type == "FQDN" {
+            &[]
+        } else {
+            slice.endpoints.as_slice()
+        };
         Slice {
             members: endpoints
+                .iter()
                 .filter_map(|endpoint| member(endpoint, service, &ports, &mut invalid_values))
                 .map(Arc::new)
                 .collect(),
@@ -86,10 +90,11 @@ fn ports(slice: &EndpointSlice, invalid_values: &mut InvalidValues) -> BTreeMap<
             continue;
         }
         ports.entry("port".to_owned()).or_insert(number);
-        let name = port.name.as_deref().filter(|name| !name.is_empty());
-        let name =
-            name.and_then(|name| invalid_values.check(validate::is_label, name, "port name"));
-        if let Some(name) = name {
+        let name = port.name.as_deref().unwrap_or_default();
+        if name.is_empty() {
+            continue;
+        }
+        if let Some(name) = invalid_values.check(validate::is_label, name, "port name") {
             ports.insert(name.to_owned(), number);
         }
     }
@@ -122,10 +127,16 @@ fn member<'a>(
     };
     let of_target =
         |field: fn(&ObjectReference) -> Option<&String>| target.and_then(field).map(String::as_str);
-    let pod_name = of_target(|target| target.name.as_ref());
-    let pod_name = validated(pod_name, validate::is_name, "Pod name");
-    let uid = of_target(|target| target.uid.as_ref());
-    let uid = validated(uid, validate::is_uid, "UID");
+    let pod_name = validated(
+        of_target(|target| target.name.as_ref()),
+        validate::is_name,
+        "Pod name",
+    );
+    let uid = validated(
+        of_target(|target| target.uid.as_ref()),
+        validate::is_uid,
+        "UID",
+    );
     let hostname = validated(endpoint.hostname.as_deref(), validate::is_label, "hostname");
     let node_name = validated(
         endpoint.node_name.as_deref(),
@@ -193,8 +204,8 @@ pub fn join_slices<'a>(slices: impl Iterator<Item = &'a Slice>, own: &LocalPod) 
     for listed in slices.flat_map(|slice| &slice.members) {
         members
             .entry(Arc::clone(&listed.member_id))
-            .and_modify(|known| {
-                Arc::make_mut(known).add(listed);
+            .and_modify(|merged| {
+                Arc::make_mut(merged).add(listed);
                 let more = more_addresses.entry(&listed.member_id).or_default();
                 more.extend(listed.names.addresses());
             })
@@ -237,9 +248,15 @@ impl Member {
 
     /// Merges the conditions and ports from another copy of the same endpoint.
     fn add(&mut self, listed: &Member) {
-        self.ready |= listed.ready;
-        self.serving |= listed.serving;
-        self.terminating &= listed.terminating;
+        if listed.ready {
+            self.ready = true;
+        }
+        if listed.serving {
+            self.serving = true;
+        }
+        if !listed.terminating {
+            self.terminating = false;
+        }
         for (name, port) in &*listed.ports {
             if !self.ports.contains_key(name) {
                 Arc::make_mut(&mut self.ports).insert(name.clone(), *port);

@@ -172,8 +172,12 @@ impl ReadinessProbe {
 /// Hashes the fields that define a rollout variant. Omits the names of volumes, because the service account's volume
 /// has a random name.
 fn variant(container: &ApiContainer) -> Variant {
-    let mounts = container.volume_mounts.iter().flatten();
-    let mounts: Vec<_> = mounts.map(|it| (&it.mount_path, &it.sub_path)).collect();
+    let mounts: Vec<_> = container
+        .volume_mounts
+        .iter()
+        .flatten()
+        .map(|it| (&it.mount_path, &it.sub_path))
+        .collect();
     let ApiContainer {
         image,
         command,
@@ -318,8 +322,9 @@ pub enum ContainerError {
 
 fn container(pod: &Pod, identity: &PodIdentity) -> Result<Container, ContainerError> {
     let spec = pod.spec.as_ref();
-    let containers = spec.map(|spec| spec.containers.as_slice());
-    let containers = containers.unwrap_or_default();
+    let containers = spec
+        .map(|spec| spec.containers.as_slice())
+        .unwrap_or_default();
     // An init container is selected only by name. It does not count when kubesup defaults to the only container.
     let init = spec.and_then(|spec| spec.init_containers.as_deref());
     let all = || containers.iter().chain(init.unwrap_or_default());
@@ -477,8 +482,8 @@ pub fn layer(pod: &Pod, own: &LocalPod, lower: &[Layer]) -> (Layer, Vec<String>)
                      environment variable or the settings file"
                 )),
                 None => {
-                    let known = Key::ALL.iter().filter(|key| key.scope() != KeyScope::Local).map(|key| key.name());
-                    let hint = keys::did_you_mean(name, known)
+                    let settings = Key::ALL.iter().filter(|key| key.scope() != KeyScope::Local).map(|key| key.name());
+                    let hint = keys::did_you_mean(name, settings)
                         .map(|name| format!("; did you mean {prefix}{name}?"))
                         .unwrap_or_default();
                     warnings.push(format!("Pod {pod_name}: unknown annotation {annotation}{hint}"));
@@ -542,10 +547,10 @@ fn is_schedule_time(suffix: &str) -> bool {
 
 /// Returns the condition types of a Pod's readiness gates.
 pub fn gates(pod: &Pod) -> impl Iterator<Item = &str> {
-    let spec = pod.spec.as_ref();
-    let gates = spec.and_then(|spec| spec.readiness_gates.as_deref());
-    let gates = gates.unwrap_or_default().iter();
-    gates.map(|gate| gate.condition_type.as_str())
+    pod.spec
+        .iter()
+        .flat_map(|spec| spec.readiness_gates.iter().flatten())
+        .map(|gate| gate.condition_type.as_str())
 }
 
 #[cfg(test)]

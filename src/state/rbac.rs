@@ -360,10 +360,16 @@ fn binds(settings: &Settings) -> Vec<Rule> {
 
 /// Returns the names of the referenced objects of this kind, in order and without duplicates.
 pub fn names(settings: &Settings, kind: ObjectKind) -> Vec<String> {
-    let files = settings.files.iter().filter(|files| files.kind == kind);
-    let files = files.map(|files| &files.object);
-    let env = settings.env.iter().filter(|env| env.kind == kind);
-    let env = env.map(|env| &env.object);
+    let files = settings
+        .files
+        .iter()
+        .filter(|files| files.kind == kind)
+        .map(|files| &files.object);
+    let env = settings
+        .env
+        .iter()
+        .filter(|env| env.kind == kind)
+        .map(|env| &env.object);
     let live: Vec<_> = match kind {
         ObjectKind::Secret => settings.secrets.iter().collect(),
         ObjectKind::ConfigMap => {
@@ -374,7 +380,7 @@ pub fn names(settings: &Settings, kind: ObjectKind) -> Vec<String> {
     let mut names: Vec<String> = Vec::new();
     for object in live.into_iter().chain(files).chain(env) {
         if let Some(name) = object.name()
-            && !names.iter().any(|known| known == name)
+            && !names.iter().any(|listed| listed == name)
         {
             names.push(name.to_owned());
         }

@@ -53,8 +53,10 @@ const MAX_DIRECTORY_CHARS: usize = 60;
 /// rejects this name, so no real object has it.
 const DISCARDED: &str = "..discarded";
 
-/// The approximate memory for a ConfigMap in a [`Listing`], and for each of its keys, without the content.
-const OVERHEAD: (usize, usize) = (1024, 128);
+/// The approximate memory for a ConfigMap in a [`Listing`], without its keys, in bytes.
+const OBJECT_OVERHEAD: usize = 1024;
+/// The approximate memory for a key in a [`Listing`], without its content, in bytes.
+const KEY_OVERHEAD: usize = 128;
 
 /// The objects of a list that is still being received.
 #[derive(Debug, Default)]
@@ -77,16 +79,18 @@ impl Listing<ConfigMap> {
     pub fn push_selected(&mut self, mut object: ConfigMap) {
         keep_used_metadata(&mut object);
         let Footprint { keys, bytes, .. } = footprint(&object);
-        self.added += OVERHEAD.0 + keys * OVERHEAD.1 + bytes;
+        self.added += OBJECT_OVERHEAD + keys * KEY_OVERHEAD + bytes;
         self.objects.push(object);
         if self.added <= MAX_BYTES {
             return;
         }
         self.added = 0;
-        let footprints = self.objects.iter();
-        let footprints = footprints.map(|object| (name(object), footprint(object)));
+        let footprints = self
+            .objects
+            .iter()
+            .map(|object| (name(object), footprint(object)));
         let skipped = excess(&footprints.collect(), &BTreeMap::new());
-        let mut remembered = 0..MAX_OBJECTS;
+        let mut discarded_count = 0;
         self.objects.retain_mut(|object| {
             if !skipped.contains(&name(object)) {
                 return true;
@@ -95,7 +99,8 @@ impl Listing<ConfigMap> {
             let annotations = object.metadata.annotations.get_or_insert_default();
             annotations.insert(DISCARDED.to_owned(), format!("{keys} {bytes}"));
             (object.data, object.binary_data) = (None, None);
-            remembered.next().is_some()
+            discarded_count += 1;
+            discarded_count <= MAX_OBJECTS
         });
     }
 }
@@ -209,7 +214,7 @@ impl Selection {
             missing.remove(&name);
             if discarded(&object).is_some() {
                 // A relist would discard the content again, so only a version that is already loaded is available.
-                let version = objects.get(&name).map(|known| &known.version);
+                let version = objects.get(&name).map(|loaded| &loaded.version);
                 if version.is_none() || version != object.metadata.resource_version.as_ref() {
                     self.skipped.insert(name);
                 }
@@ -221,7 +226,9 @@ impl Selection {
         }
         let fits =
             |name: &String| self.footprints.contains_key(name) && !self.skipped.contains(name);
-        self.needs_relist |= missing.iter().any(fits);
+        if missing.iter().any(fits) {
+            self.needs_relist = true;
+        }
     }
 
     /// Returns the ConfigMaps that fit the limits, or `None` until the first list has been read.
@@ -231,9 +238,15 @@ impl Selection {
 
     /// Returns a warning if any ConfigMap is skipped.
     pub fn warning(&self, label: &Label, namespace: &str) -> Option<String> {
-        self.skipped.first()?;
-        let names = self.skipped.iter().take(MAX_LISTED_NAMES);
-        let names: Vec<_> = names.map(|name| format!("{namespace}/{name}")).collect();
+        if self.skipped.is_empty() {
+            return None;
+        }
+        let names: Vec<_> = self
+            .skipped
+            .iter()
+            .take(MAX_LISTED_NAMES)
+            .map(|name| format!("{namespace}/{name}"))
+            .collect();
         // Omit the count, because each change to the message would be logged again.
         let more = if self.skipped.len() > names.len() {
             " and others"
@@ -261,8 +274,8 @@ fn excess(
     footprints: &BTreeMap<String, Footprint>,
     loaded: &BTreeMap<String, Footprint>,
 ) -> BTreeSet<String> {
-    let all = footprints.iter();
-    let mut all: Vec<_> = all
+    let mut all: Vec<_> = footprints
+        .iter()
         .map(|(name, new)| (name, new, loaded.get(name)))
         .collect();
     // ConfigMaps that shrink release their room first. The sort is stable, so names break ties.
@@ -276,8 +289,10 @@ fn excess(
     let mut directories: BTreeSet<_> = loaded.values().flat_map(Footprint::directories).collect();
     let mut skipped = BTreeSet::new();
     for (name, new, old) in all {
-        let added = new.directories();
-        let added: Vec<_> = added.take_while(|it| !directories.contains(it)).collect();
+        let added: Vec<_> = new
+            .directories()
+            .take_while(|it| !directories.contains(it))
+            .collect();
         let total = (
             objects + usize::from(old.is_none()),
             keys + new.keys - old.map_or(0, |old| old.keys),
@@ -297,11 +312,11 @@ fn excess(
     skipped
 }
 
-/// Converts a ConfigMap. `known` is its previous version.
-fn selected(object: &ConfigMap, known: Option<&SelectedConfigMap>) -> SelectedConfigMap {
+/// Converts a ConfigMap. `previous` is its loaded version.
+fn selected(object: &ConfigMap, previous: Option<&SelectedConfigMap>) -> SelectedConfigMap {
     let metadata = &object.metadata;
     SelectedConfigMap {
-        content: reuse_if_equal(known.map(|known| &known.content), content(object)),
+        content: reuse_if_equal(previous.map(|previous| &previous.content), content(object)),
         directory: directory(object),
         version: metadata.resource_version.clone().unwrap_or_default(),
         edit: Edit::last(metadata),
@@ -310,10 +325,13 @@ fn selected(object: &ConfigMap, known: Option<&SelectedConfigMap>) -> SelectedCo
 
 fn directory(object: &ConfigMap) -> Result<String, String> {
     let annotations = object.metadata.annotations.as_ref();
-    let directory = annotations.and_then(|annotations| annotations.get(FOLDER_ANNOTATION));
-    let directory = directory.map_or("", String::as_str);
-    let trimmed = directory.strip_suffix('/').filter(|rest| !rest.is_empty());
-    let directory = trimmed.unwrap_or(directory);
+    let value = annotations
+        .and_then(|annotations| annotations.get(FOLDER_ANNOTATION))
+        .map_or("", String::as_str);
+    let directory = match value.strip_suffix('/') {
+        Some(trimmed) if !trimmed.is_empty() => trimmed,
+        _ => value,
+    };
     if directory.is_empty() || is_relative_directory(directory) {
         Ok(directory.to_owned())
     } else {
@@ -323,12 +341,18 @@ fn directory(object: &ConfigMap) -> Result<String, String> {
 
 fn footprint(object: &ConfigMap) -> Footprint {
     let directory = directory(object).unwrap_or_default();
-    let text = object.data.iter().flatten();
-    let text = text.map(|(key, text)| key.len() + text.len());
-    let binary = object.binary_data.iter().flatten();
-    let sizes = text.chain(binary.map(|(key, bytes)| key.len() + bytes.0.len()));
+    let text = object
+        .data
+        .iter()
+        .flatten()
+        .map(|(key, text)| key.len() + text.len());
+    let binary = object
+        .binary_data
+        .iter()
+        .flatten()
+        .map(|(key, bytes)| key.len() + bytes.0.len());
     // Each file stores its directory twice: in the path and as a separate field.
-    let sizes = sizes.map(|size| size + 2 * directory.len());
+    let sizes = text.chain(binary).map(|size| size + 2 * directory.len());
     let (keys, bytes) = discarded(object).unwrap_or_else(|| (sizes.clone().count(), sizes.sum()));
     Footprint {
         created: object.metadata.creation_timestamp.clone(),
@@ -475,7 +499,7 @@ mod tests {
             let mut kept = whole.clone();
             keep_used_metadata(&mut kept);
             assert_eq!(selected(&kept, None), selected(&whole, None));
-            assert!(json!(kept).to_string().len() < OVERHEAD.0);
+            assert!(json!(kept).to_string().len() < OBJECT_OVERHEAD);
         }
     }
 

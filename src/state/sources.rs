@@ -81,8 +81,8 @@ impl References {
             ("hooks", Kind::ConfigMap, &self.hooks),
             ("templates", Kind::ConfigMap, &self.templates),
         ];
-        let lists = lists.into_iter();
         lists
+            .into_iter()
             .flat_map(|(setting, kind, list)| list.iter().map(move |one| (setting, kind, one)))
             .chain(self.files.iter().map(|of| ("files", of.kind, &of.object)))
             .chain(self.env.iter().map(|of| ("env", of.kind, &of.object)))
@@ -136,8 +136,10 @@ type Objects = BTreeMap<Part, Arc<Object>>;
 impl Sources {
     /// Returns the parts that differ in `newer`. An object that `newer` does not refer to is not a separate change.
     pub fn changes(&self, newer: &Sources) -> Parts {
-        let changed = newer.objects.iter();
-        let changed = changed.filter(|(part, object)| self.objects.get(part) != Some(object));
+        let changed = newer
+            .objects
+            .iter()
+            .filter(|(part, object)| self.objects.get(part) != Some(object));
         let removed = self
             .objects
             .iter()

@@ -226,8 +226,10 @@ impl Store {
             }));
             // The objects in use stay up to date while new references are incomplete.
             let latest = References::of(settings);
-            let in_use = self.state.iter();
-            let in_use = in_use.flat_map(|state| state.inputs.sources.references.iter());
+            let in_use = self
+                .state
+                .iter()
+                .flat_map(|state| state.inputs.sources.references.iter());
             let references = latest.iter().chain(in_use);
             required_watches.extend(references.map(|(_, kind, object)| watch(kind, object)));
             required_watches.extend(BindStore::desired_watches(
@@ -325,13 +327,19 @@ impl Store {
         self.config_maps.retain(|name, _| {
             required_watches.contains(&WatchKey::ConfigMap { name: name.clone() })
         });
-        self.selected.retain(|label, selected| {
-            let label = label.clone();
-            let watch = WatchKey::SelectedConfigMaps { label };
-            if selected.take_relist_request() {
-                self.watches.remove(&watch);
+        for (label, selection) in &mut self.selected {
+            let needs_relist = selection.take_relist_request();
+            if needs_relist {
+                // The watch is added again below, with a new generation.
+                self.watches.remove(&WatchKey::SelectedConfigMaps {
+                    label: label.clone(),
+                });
             }
-            required_watches.contains(&watch)
+        }
+        self.selected.retain(|label, _| {
+            required_watches.contains(&WatchKey::SelectedConfigMaps {
+                label: label.clone(),
+            })
         });
         self.secrets
             .retain(|name, _| required_watches.contains(&WatchKey::Secret { name: name.clone() }));
@@ -345,8 +353,8 @@ impl Store {
         let lease = self
             .effective
             .as_ref()
-            .and_then(|settings| settings.lease_name());
-        let lease = lease.map(|name| WatchKey::Lease { name });
+            .and_then(|settings| settings.lease_name())
+            .map(|name| WatchKey::Lease { name });
         self.watch_errors.retain(|watch, _| {
             let is_rollout = matches!(watch, WatchKey::RolloutState { .. });
             required_watches.contains(watch) || Some(watch) == lease.as_ref() || is_rollout

@@ -115,9 +115,9 @@ impl Store {
                 let (layer, warnings) = pod::layer(pod, &own, &self.layers.below_pod);
                 let labels = pod.metadata.labels.as_ref();
                 let source = restored::reduced(pod);
-                let known = self.source().filter(|known| ***known == source);
+                let previous = self.source().filter(|previous| ***previous == source);
                 PodState::Present(Box::new(Present {
-                    source: known.cloned().unwrap_or_else(|| Arc::new(source)),
+                    source: previous.cloned().unwrap_or_else(|| Arc::new(source)),
                     problems: self.update_settings(&own, &layer),
                     own: Arc::new(own),
                     warnings,
@@ -133,20 +133,22 @@ impl Store {
     fn apply_slices(&mut self, service: String, delta: Delta<EndpointSlice>) {
         self.members.take();
         let name = |slice: &EndpointSlice| slice.metadata.name.clone().unwrap_or_default();
-        let known = self.slices.entry(service.clone()).or_default();
+        let slices = self.slices.entry(service.clone()).or_default();
         // Reuse an equal slice, because the cluster state shares its members and a copy would double the memory use.
-        let read = |slice: &EndpointSlice, known: &mut BTreeMap<String, Slice>| {
+        let read = |slice: &EndpointSlice, slices: &mut BTreeMap<String, Slice>| {
             let (name, slice) = (name(slice), Slice::from_api(slice, &service));
-            let same = known.remove(&name).filter(|known| *known == slice);
+            let same = slices.remove(&name).filter(|previous| *previous == slice);
             (name, same.unwrap_or(slice))
         };
         match delta {
-            Delta::Reset(all) => *known = all.iter().map(|slice| read(slice, known)).collect(),
+            Delta::Reset(all) => *slices = all.iter().map(|slice| read(slice, slices)).collect(),
             Delta::Apply(slice) => {
-                let (name, slice) = read(&slice, known);
-                known.insert(name, slice);
+                let (name, slice) = read(&slice, slices);
+                slices.insert(name, slice);
             }
-            Delta::Delete(slice) => drop(known.remove(&name(&slice))),
+            Delta::Delete(slice) => {
+                slices.remove(&name(&slice));
+            }
         }
     }
 }

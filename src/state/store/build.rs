@@ -50,14 +50,24 @@ impl Store {
         );
         let restored = self.restored.as_ref();
         let allows_partial = restored.is_none_or(RestoredState::allows_partial_updates);
-        let before = self.state.as_ref().filter(|_| allows_partial);
+        let before = if allows_partial {
+            self.state.as_ref()
+        } else {
+            None
+        };
         if before.is_none() && !problems.is_empty() {
             return None;
         }
-        let cached = before.filter(|_| restored.is_some() && !problems.is_empty());
-        for (name, group) in binds.iter_mut().filter(|(_, it)| it.unread.is_some()) {
-            if let Some(cached) = cached.and_then(|cached| cached.binds.get(name)) {
-                group.clone_from(cached);
+        if let Some(cached) = before
+            && restored.is_some()
+            && !problems.is_empty()
+        {
+            for (name, group) in &mut binds {
+                if group.unread.is_some()
+                    && let Some(cached) = cached.binds.get(name)
+                {
+                    group.clone_from(cached);
+                }
             }
         }
         let slices = settings.service.as_ref().map(|name| self.slices.get(name));
@@ -65,7 +75,7 @@ impl Store {
             let slices = slices.into_iter().flatten().flat_map(BTreeMap::values);
             let joined = members::join(slices, own);
             match &self.state {
-                Some(known) if *known.members == joined => Arc::clone(&known.members),
+                Some(previous) if *previous.members == joined => Arc::clone(&previous.members),
                 _ => Arc::new(joined),
             }
         };
@@ -109,14 +119,14 @@ impl Store {
     /// Collects the inputs. While the objects of new references are missing, uses the previous references.
     fn gather(&self, settings: &Settings) -> CollectedInputs {
         let mut problems = Vec::new();
-        let known = self.state.as_ref().map(|state| &state.inputs);
+        let previous = self.state.as_ref().map(|state| &state.inputs);
         let none = Sources::default();
-        let before = known.map_or(&none, |known| &known.sources);
+        let before = previous.map_or(&none, |previous| &previous.sources);
         let sources = self
             .collect(&Arc::new(References::of(settings)), before, &mut problems)
-            .or_else(|| self.collect(&known?.sources.references, before, &mut Vec::new()));
-        let inputs = sources.map(|sources| match known {
-            Some(known) if known.sources == sources => Arc::clone(known),
+            .or_else(|| self.collect(&previous?.sources.references, before, &mut Vec::new()));
+        let inputs = sources.map(|sources| match previous {
+            Some(previous) if previous.sources == sources => Arc::clone(previous),
             _ => Arc::new(sources.into()),
         });
         CollectedInputs { inputs, problems }

@@ -34,9 +34,9 @@ impl Store {
         let mut objects = BTreeMap::new();
         let mut is_complete = true;
         // Share unchanged objects, which makes later comparisons cheap.
-        let shared = |part: Part, object: Object| {
-            let known = before.objects.get(&part).filter(|known| ***known == object);
-            (part, known.cloned().unwrap_or_else(|| Arc::new(object)))
+        let shared = |part: Part, object: Object| match before.objects.get(&part) {
+            Some(previous) if **previous == object => (part, Arc::clone(previous)),
+            _ => (part, Arc::new(object)),
         };
         for (setting, kind, reference) in references.iter() {
             match &reference.selector {
@@ -48,22 +48,25 @@ impl Store {
                         continue;
                     }
                     problems.extend(self.missing_object(setting, kind, name, present));
-                    let live = watched.and_then(|watched| named_object(kind, watched));
-                    let known = || before.objects.get(&part).cloned();
-                    match live.map(|live| shared(part.clone(), live).1).or_else(known) {
-                        Some(object) => drop(objects.insert(part, object)),
-                        None => {
-                            is_complete &= reference.optional && before.references.covers(&part);
-                        }
+                    if let Some(live) = watched.and_then(|watched| named_object(kind, watched)) {
+                        let (part, object) = shared(part, live);
+                        objects.insert(part, object);
+                    } else if let Some(previous) = before.objects.get(&part) {
+                        objects.insert(part, Arc::clone(previous));
+                    } else if !reference.optional || !before.references.covers(&part) {
+                        is_complete = false;
                     }
                 }
                 ObjectSelector::Label(label) => {
                     self.check_selected(label, problems);
                     let part = |name: &str| Part::Selected(label.clone(), name.to_owned());
                     let Some(live) = self.selected(label) else {
-                        is_complete &= before.references.covers(&part(""));
-                        let known = before.selected(label);
-                        objects.extend(known.map(|(name, known)| (part(name), Arc::clone(known))));
+                        if !before.references.covers(&part("")) {
+                            is_complete = false;
+                        }
+                        for (name, previous) in before.selected(label) {
+                            objects.insert(part(name), Arc::clone(previous));
+                        }
                         continue;
                     };
                     objects.extend(live.iter().map(|(name, selected)| {

@@ -73,8 +73,11 @@ impl Store {
         let PodState::Present(present) = &self.pod else {
             return false;
         };
-        let lists = present.source.status.iter();
-        let lists = lists.flat_map(|it| [&it.container_statuses, &it.init_container_statuses]);
+        let lists = present
+            .source
+            .status
+            .iter()
+            .flat_map(|it| [&it.container_statuses, &it.init_container_statuses]);
         let mut statuses = lists.flatten().flatten();
         statuses.any(|status| status.name == present.own.container.name && status.ready)
     }
