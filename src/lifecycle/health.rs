@@ -9,7 +9,6 @@ use super::status::{Condition, Health};
 /// The maximum interval between health checks while the result is not OK.
 ///
 /// Habitat uses the same value.
-/// At the limit, kubesup runs the check again, even if `health-check-interval` is longer.
 const UNHEALTHY_INTERVAL: Duration = Duration::from_secs(30);
 /// The delay before the first extra check of a program that is not healthy yet. The delay doubles after each extra
 /// check.
@@ -19,12 +18,10 @@ const FIRST_EXTRA_CHECK: Duration = Duration::from_secs(1);
 /// The maximum interval after a failed health check, until the failures reach the threshold.
 ///
 /// A broken program must leave the Service within seconds.
-/// At the limit, kubesup runs the check again, even if `health-check-interval` is longer.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 /// The maximum interval between health checks during the stability window.
 ///
 /// With the default threshold, kubesup detects a bad change within 6 seconds.
-/// At the limit, kubesup runs the check again, even if `health-check-interval` is longer.
 const VERIFICATION_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The health check state for one run of the main process.

@@ -22,13 +22,8 @@ impl Jitter {
 }
 
 /// The initial backoff for a failed hook. The backoff doubles up to [`MAX_BACKOFF`].
-///
-/// A transient failure is retried quickly.
 pub(super) const INITIAL_BACKOFF: Duration = Duration::from_secs(1);
 /// The maximum backoff before kubesup retries a failed `reconfigure` or `post-run` hook.
-///
-/// An operator who fixes the cause sees the effect promptly.
-/// At the limit, the backoff stops growing.
 pub(super) const MAX_BACKOFF: Duration = Duration::from_secs(60);
 
 /// The minimum delay between attempts to run a program that could not be executed.

@@ -12,7 +12,6 @@ const MARGIN: Duration = Duration::from_millis(500);
 /// The grace period of the main process after a second stop signal.
 ///
 /// A second signal requests a fast shutdown.
-/// At the limit, kubesup sends SIGKILL.
 const SECOND_SIGNAL_GRACE: Duration = Duration::from_secs(1);
 
 /// The minimum time that the kubelet allows between SIGTERM and SIGKILL (`minimumGracePeriodInSeconds`).

@@ -74,7 +74,6 @@ pub struct PodEvent {
 /// The maximum length of an Event message, in bytes.
 ///
 /// The API server accepts at most 1,024 bytes.
-/// At the limit, kubesup truncates the message and appends an ellipsis.
 const MAX_MESSAGE_BYTES: usize = 1000;
 
 /// Tracks which history entries have been reported as Events.
@@ -261,7 +260,6 @@ const BURST: u32 = 25;
 /// The interval at which kubesup can send one more Event after a burst.
 ///
 /// client-go uses the same value.
-/// At the limit, kubesup drops Events until the interval has passed.
 const PERIOD: Duration = Duration::from_secs(300);
 
 impl RateLimiter {

@@ -33,9 +33,6 @@ pub(crate) const RENDER_TIMEOUT: Duration = Duration::from_secs(10);
 const INITIAL_BACKOFF: Duration = Duration::from_secs(5);
 
 /// The maximum backoff after a failed `check` hook, a failed write or a render timeout.
-///
-/// kubesup should notice soon when the cause is fixed.
-/// At the limit, kubesup retries at this interval.
 const MAX_BACKOFF: Duration = Duration::from_secs(60);
 
 /// The minimum time that a `check` hook can run while other work is waiting. The time grows to twice the duration of
@@ -43,13 +40,11 @@ const MAX_BACKOFF: Duration = Duration::from_secs(60);
 ///
 /// A hook that hangs on an edit must not delay endpoint updates, but frequent updates must not interrupt
 /// every check.
-/// At the limit, kubesup kills the hook, does the other work, and then runs the hook again.
 const MIN_CHECK_SLICE: Duration = Duration::from_secs(1);
 
 /// How long the first `check` hook can run while other work is waiting.
 ///
 /// The normal duration is still unknown, and an interruption can start the program with a cached revision.
-/// At the limit, kubesup kills the hook, does the other work, and then runs the hook again.
 const FIRST_CHECK_SLICE: Duration = Duration::from_secs(5);
 
 /// One attempt to bring a revision and a cluster state to the disk.

@@ -14,14 +14,11 @@ use super::LogRecord;
 const INITIAL_DELAY: Duration = Duration::from_secs(2);
 
 /// The initial interval between repeated messages for a blocker. The interval then doubles.
-///
-/// The last few minutes of the log show the blocker.
 const MIN_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The maximum interval between repeated log messages for a condition that blocks the service.
 ///
 /// The last hour of the log shows the condition, at about 30 messages a day.
-/// At the limit, kubesup repeats the message at this interval.
 const MAX_INTERVAL: Duration = Duration::from_secs(3600);
 
 /// A condition that blocks the service.

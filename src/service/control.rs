@@ -10,8 +10,7 @@ use super::{Clocks, LogRecord, Output, Service};
 
 /// The maximum number of control requests that can wait for a result.
 ///
-/// Few clients send requests at the same time, and repeated requests wait for the same restart.
-/// At the limit, kubesup rejects further requests.
+/// Repeated requests wait for the same restart.
 const MAX_PENDING: usize = 16;
 
 const SUPERSEDED: &str = "superseded by a newer change; see kubesup history";

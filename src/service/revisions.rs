@@ -40,7 +40,6 @@ const INITIAL_BACKOFF: Duration = Duration::from_secs(1);
 /// The maximum backoff before kubesup retries a failed revision while the older revision fails too.
 ///
 /// The program is not serving, so a retry loses nothing.
-/// At the limit, kubesup retries at this interval.
 const MAX_BACKOFF: Duration = Duration::from_secs(60);
 
 /// The content of the ConfigMaps and Secrets, together with the local files.

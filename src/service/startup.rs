@@ -11,14 +11,10 @@ use crate::request::Purpose;
 use crate::shutdown::ShutdownState;
 use crate::{Clocks, LogRecord, Output, Service, StartGate, Write, startup_log, user_toml};
 
-/// The exit status for usage errors.
-///
-/// `sysexits.h` defines the value.
+/// The exit status for usage errors, from `sysexits.h`.
 pub(super) const EX_USAGE: i32 = 64;
 
-/// The exit status of a task whose configuration is rejected or incomplete.
-///
-/// `sysexits.h` defines the value.
+/// The exit status of a task whose configuration is rejected or incomplete, from `sysexits.h`.
 pub(super) const EX_CONFIG: i32 = 78;
 
 /// When the `check` hook runs. Before the first start, the hook can need links and files that `init` creates.

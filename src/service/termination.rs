@@ -10,7 +10,6 @@ use kubesup_settings::Hook;
 /// The maximum size of the termination message, in bytes.
 ///
 /// The kubelet reads no more (`MaxContainerTerminationMessageLength`).
-/// At the limit, kubesup truncates the message.
 const MAX_BYTES: usize = 4096;
 
 /// Returns why kubesup exits, or `None` after a clean stop. Omits the program's output, because other Pods can read the

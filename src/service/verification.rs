@@ -11,14 +11,12 @@ use crate::error::RevisionError;
 /// The number of program exits within the stability window that causes a rollback.
 ///
 /// A single exit can have another cause, such as an external SIGKILL.
-/// At the limit, kubesup rolls back to the last known good revision, and retries the change later.
 pub(crate) const MAX_EXITS: u32 = 2;
 
 /// How long a restarted program can take to become healthy with an unverified revision, unless `rollout-timeout`
 /// applies.
 ///
 /// A database can need minutes to replay its log.
-/// At the limit, kubesup rolls back to the last known good revision, and retries the change later.
 pub(crate) const STARTUP_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The state of the program with the selected revision.

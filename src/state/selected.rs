@@ -19,34 +19,26 @@ pub const FOLDER_ANNOTATION: &str = "kubesup.dev/folder";
 /// The maximum number of ConfigMaps that a label can select.
 ///
 /// Allows thousands of dashboards, while each change requires a scan of all ConfigMaps.
-/// At the limit, kubesup skips the ConfigMaps that would exceed the limit, and reports a warning.
 const MAX_OBJECTS: usize = 5_000;
 /// The maximum total number of keys in the ConfigMaps that a label selects.
 ///
 /// Each file takes up to 5 KiB of memory, and the Pod's other inputs must also fit.
-/// At the limit, kubesup skips the ConfigMaps that would exceed the limit, and reports a warning.
 const MAX_KEYS: usize = 6_000;
 /// The maximum total size of the ConfigMaps that a label selects, in bytes.
 ///
 /// Allows 100 dashboards of 160 KB. The data stays in memory, and `kubectl apply` almost triples its size in
 /// a list response.
-/// At the limit, kubesup skips the ConfigMaps that would exceed the limit, and reports a warning.
 const MAX_BYTES: usize = 16 << 20;
 
 /// The maximum number of directories for the ConfigMaps that a label selects, including parent directories.
 ///
 /// Allows one directory for each of 5,000 ConfigMaps. kubesup creates and tracks each directory.
-/// At the limit, kubesup skips the ConfigMaps that would exceed the limit, and reports a warning.
 const MAX_DIRECTORIES: usize = 5_000;
 
 /// The maximum number of skipped ConfigMaps that a warning names.
-///
-/// A few names are enough to find the source.
 const MAX_LISTED_NAMES: usize = 5;
 
 /// The maximum number of characters shown for an invalid directory annotation.
-///
-/// Keeps the warning readable.
 const MAX_DIRECTORY_CHARS: usize = 60;
 
 /// The annotation that replaces the content of a skipped ConfigMap in a [`Listing`], as `KEYS BYTES`. The API server

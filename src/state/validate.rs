@@ -9,18 +9,14 @@ use kubesup_settings::names::{MAX_LABEL_BYTES, is_word};
 pub use kubesup_settings::names::{is_label, is_label_value, is_name};
 
 /// The maximum number of characters shown for an invalid value.
-///
-/// Keeps the warning readable.
 const MAX_DISPLAY_CHARS: usize = 60;
 /// The maximum length of a ConfigMap's `kubesup.dev/folder` annotation, in bytes.
 ///
 /// The full path, including the root and the file name, must stay below 4,096 bytes.
-/// At the limit, kubesup ignores the ConfigMap's files and reports a warning.
 const MAX_DIRECTORY_BYTES: usize = 1_024;
 /// The maximum number of levels in a ConfigMap's `kubesup.dev/folder` annotation.
 ///
 /// Each level is a directory that kubesup creates and tracks. Grafana allows four levels of folders.
-/// At the limit, kubesup ignores the ConfigMap's files and reports a warning.
 pub(super) const MAX_DIRECTORY_DEPTH: usize = 10;
 
 /// Returns whether `text` is a relative path, such as `team/database`, that cannot escape its parent directory and is

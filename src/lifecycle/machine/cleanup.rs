@@ -13,7 +13,6 @@ use super::{CleanupMode, Lifecycle, NextStep, Running, Stage};
 /// The grace period for the processes that remain after the program exits on its own.
 ///
 /// Stray processes should not delay a restart or the completion of a Job for long.
-/// At the limit, kubesup sends SIGKILL.
 const STRAY_GRACE: Duration = Duration::from_secs(5);
 /// How long kubesup waits after SIGKILL before it exits.
 ///

@@ -11,7 +11,6 @@ use super::{Lifecycle, Running};
 /// The minimum run time for a successful startup of the main process.
 ///
 /// An invalid path or address causes an exit within this time.
-/// At the limit, an earlier exit with a nonzero status is reported as a failure to start.
 pub(super) const MIN_UPTIME: Duration = Duration::from_secs(1);
 
 /// The exit of a job.

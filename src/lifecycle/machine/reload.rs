@@ -17,19 +17,16 @@ use crate::{Command, Files, Hook, Notice, Now, ReconfigureKind};
 ///
 /// A signal can terminate a program that is still starting, but the change may be what the program needs to
 /// become healthy.
-/// At the limit, kubesup sends the signal.
 const MAX_SIGNAL_HOLD: Duration = Duration::from_secs(60);
 
 /// The time after startup for which a reload signal is held if the program has no health check.
 ///
 /// Most programs install their signal handlers within this time.
-/// At the limit, kubesup sends the signal.
 const SIGNAL_HOLD_WITHOUT_CHECK: Duration = Duration::from_secs(5);
 
 /// The time after a reload signal during which the program may discard another signal.
 ///
 /// Some programs, such as `HAProxy`, ignore signals while they reload, which rarely takes longer.
-/// At the limit, kubesup does not repeat a signal that follows the previous signal by this time or more.
 const SIGNAL_BURST: Duration = Duration::from_secs(5);
 
 impl Lifecycle {

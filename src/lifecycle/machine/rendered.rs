@@ -10,7 +10,6 @@ use crate::action::{self, Paths};
 /// How long kubesup assumes that a newly started program is still reading its files.
 ///
 /// Few programs take longer to start, and an edit within this time can cost an extra reload or restart.
-/// At the limit, kubesup assumes that the program has finished reading its files.
 pub(super) const READ_WINDOW: Duration = Duration::from_secs(30);
 
 impl Lifecycle {

@@ -8,7 +8,6 @@ use crate::error::{CheckError, CheckExit};
 
 /// The number of bytes of `check` hook output in a rejection message.
 ///
-/// Enough for an error, its location and a summary on one line.
 /// At the limit, earlier lines appear only in `logs/check.stdout.log` and `logs/check.stderr.log`.
 const MAX_OUTPUT_BYTES: usize = 700;
 

@@ -161,12 +161,8 @@ const MAX_HOOKS: usize = 20;
 /// The maximum number of output lines that the history stores for a failed hook.
 ///
 /// The last lines explain the failure, and the log has the full output.
-/// At the limit, kubesup drops the earlier lines.
 const MAX_OUTPUT_LINES: usize = 20;
 /// The maximum size of the output that the history stores for a failed hook, in bytes.
-///
-/// The last lines explain the failure.
-/// At the limit, kubesup drops the earlier lines.
 const MAX_OUTPUT_BYTES: usize = 4 * 1024;
 /// The maximum number of error messages in one history entry.
 ///

@@ -38,8 +38,7 @@ pub enum Kind {
 
 /// The maximum number of changed keys, and of changed files, that one history entry lists.
 ///
-/// A longer list is not useful, and a new Service adds one item for each endpoint.
-/// At the limit, kubesup omits the other items.
+/// A new Service adds one item for each endpoint.
 pub(super) const MAX_ITEMS: usize = 50;
 
 /// Returns the differences between two cluster states. Without `old`, all configuration keys count as added.

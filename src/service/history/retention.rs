@@ -30,13 +30,11 @@ pub(super) const CLASSES: [RetentionClass; 3] = [
 /// failures.
 ///
 /// Enough for a day of edits or a night of failures, at a few hundred bytes each.
-/// At the limit, kubesup drops the oldest entry of the same kind.
 pub const MAX_ENTRIES: usize = 100;
 /// The number of history entries that kubesup retains for events that did not affect the program. Consecutive events
 /// share one entry.
 ///
 /// A flapping peer must not evict other entries.
-/// At the limit, kubesup drops the oldest of these entries.
 const MAX_NO_EFFECT_ENTRIES: usize = 20;
 
 impl RetentionClass {

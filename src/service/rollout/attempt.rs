@@ -15,7 +15,6 @@ use crate::revisions::{Revision, Revisions};
 /// The number of failed reloads that fails a revision in a rollout.
 ///
 /// A single failure can have another cause, such as a program that is busy.
-/// At the limit, the rollout fails, and the member returns to the stable revision.
 const MAX_RELOAD_FAILURES: u32 = 2;
 
 /// The attempt to run the program with one version of the named ConfigMaps.

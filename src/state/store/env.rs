@@ -11,12 +11,8 @@ use super::file_layout::ObjectContent;
 use crate::{Blob, ClusterState, ObjectKey, Part, Sources, Variable, Warning, WarningKind};
 
 /// The maximum number of invalid keys listed in a warning. Further keys are only counted.
-///
-/// A few examples are enough to find the other keys.
 const MAX_LISTED_KEYS: usize = 3;
 /// The maximum number of characters shown for each key in a warning.
-///
-/// Keeps the warning readable.
 const MAX_KEY_CHARS: usize = 60;
 
 impl Sources {

@@ -13,8 +13,7 @@ use crate::{ServiceFile, Warning, WarningKind};
 
 /// The maximum number of warnings about files from ConfigMaps that are selected by label.
 ///
-/// A few examples are enough, and a single faulty script can cause hundreds of conflicts.
-/// At the limit, a final warning reports the number of omitted warnings.
+/// A single faulty script can cause hundreds of conflicts.
 const MAX_WARNINGS: usize = 20;
 
 /// The content of a referenced object.
