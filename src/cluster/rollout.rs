@@ -13,8 +13,8 @@ use kube::core::{ObjectMeta, PartialObjectMeta};
 use kube::{Api, Client};
 use kubesup_os::blocking::Blocking;
 use kubesup_rollout::{
-    Contents, Patch, Peer, Revision, STATE_ANNOTATION, Snapshot, SnapshotError, State, StateError,
-    snapshot_key,
+    ConfigMapSnapshot, Contents, Patch, Peer, STATE_ANNOTATION, SnapshotError, SnapshotId, State,
+    StateError, snapshot_key,
 };
 pub use kubesup_rollout::{ErrorKind, RolloutError};
 use kubesup_settings::names::SERVICE_LABEL;
@@ -146,20 +146,24 @@ impl GroupRollout {
     /// Reads the snapshot of a stable revision, and verifies its hash. Also returns the `resourceVersion`.
     pub async fn read_snapshot(
         &self,
-        revision: Revision,
-    ) -> Result<(String, Result<Snapshot, SnapshotError>), RolloutError> {
+        revision: SnapshotId,
+    ) -> Result<(String, Result<ConfigMapSnapshot, SnapshotError>), RolloutError> {
         let object: ConfigMap = self.read_object().await?;
         let bytes = object
             .binary_data
             .unwrap_or_default()
             .remove(&snapshot_key(revision));
-        let decode = move || Snapshot::decode(&bytes.ok_or(SnapshotError::Missing)?.0, revision);
+        let decode =
+            move || ConfigMapSnapshot::decode(&bytes.ok_or(SnapshotError::Missing)?.0, revision);
         let version = object.metadata.resource_version.unwrap_or_default();
         Ok((version, compute(decode).await?))
     }
 
     /// Reads the named ConfigMaps. The result omits those that do not exist.
-    pub async fn read_config_maps(&self, names: &[String]) -> Result<Snapshot, RolloutError> {
+    pub async fn read_config_maps(
+        &self,
+        names: &[String],
+    ) -> Result<ConfigMapSnapshot, RolloutError> {
         let mut contents = Contents::new();
         for name in names {
             if let Some(object) = self.read_named::<ConfigMap>(name, &CONFIG_MAPS).await? {
@@ -179,7 +183,7 @@ impl GroupRollout {
                 contents.insert(name.clone(), data.collect());
             }
         }
-        compute(|| Snapshot::new(contents)).await
+        compute(|| ConfigMapSnapshot::new(contents)).await
     }
 
     /// Reads the members from the EndpointSlices of the peer Service.

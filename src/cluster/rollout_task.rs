@@ -1,7 +1,7 @@
 //! Runs the task that watches, patches and reads the group's rollout state on behalf of the service.
 
 use futures::StreamExt as _;
-use kubesup_rollout::{Observation, Request, Response};
+use kubesup_rollout::{Request, Response, RolloutWatchUpdate};
 use kubesup_service::{RolloutEvent, RolloutRequest};
 use tokio::sync::{mpsc, watch};
 
@@ -45,9 +45,9 @@ pub async fn run(
 fn event(update: StateUpdate) -> RolloutEvent {
     match update {
         StateUpdate::Seen(Ok(StoredState { version, state })) => {
-            RolloutEvent::Seen(Observation::Present { version, state })
+            RolloutEvent::Seen(RolloutWatchUpdate::Present { version, state })
         }
-        StateUpdate::Seen(Err(error)) => RolloutEvent::Seen(Observation::Unusable(error)),
+        StateUpdate::Seen(Err(error)) => RolloutEvent::Seen(RolloutWatchUpdate::Unusable(error)),
         StateUpdate::WatchError(error) => RolloutEvent::WatchError(error),
     }
 }

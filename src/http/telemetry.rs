@@ -12,7 +12,7 @@ use futures::future::{Either, Ready, ready as ready_with};
 use http::Request;
 use kubesup_lifecycle::status::Health;
 use kubesup_os::metrics::{GaugeValues, Metrics, ResourceUsage};
-use kubesup_service::snapshot::{RevisionInfo, Revisions, Snapshot};
+use kubesup_service::snapshot::{RevisionInfo, RevisionStages, Snapshot};
 use tokio::time::Instant;
 use tower::Service;
 
@@ -190,7 +190,7 @@ fn gauge_values<'a>(snapshot: &Snapshot, watches: &Watches) -> GaugeValues<'a> {
     }
 }
 
-fn revision_states(revisions: &Revisions) -> [(&'static str, Option<(String, u64)>); 4] {
+fn revision_states(revisions: &RevisionStages) -> [(&'static str, Option<(String, u64)>); 4] {
     let of = |info: &Option<RevisionInfo>| {
         let info = info.as_ref()?;
         Some((info.id.to_string(), info.since))
@@ -206,7 +206,7 @@ fn revision_states(revisions: &Revisions) -> [(&'static str, Option<(String, u64
 /// Returns whether the current revision differs from the applied revision, or the reconfigure has failed.
 fn is_unapplied(snapshot: &Snapshot) -> bool {
     let id = |info: &Option<RevisionInfo>| info.as_ref().map(|info| info.id.clone());
-    let Revisions {
+    let RevisionStages {
         current, applied, ..
     } = &snapshot.revisions;
     snapshot.status.reconfigure_failure.is_some() || id(current) != id(applied)

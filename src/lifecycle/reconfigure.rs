@@ -13,7 +13,7 @@ pub(super) const RELOAD_HOOKS: [Hook; 2] = [Hook::FileUpdated, Hook::Reconfigure
 
 /// A running reload.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Attempt {
+pub(super) struct RunningReload {
     pub(super) hook: Hook,
     /// The files on disk when the hook started.
     pub(super) files: Arc<Files>,
@@ -26,7 +26,7 @@ pub(super) struct Attempt {
 /// The reload state of one main process.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(super) struct Reconfigure {
-    pub(super) attempt: Option<Attempt>,
+    pub(super) attempt: Option<RunningReload>,
     /// When to retry after a failure, or to send a held signal.
     pub(super) retry_at: Option<Duration>,
     /// Whether a health check has succeeded.

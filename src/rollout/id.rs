@@ -46,11 +46,11 @@ impl TryFrom<String> for Digest {
     }
 }
 
-/// The hash of the ConfigMaps that a Pod's annotations name. See [`Snapshot::revision`](crate::Snapshot::revision).
+/// The hash of the ConfigMaps that a Pod's annotations name. See [`ConfigMapSnapshot::revision`](crate::Snapshot::revision).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct Revision(pub(crate) Digest);
+pub struct SnapshotId(pub(crate) Digest);
 
-impl fmt::Display for Revision {
+impl fmt::Display for SnapshotId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:?}", self.0)
     }

@@ -6,7 +6,7 @@
 //! |---|---|---|
 //! | [`STATE_ANNOTATION`] | One [`Entry`] for each [`Variant`] of the Pod template | [`State::parse`] |
 //! | [`PHASE_ANNOTATION`] | The [`Phase`] of the newest entry, for `kubectl wait` | |
-//! | `binaryData` | The ConfigMaps of each stable revision, under [`snapshot_key`] | [`Snapshot::decode`] |
+//! | `binaryData` | The ConfigMaps of each stable revision, under [`snapshot_key`] | [`ConfigMapSnapshot::decode`] |
 //!
 //! Every write is a [`Patch`]: one JSON merge patch with a `resourceVersion` precondition.
 //!
@@ -58,11 +58,11 @@
 //! - **Keep stepping while the Pod terminates**, so that the member can remove its row.
 //!
 //! A step takes time in proportion to the number of members, but not to the size of the ConfigMaps. Call
-//! [`Snapshot::decode`] and [`Patch::to_json`] outside the supervising thread.
+//! [`ConfigMapSnapshot::decode`] and [`Patch::to_json`] outside the supervising thread.
 //!
 //! # Commands
 //!
-//! - `kubesup rollout status` prints a [`Summary`]. With `--wait`, it builds a [`Snapshot`] of the ConfigMaps in
+//! - `kubesup rollout status` prints a [`Summary`]. With `--wait`, it builds a [`ConfigMapSnapshot`] of the ConfigMaps in
 //!   [`Entry::config_maps`] of [`State::newest`], and waits while [`Entry::phase_of`] its revision is `Progressing`.
 //! - `kubesup rollout retry` and `promote` call [`State::retry`] or [`State::promote`], and send [`Patch::new`]. After
 //!   a conflict, they read the state and start again.
@@ -81,15 +81,16 @@ mod summary;
 mod tests;
 
 pub use error::{ErrorKind, RolloutError};
-pub use id::{PodId, Revision, Variant};
+pub use id::{PodId, SnapshotId, Variant};
 pub use kubesup_settings::MaxUnavailable;
 pub use member::Member;
 pub use message::{
-    Event, Health, Input, Local, MemberConfig, Observation, Output, Progress, Request, Response,
+    Event, Health, Input, Local, MemberConfig, Output, Progress, Request, Response,
+    RolloutWatchUpdate,
 };
 pub use patch::Patch;
 pub use settings::Settings;
-pub use snapshot::{Contents, MAX_SNAPSHOT_BYTES, Snapshot, SnapshotError, snapshot_key};
+pub use snapshot::{ConfigMapSnapshot, Contents, MAX_SNAPSHOT_BYTES, SnapshotError, snapshot_key};
 pub use state::{CommandError, Entry, Failure, Phase, Row, RowState, State, StateError};
 pub use summary::{MAX_MEMBERS, MemberSummary, Peer, Problem, Summary, Wait};
 

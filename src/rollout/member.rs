@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use crate::roster::Roster;
 use crate::{
-    Entry, Event, Health, Input, Local, MemberConfig, Observation, Output, Peer, PodId, Problem,
-    Progress, Request, Response, Revision, RolloutError, Row, RowState, Snapshot, SnapshotError,
-    State, Summary,
+    ConfigMapSnapshot, Entry, Event, Health, Input, Local, MemberConfig, Output, Peer, PodId,
+    Problem, Progress, Request, Response, RolloutError, RolloutWatchUpdate, Row, RowState,
+    SnapshotError, SnapshotId, State, Summary,
 };
 
 /// The delay between the writes of members with consecutive ranks.
@@ -49,7 +49,7 @@ pub struct Member {
     /// The last readable state.
     state: State,
     view: View,
-    selected: Option<Snapshot>,
+    selected: Option<ConfigMapSnapshot>,
     /// Whether the program was already failing when the revision was selected.
     excused: bool,
     /// Whether the member selected its revision without a slot, and the program may fail to start with it.
@@ -57,7 +57,7 @@ pub struct Member {
     /// The last known stable revision, which outlives a reset of the state.
     stable: Option<Stable>,
     /// A failure on this member that the state does not reflect yet.
-    failed: Option<(Revision, String)>,
+    failed: Option<(SnapshotId, String)>,
     /// The start of a planned restart's wait for a slot.
     restart_since: Option<Duration>,
     /// Whether the planned restart may proceed without a slot.
@@ -95,15 +95,15 @@ struct View {
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 struct Reads {
     sent: Vec<Request>,
-    latest: Option<Revision>,
+    latest: Option<SnapshotId>,
     pods: Option<BTreeSet<PodId>>,
     expiry: Option<Duration>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 struct Stable {
-    revision: Revision,
-    snapshot: Option<Result<Snapshot, SnapshotError>>,
+    revision: SnapshotId,
+    snapshot: Option<Result<ConfigMapSnapshot, SnapshotError>>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -153,7 +153,7 @@ impl Member {
                 self.local = local;
             }
             Input::Peers(peers) => self.roster.set_peers(peers, self.config.settings, now),
-            Input::Observed(observation) => self.observe(observation),
+            Input::Observed(watch_update) => self.observe(watch_update),
             Input::Response(response) => events = self.receive(response, now),
             Input::Tick => {}
         }
@@ -180,12 +180,12 @@ impl Member {
 
     /// Returns the ConfigMaps that the service must use. `None` means that it must keep its last known good revision,
     /// or wait if it has none.
-    pub fn selected(&self) -> Option<&Snapshot> {
+    pub fn selected(&self) -> Option<&ConfigMapSnapshot> {
         self.selected.as_ref()
     }
 
     /// Returns the last known stable revision of this member's variant.
-    pub fn stable(&self) -> Option<Revision> {
+    pub fn stable(&self) -> Option<SnapshotId> {
         self.stable.as_ref().map(|stable| stable.revision)
     }
 
@@ -248,14 +248,14 @@ impl Member {
         problems
     }
 
-    fn observe(&mut self, observation: Observation) {
-        self.watch = match observation {
-            Observation::Disconnected => Watch::Disconnected,
-            Observation::Unusable(error) => Watch::Broken(Problem::Request(error)),
-            Observation::Present {
+    fn observe(&mut self, watch_update: RolloutWatchUpdate) {
+        self.watch = match watch_update {
+            RolloutWatchUpdate::Disconnected => Watch::Disconnected,
+            RolloutWatchUpdate::Unusable(error) => Watch::Broken(Problem::Request(error)),
+            RolloutWatchUpdate::Present {
                 state: Err(error), ..
             } => Watch::Broken(error.into()),
-            Observation::Present {
+            RolloutWatchUpdate::Present {
                 version,
                 state: Ok(state),
             } => {
@@ -327,7 +327,7 @@ impl Member {
 
     /// Records a failure of the selected revision, and forgets a failure that needs no further write or rollback.
     fn track_failure(&mut self) {
-        let is_open = |member: &Member, revision: Revision| match member.entry() {
+        let is_open = |member: &Member, revision: SnapshotId| match member.entry() {
             Some(entry) if entry.stable == revision || entry.promoted => false,
             Some(entry) => {
                 entry.goal() == revision || member.row().is_some_and(|row| row.revision == revision)
@@ -361,7 +361,7 @@ impl Member {
 
     fn select(&mut self) {
         let failed = self.failed.as_ref().map(|(revision, _)| *revision);
-        let usable = |revision: Revision| {
+        let usable = |revision: SnapshotId| {
             if Some(revision) == failed {
                 return None;
             }
@@ -412,7 +412,7 @@ impl Member {
     }
 
     /// Returns the revision that a new process starts with.
-    fn initial(&self, entry: Option<&Entry>) -> Option<Revision> {
+    fn initial(&self, entry: Option<&Entry>) -> Option<SnapshotId> {
         let latest = self.latest();
         let Some(entry) = entry.filter(|_| self.has(Safeguard::StartWithStable)) else {
             return latest;
@@ -432,7 +432,7 @@ impl Member {
     }
 
     /// Returns the stable revision if its snapshot has yet to be read.
-    fn missing_snapshot(&self) -> Option<Revision> {
+    fn missing_snapshot(&self) -> Option<SnapshotId> {
         self.entry()?.snapshot_size?;
         let stable = self.stable.as_ref()?;
         stable.snapshot.is_none().then_some(stable.revision)
@@ -550,11 +550,11 @@ impl Member {
         reads
     }
 
-    fn latest(&self) -> Option<Revision> {
-        self.local.latest.as_ref().map(Snapshot::revision)
+    fn latest(&self) -> Option<SnapshotId> {
+        self.local.latest.as_ref().map(ConfigMapSnapshot::revision)
     }
 
-    fn contents(&self, revision: Revision) -> Option<&Snapshot> {
+    fn contents(&self, revision: SnapshotId) -> Option<&ConfigMapSnapshot> {
         let stable = self
             .stable
             .as_ref()
@@ -564,13 +564,13 @@ impl Member {
     }
 
     /// Returns the revision that the service is applying or running, unless it has failed.
-    fn running(&self) -> Option<&Snapshot> {
+    fn running(&self) -> Option<&ConfigMapSnapshot> {
         let (snapshot, progress) = self.local.attempt.as_ref()?;
         (!matches!(progress, Progress::Failed(_))).then_some(snapshot)
     }
 
     /// Returns the selected revision and its progress.
-    fn progress(&self) -> Option<(Revision, &Progress)> {
+    fn progress(&self) -> Option<(SnapshotId, &Progress)> {
         let (snapshot, progress) = self.local.attempt.as_ref()?;
         (Some(snapshot) == self.selected.as_ref()).then_some((snapshot.revision(), progress))
     }

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use crate::{
-    Failure, Patch, Peer, PodId, Revision, RolloutError, Settings, Snapshot, SnapshotError, State,
-    StateError, Variant,
+    ConfigMapSnapshot, Failure, Patch, Peer, PodId, RolloutError, Settings, SnapshotError,
+    SnapshotId, State, StateError, Variant,
 };
 
 /// The fixed properties of a member. If one changes, create a new member.
@@ -34,7 +34,7 @@ pub enum Input {
     /// The EndpointSlices changed. The list includes this Pod and unready Pods, and has each Pod once.
     Peers(Vec<Peer>),
     /// The watch of the state object reported a change.
-    Observed(Observation),
+    Observed(RolloutWatchUpdate),
     /// The request completed or timed out. A write that reported an error may still take effect.
     Response(Result<Response, RolloutError>),
     /// Time has passed. See [`Member::next_deadline`](crate::Member::next_deadline).
@@ -46,10 +46,10 @@ pub enum Input {
 pub struct Local {
     /// The latest revision, after the debounce period and whether or not it is valid. `None` until the watches have
     /// synced, and while a required ConfigMap does not exist.
-    pub latest: Option<Snapshot>,
+    pub latest: Option<ConfigMapSnapshot>,
     /// The revision that the service is applying or running, and its progress. The progress counts only if this is the
     /// selected revision. While nothing is selected, the member adopts a revision that has not failed.
-    pub attempt: Option<(Snapshot, Progress)>,
+    pub attempt: Option<(ConfigMapSnapshot, Progress)>,
     /// The program's health.
     pub health: Health,
     /// Whether a planned restart is waiting or draining. Clear this when `health` changes to `Starting`.
@@ -86,7 +86,7 @@ pub enum Health {
 
 /// The status of the state object. Observations must be in order, so the watch must list with a consistent read.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub enum Observation {
+pub enum RolloutWatchUpdate {
     /// The object exists. Send this again after the watch has recovered, even if the object is unchanged.
     Present {
         /// The `resourceVersion`, which is compared only for equality.
@@ -119,7 +119,7 @@ pub enum Request {
     /// List the EndpointSlices of the peer Service. Respond with [`Response::Pods`].
     Pods,
     /// Read this revision's snapshot from the state object. Respond with [`Response::Snapshot`].
-    Snapshot(Revision),
+    Snapshot(SnapshotId),
 }
 
 /// The result of a [`Request`].
@@ -130,22 +130,22 @@ pub enum Response {
     /// The state object has another `resourceVersion`.
     Conflict,
     /// The revision of the ConfigMaps, computed in the same way as [`Local::latest`].
-    ConfigMaps(Option<Revision>),
+    ConfigMaps(Option<SnapshotId>),
     /// The Pods in the EndpointSlices, whatever their conditions are.
     Pods(BTreeSet<PodId>),
-    /// The `resourceVersion` of the state object, and the result of [`Snapshot::decode`] or `Missing`.
-    Snapshot(String, Result<Snapshot, SnapshotError>),
+    /// The `resourceVersion` of the state object, and the result of [`ConfigMapSnapshot::decode`] or `Missing`.
+    Snapshot(String, Result<ConfigMapSnapshot, SnapshotError>),
 }
 
 /// An event. Only the member whose write caused a change of the phase reports that change.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Event {
     /// This revision became the target.
-    Started(Revision),
+    Started(SnapshotId),
     /// This target failed.
-    Failed(Revision, Failure),
+    Failed(SnapshotId, Failure),
     /// This revision became the stable revision.
-    Complete(Revision),
+    Complete(SnapshotId),
     /// A planned restart proceeds, because it has waited too long for a slot.
     SlotTimeout,
 }

@@ -4,15 +4,17 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Map, Value, json};
 
-use crate::{PHASE_ANNOTATION, Revision, STATE_ANNOTATION, Snapshot, State, snapshot_key};
+use crate::{
+    ConfigMapSnapshot, PHASE_ANNOTATION, STATE_ANNOTATION, SnapshotId, State, snapshot_key,
+};
 
 /// A compare-and-swap of the state object, which changes the state and the snapshots together.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Patch {
     pub(crate) version: String,
     pub(crate) state: State,
-    pub(crate) store: Option<Snapshot>,
-    pub(crate) remove: Vec<Revision>,
+    pub(crate) store: Option<ConfigMapSnapshot>,
+    pub(crate) remove: Vec<SnapshotId>,
 }
 
 impl Patch {

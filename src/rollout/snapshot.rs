@@ -9,7 +9,7 @@ use std::fmt;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
-use crate::id::{Digest, Revision};
+use crate::id::{Digest, SnapshotId};
 
 /// The total size of the snapshots in a group's rollout state.
 /// Kubernetes limits the data of a ConfigMap to this size.
@@ -23,14 +23,14 @@ const HEADER: &[u8] = b"kubesup-snapshot 1\n";
 pub type Contents = BTreeMap<String, BTreeMap<String, Arc<[u8]>>>;
 
 /// Returns the key of a revision's snapshot in the `binaryData` of the state object.
-pub fn snapshot_key(revision: Revision) -> String {
+pub fn snapshot_key(revision: SnapshotId) -> String {
     format!("snapshot-{revision}")
 }
 
 /// The ConfigMaps of one revision. Cloning and comparing take constant time.
 #[derive(Clone)]
-pub struct Snapshot {
-    revision: Revision,
+pub struct ConfigMapSnapshot {
+    revision: SnapshotId,
     size: usize,
     contents: Arc<Contents>,
 }
@@ -52,21 +52,21 @@ pub enum SnapshotError {
     Damaged,
 }
 
-impl Snapshot {
+impl ConfigMapSnapshot {
     /// Hashes the contents. The duration depends on their size.
-    pub fn new(contents: Contents) -> Snapshot {
-        Snapshot {
-            revision: Revision(Digest::of(fields(&contents))),
+    pub fn new(contents: Contents) -> ConfigMapSnapshot {
+        ConfigMapSnapshot {
+            revision: SnapshotId(Digest::of(fields(&contents))),
             size: fields(&contents).fold(HEADER.len(), |size, field| size + 8 + field.len()),
             contents: Arc::new(contents),
         }
     }
 
     /// Decodes the snapshot of `revision`, and verifies its hash.
-    pub fn decode(bytes: &[u8], revision: Revision) -> Result<Snapshot, SnapshotError> {
+    pub fn decode(bytes: &[u8], revision: SnapshotId) -> Result<ConfigMapSnapshot, SnapshotError> {
         let fields = bytes.strip_prefix(HEADER);
         let contents = parse(fields.ok_or(SnapshotError::UnknownFormat)?);
-        let snapshot = contents.map(Snapshot::new);
+        let snapshot = contents.map(ConfigMapSnapshot::new);
         snapshot
             .filter(|snapshot| snapshot.revision == revision)
             .ok_or(SnapshotError::Damaged)
@@ -83,7 +83,7 @@ impl Snapshot {
     }
 
     /// Returns the hash of the names, keys and values. It does not depend on the kubesup release.
-    pub fn revision(&self) -> Revision {
+    pub fn revision(&self) -> SnapshotId {
         self.revision
     }
 
@@ -126,21 +126,21 @@ fn parse(mut bytes: &[u8]) -> Option<Contents> {
     Some(contents)
 }
 
-impl PartialEq for Snapshot {
-    fn eq(&self, other: &Snapshot) -> bool {
+impl PartialEq for ConfigMapSnapshot {
+    fn eq(&self, other: &ConfigMapSnapshot) -> bool {
         self.revision == other.revision
     }
 }
 
-impl Eq for Snapshot {}
+impl Eq for ConfigMapSnapshot {}
 
-impl Hash for Snapshot {
+impl Hash for ConfigMapSnapshot {
     fn hash<H: Hasher>(&self, state: &mut H) {
         self.revision.hash(state);
     }
 }
 
-impl fmt::Debug for Snapshot {
+impl fmt::Debug for ConfigMapSnapshot {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Snapshot({})", self.revision)
     }

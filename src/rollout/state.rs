@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::id::Digest;
-use crate::{PodId, Revision, STATE_ANNOTATION, Settings, Variant};
+use crate::{PodId, STATE_ANNOTATION, Settings, SnapshotId, Variant};
 
 /// The version of the JSON format.
 const VERSION: u64 = 1;
@@ -33,11 +33,11 @@ pub struct Entry {
     /// The names of the ConfigMaps that make up a revision, including optional ones.
     pub config_maps: Vec<String>,
     /// The last revision that the group verified.
-    pub stable: Revision,
+    pub stable: SnapshotId,
     /// The size of the stable revision's snapshot in bytes, or `None` if it exceeded the size limit.
     pub snapshot_size: Option<usize>,
     /// The latest revision, as recorded for the group.
-    pub target: Revision,
+    pub target: SnapshotId,
     /// The failure of the target.
     pub failure: Option<Failure>,
     /// Whether members apply the target without slots or rollback.
@@ -63,7 +63,7 @@ pub struct Failure {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Row {
     /// The revision that `state` refers to.
-    pub revision: Revision,
+    pub revision: SnapshotId,
     /// Whether the member is verified or holds a slot.
     pub state: RowState,
     /// The member's settings.
@@ -130,7 +130,7 @@ pub enum CommandError {
     NoMembers,
     /// The target has not failed.
     #[error("revision {0} has not failed")]
-    NotFailed(Revision),
+    NotFailed(SnapshotId),
 }
 
 impl State {
@@ -213,7 +213,7 @@ impl State {
     }
 
     /// Returns the size of each stored snapshot. Variants with the same stable revision share a snapshot.
-    pub(crate) fn snapshots(&self) -> BTreeMap<Revision, usize> {
+    pub(crate) fn snapshots(&self) -> BTreeMap<SnapshotId, usize> {
         let entries = self.entries.iter();
         entries
             .filter_map(|entry| Some((entry.stable, entry.snapshot_size?)))
@@ -228,7 +228,7 @@ fn checksum(entries: &Value) -> Value {
 
 impl Entry {
     /// Returns the revision that the members should run.
-    pub fn goal(&self) -> Revision {
+    pub fn goal(&self) -> SnapshotId {
         match self.failure {
             Some(_) => self.stable,
             None => self.target,
@@ -237,7 +237,7 @@ impl Entry {
 
     /// Makes `latest` the target, and returns whether the target has changed. The caller must have read `latest` after
     /// it observed this entry.
-    pub fn propose(&mut self, latest: Revision) -> bool {
+    pub fn propose(&mut self, latest: SnapshotId) -> bool {
         let is_new = self.target != latest;
         if is_new {
             (self.target, self.failure, self.promoted) = (latest, None, false);
@@ -255,7 +255,7 @@ impl Entry {
     }
 
     /// Returns the phase of `revision`, which is `Progressing` if no member has proposed the revision yet.
-    pub fn phase_of(&self, revision: Revision) -> Phase {
+    pub fn phase_of(&self, revision: SnapshotId) -> Phase {
         if revision == self.target {
             self.phase()
         } else {
@@ -275,12 +275,12 @@ impl Row {
         matches!(self.state, RowState::Updating | RowState::Restarting)
     }
 
-    pub(crate) fn is_updating_to(&self, revision: Revision) -> bool {
+    pub(crate) fn is_updating_to(&self, revision: SnapshotId) -> bool {
         self.revision == revision && self.state == RowState::Updating
     }
 
     /// Returns whether the member has verified `revision` and still uses it.
-    pub fn has_verified(&self, revision: Revision) -> bool {
+    pub fn has_verified(&self, revision: SnapshotId) -> bool {
         self.revision == revision && matches!(self.state, RowState::Verified | RowState::Restarting)
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use crate::{
-    Entry, Phase, PodId, Revision, RolloutError, Row, RowState, Settings, SnapshotError, State,
+    Entry, Phase, PodId, RolloutError, Row, RowState, Settings, SnapshotError, SnapshotId, State,
     StateError, Variant,
 };
 
@@ -116,7 +116,7 @@ pub enum Problem {
     #[error(
         "cannot use the snapshot of stable revision {0}: {1}; new Pods start with the latest revision until a rollout stores a new snapshot"
     )]
-    Snapshot(Revision, SnapshotError),
+    Snapshot(SnapshotId, SnapshotError),
     /// Two members have these settings.
     #[error(
         "members have different rollout settings ({0}, and {1}), so the lowest rollout-max-unavailable applies; use the same settings in all Pods"

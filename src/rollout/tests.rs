@@ -7,7 +7,7 @@ mod scenarios;
 
 use std::time::Duration;
 
-use crate::{MaxUnavailable, Settings, Snapshot};
+use crate::{ConfigMapSnapshot, MaxUnavailable, Settings};
 
 const SETTINGS: Settings = Settings {
     max_unavailable: MaxUnavailable::Percent(25),
@@ -16,7 +16,7 @@ const SETTINGS: Settings = Settings {
 };
 
 /// Returns a revision with one ConfigMap and one key.
-fn snapshot(value: &str) -> Snapshot {
+fn snapshot(value: &str) -> ConfigMapSnapshot {
     let data = [("a.toml".to_owned(), value.as_bytes().into())];
-    Snapshot::new([("web".to_owned(), data.into())].into())
+    ConfigMapSnapshot::new([("web".to_owned(), data.into())].into())
 }

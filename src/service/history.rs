@@ -36,7 +36,7 @@ pub struct History {
 
 /// A render and its result.
 #[derive(Debug, Clone, PartialEq, Default)]
-pub struct Attempt {
+pub struct RenderRecord {
     /// The cause of the render.
     pub cause: String,
     /// The leadership change, if any.

@@ -339,7 +339,7 @@ pub struct Service {
     demotion: Demotion,
     current: CurrentState,
     /// When each revision reached its stage, for the status.
-    stages: snapshot::Revisions,
+    stages: snapshot::RevisionStages,
     /// The last job whose files were sent to the lifecycle.
     last_sent: Option<Job>,
     /// The cluster state that the program last loaded.
@@ -403,7 +403,7 @@ impl Service {
             verifier: Verifier::default(),
             rollout: None,
             demotion: Demotion::default(),
-            stages: snapshot::Revisions::default(),
+            stages: snapshot::RevisionStages::default(),
             applied: None,
             logged_rejections: Vec::new(),
             lifecycle: Lifecycle::new(policy(&Arc::new(settings.clone()), None, None)),

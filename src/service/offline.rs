@@ -9,7 +9,7 @@ use kubesup_lifecycle::status::Phase;
 use kubesup_state::{CachedState, ClusterState, Inputs, RevisionId, Store, WatchUpdate};
 use serde::{Deserialize, Serialize};
 
-use crate::revisions::{Attempts, Revision};
+use crate::revisions::{FailureCounts, Revision};
 use crate::verification::{MAX_EXITS, Verifier};
 use crate::{Clocks, LogRecord, Service};
 
@@ -168,7 +168,7 @@ impl Service {
         let counts = !pod.is_some_and(|(pod, state)| was_killed(pod, &state.pod.container.name));
         let attempts = record.as_ref().map(|record| {
             let fails_now = !record.is_failed && record.exits >= MAX_EXITS;
-            let attempts = Attempts {
+            let attempts = FailureCounts {
                 count: record.attempts + u32::from(fails_now && counts),
                 is_failed: record.is_failed || fails_now,
             };

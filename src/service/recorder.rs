@@ -16,7 +16,7 @@ use kubesup_state::{ClusterState, Part};
 
 use super::Output;
 use crate::history::difference::{between, of_files, of_packages};
-use crate::history::{Attempt, Difference, Edited, History, leadership};
+use crate::history::{Difference, Edited, History, RenderRecord, leadership};
 
 /// An update to a metric. The strings are label values in `/metrics`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -186,7 +186,7 @@ impl Recorder {
         let edits = edits(&differences, rendered);
         let rejections = rendered.rejections.to_vec();
         self.history.record_render(
-            Attempt {
+            RenderRecord {
                 cause: match (&leadership, &rendered.cause) {
                     (Some(leadership), _) => leadership.to_string(),
                     (None, Some(cause)) => cause.clone(),

@@ -154,7 +154,7 @@ struct Failure {
 
 /// The failure counts of a change, which outlive the container.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Attempts {
+pub(crate) struct FailureCounts {
     pub(crate) count: u32,
     /// Whether the change is rolled back at the moment.
     pub(crate) is_failed: bool,
@@ -589,7 +589,7 @@ impl Revisions {
     }
 
     /// Returns the revision whose failures the next container must know about.
-    pub(crate) fn attempts(&self) -> Option<(&Revision, Attempts)> {
+    pub(crate) fn attempts(&self) -> Option<(&Revision, FailureCounts)> {
         let is_failed = !self.can_roll_back && self.has_failures();
         let revision = if is_failed {
             &self.latest
@@ -597,7 +597,7 @@ impl Revisions {
             &self.selected
         };
         let count = self.failures.iter().map(|failure| failure.attempts).max();
-        let attempts = Attempts {
+        let attempts = FailureCounts {
             count: count.unwrap_or_default(),
             is_failed,
         };
@@ -613,7 +613,7 @@ impl Revisions {
         latest: Revision,
         selected: &Revision,
         target: &Revision,
-        record: Option<(&RevisionId, Attempts)>,
+        record: Option<(&RevisionId, FailureCounts)>,
     ) {
         let of = |revision: &Revision| Some(record.filter(|(id, _)| *id == revision.id())?.1);
         let is_failed = of(selected).is_some_and(|attempts| attempts.is_failed);

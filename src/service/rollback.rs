@@ -10,7 +10,7 @@ use kubesup_state::Part;
 
 use crate::error::{RevisionError, Rollback};
 use crate::revisions::{Candidate, Revision};
-use crate::verification::{Cause, Observation, ProgramState, Verdict};
+use crate::verification::{Cause, ProgramState, Verdict, VerifierInput};
 use crate::{Clocks, LogRecord, Service, StartGate};
 
 impl Service {
@@ -121,7 +121,7 @@ impl Service {
         if self.may_verify() {
             let both = loaded.zip(self.revisions.selected());
             let (window, timeout) = self.verification_times();
-            let observed = Observation {
+            let observed = VerifierInput {
                 window,
                 timeout,
                 condition: self.program_condition(),

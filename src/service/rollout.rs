@@ -15,8 +15,8 @@ use attempt::Attempt;
 use kubesup_lifecycle::ReloadError;
 use kubesup_lifecycle::status::{Condition, Phase};
 use kubesup_rollout::{
-    self as protocol, ErrorKind, Health, Local, Member, MemberConfig, Observation, PodId, Request,
-    Response, RolloutError, Snapshot, Variant,
+    self as protocol, ConfigMapSnapshot, ErrorKind, Health, Local, Member, MemberConfig, PodId,
+    Request, Response, RolloutError, RolloutWatchUpdate, Variant,
 };
 use kubesup_settings::Settings;
 use kubesup_state::{ClusterState, Members, WatchError, WatchErrorKind, WatchKey, WatchUpdate};
@@ -53,7 +53,7 @@ pub enum RolloutRequest {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RolloutEvent {
     /// The watch delivered the state, or found that the object does not exist.
-    Seen(Observation),
+    Seen(RolloutWatchUpdate),
     /// The watch failed with this error, or recovered.
     WatchError(Option<WatchError>),
     /// The result of the request with this ID.
@@ -70,7 +70,7 @@ pub(super) struct Rollout {
     /// The members that the member last received.
     peers: Option<Arc<Members>>,
     /// The last state from the watch, and the watch's current error.
-    seen: Option<Observation>,
+    seen: Option<RolloutWatchUpdate>,
     watch_error: Option<WatchError>,
     /// The ID of the last request. A new member must not receive the response to its predecessor's request.
     request: u64,
@@ -78,12 +78,12 @@ pub(super) struct Rollout {
     /// container.
     container: Option<(Variant, Option<Variant>)>,
     /// The latest revision after the debounce period, and its named ConfigMaps.
-    latest: Option<(Revision, Snapshot)>,
+    latest: Option<(Revision, ConfigMapSnapshot)>,
     /// The member's selection when the service last acted on it.
-    selected: Option<protocol::Revision>,
+    selected: Option<protocol::SnapshotId>,
     attempt: Option<Attempt>,
     /// The named ConfigMaps on disk, if known.
-    on_disk: Option<protocol::Revision>,
+    on_disk: Option<protocol::SnapshotId>,
     /// Whether the program has passed the stability window, and `Revisions` has not been notified yet.
     has_verdict: bool,
     /// Whether a planned restart was permitted, and the program has not stopped yet.
@@ -91,7 +91,7 @@ pub(super) struct Rollout {
     /// Whether the program has failed, and has not been healthy since.
     is_failing: bool,
     /// A failure of the latest revision on this member that the state does not show yet.
-    failure: Option<(protocol::Revision, RevisionError)>,
+    failure: Option<(protocol::SnapshotId, RevisionError)>,
     status: Arc<RolloutStatus>,
     due: Option<Duration>,
 }
@@ -153,13 +153,13 @@ impl Rollout {
         self.is_restarting = true;
     }
 
-    fn observation(&self) -> Option<Observation> {
+    fn watch_update(&self) -> Option<RolloutWatchUpdate> {
         match &self.watch_error {
             Some(error) if error.kind == WatchErrorKind::Forbidden => {
                 let error = RolloutError::new(ErrorKind::Rejected, error.to_string());
-                Some(Observation::Unusable(error))
+                Some(RolloutWatchUpdate::Unusable(error))
             }
-            Some(_) => Some(Observation::Disconnected),
+            Some(_) => Some(RolloutWatchUpdate::Disconnected),
             None => self.seen.clone(),
         }
     }
@@ -230,11 +230,11 @@ impl Service {
             }
             RolloutEvent::Seen(seen) => {
                 rollout.seen = Some(seen);
-                rollout.observation().map(protocol::Input::Observed)
+                rollout.watch_update().map(protocol::Input::Observed)
             }
             RolloutEvent::WatchError(error) => {
                 rollout.watch_error = error;
-                rollout.observation().map(protocol::Input::Observed)
+                rollout.watch_update().map(protocol::Input::Observed)
             }
         };
         if let Some(input) = input {
@@ -301,9 +301,9 @@ impl Service {
         rollout.latest = Some((latest, snapshot));
         self.report_to_member(clocks);
         if let Some(rollout) = self.rollout.as_mut().filter(|_| has_new_member)
-            && let Some(observation) = rollout.observation()
+            && let Some(watch_update) = rollout.watch_update()
         {
-            let input = protocol::Input::Observed(observation);
+            let input = protocol::Input::Observed(watch_update);
             rollout.send(input, clocks.lifecycle.mono, &mut self.outputs);
         }
         if !self.follow_selection(clocks) {
@@ -349,7 +349,7 @@ impl Service {
             return false;
         };
         let selected = rollout.member().and_then(Member::selected).cloned();
-        let revision = selected.as_ref().map(Snapshot::revision);
+        let revision = selected.as_ref().map(ConfigMapSnapshot::revision);
         let before = std::mem::replace(&mut rollout.selected, revision);
         let Some(selected) = selected.filter(|_| before != revision) else {
             return false;

@@ -36,7 +36,7 @@ pub struct Snapshot {
     /// The value for this Pod's role label, or `None` if kubesup does not manage the label.
     pub role: Option<Role>,
     /// The revision at each stage.
-    pub revisions: Revisions,
+    pub revisions: RevisionStages,
     /// The rollout, or `None` if this Pod applies edits on its own.
     pub rollout: Option<Arc<RolloutStatus>>,
     /// The status of each bind.
@@ -88,7 +88,7 @@ impl Snapshot {
 
 /// The revision at each stage. The stages can differ while a change is in progress or has failed.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Revisions {
+pub struct RevisionStages {
     /// The most recently observed revision.
     pub latest: Option<RevisionInfo>,
     /// The revision whose files are on disk.

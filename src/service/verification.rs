@@ -50,7 +50,7 @@ pub(crate) struct Cause {
 
 /// The facts that a verification depends on.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Observation {
+pub(crate) struct VerifierInput {
     pub(crate) condition: Condition,
     /// When the first health check without a result is or was due.
     pub(crate) check_due: Option<Duration>,
@@ -156,7 +156,7 @@ impl Verifier {
     /// Advances the verification, and returns its result once. `health` describes the last health check.
     pub(crate) fn step(
         &mut self,
-        observed: Observation,
+        observed: VerifierInput,
         health: impl FnOnce() -> RevisionError,
         settings: &Settings,
         now: Duration,

@@ -142,16 +142,16 @@ impl HistoryWriter {
 #[cfg(test)]
 mod tests {
     use kubesup_lifecycle::Now;
-    use kubesup_service::history::Attempt;
+    use kubesup_service::history::RenderRecord;
 
     use super::*;
 
     fn history(errors: &[&str]) -> Arc<History> {
         let mut history = History::default();
         for error in errors {
-            let attempt = Attempt {
+            let attempt = RenderRecord {
                 rejections: vec![(*error).to_owned()],
-                ..Attempt::default()
+                ..RenderRecord::default()
             };
             history.record_render(attempt, Now::default());
         }

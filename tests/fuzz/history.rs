@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use kubesup_lifecycle::Now;
-use kubesup_service::history::{Attempt, Change, History, State};
+use kubesup_service::history::{Change, History, RenderRecord, State};
 
 use super::assert_single_line;
 
@@ -32,10 +32,10 @@ pub fn check_invariants(input: &[u8]) {
     // A new entry must follow the restored entries and be visible to a client that has seen all of them.
     let seen = history.sequence();
     let max_id = history.changes().map(|change| change.id).max();
-    let attempt = Attempt {
+    let attempt = RenderRecord {
         cause: "the view changed".to_owned(),
         rejections: vec!["port is no integer".to_owned()],
-        ..Attempt::default()
+        ..RenderRecord::default()
     };
     let now = Now {
         mono: Duration::ZERO,

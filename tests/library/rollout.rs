@@ -14,8 +14,8 @@ use kubesup_cluster::freshness::Freshness;
 use kubesup_cluster::rollout::{ErrorKind, GroupRollout, StateUpdate};
 use kubesup_cluster::timeouts::Timeouts;
 use kubesup_rollout::{
-    Entry, MaxUnavailable, Patch, PodId, Revision, Row, RowState, Settings, Snapshot,
-    SnapshotError, State, Variant, snapshot_key,
+    ConfigMapSnapshot, Entry, MaxUnavailable, Patch, PodId, Row, RowState, Settings, SnapshotError,
+    SnapshotId, State, Variant, snapshot_key,
 };
 use serde_json::{Value, json};
 
@@ -36,12 +36,12 @@ fn uid(member: usize) -> String {
 }
 
 /// Returns the snapshot of the ConfigMap with this greeting.
-fn snapshot(greeting: &str) -> Snapshot {
+fn snapshot(greeting: &str) -> ConfigMapSnapshot {
     let data = [("greeting".to_owned(), greeting.as_bytes().into())];
-    Snapshot::new([(CONFIG.to_owned(), data.into())].into())
+    ConfigMapSnapshot::new([(CONFIG.to_owned(), data.into())].into())
 }
 
-fn revision(greeting: &str) -> Revision {
+fn revision(greeting: &str) -> SnapshotId {
     snapshot(greeting).revision()
 }
 

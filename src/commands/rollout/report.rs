@@ -1,6 +1,6 @@
 //! Formats the progress of a rollout. Other Pods write the state, so all text from it is escaped.
 
-use kubesup_rollout::{Entry, MemberSummary, Phase, RowState, Snapshot, Summary, Wait};
+use kubesup_rollout::{ConfigMapSnapshot, Entry, MemberSummary, Phase, RowState, Summary, Wait};
 use kubesup_settings::printable;
 use serde_json::{Value, json};
 
@@ -10,7 +10,7 @@ use crate::display::table::{ColorMode, plain, table};
 pub(super) struct Report {
     pub(super) summary: Summary,
     /// The current content of the entry's ConfigMaps.
-    pub(super) latest: Snapshot,
+    pub(super) latest: ConfigMapSnapshot,
 }
 
 impl Report {

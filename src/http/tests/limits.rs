@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kubesup_lifecycle::Now;
-use kubesup_service::history::{Attempt, Difference, History, Kind};
+use kubesup_service::history::{Difference, History, Kind, RenderRecord};
 use kubesup_state::WatchKey;
 use serde_json::json;
 
@@ -33,7 +33,7 @@ fn busy_history() -> History {
         rejections[0] = format!("edit {edit}");
         rejections[1] = "\u{1}".repeat(50_000);
         history.record_render(
-            Attempt {
+            RenderRecord {
                 cause: "x".repeat(100_000),
                 differences: (0..50)
                     .map(|key| Difference {
@@ -44,7 +44,7 @@ fn busy_history() -> History {
                     })
                     .collect(),
                 rejections,
-                ..Attempt::default()
+                ..RenderRecord::default()
             },
             at(edit),
         );
@@ -123,10 +123,10 @@ async fn repeated_long_rejection_is_deduplicated() {
     let mut history = History::default();
     for second in 0..3 {
         let rejections = many(80_000);
-        let attempt = Attempt {
+        let attempt = RenderRecord {
             cause: "ConfigMap shop/demo-config changed".to_owned(),
             rejections,
-            ..Attempt::default()
+            ..RenderRecord::default()
         };
         history.record_render(attempt, at(second));
     }

@@ -7,7 +7,7 @@ use axum::body::Body;
 use http::{Request, StatusCode};
 use http_body_util::BodyExt as _;
 use kubesup_lifecycle::{Event, Now};
-use kubesup_service::history::{Attempt, Difference, Edited, History, Kind};
+use kubesup_service::history::{Difference, Edited, History, Kind, RenderRecord};
 use kubesup_service::snapshot::Snapshot;
 use kubesup_state::WatchKey;
 use serde_json::{Value, json};
@@ -18,7 +18,7 @@ use super::{Redaction, TestRouter};
 use crate::telemetry::ROUTES;
 
 fn change(history: &mut History, key: &str) {
-    let attempt = Attempt {
+    let attempt = RenderRecord {
         cause: "the view changed".to_owned(),
         leadership: None,
         differences: vec![Difference {

@@ -9,7 +9,7 @@ use super::exit::JobExit;
 use super::{Lifecycle, Running};
 use crate::action;
 use crate::decision::{DecisionState, RESTART_EXIT_CODE};
-use crate::reconfigure::{Attempt, RELOAD_HOOKS, Reconfigure, ReloadError};
+use crate::reconfigure::{RELOAD_HOOKS, Reconfigure, ReloadError, RunningReload};
 use crate::status::TerminationReason;
 use crate::{Command, Files, Hook, Notice, Now, ReconfigureKind};
 
@@ -51,7 +51,7 @@ impl Lifecycle {
         if self.reconfigure.retry_at.is_some() {
             return;
         }
-        self.reconfigure.attempt = Some(Attempt {
+        self.reconfigure.attempt = Some(RunningReload {
             changed: self.applied.changed_for(hook, &files),
             overwritten: action::Paths::new(),
             hook,
@@ -137,7 +137,7 @@ impl Lifecycle {
         }
     }
 
-    fn reloaded(&mut self, attempt: Attempt, now: Now, commands: &mut Vec<Command>) {
+    fn reloaded(&mut self, attempt: RunningReload, now: Now, commands: &mut Vec<Command>) {
         let signaled = self.is_signal(attempt.hook);
         commands.push(Command::Notify(Notice::Reconfigured { signaled }));
         self.reconfigure.succeeded(attempt.hook);
@@ -180,7 +180,7 @@ impl Lifecycle {
 
     fn reload_failed(
         &mut self,
-        attempt: Attempt,
+        attempt: RunningReload,
         code: i32,
         error: Option<String>,
         now: Now,
@@ -206,7 +206,7 @@ impl Lifecycle {
     }
 
     /// Records a reload that failed or was killed. The program may have loaded any part of the change.
-    pub(super) fn record_incomplete(&mut self, attempt: Attempt) {
+    pub(super) fn record_incomplete(&mut self, attempt: RunningReload) {
         self.applied.mark_unknown(attempt.changed);
         self.applied.mark_unknown(attempt.overwritten);
         if attempt.hook == Hook::Reconfigure {

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use super::{Member, Safeguard};
 use crate::{
-    Entry, Event, Failure, Health, MAX_MEMBERS, MAX_SNAPSHOT_BYTES, Patch, Phase, PodId, Progress,
-    Revision, Row, RowState, Snapshot, State, Variant,
+    ConfigMapSnapshot, Entry, Event, Failure, Health, MAX_MEMBERS, MAX_SNAPSHOT_BYTES, Patch,
+    Phase, PodId, Progress, Row, RowState, SnapshotId, State, Variant,
 };
 
 impl Member {
@@ -115,14 +115,14 @@ impl Member {
     }
 
     /// Returns the selected revision if it is verified and the program is healthy.
-    fn verified(&self) -> Option<Revision> {
+    fn verified(&self) -> Option<SnapshotId> {
         let (revision, progress) = self.progress()?;
         (*progress == Progress::Verified && self.local.health == Health::Healthy)
             .then_some(revision)
     }
 
     /// Returns the revision with which this member can join.
-    fn joinable(&self) -> Option<Revision> {
+    fn joinable(&self) -> Option<SnapshotId> {
         self.roster.get(self.config.id)?;
         self.verified()
             .filter(|_| self.roster.peers().len() <= MAX_MEMBERS)
@@ -178,7 +178,7 @@ impl Member {
         {
             return row(entry.stable, RowState::Updating);
         }
-        let is_on_goal = self.selected.as_ref().map(Snapshot::revision) == Some(goal);
+        let is_on_goal = self.selected.as_ref().map(ConfigMapSnapshot::revision) == Some(goal);
         let may_update = !is_on_goal && self.may_update(state, entry);
         if old.holds_slot() {
             let has_restarted =
@@ -196,7 +196,7 @@ impl Member {
         let revision = self
             .selected
             .as_ref()
-            .map_or(old.revision, Snapshot::revision);
+            .map_or(old.revision, ConfigMapSnapshot::revision);
         let (idle, busy) = if self.verified().is_some() || old.has_verified(revision) {
             (RowState::Verified, RowState::Restarting)
         } else {
@@ -238,7 +238,7 @@ impl Member {
             && !state.rows().any(|(_, row)| row.holds_slot())
             && entry.rows.values().any(|row| row.revision != goal);
         let is_blocked = self.roster.has_departures()
-            && self.selected.as_ref().map(Snapshot::revision) != Some(goal)
+            && self.selected.as_ref().map(ConfigMapSnapshot::revision) != Some(goal)
             && self.may_update(state, entry);
         is_stalled && (entry.awaits_replacement || is_blocked)
     }
@@ -262,7 +262,7 @@ impl Member {
     }
 
     /// Returns the snapshot of the stable revision and records its size, if it is not stored yet and fits.
-    fn store_snapshot(&self, state: &mut State) -> Option<Snapshot> {
+    fn store_snapshot(&self, state: &mut State) -> Option<ConfigMapSnapshot> {
         let mut sizes = state.snapshots();
         let mut entries = state.entries.iter_mut();
         let entry = entries

@@ -43,18 +43,18 @@ fn snapshot_round_trips_and_detects_damage() {
     let mut contents = snapshot("").contents().clone();
     contents.insert("empty".into(), [].into());
     contents.insert("binary".into(), [("k".into(), [0, 255].into())].into());
-    let original = Snapshot::new(contents);
+    let original = ConfigMapSnapshot::new(contents);
     let (bytes, revision) = (original.encode(), original.revision());
     assert_eq!(bytes.len(), original.size());
-    let decoded = Snapshot::decode(&bytes, revision).unwrap();
+    let decoded = ConfigMapSnapshot::decode(&bytes, revision).unwrap();
     assert_eq!(decoded.contents(), original.contents());
     for index in 0..bytes.len() {
-        assert!(Snapshot::decode(&bytes[..index], revision).is_err());
+        assert!(ConfigMapSnapshot::decode(&bytes[..index], revision).is_err());
         let mut damaged = bytes.clone();
         damaged[index] ^= 0x40;
-        assert!(Snapshot::decode(&damaged, revision).is_err());
+        assert!(ConfigMapSnapshot::decode(&damaged, revision).is_err());
     }
-    let newer = Snapshot::decode(b"kubesup-snapshot 2\n", revision);
+    let newer = ConfigMapSnapshot::decode(b"kubesup-snapshot 2\n", revision);
     assert_eq!(newer, Err(SnapshotError::UnknownFormat));
 }
 

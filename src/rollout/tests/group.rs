@@ -21,7 +21,7 @@ pub enum Edit {
     KillsPod,
 }
 
-static SNAPSHOTS: LazyLock<Vec<(Edit, Snapshot)>> = LazyLock::new(|| {
+static SNAPSHOTS: LazyLock<Vec<(Edit, ConfigMapSnapshot)>> = LazyLock::new(|| {
     use Edit::*;
     let small = [
         Initial,
@@ -38,7 +38,7 @@ static SNAPSHOTS: LazyLock<Vec<(Edit, Snapshot)>> = LazyLock::new(|| {
 });
 
 impl Edit {
-    pub fn of(revision: Revision) -> Edit {
+    pub fn of(revision: SnapshotId) -> Edit {
         SNAPSHOTS
             .iter()
             .find(|(_, snapshot)| snapshot.revision() == revision)
@@ -46,7 +46,7 @@ impl Edit {
             .0
     }
 
-    pub fn snapshot(self) -> Snapshot {
+    pub fn snapshot(self) -> ConfigMapSnapshot {
         SNAPSHOTS
             .iter()
             .find(|(edit, _)| *edit == self)
@@ -199,7 +199,7 @@ pub struct Group {
     pub state: Arc<State>,
     /// The number of writes, which is also the `resourceVersion`.
     pub version: u32,
-    pub snapshots: BTreeMap<Revision, Snapshot>,
+    pub snapshots: BTreeMap<SnapshotId, ConfigMapSnapshot>,
     pub violation: Option<Guarantee>,
     /// The events, and each revision that a Pod selected. Only timed groups record them.
     pub events: Vec<Event>,
@@ -369,7 +369,7 @@ impl Group {
                 let version = version.to_string();
                 self.step(
                     index,
-                    Input::Observed(Observation::Present { version, state }),
+                    Input::Observed(RolloutWatchUpdate::Present { version, state }),
                 );
             }
             Action::WatchConfig(index) => {
@@ -736,7 +736,7 @@ impl Group {
                         .local
                         .latest
                         .as_ref()
-                        .map(Snapshot::revision),
+                        .map(ConfigMapSnapshot::revision),
                 )
             }
             Request::ConfigMaps => Response::ConfigMaps(Some(self.latest().snapshot().revision())),

@@ -136,7 +136,7 @@ impl Scenario {
         self.group.apply(action);
     }
 
-    fn observe(&mut self, observation: &Observation) {
+    fn observe(&mut self, observation: &RolloutWatchUpdate) {
         for index in 0..self.group.pods.len() {
             self.group.step(index, Input::Observed(observation.clone()));
         }
@@ -250,7 +250,7 @@ fn silent_holder_fails_target_and_keeps_slot() {
     scenario.silent.push(2);
     scenario.run(300);
     // The observers restart their timers after a reconnect.
-    scenario.observe(&Observation::Disconnected);
+    scenario.observe(&RolloutWatchUpdate::Disconnected);
     scenario.run(HOUR);
     scenario.group.apply(Action::WatchState(0));
     scenario.run(329);
@@ -382,13 +382,13 @@ fn new_pod_does_not_block_restarts() {
 
 #[test]
 fn unusable_state_holds_members_and_starts_latest() {
-    let invalid = |error| Observation::Present {
+    let invalid = |error| RolloutWatchUpdate::Present {
         version: "x".into(),
         state: Err(error),
     };
     for (observation, problem) in [
         (
-            Observation::Unusable(RolloutError::new(ErrorKind::Missing, "not found")),
+            RolloutWatchUpdate::Unusable(RolloutError::new(ErrorKind::Missing, "not found")),
             Problem::Request(RolloutError::new(ErrorKind::Missing, "not found")),
         ),
         (invalid(StateError::Edited), StateError::Edited.into()),

@@ -7,7 +7,7 @@ use kubesup_lifecycle::{Command, Event, ExitCause, Notice, Now};
 use kubesup_settings::Hook;
 
 use super::*;
-use crate::history::Attempt;
+use crate::history::RenderRecord;
 
 fn snapshot(pid: Option<i32>, health: Health) -> Snapshot {
     Snapshot {
@@ -64,9 +64,9 @@ fn unexpected_exit(notice: Notice) -> Cause {
 
 fn rejected(history: &mut History, error: &str) {
     history.record_render(
-        Attempt {
+        RenderRecord {
             rejections: vec![error.to_owned()],
-            ..Attempt::default()
+            ..RenderRecord::default()
         },
         Now::default(),
     );
@@ -95,12 +95,12 @@ fn event_names_revision() {
     let mut tracker = EventTracker::default();
     let mut history = History::default();
     let mut reported = Vec::new();
-    let attempt = |rejections| Attempt {
+    let attempt = |rejections| RenderRecord {
         cause: "cluster state changed".to_owned(),
         revision: Some("3f9ac0ffee12".to_owned()),
         files: vec!["config/a".to_owned()],
         rejections,
-        ..Attempt::default()
+        ..RenderRecord::default()
     };
     history.record_render(attempt(vec!["no TOML".to_owned()]), Now::default());
     reported.extend(tracker.events(&history));
@@ -172,10 +172,10 @@ fn unexpected_exit_is_reported_once() {
 #[test]
 fn startup_failure_is_reported_once() {
     let mut history = History::default();
-    let attempt = Attempt {
+    let attempt = RenderRecord {
         cause: "initial configuration".to_owned(),
         files: vec!["hooks/run".to_owned()],
-        ..Attempt::default()
+        ..RenderRecord::default()
     };
     history.record_render(attempt, Now::default());
     let change = history.pending_change();
@@ -218,9 +218,9 @@ fn leadership_change_is_reported_once_by_leader() {
     let mut tracker = EventTracker::default();
     let mut events = Vec::new();
     for (id, leadership) in (1..).zip(changes) {
-        let attempt = Attempt {
+        let attempt = RenderRecord {
             leadership: Some(leadership),
-            ..Attempt::default()
+            ..RenderRecord::default()
         };
         history.record_render(attempt, Now::default());
         events.extend(tracker.events(&history));

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use kubesup_settings::truncate;
 
 use super::retention::CLASSES;
-use super::{Attempt, Change, History};
+use super::{Change, History, RenderRecord};
 
 /// The maximum size of the history, in bytes of JSON.
 ///
@@ -18,9 +18,9 @@ const MAX_BYTES: usize = 768 * 1024;
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(super) struct Sizes(BTreeMap<u64, (u64, usize)>);
 
-impl Attempt {
+impl RenderRecord {
     /// Truncates the lists and lines.
-    pub(super) fn bounded(mut self) -> Attempt {
+    pub(super) fn bounded(mut self) -> RenderRecord {
         for difference in &mut self.differences {
             difference.object = truncate::line(&difference.object);
             difference.key = difference.key.as_deref().map(truncate::line);

@@ -11,44 +11,44 @@ use kubesup_settings::Hook;
 
 use super::change::last_lines;
 use super::retention::RetentionClass;
-use super::{Attempt, Change, Decision, History, HookRun, State};
+use super::{Change, Decision, History, HookRun, RenderRecord, State};
 
 impl History {
     /// Records a render. The lifecycle later reports the action for the entry that [`History::pending_change`] returns.
-    pub fn record_render(&mut self, attempt: Attempt, now: Now) {
-        self.add_attempt(attempt.bounded(), now);
+    pub fn record_render(&mut self, render: RenderRecord, now: Now) {
+        self.add_render(render.bounded(), now);
         self.enforce_limits();
     }
 
-    fn add_attempt(&mut self, attempt: Attempt, now: Now) {
-        let rejected = !attempt.rejections.is_empty();
+    fn add_render(&mut self, render: RenderRecord, now: Now) {
+        let rejected = !render.rejections.is_empty();
         let mut before = None;
         if rejected {
-            let Ok(same) = self.same_rejection(&attempt) else {
+            let Ok(same) = self.same_rejection(&render) else {
                 return;
             };
             before = same;
-        } else if attempt.differences.is_empty()
-            && attempt.files.is_empty()
-            && attempt.leadership.is_none()
+        } else if render.differences.is_empty()
+            && render.files.is_empty()
+            && render.leadership.is_none()
         {
             return;
         }
-        let change = self.add(&attempt.cause, now.wall);
+        let change = self.add(&render.cause, now.wall);
         let id = change.id;
         if let Some(before) = before {
             change.first_seen_at = before.first_seen_at;
             change.count = before.count.saturating_add(1);
         }
-        change.leadership = attempt.leadership;
-        change.changed = attempt.differences;
-        change.revision = attempt.revision;
-        change.edits = attempt.edits;
-        change.files = attempt.files;
+        change.leadership = render.leadership;
+        change.changed = render.differences;
+        change.revision = render.revision;
+        change.edits = render.edits;
+        change.files = render.files;
         if rejected {
             change.action = Decision::Reject;
             change.result.state = State::Rejected;
-            change.result.errors = attempt.rejections;
+            change.result.errors = render.rejections;
             return;
         }
         if let Some(before) = self.pending_change.replace(id) {
@@ -62,18 +62,18 @@ impl History {
 
     /// Removes and returns the last rejection with the same errors, if only entries without effect followed it. Returns
     /// an error if that rejection is the latest entry, which makes this attempt a plain retry.
-    fn same_rejection(&mut self, attempt: &Attempt) -> Result<Option<Arc<Change>>, ()> {
+    fn same_rejection(&mut self, render: &RenderRecord) -> Result<Option<Arc<Change>>, ()> {
         let is_same = |change: &Change| {
             !change.previous_container
                 && change.leadership.is_none()
                 && change.action == Decision::Reject
-                && change.result.errors == attempt.rejections
+                && change.result.errors == render.rejections
         };
         let counts = |change: &Arc<Change>| RetentionClass::of(change) != RetentionClass::NoEffect;
         let Some(last) = self.changes.iter().rposition(counts) else {
             return Ok(None);
         };
-        if attempt.leadership.is_some() || !self.changes.get(last).is_some_and(|one| is_same(one)) {
+        if render.leadership.is_some() || !self.changes.get(last).is_some_and(|one| is_same(one)) {
             return Ok(None);
         }
         if last + 1 == self.changes.len() {

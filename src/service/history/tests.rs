@@ -21,8 +21,8 @@ fn at(seconds: u64) -> Now {
     }
 }
 
-fn edit(files: &[&str]) -> Attempt {
-    Attempt {
+fn edit(files: &[&str]) -> RenderRecord {
+    RenderRecord {
         cause: "cluster state changed".to_owned(),
         leadership: None,
         differences: vec![Difference {
@@ -38,8 +38,8 @@ fn edit(files: &[&str]) -> Attempt {
     }
 }
 
-fn rejected(error: &str) -> Attempt {
-    Attempt {
+fn rejected(error: &str) -> RenderRecord {
+    RenderRecord {
         rejections: vec![error.to_owned()],
         ..edit(&[])
     }
@@ -292,7 +292,7 @@ fn repeated_failure_keeps_latest_errors() {
 #[test]
 fn unchanged_render_adds_no_entry() {
     let mut history = running();
-    let nothing = Attempt {
+    let nothing = RenderRecord {
         differences: Vec::new(),
         ..edit(&[])
     };

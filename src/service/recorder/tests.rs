@@ -86,10 +86,10 @@ impl Harness {
             .map(|(path, text)| ((*path).to_owned(), (*text).to_owned()))
             .collect();
         let files = Arc::new(files);
-        let attempt = Attempt {
+        let attempt = RenderRecord {
             cause: EDIT.to_owned(),
             files: of_files(&self.files, &files),
-            ..Attempt::default()
+            ..RenderRecord::default()
         };
         self.files = Arc::clone(&files);
         let now = Now {
@@ -325,7 +325,7 @@ proptest! {
                 Move::Edit(which) => life.rendered(&some_files(which)),
                 Move::Reject => {
                     let rejections = vec!["no".to_owned()];
-                    let attempt = Attempt { cause: "rejected".to_owned(), rejections, ..Attempt::default() };
+                    let attempt = RenderRecord { cause: "rejected".to_owned(), rejections, ..RenderRecord::default() };
                     life.recorder.history.record_render(attempt, Now::default());
                 }
                 Move::Demote(which) => {

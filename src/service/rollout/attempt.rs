@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kubesup_lifecycle::ReloadError;
-use kubesup_rollout::{self as protocol, Progress, Snapshot};
+use kubesup_rollout::{self as protocol, ConfigMapSnapshot, Progress};
 use kubesup_settings::private::Audience;
 use kubesup_state::{Inputs, Sources};
 
@@ -20,7 +20,7 @@ const MAX_RELOAD_FAILURES: u32 = 2;
 /// The attempt to run the program with one version of the named ConfigMaps.
 #[derive(Debug)]
 pub(super) struct Attempt {
-    snapshot: Snapshot,
+    snapshot: ConfigMapSnapshot,
     /// The inputs that `Revisions` last received.
     inputs: Option<Arc<Inputs>>,
     is_written: bool,
@@ -41,7 +41,7 @@ struct Run {
 }
 
 impl Attempt {
-    pub(super) fn new(snapshot: Snapshot) -> Attempt {
+    pub(super) fn new(snapshot: ConfigMapSnapshot) -> Attempt {
         Attempt {
             snapshot,
             inputs: None,
@@ -50,7 +50,7 @@ impl Attempt {
         }
     }
 
-    pub(super) fn revision(&self) -> protocol::Revision {
+    pub(super) fn revision(&self) -> protocol::SnapshotId {
         self.snapshot.revision()
     }
 
@@ -67,7 +67,7 @@ impl Attempt {
         self.run.incident.as_ref().or(self.run.error.as_ref())
     }
 
-    pub(super) fn report(&self) -> (Snapshot, Progress) {
+    pub(super) fn report(&self) -> (ConfigMapSnapshot, Progress) {
         let progress = match self.failure() {
             // Other Pods read the reason, so it must not quote the output of a hook.
             Some(error) => Progress::Failed(Audience::Public.view(&error.to_string()).into_owned()),
@@ -86,7 +86,7 @@ impl Attempt {
     pub(super) fn permit(
         &mut self,
         latest: &Revision,
-        snapshot: &Snapshot,
+        snapshot: &ConfigMapSnapshot,
         revisions: &Revisions,
     ) -> Revision {
         let mut permitted = latest.clone();

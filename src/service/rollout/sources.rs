@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use kubesup_rollout::Snapshot;
+use kubesup_rollout::ConfigMapSnapshot;
 use kubesup_settings::ObjectKind;
 use kubesup_state::{Blob, Object, ObservedState, Part, References, Sources};
 
@@ -24,13 +24,13 @@ pub(super) fn names(references: &References) -> Vec<String> {
 }
 
 /// Copies and hashes the ConfigMaps, as a consistent read does.
-pub(super) fn snapshot(sources: &Sources) -> Snapshot {
+pub(super) fn snapshot(sources: &Sources) -> ConfigMapSnapshot {
     let contents = config_maps(sources).map(|(name, object)| {
         let data = object.content.iter();
         let data = data.map(|(key, value)| (key.clone(), Arc::from(&**value)));
         (name.clone(), data.collect())
     });
-    Snapshot::new(contents.collect())
+    ConfigMapSnapshot::new(contents.collect())
 }
 
 /// Returns whether the ConfigMaps have the same content.
@@ -55,7 +55,7 @@ fn has_data(object: &Object, data: &BTreeMap<String, Arc<[u8]>>) -> bool {
 }
 
 /// Returns whether the ConfigMaps are those of the snapshot.
-pub(super) fn contains(sources: &Sources, snapshot: &Snapshot) -> bool {
+pub(super) fn contains(sources: &Sources, snapshot: &ConfigMapSnapshot) -> bool {
     let contents = snapshot.contents();
     config_maps(sources).count() == contents.len()
         && config_maps(sources)
@@ -63,7 +63,11 @@ pub(super) fn contains(sources: &Sources, snapshot: &Snapshot) -> bool {
 }
 
 /// Replaces the ConfigMaps with those of the snapshot. Reuses `known` objects, because a snapshot has no metadata.
-pub(super) fn replace(sources: &mut Sources, snapshot: &Snapshot, known: &[Option<&Sources>]) {
+pub(super) fn replace(
+    sources: &mut Sources,
+    snapshot: &ConfigMapSnapshot,
+    known: &[Option<&Sources>],
+) {
     let objects = &mut sources.objects;
     objects.retain(|part, _| !matches!(part, Part::ConfigMap(_)));
     for (name, data) in snapshot.contents() {

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use kubesup_rollout::{Event, Member, MemberSummary, RowState, Snapshot};
+use kubesup_rollout::{ConfigMapSnapshot, Event, Member, MemberSummary, RowState};
 use kubesup_settings::{printable, truncate};
 
 use super::Rollout;
@@ -82,7 +82,7 @@ impl Rollout {
         };
         let (summary, entry) = (member.summary(), member.entry());
         let latest = self.latest.as_ref().map(|(_, it)| it.revision());
-        let selected = member.selected().map(Snapshot::revision);
+        let selected = member.selected().map(ConfigMapSnapshot::revision);
         let recorded = entry.and_then(|entry| Some((entry.target, entry.failure.as_ref()?)));
         self.failure.take_if(|(failed, _)| {
             Some(*failed) != latest || recorded.is_some_and(|(target, _)| target == *failed)

@@ -5,9 +5,9 @@ use kubesup_settings::Hook;
 use super::*;
 
 /// Returns a render in which a peer's endpoint and these files changed.
-fn flip(peer: &str, files: &[&str]) -> Attempt {
+fn flip(peer: &str, files: &[&str]) -> RenderRecord {
     let key = Some(peer.to_owned());
-    Attempt {
+    RenderRecord {
         differences: vec![Difference {
             object: "EndpointSlices".to_owned(),
             key,
@@ -19,7 +19,7 @@ fn flip(peer: &str, files: &[&str]) -> Attempt {
 }
 
 /// Records a render and the lifecycle's action for it.
-fn record_change(history: &mut History, attempt: Attempt, id: u64, action: LifecycleAction) {
+fn record_change(history: &mut History, attempt: RenderRecord, id: u64, action: LifecycleAction) {
     history.record_render(attempt, at(id));
     let decided = decided(history, id, action);
     history.record_step(&rendered(), &[decided], at(id));
@@ -186,7 +186,7 @@ fn merged_entry_keeps_latest_field_manager() {
     };
     let mut history = running();
     for (id, manager) in [(2, "helm"), (3, "kubectl-edit")] {
-        let attempt = Attempt {
+        let attempt = RenderRecord {
             edits: vec![edited(manager, id)],
             ..edit(&[])
         };

@@ -2,8 +2,8 @@
 
 use k8s_openapi::ByteString;
 use kubesup_rollout::{
-    Entry, Observation, Phase, PodId, Request, Response, RowState, STATE_ANNOTATION, Snapshot,
-    SnapshotError, State, snapshot_key,
+    ConfigMapSnapshot, Entry, Phase, PodId, Request, Response, RolloutWatchUpdate, RowState,
+    STATE_ANNOTATION, SnapshotError, State, snapshot_key,
 };
 
 use super::super::pod::{Content, Edit, Pod};
@@ -108,7 +108,7 @@ impl Group {
 
     fn notify(&mut self, index: usize) {
         if !self.pods[index].is_api_down && !self.suspended.contains(&index) {
-            let seen = RolloutEvent::Seen(Observation::Present {
+            let seen = RolloutEvent::Seen(RolloutWatchUpdate::Present {
                 version: self.version.to_string(),
                 state: State::parse(self.annotation.as_deref()),
             });
@@ -147,7 +147,7 @@ impl Group {
                     let data = [("a.toml".to_owned(), text.as_bytes().into())];
                     (name.to_owned(), data.into())
                 });
-                Response::ConfigMaps(Some(Snapshot::new(objects.into()).revision()))
+                Response::ConfigMaps(Some(ConfigMapSnapshot::new(objects.into()).revision()))
             }
             Request::Pods => {
                 Response::Pods(self.pods.iter().map(|it| PodId::of(&it.uid)).collect())
@@ -155,7 +155,8 @@ impl Group {
             Request::Snapshot(revision) => {
                 let bytes = self.snapshots.get(&snapshot_key(revision));
                 let snapshot = bytes.ok_or(SnapshotError::Missing);
-                let snapshot = snapshot.and_then(|bytes| Snapshot::decode(bytes, revision));
+                let snapshot =
+                    snapshot.and_then(|bytes| ConfigMapSnapshot::decode(bytes, revision));
                 Response::Snapshot(self.version.to_string(), snapshot)
             }
             Request::Write(patch) => {
