@@ -1,7 +1,7 @@
 //! Makes the files on disk match the selected revision and the cluster state, and validates candidates.
 //!
-//! One job runs at a time, through `Rendering -> Checking -> Writing`. A job that does not reach the disk leaves the
-//! files unchanged.
+//! One [`DiskUpdate`] runs at a time, through `Rendering -> Checking -> Writing`. An update that does not reach the
+//! disk leaves the files unchanged.
 
 mod check_hook;
 
@@ -49,9 +49,9 @@ const FIRST_CHECK_SLICE: Duration = Duration::from_secs(5);
 
 /// One attempt to bring a revision and a cluster state to the disk.
 #[derive(Debug, Clone)]
-pub(crate) struct Job {
+pub(crate) struct DiskUpdate {
     pub(crate) purpose: Purpose,
-    /// The changes that the job validates. `None` if the revision is already selected.
+    /// The changes that the update validates. `None` if the revision is already selected.
     pub(crate) candidate: Option<Candidate>,
     pub(crate) revision: Revision,
     pub(crate) info: RevisionInfo,
@@ -61,12 +61,12 @@ pub(crate) struct Job {
     pub(crate) reads_leaders: Option<bool>,
     /// Whether the package needs the replica count, once rendered.
     pub(crate) reads_replicas: Option<bool>,
-    /// When the job began, relative to the start of kubesup.
+    /// When the update began, relative to the start of kubesup.
     pub(crate) since: Duration,
 }
 
-impl Job {
-    /// Returns whether both jobs render the same files.
+impl DiskUpdate {
+    /// Returns whether both updates render the same files.
     fn is_same(&self, revision: &Revision, cluster_state: &ClusterState) -> bool {
         self.revision.has_same_content(revision)
             && self.cluster_state.has_same_cluster_state(cluster_state)
@@ -77,17 +77,17 @@ impl Job {
 enum Work {
     #[default]
     Idle,
-    /// The job is `None` if it was canceled, and the render thread has not responded yet.
-    Rendering(Option<Job>),
+    /// The update is `None` if it was canceled, and the render thread has not responded yet.
+    Rendering(Option<DiskUpdate>),
     /// The time is `None` until a previous, killed hook has exited.
-    Checking(Job, Write, Option<Duration>),
-    Writing(Job, Arc<RenderedConfig>),
+    Checking(DiskUpdate, Write, Option<Duration>),
+    Writing(DiskUpdate, Arc<RenderedConfig>),
 }
 
-/// The last job for the selected revision, which did not reach the disk.
+/// The last update for the selected revision, which did not reach the disk.
 #[derive(Debug)]
 struct FailedRefresh {
-    job: Job,
+    update: DiskUpdate,
     error: Option<ApplyError>,
     retry_at: Option<Duration>,
     failures: u32,
@@ -97,18 +97,18 @@ struct FailedRefresh {
 #[derive(Debug, Default)]
 pub(crate) struct Applier {
     work: Work,
-    /// The last job that reached the disk.
-    written: Option<Job>,
+    /// The last update that reached the disk.
+    written: Option<DiskUpdate>,
     failed: Option<FailedRefresh>,
     /// Whether the selected revision must be rendered again, even if nothing has changed.
     is_invalidated: bool,
-    /// Whether the last job was a candidate that did not reach the disk. The selected revision then has priority.
+    /// Whether the last update was a candidate that did not reach the disk. The selected revision then has priority.
     has_candidate_failed: bool,
     /// Whether a killed hook has not exited yet.
     has_killed_hook: bool,
     /// How long a `check` hook is expected to run, once known.
     check_duration: Option<Duration>,
-    /// When to look for the next job.
+    /// When to look for the next update.
     due: Option<Duration>,
 }
 
@@ -118,23 +118,23 @@ pub(crate) fn backoff(failures: u32) -> Duration {
 }
 
 impl Applier {
-    /// Returns the job whose files are on disk.
-    pub(crate) fn written(&self) -> Option<&Job> {
+    /// Returns the update whose files are on disk.
+    pub(crate) fn written(&self) -> Option<&DiskUpdate> {
         self.written.as_ref()
     }
 
-    /// Returns the job whose files are being written.
-    pub(crate) fn writing(&self) -> Option<&Job> {
+    /// Returns the update whose files are being written.
+    pub(crate) fn writing(&self) -> Option<&DiskUpdate> {
         match &self.work {
-            Work::Writing(job, _) => Some(job),
+            Work::Writing(update, _) => Some(update),
             _ => None,
         }
     }
 
-    /// Returns the job that is waiting for the `check` hook.
-    pub(crate) fn checking(&self) -> Option<&Job> {
+    /// Returns the update that is waiting for the `check` hook.
+    pub(crate) fn checking(&self) -> Option<&DiskUpdate> {
         match &self.work {
-            Work::Checking(job, ..) => Some(job),
+            Work::Checking(update, ..) => Some(update),
             _ => None,
         }
     }
@@ -144,7 +144,7 @@ impl Applier {
         matches!(self.work, Work::Rendering(_) | Work::Writing(..))
     }
 
-    /// Returns whether no job is running or due.
+    /// Returns whether no update is running or due.
     pub(crate) fn is_settled(&self, now: Duration) -> bool {
         matches!(self.work, Work::Idle) && self.due.is_none_or(|due| due > now)
     }
@@ -160,9 +160,9 @@ impl Applier {
         failed.is_some_and(|failed| failed.retry_at.is_none() && failed.error.is_some())
     }
 
-    /// Returns how often this job has failed before.
-    pub(crate) fn failures(&self, job: &Job) -> u32 {
-        match &job.candidate {
+    /// Returns how often this update has failed before.
+    pub(crate) fn failures(&self, update: &DiskUpdate) -> u32 {
+        match &update.candidate {
             Some(candidate) => candidate.rejections,
             None => self.failed.as_ref().map_or(0, |failed| failed.failures),
         }
@@ -180,11 +180,11 @@ impl Applier {
         state: &ClusterState,
         now: Duration,
     ) -> bool {
-        let is_same = |job: &Job| job.is_same(revision, state);
+        let is_same = |update: &DiskUpdate| update.is_same(revision, state);
         self.is_invalidated
             || match &self.failed {
                 Some(failed) => {
-                    !is_same(&failed.job) || failed.retry_at.is_some_and(|at| at <= now)
+                    !is_same(&failed.update) || failed.retry_at.is_some_and(|at| at <= now)
                 }
                 None => !self.written.as_ref().is_some_and(is_same),
             }
@@ -192,9 +192,9 @@ impl Applier {
 
     /// Returns whether the last attempt to write this revision has ended, whether or not it succeeded.
     pub(crate) fn has_attempted(&self, revision: &Revision) -> bool {
-        let failed = self.failed.as_ref().map(|failed| &failed.job);
-        let mut jobs = self.written.iter().chain(failed);
-        jobs.any(|job| job.revision.has_same_content(revision))
+        let failed = self.failed.as_ref().map(|failed| &failed.update);
+        let mut updates = self.written.iter().chain(failed);
+        updates.any(|update| update.revision.has_same_content(revision))
     }
 
     /// Requests another render of the selected revision.
@@ -203,38 +203,43 @@ impl Applier {
     }
 
     /// Records that a candidate's write failed after it had replaced some files, which the selected revision must repair.
-    pub(crate) fn torn(&mut self, job: &Job) {
-        self.is_invalidated |= job.candidate.is_some();
+    pub(crate) fn torn(&mut self, update: &DiskUpdate) {
+        self.is_invalidated |= update.candidate.is_some();
     }
 
-    /// Looks for the next job as soon as possible.
+    /// Looks for the next update as soon as possible.
     pub(crate) fn wake(&mut self) {
         self.due = Some(Duration::ZERO);
     }
 
-    /// Records that no job is due before `at`, except for a retry of the selected revision.
+    /// Records that no update is due before `at`, except for a retry of the selected revision.
     pub(crate) fn sleep(&mut self, at: Option<Duration>, now: Duration) {
         let retry_at = self.failed.as_ref().and_then(|failed| failed.retry_at);
         self.due = at.into_iter().chain(retry_at.filter(|at| *at > now)).min();
     }
 
-    /// Returns when to look for the next job.
+    /// Returns when to look for the next update.
     pub(crate) fn due(&self) -> Option<Duration> {
         self.due.filter(|_| !self.is_busy())
     }
 
-    /// Starts a job. The applier must be idle.
-    pub(crate) fn render(&mut self, job: Job, request: Request, outputs: &mut Vec<Output>) {
+    /// Starts an update. The applier must be idle.
+    pub(crate) fn render(
+        &mut self,
+        update: DiskUpdate,
+        request: Request,
+        outputs: &mut Vec<Output>,
+    ) {
         outputs.push(Output::Render(Box::new(request)));
-        self.is_invalidated &= job.candidate.is_some();
-        self.work = Work::Rendering(Some(job));
+        self.is_invalidated &= update.candidate.is_some();
+        self.work = Work::Rendering(Some(update));
         self.wake();
     }
 
-    /// Ends the render, and returns its job unless the job was canceled.
-    pub(crate) fn rendered(&mut self) -> Option<Job> {
+    /// Ends the render, and returns its update unless the update was canceled.
+    pub(crate) fn rendered(&mut self) -> Option<DiskUpdate> {
         match std::mem::take(&mut self.work) {
-            Work::Rendering(job) => job,
+            Work::Rendering(update) => update,
             other => {
                 self.work = other;
                 None
@@ -245,37 +250,41 @@ impl Applier {
     /// Returns when the running render times out.
     pub(crate) fn render_deadline(&self) -> Option<Duration> {
         match &self.work {
-            Work::Rendering(Some(job)) => Some(job.since + RENDER_TIMEOUT),
+            Work::Rendering(Some(update)) => Some(update.since + RENDER_TIMEOUT),
             _ => None,
         }
     }
 
-    /// Cancels a render or a check, and returns its job. A write cannot be canceled.
-    pub(crate) fn cancel(&mut self, now: Duration, outputs: &mut Vec<Output>) -> Option<Job> {
-        if let Work::Rendering(job) = &mut self.work {
-            outputs.extend(job.as_ref().map(|_| Output::CancelRender));
-            return job.take();
+    /// Cancels a render or a check, and returns its update. A write cannot be canceled.
+    pub(crate) fn cancel(
+        &mut self,
+        now: Duration,
+        outputs: &mut Vec<Output>,
+    ) -> Option<DiskUpdate> {
+        if let Work::Rendering(update) = &mut self.work {
+            outputs.extend(update.as_ref().map(|_| Output::CancelRender));
+            return update.take();
         }
-        let (mut job, _, since) = self.take_check()?;
+        let (mut update, _, since) = self.take_check()?;
         self.wake();
         if let Some(since) = since {
             self.has_killed_hook = true;
             outputs.push(Output::Run(Command::Kill(Hook::Check)));
             let duration = now.saturating_sub(since);
-            if let Some(candidate) = &mut job.candidate {
+            if let Some(candidate) = &mut update.candidate {
                 candidate.checked_for += duration;
             }
-            if job.candidate.is_none() || self.written.is_none() {
+            if update.candidate.is_none() || self.written.is_none() {
                 // No other files can serve the program, so the next check must get more time.
                 self.check_duration = self.check_duration.max(Some(duration));
             }
         }
-        Some(job)
+        Some(update)
     }
 
-    fn take_check(&mut self) -> Option<(Job, Write, Option<Duration>)> {
+    fn take_check(&mut self) -> Option<(DiskUpdate, Write, Option<Duration>)> {
         match std::mem::take(&mut self.work) {
-            Work::Checking(job, write, since) => Some((job, write, since)),
+            Work::Checking(update, write, since) => Some((update, write, since)),
             other => {
                 self.work = other;
                 None
@@ -283,9 +292,9 @@ impl Applier {
         }
     }
 
-    /// Queues a rendered job for the `check` hook.
-    pub(crate) fn check(&mut self, job: Job, write: Write) {
-        self.work = Work::Checking(job, write, None);
+    /// Queues a rendered update for the `check` hook.
+    pub(crate) fn check(&mut self, update: DiskUpdate, write: Write) {
+        self.work = Work::Checking(update, write, None);
     }
 
     /// Returns the files to check if the hook can start now.
@@ -313,11 +322,12 @@ impl Applier {
 
     /// Returns when the `check` hook times out. Interrupted runs for the same candidate count toward the timeout.
     pub(crate) fn check_deadline(&self) -> Option<Duration> {
-        let (Work::Checking(job, write, Some(since)), false) = (&self.work, self.has_killed_hook)
+        let (Work::Checking(update, write, Some(since)), false) =
+            (&self.work, self.has_killed_hook)
         else {
             return None;
         };
-        let used = job.candidate.as_ref().map(|it| it.checked_for);
+        let used = update.candidate.as_ref().map(|it| it.checked_for);
         Some(
             *since
                 + write
@@ -327,25 +337,25 @@ impl Applier {
         )
     }
 
-    /// Kills the hook after its timeout. The job fails when the exit is reported.
+    /// Kills the hook after its timeout. The update fails when the exit is reported.
     pub(crate) fn time_out_check(&mut self, outputs: &mut Vec<Output>) {
         self.has_killed_hook = true;
         outputs.push(Output::Run(Command::Kill(Hook::Check)));
     }
 
-    /// Ends the check, and returns its job and its error. Returns `None` if the job was canceled. `secrets` contains
+    /// Ends the check, and returns its update and its error. Returns `None` if the update was canceled. `secrets` contains
     /// the current Secret values, which the hook can also read.
     pub(crate) fn checked(
         &mut self,
         ended: Result<Event, Vec<DiskError>>,
         secrets: &Secrets,
         now: Duration,
-    ) -> Option<(Job, Write, Option<ApplyError>)> {
+    ) -> Option<(DiskUpdate, Write, Option<ApplyError>)> {
         let has_timed_out = std::mem::take(&mut self.has_killed_hook);
         let Work::Checking(_, _, Some(since)) = self.work else {
             return None;
         };
-        let (job, write, _) = self.take_check()?;
+        let (update, write, _) = self.take_check()?;
         let error = match ended {
             Ok(event) => {
                 check_hook::error(&write, &event, has_timed_out, secrets).map(ApplyError::Check)
@@ -356,42 +366,42 @@ impl Applier {
             self.check_duration = Some(now.saturating_sub(since));
         }
         self.wake();
-        Some((job, write, error))
+        Some((update, write, error))
     }
 
-    /// Starts writing a job's files.
-    pub(crate) fn write(&mut self, job: Job, write: Write, outputs: &mut Vec<Output>) {
-        self.work = Work::Writing(job, Arc::clone(&write.revision));
+    /// Starts writing an update's files.
+    pub(crate) fn write(&mut self, update: DiskUpdate, write: Write, outputs: &mut Vec<Output>) {
+        self.work = Work::Writing(update, Arc::clone(&write.revision));
         outputs.push(Output::Write(write));
     }
 
-    /// Ends the write, and returns its job and its files.
-    pub(crate) fn wrote(&mut self) -> Option<(Job, Arc<RenderedConfig>)> {
+    /// Ends the write, and returns its update and its files.
+    pub(crate) fn wrote(&mut self) -> Option<(DiskUpdate, Arc<RenderedConfig>)> {
         self.writing()?;
         match std::mem::take(&mut self.work) {
-            Work::Writing(job, rendered) => Some((job, rendered)),
+            Work::Writing(update, rendered) => Some((update, rendered)),
             _ => None,
         }
     }
 
-    /// Records that a job's files are on disk.
-    pub(crate) fn succeeded(&mut self, job: Job) {
-        (self.written, self.failed) = (Some(job), None);
+    /// Records that an update's files are on disk.
+    pub(crate) fn succeeded(&mut self, update: DiskUpdate) {
+        (self.written, self.failed) = (Some(update), None);
         self.has_candidate_failed = false;
     }
 
-    /// Records that a job did not reach the disk. `retry_at` is `None` if only a change can help.
+    /// Records that an update did not reach the disk. `retry_at` is `None` if only a change can help.
     pub(crate) fn failed(
         &mut self,
-        job: &Job,
+        update: &DiskUpdate,
         error: Option<&ApplyError>,
         retry_at: Option<Duration>,
     ) {
-        self.has_candidate_failed = job.candidate.is_some();
-        if job.candidate.is_none() {
+        self.has_candidate_failed = update.candidate.is_some();
+        if update.candidate.is_none() {
             self.failed = Some(FailedRefresh {
-                failures: self.failures(job) + u32::from(error.is_some()),
-                job: job.clone(),
+                failures: self.failures(update) + u32::from(error.is_some()),
+                update: update.clone(),
                 error: error.or(self.error()).cloned(),
                 retry_at,
             });

@@ -9,7 +9,7 @@ use kubesup_lifecycle::{Event, Files};
 use kubesup_settings::signal::TERM;
 use kubesup_state::Leader;
 
-use super::applier::Job;
+use super::applier::DiskUpdate;
 use super::leadership::{DemotionAction, PromotionProgress};
 use super::request::Purpose;
 use super::{Clocks, LogRecord, Service, StartGate};
@@ -133,13 +133,13 @@ impl Service {
     }
 
     /// Passes the demoted files to the lifecycle.
-    pub(super) fn demoted(&mut self, job: Job, files: Arc<Files>, clocks: Clocks) {
+    pub(super) fn demoted(&mut self, update: DiskUpdate, files: Arc<Files>, clocks: Clocks) {
         if self.demotion == Demotion::Rendering {
             self.demotion = Demotion::Settled;
         }
         self.applier.invalidate();
         if self.gate == StartGate::Open {
-            self.hand_over(job);
+            self.hand_over(update);
             let change = self.recorder.pending_change();
             self.feed(Event::Demote { files, change }, clocks);
         }
@@ -160,13 +160,13 @@ impl Service {
 
     /// Returns whether the files on disk, or the files being written, make the program the leader.
     fn has_leader_files(&self) -> bool {
-        let mut jobs = self
+        let mut updates = self
             .applier
             .written()
             .into_iter()
             .chain(self.applier.writing());
         self.lifecycle.has_stray_promotion()
-            || jobs.any(|job| job.cluster_state.election.is_self_leader())
+            || updates.any(|update| update.cluster_state.election.is_self_leader())
     }
 
     /// Returns the progress of the program's promotion.
@@ -181,8 +181,8 @@ impl Service {
         // A running check counts as progress, like a start. A check after a rejection does not, and neither does a slow
         // write.
         let checked = self.applier.checking();
-        let checked = checked.filter(|job| self.applier.failures(job) == 0);
-        let checked = checked.and_then(|job| job.cluster_state.election.leader.as_ref());
+        let checked = checked.filter(|update| self.applier.failures(update) == 0);
+        let checked = checked.and_then(|update| update.cluster_state.election.leader.as_ref());
         PromotionProgress {
             accepted: checked.and_then(own_term).or(accepted.and_then(own_term)),
             applied: self.applied_leader().and_then(own_term),

@@ -28,10 +28,10 @@ mod control;
 mod current;
 mod deletion_delay;
 mod demotion;
+mod disk_updates;
 mod error;
 pub mod history;
 mod inputs;
-mod jobs;
 mod leadership;
 mod min_members;
 mod offline;
@@ -65,7 +65,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use applier::{Applier, Job};
+use applier::{Applier, DiskUpdate};
 use blocker_log::BlockerLog;
 use control::PendingRequests;
 use current::CurrentState;
@@ -340,8 +340,8 @@ pub struct Service {
     current: CurrentState,
     /// When each revision reached its stage, for the status.
     stages: snapshot::RevisionStages,
-    /// The last job whose files were sent to the lifecycle.
-    last_sent: Option<Job>,
+    /// The last update whose files were sent to the lifecycle.
+    last_sent: Option<DiskUpdate>,
     /// The cluster state that the program last loaded.
     applied: Option<Arc<ClusterState>>,
     /// The log messages about the current rejections and rollbacks.

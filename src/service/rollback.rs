@@ -66,7 +66,7 @@ impl Service {
 
     /// Returns whether the disk has cluster state or Secrets that the program has not loaded.
     fn has_blocked_updates(&self) -> bool {
-        let written = self.applier.written().map(|job| &job.cluster_state);
+        let written = self.applier.written().map(|update| &update.cluster_state);
         written
             .zip(self.applied.as_ref())
             .is_some_and(|(written, applied)| {
@@ -80,7 +80,7 @@ impl Service {
         let is_selecting = self
             .applier
             .writing()
-            .is_some_and(|job| job.candidate.is_some());
+            .is_some_and(|update| update.candidate.is_some());
         self.gate == StartGate::Open && !is_selecting && !self.is_frozen()
     }
 
@@ -114,9 +114,9 @@ impl Service {
         let is_loaded =
             status.phase == Phase::Running && status.pid.is_some() && self.lifecycle.has_applied();
         let loaded = self.last_sent.as_ref().filter(|_| is_loaded);
-        if let Some(job) = loaded {
-            job.info.advance_to(&mut self.stages.applied, wall);
-            self.applied = Some(job.cluster_state.clone());
+        if let Some(update) = loaded {
+            update.info.advance_to(&mut self.stages.applied, wall);
+            self.applied = Some(update.cluster_state.clone());
         }
         if self.may_verify() {
             let both = loaded.zip(self.revisions.selected());
@@ -127,7 +127,7 @@ impl Service {
                 condition: self.program_condition(),
                 check_due: self.lifecycle.check_due(),
                 has_applied: both
-                    .is_some_and(|(job, selected)| job.revision.has_same_content(selected)),
+                    .is_some_and(|(update, selected)| update.revision.has_same_content(selected)),
             };
             let settings = self.current.settings();
             match self.verifier.step(

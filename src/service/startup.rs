@@ -6,7 +6,7 @@ use std::time::Duration;
 use kubesup_settings::Hook;
 use kubesup_settings::OnExit;
 
-use crate::applier::Job;
+use crate::applier::DiskUpdate;
 use crate::request::Purpose;
 use crate::shutdown::ShutdownState;
 use crate::{Clocks, LogRecord, Output, Service, StartGate, Write, startup_log, user_toml};
@@ -123,18 +123,19 @@ impl Service {
         self.exit(code, clocks);
     }
 
-    /// Returns whether to write a job's files although its check failed, and to repeat the check before the start.
-    pub(super) fn defer_first_check(&mut self, job: &Job, write: &Write) -> bool {
+    /// Returns whether to write an update's files although its check failed, and to repeat the check before the start.
+    pub(super) fn defer_first_check(&mut self, update: &DiskUpdate, write: &Write) -> bool {
         let has_hook = |hook: Hook| write.revision.files.contains_key(hook.path());
         let can_help =
             has_hook(Hook::Init) || has_hook(Hook::Install) || !write.settings.links.is_empty();
-        let is_last_resort = match job.candidate {
+        let is_last_resort = match update.candidate {
             // A revision from the cache can start the program instead.
             Some(_) => self.revisions.target().is_none(),
             None => self.first_check == FirstCheck::Normal,
         };
         let has_started = self.gate == StartGate::Open && self.first_check == FirstCheck::Normal;
-        let defers = can_help && is_last_resort && !has_started && self.applier.failures(job) == 0;
+        let defers =
+            can_help && is_last_resort && !has_started && self.applier.failures(update) == 0;
         if defers {
             self.log(LogRecord::info(
                 "the check hook failed, running it again after the files, the links and init are ready",
@@ -157,9 +158,9 @@ impl Service {
         }
     }
 
-    /// Lets the program start if this job has passed the repeated check.
-    pub(super) fn end_first_check(&mut self, job: &Job) {
-        if self.first_check == FirstCheck::Required && job.purpose == Purpose::Change {
+    /// Lets the program start if this update has passed the repeated check.
+    pub(super) fn end_first_check(&mut self, update: &DiskUpdate) {
+        if self.first_check == FirstCheck::Required && update.purpose == Purpose::Change {
             self.first_check = FirstCheck::Normal;
             self.lifecycle.await_check(false);
         }

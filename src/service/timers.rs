@@ -45,7 +45,7 @@ const TIMERS: [(Due, When, Act); 19] = [
     (|it, _| it.verification_deadline(),     When::EachStep, Service::verify),
     (|it, _| it.rollout.as_ref()?.attempt_deadline(), When::EachStep, |it, clocks| _ = it.advance_rollout(clocks)),
     (|_, _| None,                            When::EachStep, Service::resume_first_check),
-    (|it, _| it.applier.due(),               When::Due,      Service::next_job),
+    (|it, _| it.applier.due(),               When::Due,      Service::next_update),
     (|it, _| it.start_deadline(),            When::Due,      Service::on_start_timeout),
     (|_, _| None,                            When::EachStep, Service::resume_control_requests),
     (|it, _| it.blocker_log.next_deadline(), When::EachStep, Service::log_blockers),

@@ -20,11 +20,11 @@ use tokio::sync::oneshot;
 /// use no memory.
 const STACK_BYTES: usize = 8 * 1024 * 1024;
 
-type Job = (Box<Request>, oneshot::Sender<RenderResult>);
+type QueuedRender = (Box<Request>, oneshot::Sender<RenderResult>);
 
 /// A handle to the render thread and its pending result.
 pub(super) struct Worker {
-    jobs: mpsc::SyncSender<Job>,
+    queue: mpsc::SyncSender<QueuedRender>,
     response: Option<oneshot::Receiver<RenderResult>>,
     /// Cancels the render in progress at its next cancellation check.
     cancel: Arc<AtomicBool>,
@@ -34,7 +34,7 @@ impl Worker {
     /// Starts the thread, which exits when the `Worker` is dropped.
     pub(super) fn start() -> std::io::Result<Worker> {
         let cancel = Arc::new(AtomicBool::new(false));
-        let (jobs, received) = mpsc::sync_channel::<Job>(1);
+        let (queue, received) = mpsc::sync_channel::<QueuedRender>(1);
         let thread_cancel = Arc::clone(&cancel);
         let mut renderer = Renderer::cancelled_by(&thread_cancel);
         thread::Builder::new()
@@ -52,7 +52,7 @@ impl Worker {
                 }
             })?;
         Ok(Worker {
-            jobs,
+            queue,
             response: None,
             cancel,
         })
@@ -64,7 +64,7 @@ impl Worker {
         self.cancel.store(false, Ordering::Relaxed);
         let (response, next_result) = oneshot::channel();
         // The queue is empty, because renders are sequential. If the thread has exited, the result channel closes.
-        let _full_or_closed = self.jobs.try_send((request, response));
+        let _full_or_closed = self.queue.try_send((request, response));
         self.response = Some(next_result);
     }
 

@@ -1,5 +1,5 @@
-//! Routes the applier's jobs: picks the next job, and reports each result to the revisions, the history and the
-//! lifecycle.
+//! Routes the applier's disk updates: picks the next update, and reports each result to the revisions, the history and
+//! the lifecycle.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,7 +9,7 @@ use kubesup_render::revision::RenderedConfig;
 use kubesup_settings::Hook;
 use kubesup_state::{ClusterState, Part};
 
-use crate::applier::{self, Job};
+use crate::applier::{self, DiskUpdate};
 use crate::demotion::Demotion;
 use crate::error::{ApplyError, DiskError};
 use crate::history::Edited;
@@ -85,11 +85,11 @@ impl Service {
         self.applier.wake();
     }
 
-    /// Starts the most urgent job, and interrupts a `check` hook that delays it.
+    /// Starts the most urgent update, and interrupts a `check` hook that delays it.
     ///
     /// A demotion, a new leader and a rollback go first. Otherwise, a candidate goes first, because it also carries the
     /// cluster state. If it does not reach the disk, the selected revision follows.
-    pub(super) fn next_job(&mut self, clocks: Clocks) {
+    pub(super) fn next_update(&mut self, clocks: Clocks) {
         let now = clocks.lifecycle.mono;
         self.applier.sleep(None, now);
         if let Demotion::Due(term) = self.demotion {
@@ -109,8 +109,8 @@ impl Service {
         if let Some(watched) = self.watched.as_ref().filter(|it| **it != state.watched) {
             Arc::make_mut(&mut state).watched = Arc::clone(watched);
         }
-        if let Some(job) = self.applier.checking() {
-            match self.interruption_time(job, &state, now) {
+        if let Some(update) = self.applier.checking() {
+            match self.interruption_time(update, &state, now) {
                 Some(at) if at <= now => self.interrupt(clocks),
                 at => return self.applier.sleep(at, now),
             }
@@ -156,40 +156,40 @@ impl Service {
             && selected.is_some_and(|it| !self.applier.has_attempted(it))
     }
 
-    /// Returns when to interrupt the check of this job, or `None` if no other work is waiting.
+    /// Returns when to interrupt the check of this update, or `None` if no other work is waiting.
     fn interruption_time(
         &self,
-        job: &Job,
+        update: &DiskUpdate,
         state: &ClusterState,
         now: Duration,
     ) -> Option<Duration> {
         let selected = self.revisions.selected();
-        if self.applier.written().is_some() && job.cluster_state.election != state.election {
+        if self.applier.written().is_some() && update.cluster_state.election != state.election {
             return Some(now);
         }
-        let candidate = job.candidate.as_ref();
+        let candidate = update.candidate.as_ref();
         let is_stale = match candidate.and(selected) {
             Some(selected) => self.applier.is_stale(selected, state, now),
-            None => !job.cluster_state.has_same_cluster_state(state),
+            None => !update.cluster_state.has_same_cluster_state(state),
         };
-        let is_edited = candidate.is_some_and(|it| !self.revisions.is_latest(it, &job.revision));
+        let is_edited = candidate.is_some_and(|it| !self.revisions.is_latest(it, &update.revision));
         let due = (is_stale || is_edited).then_some(now);
         let due = due.or_else(|| self.revisions.next_candidate_at(candidate))?;
         Some(due.max(self.applier.check_slice_end(now)))
     }
 
-    /// Cancels the running render or check. Its job is repeated later.
+    /// Cancels the running render or check. Its update is repeated later.
     pub(super) fn interrupt(&mut self, clocks: Clocks) {
         let now = clocks.lifecycle.mono;
-        let Some(job) = self.applier.cancel(now, &mut self.outputs) else {
+        let Some(update) = self.applier.cancel(now, &mut self.outputs) else {
             return;
         };
-        let Some(candidate) = job.candidate.clone() else {
+        let Some(candidate) = update.candidate.clone() else {
             return self.applier.invalidate();
         };
-        self.applier.failed(&job, None, None);
+        self.applier.failed(&update, None, None);
         self.revisions
-            .reject(candidate, &job.revision, None, Some(now));
+            .reject(candidate, &update.revision, None, Some(now));
     }
 
     /// Cancels the running check, but not the render for a demotion.
@@ -199,7 +199,7 @@ impl Service {
         }
     }
 
-    /// Starts a job for this revision and this cluster state.
+    /// Starts an update for this revision and this cluster state.
     pub(super) fn render(
         &mut self,
         purpose: Purpose,
@@ -219,7 +219,7 @@ impl Service {
             paths: self.current.paths(),
             purpose,
         };
-        let job = Job {
+        let update = DiskUpdate {
             purpose,
             candidate,
             info: self.info(&revision),
@@ -229,7 +229,7 @@ impl Service {
             reads_replicas: None,
             since: clocks.lifecycle.mono,
         };
-        self.applier.render(job, request, &mut self.outputs);
+        self.applier.render(update, request, &mut self.outputs);
     }
 
     /// Returns the ID and the object versions of a revision.
@@ -245,7 +245,7 @@ impl Service {
 
     /// Checks and writes the rendered files, unless the render failed or binds or missing members block the start.
     pub(super) fn on_render_result(&mut self, result: RenderResult, clocks: Clocks) {
-        let job = self.applier.rendered();
+        let update = self.applier.rendered();
         if result.reads_leaders == Some(true) {
             self.store.read_leaders(true);
             self.refresh_state(clocks);
@@ -254,52 +254,53 @@ impl Service {
             self.store.read_replicas(true);
             self.refresh_state(clocks);
         }
-        let is_wanted =
-            |job: &Job| matches!(job.purpose, Purpose::Demotion(_)) || !self.is_frozen();
-        let Some(mut job) = job.filter(is_wanted) else {
+        let is_wanted = |update: &DiskUpdate| {
+            matches!(update.purpose, Purpose::Demotion(_)) || !self.is_frozen()
+        };
+        let Some(mut update) = update.filter(is_wanted) else {
             return;
         };
-        job.reads_leaders = result.reads_leaders;
-        job.reads_replicas = result.reads_replicas;
+        update.reads_leaders = result.reads_leaders;
+        update.reads_replicas = result.reads_replicas;
         let Some(result) = result.revision else {
-            return self.hold(job);
+            return self.hold(update);
         };
-        self.update_binds(&job.cluster_state, &job.revision.base, clocks);
-        self.update_missing_members(&job.cluster_state);
+        self.update_binds(&update.cluster_state, &update.revision.base, clocks);
+        self.update_missing_members(&update.cluster_state);
         if self.gate == StartGate::WaitsForBinds || self.missing_members.is_some() {
             // Publish the configuration without writing files or starting the program. Ignore render errors, because
             // the bind data or some members are missing.
             if let Ok(rendered) = result {
                 self.current
-                    .publish(&job.cluster_state, rendered, &mut self.outputs);
+                    .publish(&update.cluster_state, rendered, &mut self.outputs);
             }
-            self.record(&job, &Files::new(), &[], clocks);
-            return self.hold(job);
+            self.record(&update, &Files::new(), &[], clocks);
+            return self.hold(update);
         }
         let write = match result {
             Ok(rendered) => Write {
                 revision: Arc::new(rendered),
-                cluster_state: Arc::clone(&job.cluster_state),
+                cluster_state: Arc::clone(&update.cluster_state),
                 settings: Arc::clone(self.current.settings()),
                 paths: self.current.paths(),
             },
-            Err(errors) => return self.reject(job, ApplyError::Config(errors), clocks),
+            Err(errors) => return self.reject(update, ApplyError::Config(errors), clocks),
         };
         if self.needs_check(&write) {
-            self.applier.check(job, write);
+            self.applier.check(update, write);
             self.start_check(clocks);
         } else {
-            self.start_write(job, write, clocks);
+            self.start_write(update, write, clocks);
         }
     }
 
     /// Rejects the running render after its timeout.
     pub(super) fn on_render_timeout(&mut self, clocks: Clocks) {
-        if let Some(job) = self
+        if let Some(update) = self
             .applier
             .cancel(clocks.lifecycle.mono, &mut self.outputs)
         {
-            self.reject(job, ApplyError::RenderTimeout, clocks);
+            self.reject(update, ApplyError::RenderTimeout, clocks);
         }
     }
 
@@ -344,12 +345,12 @@ impl Service {
                 .record_step(event, &[], clocks.lifecycle, &mut self.outputs);
         }
         let secrets = self.secrets();
-        let Some((job, write, error)) =
+        let Some((update, write, error)) =
             self.applier.checked(ended, &secrets, clocks.lifecycle.mono)
         else {
             return self.start_check(clocks);
         };
-        let is_reverted = job
+        let is_reverted = update
             .candidate
             .as_ref()
             .is_some_and(|it| !self.revisions.is_pending(it));
@@ -357,27 +358,27 @@ impl Service {
             return self.applier.invalidate();
         }
         if let Some(error) = error {
-            let is_deferred = self.defer_first_check(&job, &write);
+            let is_deferred = self.defer_first_check(&update, &write);
             if !is_deferred {
-                return self.reject(job, error, clocks);
+                return self.reject(update, error, clocks);
             }
         }
         // A newer edit or cluster state follows. Otherwise, frequent changes would never reach the disk.
-        self.start_write(job, write, clocks);
+        self.start_write(update, write, clocks);
     }
 
-    fn start_write(&mut self, job: Job, write: Write, clocks: Clocks) {
-        if job.candidate.is_some() && self.holds_edit(&write, clocks.lifecycle.mono) {
-            return self.hold(job);
+    fn start_write(&mut self, update: DiskUpdate, write: Write, clocks: Clocks) {
+        if update.candidate.is_some() && self.holds_edit(&write, clocks.lifecycle.mono) {
+            return self.hold(update);
         }
         self.recent_secrets.record(&write);
         self.lifecycle.await_write();
-        self.applier.write(job, write, &mut self.outputs);
+        self.applier.write(update, write, &mut self.outputs);
     }
 
     /// Handles the result of a write.
     pub(super) fn on_written(&mut self, written: Result<WriteReport, WriteError>, clocks: Clocks) {
-        let Some((job, rendered)) = self.applier.wrote() else {
+        let Some((update, rendered)) = self.applier.wrote() else {
             return;
         };
         self.lifecycle.write_ended();
@@ -385,26 +386,26 @@ impl Service {
             Ok(_) => self.demotion != Demotion::Settled,
             Err(error) => error.partial,
         };
-        if is_stray && job.cluster_state.election.is_self_leader() {
+        if is_stray && update.cluster_state.election.is_self_leader() {
             self.lifecycle.record_stray_promotion(&rendered.tracked);
         }
         match written {
-            Ok(written) => self.accept(job, rendered, written, clocks),
+            Ok(written) => self.accept(update, rendered, written, clocks),
             Err(error) => {
                 if error.partial {
                     self.lifecycle
                         .record_torn_write(&rendered.tracked, clocks.lifecycle);
-                    self.applier.torn(&job);
+                    self.applier.torn(&update);
                 }
-                self.reject(job, ApplyError::Disk(error.errors), clocks);
+                self.reject(update, ApplyError::Disk(error.errors), clocks);
             }
         }
     }
 
-    /// Makes the files of a job current, and passes them to the lifecycle.
+    /// Makes the files of an update current, and passes them to the lifecycle.
     fn accept(
         &mut self,
-        job: Job,
+        update: DiskUpdate,
         rendered: Arc<RenderedConfig>,
         written: WriteReport,
         clocks: Clocks,
@@ -412,37 +413,38 @@ impl Service {
         let before = Arc::clone(self.current.on_disk());
         let files = Arc::clone(&rendered.tracked);
         self.current.written(&files, written.drifted);
-        job.info
+        update
+            .info
             .advance_to(&mut self.stages.current, clocks.lifecycle.wall);
-        let is_leader = |job: &Job| job.cluster_state.election.is_self_leader();
-        let is_promotion = is_leader(&job) && !self.applier.written().is_some_and(is_leader);
-        if let Some(candidate) = &job.candidate {
-            self.select(candidate, &job.revision);
+        let is_leader = |update: &DiskUpdate| update.cluster_state.election.is_self_leader();
+        let is_promotion = is_leader(&update) && !self.applier.written().is_some_and(is_leader);
+        if let Some(candidate) = &update.candidate {
+            self.select(candidate, &update.revision);
         }
         let rendered = Arc::unwrap_or_clone(rendered);
         self.current
-            .publish(&job.cluster_state, rendered, &mut self.outputs);
-        self.record(&job, &before, &[], clocks);
-        self.applier.succeeded(job.clone());
+            .publish(&update.cluster_state, rendered, &mut self.outputs);
+        self.record(&update, &before, &[], clocks);
+        self.applier.succeeded(update.clone());
         // The templates of a pending change can still need the Leases.
-        if job.reads_leaders == Some(false) && !self.revisions.has_changes() {
+        if update.reads_leaders == Some(false) && !self.revisions.has_changes() {
             self.store.read_leaders(false);
             self.refresh_state(clocks);
         }
-        if job.reads_replicas == Some(false) && !self.revisions.has_changes() {
+        if update.reads_replicas == Some(false) && !self.revisions.has_changes() {
             self.store.read_replicas(false);
             self.refresh_state(clocks);
         }
         if self.gate != StartGate::Open && written.installed {
             self.lifecycle.set_installed();
         }
-        match job.purpose {
-            Purpose::Demotion(_) => self.demoted(job, files, clocks),
+        match update.purpose {
+            Purpose::Demotion(_) => self.demoted(update, files, clocks),
             // The demoted files follow immediately, so do not start anything with these files.
             _ if self.demotion != Demotion::Settled => {}
-            _ if self.open_gate(&job, clocks) => {
-                self.end_first_check(&job);
-                self.hand_over(job);
+            _ if self.open_gate(&update, clocks) => {
+                self.end_first_check(&update);
+                self.hand_over(update);
                 if is_promotion {
                     self.lifecycle.record_promotion(&files);
                 }
@@ -456,44 +458,44 @@ impl Service {
         }
     }
 
-    /// Records a job that must wait for a bind, for the leader of a bound group, or for a restart.
-    fn hold(&mut self, job: Job) {
-        self.applier.failed(&job, None, None);
-        if let Some(candidate) = job.candidate {
-            self.revisions.hold(candidate, &job.revision);
+    /// Records an update that must wait for a bind, for the leader of a bound group, or for a restart.
+    fn hold(&mut self, update: DiskUpdate) {
+        self.applier.failed(&update, None, None);
+        if let Some(candidate) = update.candidate {
+            self.revisions.hold(candidate, &update.revision);
         }
     }
 
-    /// Records a job that failed.
-    fn reject(&mut self, job: Job, error: ApplyError, clocks: Clocks) {
+    /// Records an update that failed.
+    fn reject(&mut self, update: DiskUpdate, error: ApplyError, clocks: Clocks) {
         let lines = error.lines();
         let on_disk = Arc::clone(self.current.on_disk());
-        self.record(&job, &on_disk, &lines, clocks);
-        let backoff = applier::backoff(self.applier.failures(&job));
+        self.record(&update, &on_disk, &lines, clocks);
+        let backoff = applier::backoff(self.applier.failures(&update));
         let retry_at = error
             .is_temporary()
             .then(|| clocks.lifecycle.mono + backoff);
-        self.applier.failed(&job, Some(&error), retry_at);
-        if let Purpose::Demotion(term) = job.purpose {
+        self.applier.failed(&update, Some(&error), retry_at);
+        if let Purpose::Demotion(term) = update.purpose {
             self.demotion_failed(term, clocks);
         } else if self.is_task() {
             self.cannot_start(&lines, crate::startup::EX_CONFIG, clocks);
-        } else if let Some(candidate) = job.candidate {
+        } else if let Some(candidate) = update.candidate {
             self.revisions
-                .reject(candidate, &job.revision, Some(error), retry_at);
+                .reject(candidate, &update.revision, Some(error), retry_at);
         }
     }
 
     /// Updates the policy, the election and the start gate after a write. Returns whether the program can have the
     /// files.
-    fn open_gate(&mut self, job: &Job, clocks: Clocks) -> bool {
+    fn open_gate(&mut self, update: &DiskUpdate, clocks: Clocks) -> bool {
         self.update_policy();
         self.leadership.record_render();
         self.suitability_rendered(clocks);
         // The leader is unknown during an offline start, so the program runs without a leader.
         let has_leader = self.observed.restored_at.is_some()
             || !self.leadership.participates()
-            || job.cluster_state.election.leader.is_some();
+            || update.cluster_state.election.leader.is_some();
         let leader = if has_leader {
             Leader::Satisfied
         } else {
@@ -503,16 +505,16 @@ impl Service {
         // Rollbacks and edits after the first start do not wait for a leader, because they may be required to elect
         // one.
         let sent = self.last_sent.as_ref();
-        has_leader || sent.is_some_and(|sent| !sent.revision.has_same_content(&job.revision))
+        has_leader || sent.is_some_and(|sent| !sent.revision.has_same_content(&update.revision))
     }
 
-    /// Records that the lifecycle receives the files of this job, and passes the matching environment.
-    pub(super) fn hand_over(&mut self, job: Job) {
+    /// Records that the lifecycle receives the files of this update, and passes the matching environment.
+    pub(super) fn hand_over(&mut self, update: DiskUpdate) {
         let Some(service) = self.current.service() else {
             return;
         };
         self.lifecycle.set_environment(service.environment.digest());
-        if self.last_sent.replace(job).is_none() {
+        if self.last_sent.replace(update).is_none() {
             let overridden = startup_log::overridden_hooks(&service.settings, &service.package);
             let lines = overridden.into_iter().map(LogRecord::info);
             self.outputs.extend(lines.map(Output::Log));
@@ -536,12 +538,18 @@ impl Service {
         self.lifecycle.set_policy(policy);
     }
 
-    /// Records a job in the history. `before` contains the previous files.
-    fn record(&mut self, job: &Job, before: &Files, rejections: &[String], clocks: Clocks) {
+    /// Records an update in the history. `before` contains the previous files.
+    fn record(
+        &mut self,
+        update: &DiskUpdate,
+        before: &Files,
+        rejections: &[String],
+        clocks: Clocks,
+    ) {
         let store = &self.store;
         let edited = |part: &Part, object: &str| {
             // The object may have changed again since the render.
-            let edit = store.edit(part, job.info.objects.get(object)?)?;
+            let edit = store.edit(part, update.info.objects.get(object)?)?;
             Some(Edited {
                 object: object.to_owned(),
                 manager: edit.manager.clone(),
@@ -550,18 +558,18 @@ impl Service {
         };
         self.recorder.rendered(
             &RenderOutcome {
-                cause: (job.purpose == Purpose::Rollback)
-                    .then(|| format!("rolling back to revision {}", job.info.id)),
-                cluster_state: &job.cluster_state,
-                base: &job.revision.base,
+                cause: (update.purpose == Purpose::Rollback)
+                    .then(|| format!("rolling back to revision {}", update.info.id)),
+                cluster_state: &update.cluster_state,
+                base: &update.revision.base,
                 before,
                 on_disk: self.current.on_disk(),
                 rejections,
-                keeps_inputs: job.candidate.is_none()
-                    && job.purpose != Purpose::Rollback
+                keeps_inputs: update.candidate.is_none()
+                    && update.purpose != Purpose::Rollback
                     && self.revisions.has_changes(),
                 edited: &edited,
-                duration: clocks.lifecycle.mono.saturating_sub(job.since),
+                duration: clocks.lifecycle.mono.saturating_sub(update.since),
             },
             clocks.lifecycle,
             &mut self.outputs,
