@@ -46,7 +46,8 @@ impl TryFrom<String> for Digest {
     }
 }
 
-/// The hash of the ConfigMaps that a Pod's annotations name. See [`ConfigMapSnapshot::revision`](crate::Snapshot::revision).
+/// The hash of the ConfigMaps that a Pod's annotations name. See
+/// [`ConfigMapSnapshot::revision`](crate::ConfigMapSnapshot::revision).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct SnapshotId(pub(crate) Digest);
 

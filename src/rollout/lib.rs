@@ -62,8 +62,9 @@
 //!
 //! # Commands
 //!
-//! - `kubesup rollout status` prints a [`Summary`]. With `--wait`, it builds a [`ConfigMapSnapshot`] of the ConfigMaps in
-//!   [`Entry::config_maps`] of [`State::newest`], and waits while [`Entry::phase_of`] its revision is `Progressing`.
+//! - `kubesup rollout status` prints a [`Summary`]. With `--wait`, it builds a [`ConfigMapSnapshot`] of the
+//!   ConfigMaps in [`Entry::config_maps`] of [`State::newest`], and waits while [`Entry::phase_of`] its revision is
+//!   `Progressing`.
 //! - `kubesup rollout retry` and `promote` call [`State::retry`] or [`State::promote`], and send [`Patch::new`]. After
 //!   a conflict, they read the state and start again.
 

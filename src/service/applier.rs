@@ -343,8 +343,8 @@ impl Applier {
         outputs.push(Output::Run(Command::Kill(Hook::Check)));
     }
 
-    /// Ends the check, and returns its update and its error. Returns `None` if the update was canceled. `secrets` contains
-    /// the current Secret values, which the hook can also read.
+    /// Ends the check, and returns its update and its error. Returns `None` if the update was canceled. `secrets`
+    /// contains the current Secret values, which the hook can also read.
     pub(crate) fn checked(
         &mut self,
         ended: Result<Event, Vec<DiskError>>,

@@ -114,7 +114,8 @@ impl Store {
         }
     }
 
-    /// Reports a label watch that is unsynced. Reports each problem once, because several entries can use the same label.
+    /// Reports a label watch that is unsynced. Reports each problem once, because several entries can use the same
+    /// label.
     fn check_selected(&self, label: &Label, problems: &mut Vec<Problem>) {
         if self.selected(label).is_some() {
             return;
