@@ -40,7 +40,7 @@ pub enum Invocation {
     Diff(Box<diff::arguments::Arguments>),
     /// Print the required RBAC manifests.
     Rbac(Box<rbac::arguments::Arguments>),
-    /// Validate the manifests or the Pod.
+    /// Validate the manifests.
     Check(Box<check::arguments::Arguments>),
     /// Show the leader or transfer leadership.
     Leader(Box<leader::arguments::Arguments>),
@@ -76,7 +76,7 @@ enum Cli {
     Config(config::arguments::ConfigFlags),
     /// Copy the kubesup binary into a directory
     Install(install::arguments::InstallFlags),
-    /// Check manifests or a Pod for errors
+    /// Check manifests for errors
     Check(check::arguments::CheckFlags),
     /// Show how a change to the manifests affects the files and the program
     Diff(diff::arguments::DiffFlags),

@@ -49,7 +49,10 @@ fn main() -> ExitCode {
         }
         Ok(Invocation::Rbac(arguments)) => ("rbac", run_async(commands::rbac::rbac, *arguments)),
         Ok(Invocation::Check(arguments)) => {
-            ("check", run_async(commands::check::check, *arguments))
+            let process_env = process_env();
+            let ready = start_log(&process_env, log::WriteMode::Direct);
+            let code = ready.and_then(|()| commands::check::check(&arguments, &process_env));
+            ("check", code)
         }
         Ok(Invocation::Leader(arguments)) => {
             ("leader", run_async(commands::leader::leader, *arguments))

@@ -5,7 +5,6 @@
 mod annotations;
 mod entrypoint;
 mod grace;
-mod network;
 mod objects;
 mod package;
 mod permissions;
@@ -29,8 +28,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub use entrypoint::Entrypoint;
 pub use grace::PostStop;
 use k8s_openapi::api::apps::v1::StatefulSet;
-use k8s_openapi::api::core::v1::{Pod, Service};
-use k8s_openapi::api::networking::v1::NetworkPolicy;
+use k8s_openapi::api::core::v1::{Pod, Service, ServiceAccount};
 use kubesup_settings::{Label, Layers, Settings, load, resolve};
 use kubesup_state::pod::layer;
 use kubesup_state::{LocalPod, PodIdentity};
@@ -38,7 +36,7 @@ pub use objects::file_conflicts;
 pub use package::{
     Completeness, PackageInput, check_package, directory_errors, directory_warnings,
 };
-pub use permissions::{Review, granted, review_findings};
+pub use permissions::granted;
 pub use report::{Format, Report};
 pub use rule::Rule;
 use serde::Serialize;
@@ -46,7 +44,7 @@ pub use services::suggest_service;
 pub use source_map::{Manifests, SourceObject, pointer};
 pub use subject::{Subject, subjects};
 
-use crate::rbac::{Admission, PodFeatures};
+use crate::rbac::PodFeatures;
 
 /// The result of a single check.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize)]
@@ -167,31 +165,27 @@ impl Finding {
     }
 }
 
-/// The objects related to the Pod, mostly by name. A `None` field could not be determined.
+/// The objects in the manifests that are related to the Pod, mostly by name.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Inventory {
-    /// The names of existing ConfigMaps.
-    pub config_maps: Option<BTreeSet<String>>,
-    /// Whether each label selects any ConfigMap. Labels that could not be queried are omitted.
-    pub labels: BTreeMap<Label, bool>,
-    /// The names of existing Secrets.
-    pub secrets: Option<BTreeSet<String>>,
-    /// Services by `namespace/name`, with `None` for a missing Service. Unreadable Services are omitted.
-    pub services: BTreeMap<String, Option<Service>>,
+    /// The names of the ConfigMaps.
+    pub config_maps: BTreeSet<String>,
+    /// The labels in the settings that select at least one ConfigMap.
+    pub matched_labels: BTreeSet<Label>,
+    /// The names of the Secrets.
+    pub secrets: BTreeSet<String>,
+    /// The Services, by `namespace/name`.
+    pub services: BTreeMap<String, Service>,
     /// The Services in the Pod's namespace that select the Pod.
     pub selecting_services: Vec<String>,
-    /// Whether the Pod's Service has EndpointSlices.
-    pub has_slices: Option<bool>,
     /// The exports that the package requires, by bind name.
     pub required_exports: BTreeMap<String, Vec<String>>,
     /// The StatefulSet that owns the Pod.
     pub stateful_set: Option<StatefulSet>,
     /// The Leases of other groups that use the Pod's Service.
     pub other_groups: BTreeSet<String>,
-    /// The admission policies and the service accounts to which they may apply.
-    pub admission: Option<Admission>,
-    /// The network policies in the Pod's namespace. Empty if they cannot be read.
-    pub network_policies: Vec<NetworkPolicy>,
+    /// The service accounts in the Pod's namespace.
+    pub accounts: Vec<ServiceAccount>,
 }
 
 /// The input of [`resolve_pod`].

@@ -1,4 +1,4 @@
-//! Checks the objects that the settings require: ConfigMaps, Secrets and admission policies.
+//! Checks the objects that the settings require: ConfigMaps, Secrets, Services and the StatefulSet.
 
 use std::collections::BTreeSet;
 
@@ -7,8 +7,7 @@ use kubesup_settings::{Key, Label, ObjectKind, ObjectRef, Settings};
 use kubesup_state::{Replicas, pod};
 use kubesup_state::{Warning, WarningKind};
 
-use super::{Finding, Inventory, Rule, Subject, network, rollout, services, volumes};
-use crate::rbac::{self, ACCOUNT, Admission, Policy, Verdict};
+use super::{Finding, Inventory, Rule, Subject, rollout, services, volumes};
 
 pub(super) fn findings(
     subject: &Subject,
@@ -16,16 +15,15 @@ pub(super) fn findings(
     namespace: &str,
     inventory: &Inventory,
 ) -> Vec<Finding> {
-    let pod = &subject.pod;
     let mut findings = Vec::new();
     for (key, kind, object) in references(settings) {
-        let known = match kind {
+        let existing = match kind {
             ObjectKind::ConfigMap => &inventory.config_maps,
             ObjectKind::Secret => &inventory.secrets,
         };
         let found = match object.label() {
-            Some(label) => check_label(label, namespace, inventory.labels.get(label)),
-            None => reference(kind, object, namespace, known.as_ref()),
+            Some(label) => Some(check_label(label, namespace, inventory)),
+            None => reference(kind, object, namespace, existing),
         };
         let field = format!("/metadata/annotations/kubesup.dev~1{}", key.name());
         findings.extend(found.map(|found| found.with_field(field)));
@@ -37,21 +35,8 @@ pub(super) fn findings(
         inventory.stateful_set.as_ref(),
     ));
     findings.extend(services::findings(subject, settings, namespace, inventory));
-    let network = network::finding(pod, settings, namespace, &inventory.network_policies);
-    findings.extend(network);
-    findings.extend(rollout::state(
-        settings,
-        namespace,
-        inventory.config_maps.as_ref(),
-    ));
+    findings.extend(rollout::state(settings, namespace, &inventory.config_maps));
     findings.extend(other_groups(settings, namespace, &inventory.other_groups));
-    let rules = rbac::rules(settings, super::pod::features(pod));
-    let account = super::pod::service_account(pod);
-    let admission = inventory.admission.as_ref();
-    findings.extend(
-        rbac::policies(&rules)
-            .filter_map(|required_policy| policy(required_policy, &account, namespace, admission)),
-    );
     findings
 }
 
@@ -155,15 +140,15 @@ fn min_members(
 }
 
 /// Checks whether the label selects a ConfigMap. An empty result is valid but often indicates a typo.
-fn check_label(label: &Label, namespace: &str, found: Option<&bool>) -> Option<Finding> {
+fn check_label(label: &Label, namespace: &str, inventory: &Inventory) -> Finding {
     let text = |tail: &str| format!("label {label}: {tail} ConfigMap in namespace {namespace}");
-    Some(if *found? {
+    if inventory.matched_labels.contains(label) {
         Finding::ok(Rule::LabelUnmatched, text("selects a"))
     } else {
         let labels = label.to_string().replace(',', " ");
         let suggestion = format!("kubectl label configmap NAME {labels} -n {namespace}");
         Finding::violation(Rule::LabelUnmatched, text("selects no")).with_suggestion(&[suggestion])
-    })
+    }
 }
 
 /// Returns the warnings about conflicting files and invalid directories.
@@ -179,10 +164,10 @@ fn reference(
     kind: ObjectKind,
     object: &ObjectRef,
     namespace: &str,
-    known: Option<&BTreeSet<String>>,
+    existing: &BTreeSet<String>,
 ) -> Option<Finding> {
     let (kind_name, name) = (kind.name(), object.name()?);
-    let exists = known?.contains(name);
+    let exists = existing.contains(name);
     let text = |tail: &str| format!("{kind_name} {namespace}/{name}: {tail}");
     Some(match (exists, object.optional) {
         (true, _) => Finding::ok(Rule::ObjectMissing, text("found")),
@@ -198,60 +183,6 @@ fn reference(
             let text = text("not found, which blocks startup");
             Finding::violation(Rule::ObjectMissing, text).with_suggestion(&[create, optional])
         }
-    })
-}
-
-/// Checks the admission policy for a permission that RBAC cannot restrict.
-fn policy(
-    policy: &Policy,
-    account: &str,
-    namespace: &str,
-    inventory: Option<&Admission>,
-) -> Option<Finding> {
-    let permission = format!(
-        "{} on {}",
-        policy.permission.verbs.join(", "),
-        policy.permission.qualified()
-    );
-    let warning = |text: String| {
-        let text = format!("{text}: any client with this Pod's token {}", policy.risk);
-        Finding::violation(Rule::AdmissionPolicy, text)
-            .with_field("/spec/serviceAccountName")
-            .with_suggestion(&["kubesup rbac prints the policy together with the Role"])
-    };
-    let Some(inventory) = inventory else {
-        // If the policies cannot be read, warn only about permissions on Pods.
-        return policy.permission.resource.starts_with("pods").then(|| {
-            let text = format!(
-                "cannot determine whether a ValidatingAdmissionPolicy restricts {permission}"
-            );
-            Finding::violation(Rule::AdmissionPolicy, text)
-        });
-    };
-    let (key, value) = ACCOUNT;
-    let account_line = format!("ServiceAccount {namespace}/{account}");
-    Some(match policy.evaluate(inventory, account) {
-        Verdict::Enforced(name) => Finding::ok(
-            Rule::AdmissionPolicy,
-            format!("ValidatingAdmissionPolicy {name} restricts {permission}"),
-        ),
-        Verdict::Missing => warning(format!(
-            "no ValidatingAdmissionPolicy restricts {permission}"
-        )),
-        Verdict::Other(name) => warning(format!(
-            "ValidatingAdmissionPolicy {name} differs from the policy that this kubesup version uses to restrict \
-             {permission}"
-        )),
-        Verdict::Unbound(name) => warning(format!(
-            "no ValidatingAdmissionPolicyBinding enforces {name} for service accounts with the label {key}: {value}"
-        )),
-        Verdict::Unlabeled => warning(format!(
-            "{account_line} lacks the label {key}: {value}, so the policy for {permission} does not apply"
-        )),
-        Verdict::AccountUnknown => warning(format!(
-            "{account_line} was not found, and the policy for {permission} applies only to accounts with the label \
-             {key}: {value}"
-        )),
     })
 }
 

@@ -1,52 +1,50 @@
-//! Reports whether kubesup has the required permissions, based on access reviews or on the Roles in the manifests.
+//! Reports whether the Roles in the manifests grant the permissions that kubesup requires.
 
 use super::{Finding, Rule as Id, Subject};
 use crate::rbac::{Granted, Grants, Need, Rule};
 
-/// The result of an access review for a rule.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Review {
-    /// All verbs are allowed.
-    Granted,
-    /// These verbs are denied.
-    Denied(Vec<String>),
-    /// The review was inconclusive for this reason.
-    Unknown(String),
-}
-
-/// Converts access review results into findings.
-pub fn review_findings(subject: &Subject, reviews: &[(Rule, Review)]) -> Vec<Finding> {
-    let mut findings: Vec<Finding> = reviews
-        .iter()
-        .map(|(rule, review)| {
-            let permission = rule.text();
-            let (id, text) = match (review, rule.need) {
-                (Review::Granted, _) => return Finding::ok(Id::PermissionMissing, permission),
-                (Review::Unknown(reason), _) => (Id::PermissionUnknown, reason.clone()),
-                (Review::Denied(_), Need::Optional) => {
-                    let text = format!(
-                        "{permission}: not granted (optional), used for: {}",
-                        rule.purpose
-                    );
-                    return Finding::ok(Id::PermissionMissing, text);
-                }
-                (Review::Denied(verbs), Need::Required) => {
-                    let text = format!(
-                        "{} not granted, required for: {}",
-                        verbs.join(", "),
-                        rule.purpose
-                    );
-                    (Id::PermissionMissing, text)
-                }
-            };
-            let finding = Finding::violation(id, format!("{permission}: {text}"));
-            finding
-                .with_field("/spec/serviceAccountName")
-                .with_suggestion(&suggestion(rule))
-        })
-        .collect();
+/// Checks the permissions that the manifests grant to the service account.
+pub fn granted(
+    subject: &Subject,
+    rules: &[Rule],
+    grants: &Grants,
+    (namespace, account): (&str, &str),
+) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    let mut unspecified = Vec::new();
+    for rule in rules {
+        let (permission, purpose) = (rule.text(), rule.purpose);
+        match (grants.evaluate(rule, namespace, account), rule.need) {
+            (Granted::Yes, _) => findings.push(Finding::ok(Id::PermissionMissing, permission)),
+            (Granted::Denied(_), Need::Optional) => {
+                let text = format!("{permission}: not granted (optional), used for: {purpose}");
+                findings.push(Finding::ok(Id::PermissionMissing, text));
+            }
+            (Granted::Denied(verbs), Need::Required) => {
+                let text = format!("{} not granted, required for: {purpose}", verbs.join(", "));
+                findings.push(violation(Id::PermissionMissing, rule, &text));
+            }
+            (Granted::UnknownRole(role), _) => {
+                let text = format!(
+                    "cannot determine whether {role} grants this permission: the role is not in the manifests"
+                );
+                findings.push(violation(Id::PermissionUnknown, rule, &text));
+            }
+            (Granted::Unspecified, Need::Required) => unspecified.push(permission),
+            (Granted::Unspecified, Need::Optional) => {}
+        }
+    }
+    if !unspecified.is_empty() {
+        findings.push(unspecified_account(namespace, account, &unspecified));
+    }
     subject.attach_to(&mut findings);
     findings
+}
+
+fn violation(id: Id, rule: &Rule, text: &str) -> Finding {
+    Finding::violation(id, format!("{}: {text}", rule.text()))
+        .with_field("/spec/serviceAccountName")
+        .with_suggestion(&suggestion(rule))
 }
 
 fn suggestion(rule: &Rule) -> [String; 3] {
@@ -59,60 +57,23 @@ fn suggestion(rule: &Rule) -> [String; 3] {
     ]
 }
 
-/// Checks the permissions that the manifests grant to the service account.
-pub fn granted(
-    subject: &Subject,
-    rules: Vec<Rule>,
-    grants: &Grants,
-    (namespace, account): (&str, &str),
-) -> Vec<Finding> {
-    let evaluated = rules.into_iter().map(|rule| {
-        let granted = grants.evaluate(&rule, namespace, account);
-        (rule, granted)
-    });
-    let (unmentioned, mentioned): (Vec<_>, Vec<_>) =
-        evaluated.partition(|(_, granted)| *granted == Granted::Unspecified);
-    let reviews: Vec<(Rule, Review)> = mentioned
-        .into_iter()
-        .map(|(rule, granted)| {
-            let review = match granted {
-                Granted::Yes => Review::Granted,
-                Granted::Denied(verbs) => Review::Denied(verbs),
-                Granted::UnknownRole(role) => Review::Unknown(format!(
-                    "cannot determine whether {role} grants this permission: the role is not in the manifests"
-                )),
-                Granted::Unspecified => Review::Unknown(String::new()),
-            };
-            (rule, review)
-        })
-        .collect();
-    let mut findings = review_findings(subject, &reviews);
-    let needed: Vec<String> = unmentioned
-        .iter()
-        .filter(|(rule, _)| rule.need == Need::Required)
-        .map(|(rule, _)| rule.text())
-        .collect();
-    if !needed.is_empty() {
-        let text = format!(
-            "the manifests do not grant ServiceAccount {namespace}/{account} the required permissions: {}",
-            needed.join("; ")
+/// Returns one warning for all permissions of a service account that the manifests do not cover.
+fn unspecified_account(namespace: &str, account: &str, permissions: &[String]) -> Finding {
+    let text = format!(
+        "the manifests do not grant ServiceAccount {namespace}/{account} the required permissions: {}",
+        permissions.join("; ")
+    );
+    let mut suggestion = Vec::new();
+    if account == "default" {
+        suggestion.push(
+            "spec: {serviceAccountName: NAME}   # other Pods in the namespace share the default account",
         );
-        let command =
-            "to grant exactly these permissions, run: kubesup rbac -f … | kubectl apply -f -";
-        let mut suggestion = vec![command];
-        if account == "default" {
-            suggestion.insert(
-                0,
-                "spec: {serviceAccountName: NAME}   # other Pods in the namespace share the default account",
-            );
-        }
-        let finding =
-            Finding::violation(Id::PermissionUnknown, text).with_field("/spec/serviceAccountName");
-        let mut unmentioned = [finding.with_suggestion(&suggestion)];
-        subject.attach_to(&mut unmentioned);
-        findings.extend(unmentioned);
     }
-    findings
+    suggestion
+        .push("to grant exactly these permissions, run: kubesup rbac -f … | kubectl apply -f -");
+    Finding::violation(Id::PermissionUnknown, text)
+        .with_field("/spec/serviceAccountName")
+        .with_suggestion(&suggestion)
 }
 
 #[cfg(test)]
@@ -146,7 +107,7 @@ mod tests {
         for object in objects {
             grants.add(object, "shop");
         }
-        granted(&Subject::default(), rules(), &grants, ("shop", "demo"))
+        granted(&Subject::default(), &rules(), &grants, ("shop", "demo"))
     }
 
     #[test]
@@ -156,10 +117,7 @@ mod tests {
         let role = json!({"kind": "Role", "metadata": {"name": "r"},
             "rules": [{"apiGroups": [""], "resources": ["pods"], "verbs": ["list", "watch"]}]});
         let findings = check_objects(&[binding.clone(), role]);
-        let severities: Vec<Severity> = findings
-            .iter()
-            .map(|check_objects| check_objects.severity)
-            .collect();
+        let severities: Vec<Severity> = findings.iter().map(|finding| finding.severity).collect();
         assert_eq!(severities, [Severity::Ok, Severity::Error, Severity::Ok]);
         assert_eq!(
             findings[1].suggestion[1],
@@ -170,7 +128,7 @@ mod tests {
         assert!(
             unknown
                 .iter()
-                .all(|check_objects| check_objects.rule == Id::PermissionUnknown)
+                .all(|finding| finding.rule == Id::PermissionUnknown)
         );
     }
 

@@ -1,4 +1,4 @@
-//! Generates and checks the RBAC manifests and admission policies for the rules that kubesup requires.
+//! Generates the RBAC manifests and admission policies that kubesup requires, and evaluates the Roles in manifests.
 
 mod grants;
 mod manifest;
@@ -9,4 +9,4 @@ mod tests;
 pub use grants::{Granted, Grants};
 pub use kubesup_state::rbac::*;
 pub use manifest::{Subject, manifest};
-pub use policy::{ACCOUNT, Admission, Policy, Verdict, policies};
+pub use policy::{ACCOUNT, Policy, policies};

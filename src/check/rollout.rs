@@ -37,15 +37,15 @@ pub(super) fn unset(
     })
 }
 
-/// Checks that the state ConfigMap exists. `known` has the names of the existing ConfigMaps.
+/// Checks that the state ConfigMap exists. `config_maps` has the names of the existing ConfigMaps.
 pub(super) fn state(
     settings: &Settings,
     namespace: &str,
-    known: Option<&BTreeSet<String>>,
+    config_maps: &BTreeSet<String>,
 ) -> Option<Finding> {
     let name = settings.rollout_state_name()?;
     let object = format!("ConfigMap {namespace}/{name}");
-    Some(if known?.contains(&name) {
+    Some(if config_maps.contains(&name) {
         Finding::ok(Rule::RolloutStateMissing, format!("{object}: found"))
     } else {
         let text = format!("{object}: not found, so running Pods do not apply edits");

@@ -27,8 +27,7 @@ macro_rules! rules {
 }
 
 rules! {
-    Usage "usage" Error "kubesup check has an invalid flag or settings file, or no cluster is configured";
-    PodUnavailable "pod-unavailable" Error "The Pod does not exist or cannot be read from the cluster";
+    Usage "usage" Error "kubesup check has an invalid flag or settings file, or has neither -f nor -k";
     Manifest "manifest" Error "A manifest cannot be read or decoded";
     NoPod "no-pod" Error "The manifests contain no Pod or workload";
     AmbiguousPod "ambiguous-pod" Error "None of the Pods uses kubesup, or the requested Pod does not exist";
@@ -70,7 +69,7 @@ rules! {
     AlsoMounted "also-mounted" Warning "The container also mounts a watched ConfigMap or Secret, so the program can reload before the volume is updated";
     LabelUnmatched "label-unmatched" Warning "A label selects no ConfigMap";
     FileConflict "file-conflict" Warning "Files from different objects have the same path, or a label-selected ConfigMap specifies an invalid directory";
-    ServiceMissing "service-missing" Error "The Pod's Service does not exist or has no EndpointSlices";
+    ServiceMissing "service-missing" Error "The Pod's Service does not exist";
     ServiceSelector "service-selector" Error "The Pod's Service does not select the Pod, or has the type `ExternalName`";
     ServiceNotHeadless "service-not-headless" Warning "The Pod's Service is not headless, so the DNS names of its Pods do not resolve";
     MinMembers "min-members" Error "The group can never reach min-members, for example because the StatefulSet uses `OrderedReady`";
@@ -80,11 +79,8 @@ rules! {
     RolloutNoHealthCheck "rollout-no-health-check" Warning "A rolling rollout has no health check, so it detects a bad edit only if the program exits or rejects the edit";
     RolloutUncheckedReload "rollout-unchecked-reload" Warning "A rolling rollout reloads by signal without a check hook, so it can complete with an edit that the program ignored";
     SharedService "shared-service" Warning "Another group has a Lease for the same Service";
-    PortBlocked "port-blocked" Warning "Network policies block kubesup's HTTP port for all clients except the kubelet";
-    AdmissionPolicy "admission-policy" Warning "kubesup's admission policy is not enforced for a permission that RBAC cannot restrict";
     PermissionMissing "permission-missing" Error "A required permission is not granted";
-    PermissionUnknown "permission-unknown" Warning "A permission cannot be verified, because the manifests contain no Role for the service account or the \
-     access review failed";
+    PermissionUnknown "permission-unknown" Warning "A permission cannot be verified, because the manifests contain no Role for the service account";
 }
 
 impl Serialize for Rule {

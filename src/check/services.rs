@@ -1,4 +1,4 @@
-//! Checks the Pod's Service, whose endpoints are the members, and the bound Services. Unreadable Services are skipped.
+//! Checks the Pod's Service, whose endpoints are the members, and the bound Services.
 
 use std::collections::BTreeSet;
 
@@ -31,11 +31,16 @@ pub(super) fn findings(
     inventory: &Inventory,
 ) -> Vec<Finding> {
     let own = match &settings.service {
-        Some(service) => check_peer_service(&subject.pod, service, namespace, inventory),
+        Some(service) => Some(check_peer_service(
+            &subject.pod,
+            service,
+            namespace,
+            inventory,
+        )),
         None => check_without_service(subject, settings, inventory),
     };
     let binds = settings.binds.iter();
-    let binds = binds.filter_map(|bind| check_bind(bind, namespace, inventory));
+    let binds = binds.map(|bind| check_bind(bind, namespace, inventory));
     own.into_iter().chain(binds).collect()
 }
 
@@ -86,39 +91,21 @@ pub fn suggest_service(findings: &mut [Finding], selecting: &[String]) {
     }
 }
 
-fn check_peer_service(
-    pod: &Pod,
-    service: &str,
-    namespace: &str,
-    inventory: &Inventory,
-) -> Option<Finding> {
+fn check_peer_service(pod: &Pod, service: &str, namespace: &str, inventory: &Inventory) -> Finding {
     let object = format!("{namespace}/{service}");
     let name = format!("Service {object}");
-    let lines = [
-        "apiVersion: v1".to_owned(),
-        "kind: Service".to_owned(),
-        format!("metadata: {{name: {service}, namespace: {namespace}}}"),
-        "spec: {clusterIP: None, selector: {…}, ports: […]}".to_owned(),
-    ];
-    let missing = |text: &str| {
-        Finding::violation(Rule::ServiceMissing, format!("{name}: {text}"))
-            .with_field("/metadata/annotations/kubesup.dev~1service")
-            .with_suggestion(&lines)
-    };
-    Some(
-        match (inventory.services.get(&object), inventory.has_slices) {
-            (Some(Some(found)), _) => check_membership(pod, service, found).with_object(name),
-            (Some(None), _) => missing("not found, so startup waits for its EndpointSlices"),
-            // kubesup reads only the EndpointSlices and may lack permission to read the Service.
-            (None, Some(true)) => {
-                Finding::ok(Rule::ServiceMissing, "provides the members").with_object(name)
-            }
-            (None, Some(false)) => missing(
-                "has no EndpointSlices, which blocks startup: the Service does not exist or has no selector",
-            ),
-            (None, None) => return None,
-        },
-    )
+    if let Some(found) = inventory.services.get(&object) {
+        return check_membership(pod, service, found).with_object(name);
+    }
+    let text = format!("{name}: not found, so startup waits for its EndpointSlices");
+    Finding::violation(Rule::ServiceMissing, text)
+        .with_field("/metadata/annotations/kubesup.dev~1service")
+        .with_suggestion(&[
+            "apiVersion: v1",
+            "kind: Service",
+            &format!("metadata: {{name: {service}, namespace: {namespace}}}"),
+            "spec: {clusterIP: None, selector: {…}, ports: […]}",
+        ])
 }
 
 /// Checks that an existing Service makes this Pod a member.
@@ -185,22 +172,20 @@ fn external_name(service: &Service) -> Option<&str> {
     is_external.then(|| spec.external_name.as_deref().unwrap_or_default())
 }
 
-fn check_bind(bind: &Bind, namespace: &str, inventory: &Inventory) -> Option<Finding> {
+fn check_bind(bind: &Bind, namespace: &str, inventory: &Inventory) -> Finding {
     let bind_namespace = bind.namespace.as_deref().unwrap_or(namespace);
     let object = format!("{bind_namespace}/{}", bind.service);
     let violation = |text: &str| {
         let text = format!("bind {}: Service {object}: {text}", bind.name);
         Finding::violation(Rule::Bind, text).with_field("/metadata/annotations/kubesup.dev~1bind")
     };
-    let Some(service) = inventory.services.get(&object)? else {
-        return Some(
-            violation("not found")
-                .with_suggestion(&[&format!("kubectl get services -n {bind_namespace}")]),
-        );
+    let Some(service) = inventory.services.get(&object) else {
+        let command = format!("kubectl get services -n {bind_namespace}");
+        return violation("not found").with_suggestion(&[command]);
     };
     if let Some(host) = external_name(service) {
         let text = format!("type ExternalName ({host}) has no endpoints to bind");
-        return Some(violation(&text));
+        return violation(&text);
     }
     let exports = exports(service);
     let required = inventory
@@ -214,7 +199,7 @@ fn check_bind(bind: &Bind, namespace: &str, inventory: &Inventory) -> Option<Fin
         .collect();
     if missing.is_empty() {
         let text = format!("bind {}: Service {object}", bind.name);
-        return Some(Finding::ok(Rule::Bind, text));
+        return Finding::ok(Rule::Bind, text);
     }
     let names = missing.join(", ");
     let lines = missing.iter();
@@ -224,7 +209,7 @@ fn check_bind(bind: &Bind, namespace: &str, inventory: &Inventory) -> Option<Fin
     let suggestion = ["metadata:", "  annotations:"].into_iter();
     let suggestion: Vec<&str> = suggestion.chain(lines.iter().map(String::as_str)).collect();
     let text = format!("does not export {names}, which the package requires");
-    Some(violation(&text).with_suggestion(&suggestion))
+    violation(&text).with_suggestion(&suggestion)
 }
 
 /// Returns the Service's export names: its export annotations, its named ports, and `port` for the first port.

@@ -18,7 +18,7 @@ pub struct SourceObject {
     pub node: Node,
 }
 
-/// All objects in the manifests. Empty when checking a cluster.
+/// All objects in the manifests.
 #[derive(Debug, Clone, Default)]
 pub struct Manifests {
     objects: Vec<SourceObject>,

@@ -27,6 +27,15 @@ fn valid_pod() -> Value {
     })
 }
 
+/// Returns the objects that the valid Pod requires.
+fn valid_inventory() -> Inventory {
+    let service = serde_json::from_value(json!({"spec": {"clusterIP": "None"}}));
+    Inventory {
+        services: [("shop/demo".to_owned(), service.expect("a Service"))].into(),
+        ..Inventory::default()
+    }
+}
+
 /// Returns the valid Pod with a single field changed.
 fn with(pointer: &str, value: Value) -> Value {
     changed(valid_pod(), pointer, value)
@@ -89,12 +98,7 @@ fn violation_lines(findings: &[Finding]) -> Vec<String> {
 }
 
 fn violations(pod: Value, flags: &[(Key, &str)]) -> Vec<String> {
-    violation_lines(&found(
-        pod,
-        flags,
-        &Inventory::default(),
-        PostStop::NotFound,
-    ))
+    violation_lines(&found(pod, flags, &valid_inventory(), PostStop::NotFound))
 }
 
 #[track_caller]

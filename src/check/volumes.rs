@@ -6,7 +6,6 @@ use k8s_openapi::api::core::v1::Volume;
 use kubesup_settings::{Key, ObjectKind, Settings};
 
 use super::{Finding, Inventory, Rule, Subject};
-use crate::rbac::Admission;
 
 /// The standard mount path of the service account token.
 const TOKEN: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
@@ -118,7 +117,7 @@ pub(super) fn token(subject: &Subject, inventory: &Inventory) -> Option<Finding>
     let account = super::pod::service_account(&subject.pod);
     let (by, suggestion) = match spec.automount_service_account_token {
         Some(false) => ("the Pod", "  automountServiceAccountToken: true"),
-        None if account_automount(inventory.admission.as_ref(), &account) == Some(false) => (
+        None if account_automount(inventory, &account) == Some(false) => (
             "the ServiceAccount",
             "  automountServiceAccountToken: true   # the Pod's value overrides the ServiceAccount's",
         ),
@@ -160,16 +159,8 @@ fn has_token(volume: &Volume) -> bool {
     sources.any(|source| source.service_account_token.is_some()) || volume.secret.is_some()
 }
 
-fn account_automount(inventory: Option<&Admission>, name: &str) -> Option<bool> {
-    let mut accounts = inventory?.accounts.iter();
-    let has_name = |account: &&serde_json::Value| {
-        account
-            .pointer("/metadata/name")
-            .and_then(|found| found.as_str())
-            == Some(name)
-    };
-    accounts
-        .find(has_name)?
-        .get("automountServiceAccountToken")?
-        .as_bool()
+fn account_automount(inventory: &Inventory, name: &str) -> Option<bool> {
+    let mut accounts = inventory.accounts.iter();
+    let account = accounts.find(|account| account.metadata.name.as_deref() == Some(name))?;
+    account.automount_service_account_token
 }

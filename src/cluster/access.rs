@@ -1,24 +1,18 @@
-//! Read-only API server queries for `kubesup check`, `diff` and `rbac`: objects and permissions.
+//! Read-only API server queries for objects and permissions.
 
 use std::fmt::Debug;
 
 use futures::future::join_all;
 use k8s_openapi::NamespaceResourceScope;
-use k8s_openapi::api::admissionregistration::v1::{
-    ValidatingAdmissionPolicy, ValidatingAdmissionPolicyBinding,
-};
 use k8s_openapi::api::authorization::v1::{
     ResourceAttributes, SelfSubjectAccessReview, SelfSubjectAccessReviewSpec,
 };
 use k8s_openapi::api::core::v1::Pod;
-use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube::api::{ApiResource, DynamicObject, GroupVersionKind, ListParams, PostParams};
 use kube::client::AuthError;
 use kube::{Api, Client, Resource};
-use kubesup_settings::names::SERVICE_LABEL;
 use kubesup_state::rbac::Rule;
 use kubesup_state::{Selector, WatchSpec};
-use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
@@ -106,7 +100,7 @@ pub async fn get(
     let resource = ApiResource::from_gvk(&GroupVersionKind::gvk(group, version, kind));
     let api: Api<DynamicObject> = Api::namespaced_with(client, namespace, &resource);
     let found = with_timeout(api.get_opt(name)).await?;
-    Ok(json(found.as_slice()).pop())
+    Ok(found.and_then(|object| serde_json::to_value(object).ok()))
 }
 
 /// Lists the objects that a watch would receive.
@@ -119,18 +113,6 @@ pub async fn select<K: Object>(client: Client, spec: &WatchSpec) -> Result<Vec<K
     Ok(with_timeout(api.list(&params)).await?.items)
 }
 
-/// Lists all objects of a kind in a namespace. kubesup's Role does not allow this, so callers must tolerate a 403.
-pub async fn list<K>(client: Client, namespace: &str) -> Result<Vec<K>, AccessError>
-where
-    K: Resource<Scope = NamespaceResourceScope, DynamicType = ()>
-        + Clone
-        + DeserializeOwned
-        + Debug,
-{
-    let api: Api<K> = Api::namespaced(client, namespace);
-    Ok(with_timeout(api.list(&ListParams::default())).await?.items)
-}
-
 /// Lists the names of up to [`NAMES`] objects of a kind in a namespace.
 pub async fn names<K: Object>(client: Client, namespace: &str) -> Result<Vec<String>, AccessError> {
     let api: Api<K> = Api::namespaced(client, namespace);
@@ -139,59 +121,6 @@ pub async fn names<K: Object>(client: Client, namespace: &str) -> Result<Vec<Str
         .into_iter()
         .filter_map(|object| object.metadata.name)
         .collect())
-}
-
-/// Returns the validating admission policies and their bindings as JSON. kubesup's Role does not cover these
-/// cluster-scoped objects, so callers must tolerate a 403.
-pub async fn policies(client: Client) -> Result<(Vec<Value>, Vec<Value>), AccessError> {
-    let all = ListParams::default();
-    let policies: Api<ValidatingAdmissionPolicy> = Api::all(client.clone());
-    let policies = with_timeout(policies.list(&all)).await?.items;
-    let bindings: Api<ValidatingAdmissionPolicyBinding> = Api::all(client);
-    let bindings = with_timeout(bindings.list(&all)).await?.items;
-    Ok((json(&policies), json(&bindings)))
-}
-
-fn json<K: Serialize>(objects: &[K]) -> Vec<Value> {
-    let each = objects.iter().map(serde_json::to_value);
-    each.filter_map(Result::ok).collect()
-}
-
-/// Returns whether a Service has EndpointSlices.
-///
-/// # RBAC
-///
-/// rbac: "discovery.k8s.io" endpointslices list,watch
-pub async fn has_slices(
-    client: Client,
-    namespace: &str,
-    service: &str,
-) -> Result<bool, AccessError> {
-    let label = format!("{SERVICE_LABEL}={service}");
-    any::<EndpointSlice>(client, namespace, &label).await
-}
-
-/// Returns whether any object matches the label selector. Reads only metadata.
-pub async fn any<K: Object>(
-    client: Client,
-    namespace: &str,
-    labels: &str,
-) -> Result<bool, AccessError> {
-    let api: Api<K> = Api::namespaced(client, namespace);
-    let params = ListParams::default().labels(labels).limit(1);
-    let found = with_timeout(api.list_metadata(&params)).await?;
-    Ok(!found.items.is_empty())
-}
-
-/// Returns whether the named object exists. Reads only metadata.
-pub async fn exists<K: Object>(
-    client: Client,
-    namespace: &str,
-    name: &str,
-) -> Result<bool, AccessError> {
-    let (api, named) = named::<K>(client, namespace, name);
-    let found = with_timeout(api.list_metadata(&named)).await?;
-    Ok(!found.items.is_empty())
 }
 
 /// Selects an object by name in a list call, which needs the same permission as the watches.

@@ -1,21 +1,22 @@
 //! Implements `kubesup check`: runs the checks for every container that uses kubesup and prints the report.
 
 pub mod arguments;
-mod cluster;
 mod manifests;
 mod package;
 
-pub(super) use cluster::overlay_config_maps;
 use kubesup_check::{EffectiveSetting, Finding, Format, Report, Rule, Severity};
 pub(super) use package::stateful_set_rule;
 
-use super::inspect::{Inspected, in_cluster, load_manifests, print};
+use super::inspect::{Inspected, load_manifests, print};
 use crate::app::{EXIT_PROBLEMS, ProcessEnv, StartError};
 use crate::commands::check::arguments::{Arguments, Detail, FailOn};
 
+const NO_MANIFESTS: &str = "cannot check without manifests: kubesup check does not read a cluster; pass -f or -k, or \
+                            run kubesup status to inspect a running Pod";
+
 /// Prints the report, and returns exit status 1 if the check fails.
-pub async fn check(arguments: Arguments, process_env: ProcessEnv) -> Result<i32, StartError> {
-    let report = match report(&arguments, &process_env).await {
+pub fn check(arguments: &Arguments, process_env: &ProcessEnv) -> Result<i32, StartError> {
+    let report = match report(arguments, process_env) {
         Ok(report) => report,
         Err(error) => return failed(arguments.format, error),
     };
@@ -40,28 +41,28 @@ pub async fn check(arguments: Arguments, process_env: ProcessEnv) -> Result<i32,
     })
 }
 
-async fn report(arguments: &Arguments, process_env: &ProcessEnv) -> Result<Report, StartError> {
-    let run = &arguments.run;
-    if !run.manifests.is_empty() {
-        return Ok(manifests::report(load_manifests(run, process_env)?));
+fn report(arguments: &Arguments, process_env: &ProcessEnv) -> Result<Report, StartError> {
+    if arguments.run.manifests.is_empty() {
+        return Err(StartError::Usage(vec![NO_MANIFESTS.to_owned()]));
     }
-    let live_pod = in_cluster(run, process_env).await?;
-    Ok(cluster::report(&live_pod.client, &live_pod.inspected).await)
+    let loaded = load_manifests(&arguments.run, process_env)?;
+    Ok(manifests::report(loaded))
 }
 
 /// Reports an error that prevented the check, in the requested format.
 ///
-/// In text format, only errors about the Pod become findings. Other errors are returned for printing on stderr.
+/// In text format, the error is returned for printing on stderr.
 pub fn failed(format: Format, error: StartError) -> Result<i32, StartError> {
     let code = error.exit_code();
-    let (rule, lines) = match error {
-        StartError::Problems(lines) => (Rule::PodUnavailable, lines),
+    let lines = match error {
         error if format == Format::Text => return Err(error),
         StartError::ClosedPipe => return Err(StartError::ClosedPipe),
-        StartError::Usage(lines) => (Rule::Usage, lines),
-        StartError::Unavailable(line) => (Rule::Usage, vec![line]),
+        StartError::Usage(lines) | StartError::Problems(lines) => lines,
+        StartError::Unavailable(line) => vec![line],
     };
-    let findings = lines.into_iter().map(|line| Finding::violation(rule, line));
+    let findings = lines
+        .into_iter()
+        .map(|line| Finding::violation(Rule::Usage, line));
     let report = Report::new(Vec::new(), findings.collect());
     print(&report.render(format))?;
     Ok(code)

@@ -5,9 +5,11 @@ pub mod arguments;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kubesup_check::Finding;
 use kubesup_check::rbac::{self, Rule, Subject};
+use kubesup_cluster::access;
 use kubesup_render::package::problems::Problems;
+use kubesup_settings::Settings;
 
-use super::check::{overlay_config_maps, stateful_set_rule};
+use super::check::stateful_set_rule;
 use super::inspect::{Inspected, in_cluster, load_manifests, print};
 use crate::app::{ProcessEnv, StartError};
 use crate::commands::rbac::arguments::Arguments;
@@ -53,6 +55,21 @@ pub async fn rbac(arguments: Arguments, process_env: ProcessEnv) -> Result<i32, 
         .map(|(subject, rules)| rbac::manifest(rules, subject));
     print(&manifests.collect::<Vec<_>>().join("---\n"))?;
     Ok(0)
+}
+
+/// Reads the ConfigMaps that the `hooks` and `templates` settings name. Skips missing and unreadable ConfigMaps.
+async fn overlay_config_maps(
+    client: &kube::Client,
+    namespace: &str,
+    settings: &Settings,
+) -> Vec<ConfigMap> {
+    let mut config_maps = Vec::new();
+    for object in settings.hooks.iter().chain(&settings.templates) {
+        let Some(name) = object.name() else { continue };
+        let read = access::read(client.clone(), namespace, name).await;
+        config_maps.extend(read.ok().flatten());
+    }
+    config_maps
 }
 
 /// Merges rules for the same account and service into a single Role. Otherwise, the second Role would overwrite the

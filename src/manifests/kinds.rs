@@ -31,17 +31,9 @@ const KNOWN: &[(&str, &[&str])] = &[
     ("batch/v1", &["CronJob", "Job"]),
     ("coordination.k8s.io/v1", &["Lease"]),
     ("discovery.k8s.io/v1", &["EndpointSlice"]),
-    ("networking.k8s.io/v1", &["NetworkPolicy"]),
     (
         "rbac.authorization.k8s.io/v1",
         &["ClusterRole", "ClusterRoleBinding", "Role", "RoleBinding"],
-    ),
-    (
-        "admissionregistration.k8s.io/v1",
-        &[
-            "ValidatingAdmissionPolicy",
-            "ValidatingAdmissionPolicyBinding",
-        ],
     ),
 ];
 

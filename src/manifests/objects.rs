@@ -10,13 +10,11 @@ use k8s_openapi::api::core::v1::{
     ConfigMap, Pod, PodTemplateSpec, ReplicationController, Secret, Service, ServiceAccount,
 };
 use k8s_openapi::api::discovery::v1::{EndpointPort, EndpointSlice};
-use k8s_openapi::api::networking::v1::NetworkPolicy;
 use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding, Role, RoleBinding};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kubesup_settings::names::SERVICE_LABEL;
 use kubesup_state::pod::is_marked_as_self;
 use kubesup_state::{Change, Delta, MAX_KEYS, PodIdentity, WatchKey, WatchUpdate};
-use serde_json::Value;
 
 use super::deserialize::{self, FieldError};
 use super::error::ManifestError;
@@ -44,14 +42,8 @@ pub struct Objects {
     pub slices: Vec<EndpointSlice>,
     /// Leases.
     pub leases: Vec<Lease>,
-    /// `ValidatingAdmissionPolicies`.
-    pub policies: Vec<Value>,
-    /// `ValidatingAdmissionPolicyBindings`.
-    pub policy_bindings: Vec<Value>,
     /// `ServiceAccounts`.
-    pub accounts: Vec<Value>,
-    /// `NetworkPolicies`.
-    pub network_policies: Vec<NetworkPolicy>,
+    pub accounts: Vec<ServiceAccount>,
     /// Problems that do not prevent reading: unknown fields, kinds and API versions.
     pub strict_errors: Vec<ManifestError>,
     /// A message for each skipped file.
@@ -127,15 +119,7 @@ impl Objects {
             "Service" => self.services.push(deserialize::read(&node, strict_errors)?),
             "EndpointSlice" => self.slices.push(deserialize::read(&node, strict_errors)?),
             "Lease" => self.leases.push(deserialize::read(&node, strict_errors)?),
-            "NetworkPolicy" => self
-                .network_policies
-                .push(deserialize::read(&node, strict_errors)?),
-            "ValidatingAdmissionPolicy" => self.policies.push(node.into()),
-            "ValidatingAdmissionPolicyBinding" => self.policy_bindings.push(node.into()),
-            "ServiceAccount" => {
-                deserialize::read::<ServiceAccount>(&node, strict_errors)?;
-                self.accounts.push(node.into());
-            }
+            "ServiceAccount" => self.accounts.push(deserialize::read(&node, strict_errors)?),
             // Only validate these kinds. `kubesup check` evaluates their rules separately.
             "Role" => drop(deserialize::read::<Role>(&node, strict_errors)?),
             "RoleBinding" => drop(deserialize::read::<RoleBinding>(&node, strict_errors)?),
@@ -161,7 +145,6 @@ impl Objects {
         complete(&mut self.services, namespace, named);
         complete(&mut self.slices, namespace, named);
         complete(&mut self.leases, namespace, named);
-        complete(&mut self.network_policies, namespace, named);
     }
 
     /// Returns warnings about strict validation errors and skipped files.
@@ -215,14 +198,7 @@ impl Objects {
         };
         self.config_maps.retain(|item| is_visible(&item.metadata));
         self.secrets.retain(|item| is_visible(&item.metadata));
-        self.network_policies
-            .retain(|item| is_visible(&item.metadata));
-        self.accounts.retain(|account| {
-            let object_namespace = account.pointer("/metadata/namespace");
-            object_namespace
-                .and_then(Value::as_str)
-                .is_none_or(|object_namespace| object_namespace == own)
-        });
+        self.accounts.retain(|item| is_visible(&item.metadata));
         self.local_pod = Some(pod);
         self
     }
@@ -533,7 +509,7 @@ fn complete<T>(
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use serde_json::{Value, json};
 
     use super::*;
 

@@ -5,11 +5,9 @@ mod package;
 mod rollout;
 mod workloads;
 
-use serde_json::{Value, json};
+use serde_json::Value;
 
-use crate::support::api_server::ApiServer;
 use crate::support::kubesup::{Outcome, command};
-use crate::support::namespace::{Namespace, POD};
 use crate::support::package::TestDir;
 
 const GOOD: &str = "apiVersion: apps/v1
@@ -165,57 +163,15 @@ fn invalid_manifests_report_all_findings_with_suggestions() {
 }
 
 #[test]
-fn network_policy_blocking_http_port_is_warning() {
-    let policy = "---\napiVersion: networking.k8s.io/v1\nkind: NetworkPolicy\nmetadata: {name: closed}\n\
-        spec: {podSelector: {matchLabels: {app.kubernetes.io/name: demo}}, policyTypes: [Ingress]}\n";
-    let outcome = check(&format!("{GOOD}{policy}"), &[]);
-    assert_eq!(outcome.code, Some(0), "{outcome:?}");
-    let text = "NetworkPolicy default/closed: only the kubelet can reach port 9631";
-    let mut lines = outcome.stdout.lines();
-    assert!(
-        lines.any(|line| line.starts_with("warning") && line.contains(text)),
-        "{outcome:?}"
-    );
-}
-
-#[test]
-#[ignore = "needs an API server: run make test"]
-fn cluster_check_reports_missing_pod_and_config_map() {
-    let namespace = Namespace::new(ApiServer::shared());
-    namespace.grant(&["gone"]);
-    let outcome = namespace.check();
-    assert_eq!(outcome.code, Some(1), "{outcome:?}");
-    assert!(
-        outcome.stdout.contains("demo-0: not found on "),
-        "{outcome:?}"
-    );
-    namespace.pod(json!({"kubesup.dev/config": "gone"}));
-    let outcome = namespace.check();
-    assert_eq!(outcome.code, Some(1), "{outcome:?}");
-    let text = format!("ConfigMap {}/gone: not found", namespace.name);
-    assert!(outcome.stdout.contains(&text), "{outcome:?}");
-    let settings = format!("Pod {}/{POD}", namespace.name);
-    assert!(outcome.stdout.contains(&settings), "{outcome:?}");
-}
-
-#[test]
-fn unreachable_api_server_is_not_permission_error() {
-    let dir = TestDir::new();
-    dir.write(
-        "config",
-        "apiVersion: v1\nkind: Config\ncurrent-context: c\nclusters: [{name: c, cluster: {server: 'http://127.0.0.1:1'}}]\n\
-         contexts: [{name: c, context: {cluster: c, user: u}}]\nusers: [{name: u, user: {token: t}}]\n",
-    );
-    let path = dir.path().join("config").display().to_string();
-    let outcome = command(
-        &["check", "--kubeconfig", &path],
-        &[("POD_NAMESPACE", "shop"), ("POD_NAME", "demo-0")],
-    );
-    assert_eq!(outcome.code, Some(1), "{outcome:?}");
-    let text = &outcome.stdout;
-    assert!(
-        text.contains("cannot reach the API server: ") && text.contains("refused"),
-        "{text}"
-    );
-    assert!(!text.contains("grant"), "{text}");
+fn check_without_manifests_is_usage_error() {
+    for (arguments, message) in [
+        (&["check"][..], "pass -f or -k"),
+        (&["check", "--pod", "shop/demo-0"], "pass -f or -k"),
+        (&["check", "--kubeconfig", "a"], "unknown flag --kubeconfig"),
+        (&["check", "--context", "a"], "unknown flag --context"),
+    ] {
+        let outcome = command(arguments, &[]);
+        assert_eq!(outcome.code, Some(64), "{outcome:?}");
+        assert!(outcome.log.contains(message), "{outcome:?}");
+    }
 }

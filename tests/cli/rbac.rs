@@ -3,7 +3,7 @@
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 
-use crate::support::api_server::ApiServer;
+use crate::support::api_server::{ApiServer, User};
 use crate::support::kubesup::command;
 use crate::support::namespace::Namespace;
 use crate::support::package::{TestDir, demo_package};
@@ -81,38 +81,79 @@ fn printed_role_is_sufficient_to_run() {
 }
 
 #[test]
-#[ignore = "needs an API server: run make test"]
 fn check_reports_each_rule_removed_from_role() {
-    let namespace = namespace_with_the_pod();
+    let dir = manifests();
+    let path = dir.path().display().to_string();
+    let denied_with = |rules: &[Value]| {
+        let version = "rbac.authorization.k8s.io/v1";
+        let role = json!({"apiVersion": version, "kind": "Role", "metadata": {"name": "r"}, "rules": rules});
+        let binding = json!({"apiVersion": version, "kind": "RoleBinding", "metadata": {"name": "r"},
+            "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "Role", "name": "r"},
+            "subjects": [{"kind": "ServiceAccount", "name": "demo-account"}]});
+        dir.write("rbac.json", &format!("{role}\n{binding}"));
+        let report = command(&["check", "-f", &path], &[]).stdout;
+        let denied = report.lines().filter(|line| line.contains("not granted"));
+        denied.map(str::to_owned).collect::<Vec<_>>()
+    };
     let rules = printed();
-    namespace.role(json!(rules));
-    let complete = namespace.check();
-    assert!(!complete.stdout.contains("not granted"), "{complete:?}");
-    assert!(
-        complete
-            .stdout
-            .contains("/demo-0: list, watch on secrets demo-secret\n"),
-        "{complete:?}"
-    );
-    assert!(!complete.stdout.contains("hunter2"), "{complete:?}");
+    assert_eq!(denied_with(&rules), [""; 0]);
     for (index, rule) in rules.iter().enumerate() {
         let mut fewer = rules.clone();
         fewer.remove(index);
-        namespace.role(json!(fewer));
-        let outcome = namespace.check();
         let resource = rule["resources"][0].as_str().expect("a resource");
-        let named = outcome.stdout.lines().any(|line| {
-            line.contains(resource)
-                && (line.contains("not granted") || line.contains("cannot read Pod"))
-        });
-        assert!(named, "without {rule}: {outcome:#?}");
-        let optional = resource == "events";
-        assert_eq!(
-            outcome.code == Some(0),
-            optional,
-            "without {rule}: {outcome:#?}"
+        let severity = if resource == "events" { "ok" } else { "error" };
+        let denied = denied_with(&fewer);
+        assert!(
+            matches!(&denied[..], [line] if line.starts_with(severity) && line.contains(resource)),
+            "without {rule}: {denied:#?}"
         );
     }
+}
+
+#[test]
+fn unreachable_api_server_is_not_permission_error() {
+    let dir = TestDir::new();
+    dir.write(
+        "config",
+        "apiVersion: v1\nkind: Config\ncurrent-context: c\nclusters: [{name: c, cluster: {server: 'http://127.0.0.1:1'}}]\n\
+         contexts: [{name: c, context: {cluster: c, user: u}}]\nusers: [{name: u, user: {token: t}}]\n",
+    );
+    let path = dir.path().join("config").display().to_string();
+    let outcome = command(
+        &["rbac", "--kubeconfig", &path],
+        &[("POD_NAMESPACE", "shop"), ("POD_NAME", "demo-0")],
+    );
+    assert_eq!(outcome.code, Some(1), "{outcome:?}");
+    let text = &outcome.log;
+    assert!(
+        text.contains("cannot reach the API server: ") && text.contains("refused"),
+        "{text}"
+    );
+    assert!(!text.contains("grant"), "{text}");
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn rbac_reads_pod_from_cluster() {
+    let namespace = Namespace::granting(&[]);
+    let kubeconfig = namespace.server.kubeconfig(User::Kubesup);
+    let kubeconfig = kubeconfig.display().to_string();
+    let pod = format!("{}/demo-0", namespace.name);
+    let arguments = [
+        "rbac",
+        "--force",
+        "--kubeconfig",
+        &kubeconfig,
+        "--pod",
+        &pod,
+    ];
+    let missing = command(&arguments, &[]);
+    assert_eq!(missing.code, Some(1), "{missing:?}");
+    assert!(missing.log.contains("demo-0: not found on "), "{missing:?}");
+    namespace.pod(json!({"kubesup.dev/config": CONFIG}));
+    let found = command(&arguments, &[]);
+    assert_eq!(found.code, Some(0), "{found:?}");
+    assert!(found.stdout.contains(CONFIG), "{found:?}");
 }
 
 #[test]
@@ -183,81 +224,4 @@ fn default_service_account_requires_force() {
     let outcome = command(&["rbac", "-f", &path, "--force"], &[]);
     assert_eq!(outcome.code, Some(0), "{outcome:?}");
     assert!(outcome.stdout.contains("kind: RoleBinding"), "{outcome:?}");
-}
-
-#[test]
-fn check_verifies_admission_policies_by_content() {
-    let dir = TestDir::new();
-    dir.write(
-        "demo.yaml",
-        "apiVersion: apps/v1
-kind: StatefulSet
-metadata: {name: demo}
-spec:
-  serviceName: demo
-  template:
-    metadata:
-      labels: {app.kubernetes.io/name: demo}
-      annotations: {kubesup.dev/topology: leader, kubesup.dev/role-label: 'true'}
-    spec:
-      serviceAccountName: demo-account
-      readinessGates: [{conditionType: kubesup.dev/healthy}]
-      containers: [{name: demo, image: demo}]
-",
-    );
-    let path = dir.path().display().to_string();
-    let check = || command(&["check", "-f", &path], &[]).stdout;
-    let missing = check();
-    for permission in [
-        "create, update on coordination.k8s.io/leases",
-        "patch on pods/status",
-        "patch on pods",
-    ] {
-        let line = format!("no ValidatingAdmissionPolicy restricts {permission}: any client with");
-        assert!(missing.contains(&line), "{missing}");
-    }
-    let outcome = command(&["rbac", "-f", &path], &[]);
-    assert_eq!(outcome.code, Some(0), "{outcome:?}");
-    dir.write("rbac.yaml", &outcome.stdout);
-    let complete = check();
-    assert_eq!(
-        complete
-            .matches("ValidatingAdmissionPolicy kubesup-")
-            .count(),
-        3,
-        "{complete}"
-    );
-    assert_eq!(complete.matches(" restricts ").count(), 3, "{complete}");
-    dir.write("rbac.yaml", &outcome.stdout.replace("[Deny]", "[Warn]"));
-    let unbound = check();
-    assert_eq!(
-        unbound
-            .matches("no ValidatingAdmissionPolicyBinding enforces")
-            .count(),
-        3,
-        "{unbound}"
-    );
-    dir.write(
-        "rbac.yaml",
-        &outcome
-            .stdout
-            .replace("  labels: {kubesup.dev/account: self-only}\n", ""),
-    );
-    let unlabeled = check();
-    assert_eq!(
-        unlabeled.matches("demo-account lacks the label").count(),
-        3,
-        "{unlabeled}"
-    );
-    dir.write(
-        "rbac.yaml",
-        &outcome
-            .stdout
-            .replace("'leader', 'follower'", "'leader', 'king'"),
-    );
-    let other = check();
-    assert!(
-        other.contains("kubesup-role-label differs from the policy that this kubesup version uses"),
-        "{other}"
-    );
 }

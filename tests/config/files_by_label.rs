@@ -116,7 +116,7 @@ fn one_watch_tracks_200_labeled_config_maps() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn missing_permission_is_reported_by_readyz_and_check() {
+fn missing_permission_is_reported_by_readyz() {
     let namespace = Namespace::granting(&[]);
     namespace.pod(json!({"kubesup.dev/files": "label:part=dashboard"}));
     let package = demo_package();
@@ -124,13 +124,6 @@ fn missing_permission_is_reported_by_readyz_and_check() {
     let rule = "grant {apiGroups: [\"\"], resources: [configmaps], verbs: [list, watch]}";
     let report = kubesup.wait_readyz(rule);
     assert!(report.contains("label part=dashboard"), "{report}");
-    let checked = namespace.check();
-    assert!(
-        checked
-            .stdout
-            .contains("list, watch on configmaps: list, watch not granted"),
-        "{checked:?}"
-    );
 }
 
 /// Runs the example from the how-to guide, with `sleep` instead of Grafana.

@@ -210,7 +210,6 @@ fn unreachable_cluster_error_names_server_and_kubeconfig() {
         ),
         (&["status", "--service", "demo"], 2),
         (&["rbac", "--pod", "demo-0"], 1),
-        (&["check", "--pod", "demo-0"], 1),
     ] {
         let outcome = run_command(args);
         let text = format!("{}{}", outcome.log, outcome.stdout);

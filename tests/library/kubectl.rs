@@ -434,7 +434,6 @@ fn fields_of_newer_api_server_are_not_errors() {
         ("batch.v1", "batch/v1", &["CronJob", "Job"]),
         ("coordination.v1", "coordination.k8s.io/v1", &["Lease"]),
         ("discovery.v1", "discovery.k8s.io/v1", &["EndpointSlice"]),
-        ("networking.v1", "networking.k8s.io/v1", &["NetworkPolicy"]),
     ] {
         for kind in kinds {
             let mut object = full(

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 
 use super::api_server::{ApiServer, User};
 use super::block_on;
-use super::kubesup::{Builder, Kubesup, Outcome, command};
+use super::kubesup::{Builder, Kubesup};
 use super::tcp_proxy::TcpProxy;
 
 /// The name of the Pod that kubesup runs in.
@@ -206,15 +206,6 @@ impl<'a> Namespace<'a> {
             "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "Role", "name": name},
             "subjects": [{"apiGroup": "rbac.authorization.k8s.io", "kind": "User", "name": name}],
         }));
-    }
-
-    /// Runs `kubesup check` as the Pod `demo-0`, with kubesup's permissions.
-    pub fn check(&self) -> Outcome {
-        let kubeconfig = self.server.kubeconfig(User::Kubesup);
-        command(
-            &["check", "--kubeconfig", &kubeconfig.display().to_string()],
-            &[("POD_NAMESPACE", &self.name), ("POD_NAME", POD)],
-        )
     }
 
     /// Returns a builder that runs kubesup as the Pod's entrypoint, with the permissions granted to kubesup.

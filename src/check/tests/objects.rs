@@ -1,7 +1,6 @@
 //! Tests for related objects: ConfigMaps, Services, binds, the Lease, volumes and the service account.
 
 use super::*;
-use crate::rbac::Admission;
 
 /// Checks the related objects of the valid Pod with these settings.
 fn objects(flags: &[(Key, &str)], annotations: Value, available: &Inventory) -> Vec<Finding> {
@@ -33,22 +32,15 @@ fn lines(findings: &[Finding]) -> Vec<String> {
 
 #[test]
 fn missing_object_is_error_unless_optional() {
-    let names = |names: &[&str]| Some(names.iter().map(|name| (*name).to_owned()).collect());
+    let names = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect();
     let available = Inventory {
         config_maps: names(&["there"]),
         secrets: names(&[]),
-        services: [
-            ("shop/other".to_owned(), Some(Service::default())),
-            ("shop/demo".to_owned(), None),
-            ("shop/pg".to_owned(), None),
-        ]
-        .into(),
+        services: [("shop/other".to_owned(), Service::default())].into(),
         other_groups: ["kubesup.demo.green".to_owned()].into(),
-        admission: Some(Admission::default()),
         ..Inventory::default()
     };
     let annotations = json!({
-        "kubesup.dev/role-label": "true",
         "kubesup.dev/config": "there, gone, perhaps?",
         "kubesup.dev/secrets": "gone",
         "kubesup.dev/topology": "leader",
@@ -62,8 +54,6 @@ fn missing_object_is_error_unless_optional() {
         format!("Error service-missing: {pod}Service shop/demo: not found"),
         format!("Warning bind: {pod}bind db: Service shop/pg: not found"),
         "Warning shared-service: Service shop/demo: another group has a Lease for this Service (kubesup.demo.green)".to_owned(),
-        format!("Warning admission-policy: {pod}no ValidatingAdmissionPolicy restricts create, update"),
-        format!("Warning admission-policy: {pod}no ValidatingAdmissionPolicy restricts patch"),
     ];
     assert_eq!(messages.len(), starts.len(), "{messages:#?}");
     for (text, start) in messages.iter().zip(starts) {
@@ -71,27 +61,15 @@ fn missing_object_is_error_unless_optional() {
     }
 }
 
-#[test]
-fn unreadable_objects_are_skipped() {
-    let annotations = json!({"kubesup.dev/config": "a", "kubesup.dev/secrets": "b"});
-    let findings = objects(&[(Key::Bind, "db:pg")], annotations, &Inventory::default());
-    assert_eq!(lines(&findings), Vec::<String>::new());
-}
-
-/// Checks the Pod's Service and the bind `db` to `pg`, which requires these exports.
-fn services(available: &[(&str, Value)], slices: Option<bool>, required: &[&str]) -> Vec<String> {
-    let service = |value: &Value| serde_json::from_value(value.clone()).expect("a Service");
+/// Checks the related objects with these Services. The bind `db` requires these exports.
+fn services(flags: &[(Key, &str)], available: (&str, Value), required: &[&str]) -> Vec<String> {
+    let (name, service) = available;
+    let service = serde_json::from_value(service).expect("a Service");
     let required = required.iter().map(|export| (*export).to_owned());
-    let inventory = Inventory {
-        services: available
-            .iter()
-            .map(|(name, value)| ((*name).to_owned(), service(value)))
-            .collect(),
-        has_slices: slices,
-        required_exports: [("db".to_owned(), required.collect())].into(),
-        ..Inventory::default()
-    };
-    let findings = objects(&[(Key::Bind, "db:data/pg")], json!({}), &inventory);
+    let mut inventory = valid_inventory();
+    inventory.services.insert(name.to_owned(), service);
+    inventory.required_exports = [("db".to_owned(), required.collect())].into();
+    let findings = objects(flags, json!({}), &inventory);
     let others = findings
         .iter()
         .filter(|finding| finding.rule != Rule::GracePeriod);
@@ -102,7 +80,7 @@ fn services(available: &[(&str, Value)], slices: Option<bool>, required: &[&str]
 
 #[test]
 fn peer_service_must_select_pod() {
-    let own = |spec: Value| services(&[("shop/demo", json!({"spec": spec}))], None, &[]);
+    let own = |spec: Value| services(&[], ("shop/demo", json!({"spec": spec})), &[]);
     let name = "app.kubernetes.io/name";
     for (spec, start) in [
         (
@@ -151,7 +129,7 @@ fn controller_labels_satisfy_selector() {
         "kubesup.dev/role",
     ] {
         let spec = json!({"clusterIP": "None", "selector": {label: "x"}});
-        let messages = services(&[("shop/demo", json!({"spec": spec}))], None, &[]);
+        let messages = services(&[], ("shop/demo", json!({"spec": spec})), &[]);
         assert!(
             messages[0].starts_with("Ok Service"),
             "{label}: {messages:#?}"
@@ -160,23 +138,12 @@ fn controller_labels_satisfy_selector() {
 }
 
 #[test]
-fn uses_endpoint_slices_if_service_is_unreadable() {
-    assert_eq!(services(&[], None, &[]), Vec::<String>::new());
-    assert_eq!(
-        services(&[], Some(true), &[]),
-        ["Ok Service shop/demo: provides the members"]
-    );
-    let messages = services(&[], Some(false), &[]);
-    assert!(
-        messages[0].starts_with("Error Pod shop/demo-0: Service shop/demo: has no EndpointSlices"),
-        "{messages:#?}"
-    );
-}
-
-#[test]
 fn bound_service_must_provide_required_exports() {
-    let bound =
-        |service: Value, required: &[&str]| services(&[("data/pg", service)], None, required);
+    let bound = |service: Value, required: &[&str]| {
+        let mut messages = services(&[(Key::Bind, "db:data/pg")], ("data/pg", service), required);
+        messages.retain(|message| !message.starts_with("Ok Service shop/demo"));
+        messages
+    };
     let service = json!({
         "metadata": {"annotations": {"kubesup.dev/export.user": "'app'"}},
         "spec": {"ports": [{"name": "sql", "port": 5432}]},
@@ -253,11 +220,8 @@ fn accepts_token_from_projected_volume() {
 fn pod_automount_overrides_service_account() {
     let account = json!({"metadata": {"name": "robot"}, "automountServiceAccountToken": false});
     let available = Inventory {
-        admission: Some(Admission {
-            accounts: vec![account],
-            ..Admission::default()
-        }),
-        ..Inventory::default()
+        accounts: vec![serde_json::from_value(account).expect("a ServiceAccount")],
+        ..valid_inventory()
     };
     // The deprecated field name.
     let pod = with("/spec/serviceAccount", json!("robot"));

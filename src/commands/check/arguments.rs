@@ -7,7 +7,7 @@ use kubesup_check::Format;
 use kubesup_settings::Key;
 
 use crate::app;
-use crate::commands::run::InspectFlags;
+use crate::commands::run::SharedFlags;
 use crate::commands::settings;
 
 /// The arguments of `kubesup check`.
@@ -44,7 +44,7 @@ pub enum FailOn {
 }
 
 const HELP: &str = "\
-Without -f or -k, kubesup checks a Pod in the cluster. See docs/reference/check.md for the rules.
+Specify the manifests with -f or -k. See docs/reference/check.md for the rules.
 
 Exit status: 0 if the check passes, 1 if the check finds errors, 64 for invalid usage.
 
@@ -52,8 +52,8 @@ Examples:
   # Check the manifests in a directory, and fail on warnings too
   kubesup check -f manifests/ --strict
 
-  # Check a running Pod
-  kubesup check --pod shop/web-0";
+  # Check a kustomization
+  kubesup check -k overlays/production";
 
 #[derive(Args)]
 #[command(after_help = HELP)]
@@ -74,12 +74,12 @@ pub(in crate::commands) struct CheckFlags {
     #[arg(long, conflicts_with = "quiet")]
     show_settings: bool,
     #[command(flatten)]
-    inspect: InspectFlags,
+    shared: SharedFlags,
 }
 
 impl CheckFlags {
     pub(in crate::commands) fn into_arguments(self, matches: &ArgMatches) -> Arguments {
-        let mut run = self.inspect.into_arguments(matches);
+        let mut run = self.shared.into_arguments(matches);
         let strict = run.flags.values.remove(&Key::Strict);
         Arguments {
             run,

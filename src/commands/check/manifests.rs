@@ -4,15 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::api::core::v1::Service;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use kubesup_check::rbac::{Admission, Grants};
+use kubesup_check::rbac::{self, Grants};
 use kubesup_check::{Finding, Inventory, Manifests, PostStop, Report};
 use kubesup_manifests::Objects;
-use kubesup_settings::{Label, Settings};
+use kubesup_settings::{Label, Settings, is_of_other_group};
 use serde_json::Value;
 
 use super::super::inspect::{Inspected, LoadedManifests};
 use super::super::manifest_findings;
-use super::cluster::{is_in_namespace, other_groups, selecting, services_of};
 use super::{package, stateful_set_rule, subject};
 
 pub(super) fn report(loaded: LoadedManifests) -> Report {
@@ -65,11 +64,11 @@ fn check_subject(user: &Inspected, objects: &Objects, grants: &Grants) -> Vec<Fi
     };
     let (subject, namespace) = (&user.subject, user.namespace.as_str());
     let objects = &objects.clone().scoped_to(subject.pod.clone());
-    let scan = package::scan(user, settings, Some(objects));
+    let scan = package::scan(user, settings, objects);
     let mut rules = scan.rules(settings, user.resolved.features);
     rules.extend(stateful_set_rule(user, settings, &objects.config_maps));
     let account = (namespace, user.resolved.service_account.as_str());
-    findings.extend(kubesup_check::granted(subject, rules, grants, account));
+    findings.extend(kubesup_check::granted(subject, &rules, grants, account));
     findings.extend(scan.findings);
     let post_stop = match scan.post_stop {
         PostStop::Present => PostStop::Present,
@@ -92,42 +91,56 @@ fn inventory(user: &Inspected, objects: &Objects, settings: &Settings) -> Invent
     let secrets = objects.secrets.iter().map(|found| &found.metadata);
     let leases = objects.leases.iter().map(|found| &found.metadata);
     let leases = names(leases.filter(|found| is_in_namespace(found, namespace)));
-    let named = |(service_namespace, name): (String, String)| {
-        let mut services = objects.services.iter();
-        let found = services.find(|service| {
-            let metadata = &service.metadata;
-            let own = metadata.namespace.as_deref().unwrap_or(namespace);
-            own == service_namespace && metadata.name.as_ref() == Some(&name)
-        });
-        (format!("{service_namespace}/{name}"), found.cloned())
-    };
-    let services: BTreeMap<String, Option<Service>> = services_of(settings, namespace)
-        .into_iter()
-        .map(named)
-        .collect();
-    let any = |label: &Label| {
+    let mut services = BTreeMap::new();
+    for service in &objects.services {
+        let metadata = &service.metadata;
+        let Some(name) = &metadata.name else { continue };
+        let service_namespace = metadata.namespace.as_deref().unwrap_or(namespace);
+        let object = format!("{service_namespace}/{name}");
+        services.entry(object).or_insert_with(|| service.clone());
+    }
+    let is_matched = |label: &&Label| {
         let mut config_maps = objects.config_maps.iter();
         config_maps.any(|found| label.matches(found.metadata.labels.as_ref()))
     };
-    let labels = settings.labels().map(|label| (label.clone(), any(label)));
     Inventory {
-        labels: labels.collect(),
+        matched_labels: settings.labels().filter(is_matched).cloned().collect(),
         stateful_set: objects.stateful_set().cloned(),
-        config_maps: Some(names(config_maps)),
-        secrets: Some(names(secrets)),
+        config_maps: names(config_maps),
+        secrets: names(secrets),
         services,
         selecting_services: selecting(&objects.services, user),
-        // A controller creates the EndpointSlices from the Service.
-        has_slices: None,
         required_exports: BTreeMap::new(),
-        other_groups: other_groups(leases.into_iter().collect(), settings),
-        admission: Some(Admission {
-            policies: objects.policies.clone(),
-            bindings: objects.policy_bindings.clone(),
-            accounts: objects.accounts.clone(),
-        }),
-        network_policies: objects.network_policies.clone(),
+        other_groups: other_groups(leases, settings),
+        accounts: objects.accounts.clone(),
     }
+}
+
+/// Returns the Leases of other groups that use the Pod's Service.
+fn other_groups(mut leases: BTreeSet<String>, settings: &Settings) -> BTreeSet<String> {
+    let Some(service) = &settings.service else {
+        return BTreeSet::new();
+    };
+    let own = rbac::lease_name(service, &settings.group);
+    leases.retain(|name| is_of_other_group(name, &own));
+    leases
+}
+
+/// Returns the names of the Services that select the Pod.
+fn selecting(services: &[Service], user: &Inspected) -> Vec<String> {
+    let services = services.iter().filter(|service| {
+        is_in_namespace(&service.metadata, &user.namespace)
+            && kubesup_check::selects(service, &user.subject.pod)
+    });
+    services
+        .filter_map(|service| service.metadata.name.clone())
+        .collect()
+}
+
+/// Returns whether an object is in `namespace`. An object without a namespace matches, as with `kubectl apply -n`.
+fn is_in_namespace(metadata: &ObjectMeta, namespace: &str) -> bool {
+    let actual = metadata.namespace.as_deref();
+    actual.is_none_or(|actual| actual == namespace)
 }
 
 fn names<'a>(all: impl Iterator<Item = &'a ObjectMeta>) -> BTreeSet<String> {

@@ -38,12 +38,8 @@ impl PackageScan {
     }
 }
 
-/// Checks the package. With manifests, also checks that the package renders.
-pub(super) fn scan(
-    inspected: &Inspected,
-    settings: &Settings,
-    objects: Option<&Objects>,
-) -> PackageScan {
+/// Checks the package, and that the package renders with the objects in the manifests.
+pub(super) fn scan(inspected: &Inspected, settings: &Settings, objects: &Objects) -> PackageScan {
     let mut result = PackageScan {
         findings: Vec::new(),
         required_exports: BTreeMap::new(),
@@ -94,8 +90,7 @@ pub(super) fn scan(
             return result;
         }
     };
-    let observed_state = objects.map(|objects| observe(inspected.store(), objects.clone()));
-    let observed_state = observed_state.unwrap_or_default();
+    let observed_state = observe(inspected.store(), objects.clone());
     result
         .findings
         .extend(kubesup_check::file_conflicts(&observed_state.warnings));

@@ -60,12 +60,11 @@ fn replicas_must_choose_rollout_strategy() {
 }
 
 #[test]
-fn rolling_needs_state_permissions_and_policy() {
+fn rolling_needs_state_and_permissions() {
     let rolling = workload("kubesup.dev/rollout: rolling, kubesup.dev/health-check: 'tcp://:80'");
     assert_eq!(
         violated(&format!("{rolling}{ROLE}")),
         [
-            "admission-policy",
             "permission-missing",
             "permission-missing",
             "rollout-state-missing"
