@@ -8,7 +8,7 @@ use super::pod::runs_to_completion;
 use super::{Finding, Rule, Subject};
 
 /// Paths that return 503 at least until the cluster state has synced.
-const BLOCKING_PATHS: [&str; 4] = ["/services", "/census", "/butterfly", "/readyz"];
+const BLOCKING_PATHS: [&str; 3] = ["/services", "/census", "/readyz"];
 /// Paths that return 200 regardless of the state of the service.
 const ALWAYS_OK_PATHS: [&str; 2] = ["/", "/livez"];
 

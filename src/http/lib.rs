@@ -3,7 +3,6 @@
 //! The network API is read-only. A slow or malicious client cannot block supervision.
 
 pub mod auth;
-mod butterfly;
 mod census;
 mod connection_limit;
 #[cfg(test)]

@@ -15,7 +15,6 @@ use tokio::sync::watch;
 
 use super::Redaction;
 use super::auth::{Access, Detail};
-use super::butterfly::Butterfly;
 use super::census::Census;
 use super::connection_limit::ConnectionLimits;
 use super::health::{self, HealthKey};
@@ -99,8 +98,6 @@ pub(super) enum Document {
     Config,
     /// `/census`.
     Census,
-    /// `/butterfly`.
-    Butterfly,
     /// `/v1/config`.
     Values,
 }
@@ -255,7 +252,6 @@ impl Responses {
             Document::Item => json(&Item::new(service, &snapshot.status, cfg())),
             Document::Config => json(&cfg()),
             Document::Census => json(&Census::new(service)),
-            Document::Butterfly => json(&Butterfly::new(service)),
             Document::Values => json(&*service.values),
         }
     }

@@ -35,7 +35,6 @@ pub(super) fn router(
     let mut router = Router::new()
         .route("/", resource(root))
         .route("/census", resource(census))
-        .route("/butterfly", resource(butterfly))
         .route("/metrics", resource(metrics))
         .route("/v1/status", native(status))
         .route("/v1/history", native(history))
@@ -169,12 +168,12 @@ async fn services(State(responses): Shared, method: Method) -> HttpResponse {
     reply::document(responses.document(Document::List))
 }
 
+/// Like Habitat, returns 404 if redaction is enabled.
 async fn census(State(responses): Shared) -> HttpResponse {
-    group_document(&responses, Document::Census)
-}
-
-async fn butterfly(State(responses): Shared) -> HttpResponse {
-    group_document(&responses, Document::Butterfly)
+    if responses.is_redacted() {
+        return reply::empty(StatusCode::NOT_FOUND);
+    }
+    reply::document(responses.document(Document::Census))
 }
 
 /// Returns `OpenMetrics` if the client accepts that format, and the Prometheus text format otherwise.
@@ -242,14 +241,6 @@ async fn follow(
     headers: HeaderMap,
 ) -> HttpResponse {
     responses.streams.open(&headers, audience)
-}
-
-/// Serves group-wide data. Like Habitat, returns 404 if redaction is enabled.
-fn group_document(responses: &Responses, document: Document) -> HttpResponse {
-    if responses.is_redacted() {
-        return reply::empty(StatusCode::NOT_FOUND);
-    }
-    reply::document(responses.document(document))
 }
 
 /// The percent-decoded service group segments of a path, or an error if they are not UTF-8.

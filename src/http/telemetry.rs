@@ -23,13 +23,12 @@ use super::status::Watches;
 use super::stream;
 
 /// The route patterns for the `path` label. The first matching pattern is used.
-pub(super) const ROUTES: [&str; 19] = [
+pub(super) const ROUTES: [&str; 18] = [
     "/",
     "/livez",
     "/readyz",
     "/metrics",
     "/census",
-    "/butterfly",
     "/services",
     "/services/{svc}/{group}",
     "/services/{svc}/{group}/config",

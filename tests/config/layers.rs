@@ -327,7 +327,6 @@ fn secret_values_are_rendered_but_never_exposed() {
         "/services/demo/default",
         "/services/demo/default/config",
         "/census",
-        "/butterfly",
         "/metrics",
         "/v1/status",
         "/v1/history",

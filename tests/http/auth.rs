@@ -52,12 +52,7 @@ fn token_protects_api_and_is_hidden_from_hooks() {
     kubesup.wait_ready();
     assert_eq!(kubesup.get("/livez").0, 200);
     assert_eq!(kubesup.get("/").0, 200);
-    for path in [
-        "/services",
-        "/services/demo/default/config",
-        "/census",
-        "/butterfly",
-    ] {
+    for path in ["/services", "/services/demo/default/config", "/census"] {
         assert_eq!(kubesup.get(path), (401, String::new()), "{path}");
         let wrong = status(&kubesup, path, b"Authorization: Bearer geheim\r\n");
         assert_eq!(wrong, 401, "{path}");
@@ -117,12 +112,11 @@ fn manifest_token_applies_and_is_hidden_from_hooks() {
 }
 
 #[test]
-fn redaction_hides_configuration_census_and_butterfly() {
+fn redaction_hides_configuration_and_census() {
     let package = demo_package();
     let kubesup = demo(&package).env("HAB_FEAT_REDACT_HTTP", "true").start();
     kubesup.wait_ready();
     assert_eq!(kubesup.get("/census"), (404, String::new()));
-    assert_eq!(kubesup.get("/butterfly"), (404, String::new()));
     assert_eq!(
         kubesup.get("/services/demo/default/config"),
         (200, "null".to_owned())

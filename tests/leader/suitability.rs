@@ -68,16 +68,13 @@ fn check_succession_order() -> Result<(), String> {
     };
     hand_over(&first, best, 2)?;
     let election = || {
-        let butterfly = best.kubesup.get("/butterfly").1;
-        let butterfly: Value = serde_json::from_str(&butterfly).expect("JSON");
-        butterfly["latest_election"]["demo.default"].clone()
+        let census: Value = serde_json::from_str(&best.kubesup.get("/census").1).expect("JSON");
+        let status = &census["census_groups"]["demo.default"]["election_status"];
+        json!([census["last_election_counter"], status])
     };
-    let finished = [json!(2), json!(9), json!("Finished")];
-    wait_until(
-        "/butterfly shows the election result",
-        election,
-        |election| ["term", "suitability", "status"].map(|key| election[key].clone()) == finished,
-    );
+    wait_until("/census shows the election result", election, |election| {
+        *election == json!([2, "ElectionFinished"])
+    });
     hand_over(best, good, 3)?;
     hand_over(good, fair, 4)
 }

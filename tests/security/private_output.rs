@@ -47,13 +47,12 @@ const QUOTING: [&str; 6] = [
     WATCH,
     HEALTH,
 ];
-const OTHERS: [&str; 11] = [
+const OTHERS: [&str; 10] = [
     "/",
     "/livez",
     "/readyz",
     "/metrics",
     "/census",
-    "/butterfly",
     "/services",
     "/services/demo/default",
     "/services/demo/default/config",

@@ -234,21 +234,3 @@ pub const GROUP: [&str; 11] = [
     "changed_service_files",
     "service_files",
 ];
-
-/// The keys of `/butterfly`.
-pub const BUTTERFLY: [&str; 14] = [
-    "member",
-    "membership",
-    "service",
-    "services",
-    "service_config",
-    "latest_service_config",
-    "service_file",
-    "service_files",
-    "election",
-    "latest_election",
-    "election_update",
-    "latest_election_update",
-    "departure",
-    "departed_members",
-];

@@ -319,7 +319,6 @@ impl Kubesup {
             "/services/demo/default/config",
             "/services/demo/default/health",
             "/census",
-            "/butterfly",
         ] {
             assert_eq!(self.get(path), (503, String::new()), "{path}");
         }

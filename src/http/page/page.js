@@ -324,7 +324,7 @@ function watchesSection([watches, omitted, warnings]) {
 function routesSection([name, hasToken]) {
   const segments = name?.match(/^([^.@]+)\.([^.@]+)(?:@(.+))?$/)?.slice(1).filter(Boolean).map(encodeURIComponent);
   const servicePaths = segments ? [`/services/${segments.join('/')}`] : [];
-  const paths = ['/readyz?verbose', '/v1/status', '/v1/history', '/v1/members', '/v1/config', '/services', ...servicePaths, '/census', '/butterfly', '/metrics'];
+  const paths = ['/readyz?verbose', '/v1/status', '/v1/history', '/v1/members', '/v1/config', '/services', ...servicePaths, '/census', '/metrics'];
   if (!hasToken) return paths.map(path => el('a', {href: `.${path}`}, path));
   const forget = el('button', {id: 'forget', class: 'plain', type: 'button'}, 'Forget token');
   forget.addEventListener('click', () => {

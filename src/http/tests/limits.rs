@@ -167,31 +167,30 @@ async fn large_responses_are_cached_and_rate_limited() {
     };
     let snapshot = (1..10_000).fold(demo(), member).snapshot();
     let router = TestRouter::new(snapshot.clone());
-    for path in ["/census", "/butterfly"] {
-        let first = router.get(path).await;
-        assert!(first.body.len() > 1_000_000, "{path}: {}", first.body.len());
-        for query in ["", "?a", "?b=c", "?verbose"] {
-            let again = router.get(&format!("{path}{query}")).await;
-            assert_eq!(again.body.as_ptr(), first.body.as_ptr(), "{path}{query}");
-        }
-        // A change of the program's status does not affect group data.
-        let mut other = snapshot.clone();
-        other.status.restart_count += 1;
-        router.snapshots.send_replace(other);
-        assert_eq!(
-            router.get(path).await.body.as_ptr(),
-            first.body.as_ptr(),
-            "{path}"
-        );
-        // A change appears only after the rebuild cooldown.
-        let mut other = snapshot.clone();
-        let service = other.service.as_deref().cloned();
-        other.service = service.map(Arc::new);
-        router.snapshots.send_replace(other);
-        let again = router.get(path).await;
-        assert_eq!(again.body.as_ptr(), first.body.as_ptr(), "{path}");
-        tokio::time::advance(Duration::from_mins(1)).await;
-        let next = router.get(path).await;
-        assert_ne!(next.body.as_ptr(), first.body.as_ptr(), "{path}");
+    let path = "/census";
+    let first = router.get(path).await;
+    assert!(first.body.len() > 1_000_000, "{path}: {}", first.body.len());
+    for query in ["", "?a", "?b=c", "?verbose"] {
+        let again = router.get(&format!("{path}{query}")).await;
+        assert_eq!(again.body.as_ptr(), first.body.as_ptr(), "{path}{query}");
     }
+    // A change of the program's status does not affect group data.
+    let mut other = snapshot.clone();
+    other.status.restart_count += 1;
+    router.snapshots.send_replace(other);
+    assert_eq!(
+        router.get(path).await.body.as_ptr(),
+        first.body.as_ptr(),
+        "{path}"
+    );
+    // A change appears only after the rebuild cooldown.
+    let mut other = snapshot.clone();
+    let service = other.service.as_deref().cloned();
+    other.service = service.map(Arc::new);
+    router.snapshots.send_replace(other);
+    let again = router.get(path).await;
+    assert_eq!(again.body.as_ptr(), first.body.as_ptr(), "{path}");
+    tokio::time::advance(Duration::from_mins(1)).await;
+    let next = router.get(path).await;
+    assert_ne!(next.body.as_ptr(), first.body.as_ptr(), "{path}");
 }

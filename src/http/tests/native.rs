@@ -313,7 +313,6 @@ async fn token_is_required_except_for_probes() {
         "/services/demo/default",
         "/services/demo/default/health",
         "/census",
-        "/butterfly",
         "/metrics",
         "/nowhere",
         "//",

@@ -16,7 +16,6 @@ use serde_json::{Map, Value, json};
 use super::fixture::demo;
 use super::schemas::{assert_golden, validation_errors};
 use super::{Redaction, TestRouter};
-use crate::butterfly::Butterfly;
 use crate::census::Census;
 use crate::health;
 use crate::history::HistoryBody;
@@ -171,24 +170,7 @@ fn habitat_routes(builder: &mut DocumentBuilder) {
     let redacted: ResponseSpec = (404, "Disabled by HAB_FEAT_REDACT_HTTP", Value::Null);
     let census = (200, "The census", builder.json::<Census<'static>>());
     let summary = "List the members of the service group and of bound groups (Habitat-compatible)";
-    builder.route(
-        "/census",
-        summary,
-        &[],
-        &[census, redacted.clone(), NOT_RENDERED],
-    );
-    let butterfly = (
-        200,
-        "The members, services and elections",
-        builder.json::<Butterfly>(),
-    );
-    let summary = "List the members in the format of Habitat's gossip ring";
-    builder.route(
-        "/butterfly",
-        summary,
-        &[],
-        &[butterfly, redacted, NOT_RENDERED],
-    );
+    builder.route("/census", summary, &[], &[census, redacted, NOT_RENDERED]);
     let list = (
         200,
         "A list with exactly one service",

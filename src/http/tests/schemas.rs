@@ -14,7 +14,6 @@ use serde_json::{Map, Value, json};
 
 use super::TestRouter;
 use super::fixture::demo;
-use crate::butterfly::Butterfly;
 use crate::census::{self, Census};
 use crate::contract::{self, ITEM, MEMBER, PKG_ITEM, SYS};
 use crate::services::Item;
@@ -48,11 +47,10 @@ fn schema_of<T: JsonSchema>() -> Value {
         .to_value()
 }
 
-fn all() -> [(&'static str, Value); 4] {
+fn all() -> [(&'static str, Value); 3] {
     [
         ("services", schema_of::<Vec<Item<'static>>>()),
         ("census", schema_of::<Census<'static>>()),
-        ("butterfly", schema_of::<Butterfly>()),
         ("render-context", schema_of::<RenderContext>()),
     ]
 }
@@ -114,7 +112,7 @@ fn required(schema: &Value) -> Vec<&str> {
 
 #[test]
 fn schemas_require_exactly_habitat_keys() {
-    let [(_, services), (_, census), (_, butterfly), (_, context)] = all();
+    let [(_, services), (_, census), (_, context)] = all();
     let item: Vec<&str> = ITEM.into_iter().filter(|key| *key != "cfg").collect();
     for (schema, name, keys) in [
         (&services, "Item", &item[..]),
@@ -143,16 +141,15 @@ fn schemas_require_exactly_habitat_keys() {
         required(&context),
         ["sys", "pkg", "cfg", "svc", "bind", "kube"]
     );
-    assert_eq!(required(&butterfly), contract::BUTTERFLY);
     assert_eq!(required(&census), contract::CENSUS);
-    for schema in [&butterfly, &census, &context] {
+    for schema in [&census, &context] {
         assert_eq!(schema["additionalProperties"], false);
     }
 }
 
 #[tokio::test]
 async fn responses_match_schemas() {
-    let [(_, services), (_, census), (_, butterfly), _] = all();
+    let [(_, services), (_, census), _] = all();
     let restarted = |status: &mut kubesup_lifecycle::status::Status| {
         status.pid = None;
         status.next_restart_at = Some(1);
@@ -177,7 +174,6 @@ async fn responses_match_schemas() {
         let router = TestRouter::new(snapshot);
         assert_valid(&services, &router.get("/services").await.json());
         assert_valid(&census, &router.get("/census").await.json());
-        assert_valid(&butterfly, &router.get("/butterfly").await.json());
     }
     let redacted = TestRouter::with(demo().snapshot(), None, super::Redaction::Redacted);
     assert_valid(&services, &redacted.get("/services").await.json());
@@ -206,18 +202,12 @@ fn render_context_matches_schema() {
 
 #[tokio::test]
 async fn schemas_reject_invalid_documents() {
-    let [(_, services), (_, census), (_, butterfly), _] = all();
+    let [(_, services), (_, census), _] = all();
     let router = TestRouter::new(demo().snapshot());
-    // The three invalid documents from Habitat's own schema tests.
+    // The invalid documents from Habitat's own schema tests.
     let mut invalid = router.get("/census").await.json();
     invalid["last_election_counter"] = json!("a string");
     assert_ne!(validation_errors(&census, &invalid), Vec::<String>::new());
-    let mut invalid = router.get("/butterfly").await.json();
-    invalid["service"] = json!(false);
-    assert_ne!(
-        validation_errors(&butterfly, &invalid),
-        Vec::<String>::new()
-    );
     assert_ne!(
         validation_errors(&services, &json!([{"lulz": true}])),
         Vec::<String>::new()

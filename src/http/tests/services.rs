@@ -124,7 +124,6 @@ async fn responses_are_compact_json() {
         "/services/demo/default/config",
         "/services/demo/default/health",
         "/census",
-        "/butterfly",
     ] {
         let response = router.get(path).await;
         assert_eq!(response.status, 200, "{path}");
@@ -141,7 +140,7 @@ async fn responses_are_compact_json() {
 async fn habitat_paths_return_503_before_first_render() {
     for snapshot in [Snapshot::default(), demo().unrendered()] {
         let router = TestRouter::new(snapshot);
-        for path in HABITAT.into_iter().chain(["/census", "/butterfly"]) {
+        for path in HABITAT.into_iter().chain(["/census"]) {
             let response = router.get(path).await;
             assert!(response.is_empty(503), "{path}: {response:?}");
         }
@@ -245,7 +244,7 @@ async fn non_get_methods_return_404_or_405() {
             let response = router.call(method.clone(), path).await;
             assert!(response.is_empty(404), "{method} {path}: {response:?}");
         }
-        for path in ["/", "/census", "/butterfly", "/metrics"] {
+        for path in ["/", "/census", "/metrics"] {
             let response = router.call(method.clone(), path).await;
             assert!(response.is_empty(405), "{method} {path}: {response:?}");
             assert_eq!(response.allow.as_deref(), Some("GET"), "{method} {path}");
@@ -322,7 +321,6 @@ async fn health_returns_status_code_and_hook_output() {
 async fn redaction_hides_configuration_and_group_data() {
     let router = TestRouter::with(demo().snapshot(), None, Redaction::Redacted);
     assert!(router.get("/census").await.is_empty(404));
-    assert!(router.get("/butterfly").await.is_empty(404));
     let config = router.get("/services/demo/default/config").await;
     assert_eq!((config.status.as_u16(), config.text()), (200, "null"));
     assert_eq!(config.content_type.as_deref(), Some("application/json"));
@@ -441,61 +439,6 @@ async fn census_config_includes_only_configmaps_and_secrets() {
     );
 }
 
-#[tokio::test]
-async fn butterfly_lists_members_without_gossip_data() {
-    let router = TestRouter::new(
-        demo()
-            .member("demo-1", "10.0.0.2", json!({}))
-            .member("demo-2", "10.0.0.3", json!({"terminating": true}))
-            .snapshot(),
-    );
-    let butterfly = router.get("/butterfly").await.json();
-    assert_eq!(keys(&butterfly), contract::BUTTERFLY);
-    assert_eq!(
-        butterfly["membership"]["uidofdemo1"],
-        json!({"address": "10.0.0.2", "gossip_port": 9638, "incarnation": 0, "persistent": false, "swim_port": 9638, "health": "Alive"})
-    );
-    assert_eq!(butterfly["member"]["health"]["uidofdemo2"], "Departed");
-    let others = ["uidofdemo1", "uidofdemo2"];
-    for list in [
-        &butterfly["membership"],
-        &butterfly["member"]["members"],
-        &butterfly["member"]["health"],
-    ] {
-        assert_eq!(keys(list), others, "excludes the local member");
-    }
-    assert_eq!(
-        butterfly["services"]["demo.default"]
-            .as_object()
-            .map(serde_json::Map::len),
-        Some(3)
-    );
-    assert_eq!(butterfly["departed_members"], json!(["uidofdemo2"]));
-    assert_eq!(
-        butterfly["departure"]["list"]["departure"]["uidofdemo2"],
-        json!({"member_id": "uidofdemo2"})
-    );
-    assert_eq!(
-        butterfly["services"]["demo.default"]["uidofdemo1"]["cfg"],
-        json!({"http": 8080, "port": 8080})
-    );
-    assert_eq!(butterfly["services"], butterfly["service"]["list"]);
-    assert_eq!(butterfly["latest_election"], json!({}));
-}
-
-#[tokio::test]
-async fn butterfly_omits_departure_key_without_departures() {
-    let butterfly = TestRouter::new(demo().snapshot())
-        .get("/butterfly")
-        .await
-        .json();
-    assert_eq!(
-        butterfly["departure"],
-        json!({"list": {}, "update_counter": 0})
-    );
-    assert_eq!(butterfly["member"]["members"], json!({}));
-}
-
 /// Returns a snapshot with a modified election state.
 fn elected(change: impl FnOnce(&mut kubesup_state::Election)) -> Snapshot {
     let members = demo().member("demo-1", "10.0.0.2", json!({}));
@@ -506,13 +449,12 @@ fn elected(change: impl FnOnce(&mut kubesup_state::Election)) -> Snapshot {
 }
 
 #[tokio::test]
-async fn election_shows_leader_term_and_suitability() {
+async fn election_shows_leader_and_term() {
     let router = TestRouter::new(elected(|election| {
         election.progress = kubesup_state::Progress::Finished;
         election.leader = Some(kubesup_state::Leader {
             member_id: "uidofdemo1".to_owned(),
             term: 7,
-            suitability: 42,
             ..kubesup_state::Leader::default()
         });
     }));
@@ -529,16 +471,6 @@ async fn election_shows_leader_term_and_suitability() {
     assert_eq!(flags("uidofdemo1"), (&json!(true), &json!(false)));
     assert_eq!(flags(me), (&json!(false), &json!(true)));
 
-    let butterfly = router.get("/butterfly").await.json();
-    let election = json!({
-        "member_id": "uidofdemo1", "service_group": "demo.default", "term": 7, "suitability": 42,
-        "status": "Finished", "votes": [],
-    });
-    assert_eq!(butterfly["latest_election"]["demo.default"], election);
-    assert_eq!(
-        butterfly["election"]["list"],
-        json!({"demo.default": {"election": election}})
-    );
     assert_eq!(
         router.get("/services").await.json()[0]["last_election_status"],
         "ElectionFinished"
@@ -547,23 +479,11 @@ async fn election_shows_leader_term_and_suitability() {
 
 #[tokio::test]
 async fn leaderless_election_is_running_or_no_quorum() {
-    for (progress, status, spelled) in [
-        (
-            kubesup_state::Progress::InProgress,
-            "Running",
-            "ElectionInProgress",
-        ),
-        (
-            kubesup_state::Progress::NoQuorum,
-            "NoQuorum",
-            "ElectionNoQuorum",
-        ),
+    for (progress, spelled) in [
+        (kubesup_state::Progress::InProgress, "ElectionInProgress"),
+        (kubesup_state::Progress::NoQuorum, "ElectionNoQuorum"),
     ] {
         let router = TestRouter::new(elected(|election| election.progress = progress));
-        let butterfly = router.get("/butterfly").await.json();
-        let election = &butterfly["latest_election"]["demo.default"];
-        assert_eq!(election["status"], status);
-        assert_eq!(election["member_id"], "11111111222233334444555555555555");
         let census = router.get("/census").await.json();
         let group = &census["census_groups"]["demo.default"];
         assert_eq!(
