@@ -2,10 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use kubesup_render::package::redaction::REDACTED;
 use kubesup_render::template::context::{self, Member};
 use kubesup_service::snapshot::CurrentConfig;
-use kubesup_state::{BoundGroup, Sensitivity};
+use kubesup_state::BoundGroup;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -61,6 +60,7 @@ pub struct ServiceConfig<'a> {
 pub struct ServiceFile {
     pub filename: String,
     pub incarnation: u64,
+    /// Always empty. Habitat includes the content of the file.
     pub body: Vec<u8>,
 }
 
@@ -171,37 +171,19 @@ fn term(service: &CurrentConfig) -> u64 {
     leader.map_or(0, |leader| leader.term)
 }
 
-/// Maximum total size in bytes of the service file contents that `/census` includes.
-///
-/// Enough for several full ConfigMaps. The JSON encoding is about four times larger.
-/// At the limit, the remaining files, in name order, have an empty `body`.
-const MAX_FILE_BODIES: usize = 4 << 20;
-
-/// Returns the current service files, with the contents of Secrets redacted.
+/// Returns the current service files, without their contents.
 fn service_files(service: &CurrentConfig) -> BTreeMap<String, ServiceFile> {
-    let mut remaining = MAX_FILE_BODIES;
-    let census_file = |(name, file): (&String, &kubesup_state::ServiceFile)| {
-        remaining = remaining.saturating_sub(file.content.len());
-        let body = match file.sensitivity {
-            Sensitivity::Public if remaining == 0 => Vec::new(),
-            Sensitivity::Public => file.content.to_vec(),
-            Sensitivity::Secret => REDACTED.as_bytes().to_vec(),
-        };
+    let census_file = |name: &String| {
         let incarnation = service.file_incarnations.get(name).copied();
-        let census_file = ServiceFile {
+        let file = ServiceFile {
             filename: name.clone(),
             incarnation: incarnation.unwrap_or_default(),
-            body,
+            body: Vec::new(),
         };
-        (name.clone(), census_file)
+        (name.clone(), file)
     };
-    service
-        .cluster_state
-        .inputs
-        .files
-        .iter()
-        .map(census_file)
-        .collect()
+    let names = service.cluster_state.inputs.files.keys();
+    names.map(census_file).collect()
 }
 
 /// Returns the template context input, which the responses share with templates.

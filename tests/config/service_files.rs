@@ -142,13 +142,12 @@ fn secret_overrides_config_map_and_is_redacted() {
         assert!(!kubesup.get(path).1.contains("hunter2"), "{path}");
     }
     assert!(!kubesup.log().contains("hunter2"), "{}", kubesup.log());
-    let bytes = |text: &str| json!(text.as_bytes());
     let census: Value = serde_json::from_str(&kubesup.get("/census").1).expect("json");
     assert_eq!(
         census["census_groups"]["demo.default"]["service_files"],
         json!({
-            "ca.pem": {"filename": "ca.pem", "incarnation": 1, "body": bytes("public")},
-            "tls.key": {"filename": "tls.key", "incarnation": 2, "body": bytes("<redacted>")},
+            "ca.pem": {"filename": "ca.pem", "incarnation": 1, "body": []},
+            "tls.key": {"filename": "tls.key", "incarnation": 2, "body": []},
         })
     );
 

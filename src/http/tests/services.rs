@@ -439,6 +439,30 @@ async fn census_config_includes_only_configmaps_and_secrets() {
     );
 }
 
+#[tokio::test]
+async fn census_lists_service_files_without_content() {
+    let census_with = async |content: &str| {
+        let mut snapshot = demo().snapshot();
+        let service = Arc::make_mut(snapshot.service.as_mut().expect("a service"));
+        let file = kubesup_state::ServiceFile {
+            origin: kubesup_state::ObjectKey::new("ConfigMap shop/dashboards", "a.json"),
+            sensitivity: Sensitivity::Public,
+            folder: String::new(),
+            content: content.into(),
+        };
+        let state = Arc::make_mut(&mut service.cluster_state);
+        let files = &mut Arc::make_mut(&mut state.inputs).files;
+        files.insert("a.json".to_owned(), file);
+        TestRouter::new(snapshot).get("/census").await.json()
+    };
+    let census = census_with("a dashboard").await;
+    assert_eq!(
+        census["census_groups"]["demo.default"]["service_files"],
+        json!({"a.json": {"filename": "a.json", "incarnation": 0, "body": []}})
+    );
+    assert_eq!(census, census_with("").await, "no field shows the content");
+}
+
 /// Returns a snapshot with a modified election state.
 fn elected(change: impl FnOnce(&mut kubesup_state::Election)) -> Snapshot {
     let members = demo().member("demo-1", "10.0.0.2", json!({}));
