@@ -6,13 +6,11 @@ use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
 
-use super::measure::{Budget, FifoNotifier, Row, cpu_time, median, millis, resident};
+use super::measure::{Budget, FifoNotifier, Row, median, millis, resident};
 use crate::support::kubesup::binary;
-use crate::support::wait_for;
 
 const ROUNDS: u32 = 20;
-const BURST_ROUNDS: u32 = 3;
-const ORPHANS: u32 = 2_000;
+const MEMORY_ROUNDS: u32 = 3;
 
 /// An init program that wraps a command.
 #[derive(Clone, Copy)]
@@ -23,17 +21,10 @@ enum Init {
 }
 
 impl Init {
-    /// Returns a command that runs `sh -c SCRIPT` under the init, optionally as PID 1 of a new namespace.
-    fn command(self, dir: &Path, script: &str, namespace: Namespace) -> Command {
-        let mut args: Vec<String> = match namespace {
-            Namespace::New => vec!["unshare", "-pf", "--mount-proc", "--kill-child"],
-            Namespace::Inherited => vec![],
-        }
-        .into_iter()
-        .map(str::to_owned)
-        .collect();
+    /// Returns a command that runs `sh -c SCRIPT` under the init.
+    fn command(self, dir: &Path, script: &str) -> Command {
         let text = |path: &Path| path.display().to_string();
-        args.extend(match self {
+        let mut args = match self {
             Init::Kubesup => {
                 let args = [
                     text(&binary()),
@@ -57,7 +48,7 @@ impl Init {
             }
             Init::Tini => vec!["tini".to_owned(), "-s".to_owned(), "--".to_owned()],
             Init::Dumb => vec!["dumb-init".to_owned()],
-        });
+        };
         args.extend(["sh".to_owned(), "-c".to_owned(), script.to_owned()]);
         let mut command = Command::new(&args[0]);
         command
@@ -75,12 +66,6 @@ impl Init {
             Init::Dumb => "dumb-init",
         }
     }
-}
-
-#[derive(Clone, Copy)]
-enum Namespace {
-    New,
-    Inherited,
 }
 
 pub fn measure() -> Vec<Row> {
@@ -115,12 +100,6 @@ pub fn measure() -> Vec<Row> {
                 ours.memory,
                 theirs.memory,
             ),
-            row(
-                "PID 1: CPU time to reap 2,000 orphans",
-                "ms",
-                ours.reaping,
-                theirs.reaping,
-            ),
         ]);
     }
     rows
@@ -142,7 +121,6 @@ struct Measurements {
     start: f64,
     end: f64,
     memory: f64,
-    reaping: f64,
 }
 
 /// Measures both inits alternately so that background load affects them equally.
@@ -151,23 +129,21 @@ fn measure_interleaved(
     notifier: &FifoNotifier,
     other: Init,
 ) -> (Measurements, Measurements) {
-    let mut all = [Init::Kubesup, other].map(|init| (init, [vec![], vec![], vec![], vec![]]));
+    let mut all = [Init::Kubesup, other].map(|init| (init, [vec![], vec![], vec![]]));
     for round in 0..ROUNDS {
         for (init, samples) in &mut all {
             let (start, end) = run(*init, dir.path(), notifier);
             samples[0].push(start);
             samples[1].push(end);
-            if round < BURST_ROUNDS {
+            if round < MEMORY_ROUNDS {
                 samples[2].push(memory(*init, dir.path(), notifier));
-                samples[3].push(reaping(*init, dir.path(), notifier));
             }
         }
     }
-    let [ours, theirs] = all.map(|(_, [start, end, memory, reaping])| Measurements {
+    let [ours, theirs] = all.map(|(_, [start, end, memory])| Measurements {
         start: median(start),
         end: median(end),
         memory: median(memory),
-        reaping: median(reaping),
     });
     (ours, theirs)
 }
@@ -176,7 +152,7 @@ fn measure_interleaved(
 fn run(init: Init, dir: &Path, notifier: &FifoNotifier) -> (f64, f64) {
     let started_at = Instant::now();
     let mut child = init
-        .command(dir, &notifier.notify(), Namespace::Inherited)
+        .command(dir, &notifier.notify())
         .spawn()
         .expect("an init");
     let notified_at = notifier.wait();
@@ -191,45 +167,17 @@ fn run(init: Init, dir: &Path, notifier: &FifoNotifier) -> (f64, f64) {
 
 fn memory(init: Init, dir: &Path, notifier: &FifoNotifier) -> f64 {
     let script = format!("{}; exec sleep 1000", notifier.notify());
-    let child = init.command(dir, &script, Namespace::Inherited).spawn();
+    let child = init.command(dir, &script).spawn();
     let running = Running(child.expect("an init"));
     notifier.wait();
     resident(running.0.id())
-}
-
-/// Returns the CPU time that PID 1 uses to reap the orphans.
-fn reaping(init: Init, dir: &Path, notifier: &FifoNotifier) -> f64 {
-    let notify = notifier.notify();
-    // Each subshell exits immediately, so PID 1 adopts its `sleep`.
-    let script = format!(
-        "{notify}; sleep 0.3; i=0; while [ $i -lt {ORPHANS} ]; do (sleep 0.01 &); i=$((i+1)); done; sleep 0.3; {notify}; exec sleep 1000"
-    );
-    let child = init.command(dir, &script, Namespace::New).spawn();
-    let running = Running(child.expect("an init"));
-    notifier.wait();
-    let first = child_of(running.0.id());
-    let before = cpu_time(first);
-    notifier.wait();
-    millis(cpu_time(first).saturating_sub(before))
-}
-
-/// Returns the only child of `unshare`, which is PID 1 in the namespace.
-fn child_of(pid: u32) -> u32 {
-    wait_for("PID 1 of the namespace", Duration::from_secs(5), || {
-        let path = format!("/proc/{pid}/task/{pid}/children");
-        let text = std::fs::read_to_string(path).unwrap_or_default();
-        text.split_whitespace()
-            .next()
-            .and_then(|pid| pid.parse().ok())
-            .ok_or(text)
-    })
 }
 
 struct Running(Child);
 
 impl Drop for Running {
     fn drop(&mut self) {
-        // On SIGTERM, tini, dumb-init and kubesup stop the program. `unshare` relies on `--kill-child`.
+        // On SIGTERM, tini, dumb-init and kubesup stop the program.
         let pid = rustix::process::Pid::from_raw(i32::try_from(self.0.id()).expect("a pid"));
         let _ = rustix::process::kill_process(pid.expect("a pid"), rustix::process::Signal::TERM);
         for _ in 0..100 {

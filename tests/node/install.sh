@@ -2,7 +2,7 @@
 # Installs the missing Debian packages that a test node requires.
 set -euo pipefail
 packages=()
-for pair in runc:runc iptables:iptables conntrack:conntrack ip:iproute2 mkfs.ext4:e2fsprogs curl:curl openssl:openssl tini-static:tini \
+for pair in runc:runc iptables:iptables conntrack:conntrack ip:iproute2 mkfs.ext4:e2fsprogs curl:curl openssl:openssl \
   dnsmasq:dnsmasq-base; do
   command -v "${pair%%:*}" >/dev/null || packages+=("${pair#*:}")
 done

@@ -72,7 +72,7 @@ busybox=$("$root/image/busybox.sh")
 mkdir "$images/bin" "$images/none"
 for applet in awk cat chmod grep id ln mkdir mv rm sleep stat wc; do ln -s sh "$images/bin/$applet"; done
 "$root/image/archive.sh" "$images/orphans.tar" docker.io/library/orphans:node "$(dpkg --print-architecture)" /bin/kubesup --user 0 \
-  bin="$images/bin" none="$images/none" bin/kubesup="$binaries/kubesup":0755 bin/sh="$busybox":0755 bin/tini="$(command -v tini-static)":0755
+  bin="$images/bin" none="$images/none" bin/kubesup="$binaries/kubesup":0755 bin/sh="$busybox":0755
 export NODE_IMAGES="$images/kubesup.tar $images/kubesup-demo.tar $images/next.tar $images/orphans.tar"
 machine_state >"$images/before"
 if [ $# -gt 1 ]; then

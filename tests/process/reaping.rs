@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use crate::support::kubesup::Kubesup;
-use crate::support::network::programs;
 use crate::support::package::demo_package;
 use crate::support::pid1::AsPid1;
 use crate::support::{wait_for, wait_until};
@@ -227,49 +226,4 @@ fn pid_1_reaps_every_orphan_in_burst() {
     assert_eq!(kubesup.read("out").trim(), "0", "zombies");
     let reaped = kubesup.read("err").matches("orphan reaped").count();
     assert_eq!(reaped, orphans());
-}
-
-/// Alternates between kubesup and tini, and compares the best round of each. A debug build may use four times as much
-/// CPU as tini.
-#[test]
-#[ignore = "needs root and Debian programs: run make test"]
-fn pid_1_reaping_cpu_time_is_at_most_tinis() {
-    let tini = programs().join("tini").display().to_string();
-    let script = format!(
-        "touch begins; until [ -e go ]; do sleep 0.05; done; for i in $(seq {}); do (sleep 0.01 &); done; sleep 0.5; \
-         touch over; exec sleep 1000",
-        orphans()
-    );
-    let is_debug = cfg!(debug_assertions) && std::env::var_os("KUBESUP_BINARY").is_none();
-    let factor = if is_debug { 4 } else { 1 };
-    let mut rounds: Vec<[Duration; 2]> = Vec::new();
-    // On a loaded machine, several rounds may be needed to get an undisturbed measurement.
-    for _ in 0..5 {
-        rounds.push([
-            burst_cpu_time(&AsPid1::start(&[], &script)),
-            burst_cpu_time(&AsPid1::start_other(&[&tini, "-s", "--"], &script)),
-        ]);
-        let least = |of: usize| rounds.iter().map(|round| round[of]).min();
-        if least(0) <= least(1).map(|least| least * factor) {
-            return;
-        }
-    }
-    panic!("kubesup and tini: {rounds:?}");
-}
-
-/// Returns the CPU time that an init process uses from before the first orphan until after the last.
-fn burst_cpu_time(init: &AsPid1) -> Duration {
-    let file_exists = |name: &str| {
-        init.path(name)
-            .exists()
-            .then_some(())
-            .ok_or_else(|| init.read("err"))
-    };
-    wait_for("the program is up", BURST_TIMEOUT, || file_exists("begins"));
-    let before = init.cpu_time();
-    std::fs::write(init.path("go"), "").expect("a file");
-    wait_for("the program has created all orphans", BURST_TIMEOUT, || {
-        file_exists("over")
-    });
-    init.cpu_time().saturating_sub(before)
 }

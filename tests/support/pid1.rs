@@ -50,13 +50,6 @@ impl AsPid1 {
         AsPid1 { unshare, dir }
     }
 
-    /// Starts the init command `args` with a bash script as the program.
-    pub fn start_other(args: &[&str], script: &str) -> AsPid1 {
-        let dir = TestDir::new();
-        let unshare = unshare(&dir, &[], args, script);
-        AsPid1 { unshare, dir }
-    }
-
     /// Returns the path of a file in the working directory.
     pub fn path(&self, name: &str) -> PathBuf {
         self.dir.path().join(name)
@@ -82,17 +75,6 @@ impl AsPid1 {
         let pid = pid.and_then(rustix::process::Pid::from_raw).expect("a pid");
         let signal = rustix::process::Signal::from_named_raw(signal).expect("a signal");
         rustix::process::kill_process(pid, signal).expect("the init is running");
-    }
-
-    /// Returns the CPU time of all threads of the init.
-    pub fn cpu_time(&self) -> Duration {
-        let tasks = std::fs::read_dir(format!("/proc/{}/task", self.pid())).expect("the init");
-        let times = tasks.flatten().map(|task| {
-            let text = std::fs::read_to_string(task.path().join("schedstat")).unwrap_or_default();
-            let nanos = text.split(' ').next().and_then(|first| first.parse().ok());
-            Duration::from_nanos(nanos.unwrap_or_default())
-        });
-        times.sum()
     }
 
     /// Waits up to `time` for the init to exit and returns its exit status.

@@ -2,13 +2,13 @@
 # Caches the third-party programs that the tests run, and prints their directory. Uses installed programs if available, and
 # unpacks the others from Debian packages without installing the packages or starting services.
 #
-#   tests/tools/programs.sh [PROGRAM...]     default: redis-server redis-cli redis-check-rdb nginx haproxy prometheus ip tini
+#   tests/tools/programs.sh [PROGRAM...]     default: redis-server redis-cli redis-check-rdb nginx haproxy prometheus ip
 #
 # KUBESUP_CACHE overrides the cache directory (default: $XDG_CACHE_HOME/kubesup or ~/.cache/kubesup).
 set -euo pipefail
 
 programs=("$@")
-[ ${#programs[@]} -gt 0 ] || programs=(redis-server redis-cli redis-check-rdb nginx haproxy prometheus ip tini)
+[ ${#programs[@]} -gt 0 ] || programs=(redis-server redis-cli redis-check-rdb nginx haproxy prometheus ip)
 # The PATH of a regular user may lack the sbin directories.
 PATH=$PATH:/usr/sbin:/sbin
 

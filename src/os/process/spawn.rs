@@ -214,8 +214,8 @@ pub struct Child {
     pub killed: CancellationToken,
     /// Canceled when the output must stop waiting for a slow reader.
     late: CancellationToken,
-    /// A pidfd that reports the exit immediately, even while `SIGCHLD` is throttled. `None` if the kernel or a sandbox
-    /// does not allow pidfds.
+    /// A pidfd that reports the exit even if no task polls `SIGCHLD`. `None` if the kernel or a sandbox does not allow
+    /// pidfds.
     end: Option<Receiver>,
     processes: Processes,
 }

@@ -108,7 +108,6 @@ fn is_zombie(pid: i32) -> bool {
         .is_some_and(|(_, rest)| rest.starts_with(" Z"))
 }
 
-/// Simulates a burst in which `SIGCHLD` is throttled.
 #[test]
 fn detects_exit_without_polling_sigchld() {
     run_exclusive(async {
