@@ -7,7 +7,6 @@ use http::HeaderMap;
 use kubesup_lifecycle::status::Status;
 use kubesup_os::clock;
 use kubesup_os::metrics::Metrics;
-use kubesup_os::metrics::text::{self, Format};
 use kubesup_render::package::values::Values;
 use kubesup_service::snapshot::{CurrentConfig, Snapshot};
 use kubesup_settings::private::Audience;
@@ -222,18 +221,14 @@ impl Responses {
     }
 
     /// Returns `/metrics`, which is rebuilt regardless of changes because each request updates counters.
-    pub(super) fn scrape(&self, format: Format) -> Bytes {
+    pub(super) fn scrape(&self) -> Bytes {
         let build = || {
             (
                 (),
                 telemetry::text(&self.metrics, &self.snapshot(), &self.watches),
             )
         };
-        let open = self.cache().metrics.get(|()| false, build);
-        match format {
-            Format::OpenMetrics => open,
-            Format::Text => text::to_prometheus_text(&String::from_utf8_lossy(&open)).into(),
-        }
+        self.cache().metrics.get(|()| false, build)
     }
 
     /// Returns `…/health`.

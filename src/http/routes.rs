@@ -12,7 +12,7 @@ use axum::middleware;
 use axum::routing::{MethodRouter, any, get};
 use http::{HeaderMap, Method, StatusCode, Uri, header};
 use kubesup_os::clock;
-use kubesup_os::metrics::text::Format;
+use kubesup_os::metrics::CONTENT_TYPE;
 use kubesup_settings::private::Audience;
 
 use super::auth::{self, Access, Client, Detail};
@@ -176,14 +176,8 @@ async fn census(State(responses): Shared) -> HttpResponse {
     reply::document(responses.document(Document::Census))
 }
 
-/// Returns `OpenMetrics` if the client accepts that format, and the Prometheus text format otherwise.
-async fn metrics(State(responses): Shared, headers: HeaderMap) -> HttpResponse {
-    let format = Format::accepted(accept(&headers));
-    reply::with(
-        StatusCode::OK,
-        format.content_type(),
-        responses.scrape(format),
-    )
+async fn metrics(State(responses): Shared) -> HttpResponse {
+    reply::with(StatusCode::OK, CONTENT_TYPE, responses.scrape())
 }
 
 fn accept(headers: &HeaderMap) -> &str {

@@ -2,7 +2,6 @@
 //! [`Metrics`] handle.
 
 mod process;
-pub mod text;
 
 use std::fmt::{self, Write as _};
 use std::sync::Arc;
@@ -18,6 +17,9 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::{Metric, Registry};
+
+/// The `Content-Type` of [`Metrics::text`].
+pub const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
 /// Labels with static values.
 type StaticLabels<const N: usize> = [(&'static str, &'static str); N];

@@ -3,7 +3,7 @@
 //! Each alert must fire on its condition, each queried metric must exist, and the metrics must pass `promtool check`.
 #![expect(
     clippy::disallowed_methods,
-    reason = "the test spawns promtool outside of kubesup"
+    reason = "the test spawns promtool and Prometheus outside of kubesup"
 )]
 
 mod operator;
@@ -12,15 +12,19 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::{Child, Command, Stdio};
+use std::time::Duration;
 
 use serde_json::{Value, json};
 
 use crate::support::api_server::ApiServer;
 use crate::support::kubectl::kubectl;
+use crate::support::kubesup::{Kubesup, http_get};
 use crate::support::namespace::Namespace;
+use crate::support::network::programs;
 use crate::support::package::{TestDir, demo_package};
-use crate::support::repository;
+use crate::support::port::Port;
+use crate::support::{repository, wait_for};
 
 fn root(path: &str) -> PathBuf {
     repository().join(path)
@@ -57,8 +61,8 @@ fn promtool(arguments: &[&str], directory: &Path, input: &str) -> (bool, String)
     (output.status.success(), text)
 }
 
-/// Returns `/metrics` of a service that runs in a cluster and has run a hook.
-fn metrics() -> String {
+/// Calls `read` with a kubesup that runs in a cluster and has run a hook.
+fn with_kubesup<T>(read: impl FnOnce(&Kubesup) -> T) -> T {
     let namespace = Namespace::new(ApiServer::shared());
     namespace.grant(&["demo-config"]);
     namespace.config_map("demo-config", json!({"app.toml": "greeting = \"hello\""}));
@@ -68,7 +72,63 @@ fn metrics() -> String {
     package.write("hooks/init", "#!/bin/sh\n");
     let kubesup = namespace.kubesup().package(package.path()).start();
     kubesup.wait_ready();
-    kubesup.get("/metrics").1
+    read(&kubesup)
+}
+
+/// Adds `_total` to the metadata of each counter, because `promtool check metrics` reads only the Prometheus text
+/// format.
+fn for_promtool(open_metrics: &str) -> String {
+    let counters = open_metrics
+        .lines()
+        .filter_map(|line| line.strip_prefix("# TYPE ")?.strip_suffix(" counter"));
+    let mut text = open_metrics.to_owned();
+    for name in counters {
+        for keyword in ["HELP", "TYPE"] {
+            let prefix = format!("# {keyword} {name}");
+            text = text.replace(&format!("{prefix} "), &format!("{prefix}_total "));
+        }
+    }
+    text
+}
+
+/// A Prometheus server, which is killed on drop.
+struct Prometheus(Child);
+
+impl Drop for Prometheus {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+/// Returns the names of the series that a real Prometheus stores after it scrapes kubesup.
+fn scraped_names(kubesup: &Kubesup) -> BTreeSet<String> {
+    let (dir, port) = (TestDir::new(), Port::reserve());
+    let job = json!({"job_name": "kubesup", "scrape_interval": "1s", "static_configs": [{"targets": [kubesup.address()]}]});
+    dir.write(
+        "prometheus.yml",
+        &json!({"scrape_configs": [job]}).to_string(),
+    );
+    let started = Command::new(programs().join("prometheus"))
+        .args(["--config.file=prometheus.yml", "--storage.tsdb.path=data"])
+        .arg(format!("--web.listen-address={}", port.address()))
+        .current_dir(dir.path())
+        .stderr(Stdio::null())
+        .spawn();
+    let _prometheus = Prometheus(started.expect("Prometheus starts"));
+    let query = |path: &str| {
+        let response = http_get(&port.address(), &format!("/api/v1/{path}"));
+        response.map(|(_, body)| body).unwrap_or_default()
+    };
+    wait_for("a scrape has succeeded", Duration::from_secs(60), || {
+        let targets = query("targets");
+        if targets.contains(r#""health":"up""#) {
+            Ok(())
+        } else {
+            Err(targets)
+        }
+    });
+    names(&query("label/__name__/values"))
 }
 
 /// Returns the objects of the monitoring component, as kubectl renders them.
@@ -121,7 +181,7 @@ fn metrics_pass_promtool_check() {
         "hab_sup_cpu_time_nanoseconds",
     ];
     let is_ours = |line: &&str| !habitat.iter().any(|name| line.contains(name));
-    let metrics = metrics();
+    let metrics = for_promtool(&with_kubesup(|kubesup| kubesup.get("/metrics").1));
     assert!(metrics.contains("kubesup_build_info{"), "{metrics}");
     let ours: String = metrics
         .lines()
@@ -196,7 +256,7 @@ fn assert_expressions_parse(dashboard: &Value) {
 }
 
 #[test]
-#[ignore = "needs an API server, kubectl and promtool: run make test"]
+#[ignore = "needs an API server, kubectl, promtool and Debian programs: run make test"]
 fn rules_and_dashboard_query_existing_metrics() {
     let objects = objects();
     let dashboard = one(&objects, "ConfigMap");
@@ -212,7 +272,7 @@ fn rules_and_dashboard_query_existing_metrics() {
     assert!(expressions.len() > 10, "{expressions:?}");
     assert_expressions_parse(&json);
     collect_strings(&one(&objects, "PrometheusRule"), "expr", &mut expressions);
-    let exported = names(&metrics());
+    let exported = with_kubesup(scraped_names);
     let queried: BTreeSet<String> = expressions.iter().flat_map(|text| names(text)).collect();
     let missing: Vec<_> = queried.difference(&exported).collect();
     assert!(missing.is_empty(), "{missing:?}");

@@ -157,12 +157,8 @@ fn probes(builder: &mut DocumentBuilder) {
         &verbose,
         &specs,
     );
-    let metrics = either(
-        "text/plain; version=0.0.4; charset=utf-8",
-        "application/openmetrics-text; version=1.0.0; charset=utf-8",
-    );
-    let summary =
-        "Get metrics in Prometheus text or OpenMetrics format, depending on the Accept header";
+    let metrics = text(kubesup_os::metrics::CONTENT_TYPE);
+    let summary = "Get the metrics in the OpenMetrics text format";
     builder.route("/metrics", summary, &[], &[(200, "All metrics", metrics)]);
 }
 

@@ -371,23 +371,16 @@ async fn requests_are_counted_by_route_including_rejections() {
 }
 
 #[tokio::test]
-async fn metrics_format_follows_accept_header() {
+async fn metrics_are_openmetrics_for_every_client() {
     let router = TestRouter::new(demo().snapshot());
-    let plain = router.get("/metrics").await;
-    let content_type = plain.content_type.as_deref();
-    assert_eq!(
-        content_type,
-        Some("text/plain; version=0.0.4; charset=utf-8")
-    );
-    let counter = "# TYPE kubesup_renders_total counter";
-    assert!(plain.text().contains(counter), "{}", plain.text());
-    let request = Request::get("/metrics").header("accept", "application/openmetrics-text");
-    let request = request.body(Body::empty()).expect("a request");
-    let open = router.send(request).await;
-    let content_type = open.content_type.as_deref();
-    let expected = "application/openmetrics-text; version=1.0.0; charset=utf-8";
-    assert_eq!(content_type, Some(expected));
-    assert!(open.text().ends_with("# EOF\n"), "{}", open.text());
+    for accept in ["*/*", "text/plain", "application/openmetrics-text"] {
+        let request = Request::get("/metrics").header("accept", accept);
+        let request = request.body(Body::empty()).expect("a request");
+        let response = router.send(request).await;
+        let expected = "application/openmetrics-text; version=1.0.0; charset=utf-8";
+        assert_eq!(response.content_type.as_deref(), Some(expected), "{accept}");
+        assert!(response.text().ends_with("# EOF\n"), "{}", response.text());
+    }
 }
 
 #[tokio::test]
