@@ -60,11 +60,11 @@ fn check_workload(object: &SourceObject, template: &str) -> Vec<Finding> {
     for metadata in metadata_fields {
         let field = format!("{metadata}/annotations");
         let names = entries(object, &field);
-        let pods = field == expected_field;
+        let is_on_pod = field == expected_field;
         found.extend(names.filter_map(|(name, value)| {
             let (prefix, setting) = setting(name)?;
             let at = format!("{field}/{}", segment(name));
-            if pods && is_kubesup_prefix(prefix) {
+            if is_on_pod && is_kubesup_prefix(prefix) {
                 return None;
             }
             let text = if is_kubesup_prefix(prefix) {
@@ -137,11 +137,11 @@ fn is_kubesup_prefix(prefix: &str) -> bool {
 pub(super) fn setting(name: &str) -> Option<(&str, &str)> {
     let (prefix, setting) = name.split_once('/')?;
     let ours = ANNOTATION_PREFIX.trim_end_matches('/');
-    let known = || {
+    let names = || {
         let keys = Key::ALL.iter().filter(|key| key.scope() != KeyScope::Local);
         keys.map(|key| key.name())
     };
-    let is_setting = known().any(|key| key == setting) || !hint(setting, known()).is_empty();
+    let is_setting = names().any(|key| key == setting) || !hint(setting, names()).is_empty();
     // A similar prefix may belong to another tool, so the name must also resemble a setting.
     let is_near = prefix.contains("kubesup") || strsim::damerau_levenshtein(prefix, ours) <= 2;
     (is_setting && is_near).then_some((prefix, setting))

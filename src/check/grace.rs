@@ -28,7 +28,11 @@ pub(super) fn finding(
 ) -> Finding {
     let grace = pod_grace_period(&subject.pod);
     let is_served = settings.service.is_some() || !inventory.selecting_services.is_empty();
-    let drain = settings.drain_timeout * u32::from(is_served);
+    let drain = if is_served {
+        settings.drain_timeout
+    } else {
+        Duration::ZERO
+    };
     let hook = match post_stop {
         PostStop::Present => settings.post_stop_timeout.min(POST_STOP_SHARE),
         PostStop::NotFound => Duration::ZERO,

@@ -63,10 +63,10 @@ fn references(settings: &Settings) -> Vec<(Key, ObjectKind, &ObjectRef)> {
         .map(|env| (Key::Env, env.kind, &env.object));
     let mut all: Vec<(Key, ObjectKind, &ObjectRef)> = Vec::new();
     for (key, kind, object) in config_maps.chain(secrets).chain(files).chain(env) {
-        if !all
+        let is_listed = all
             .iter()
-            .any(|(_, other, known)| (*other, *known) == (kind, object))
-        {
+            .any(|(_, other_kind, other)| (*other_kind, *other) == (kind, object));
+        if !is_listed {
             all.push((key, kind, object));
         }
     }
@@ -194,14 +194,16 @@ fn other_groups(
 ) -> Option<Finding> {
     let service = settings.service.as_ref()?;
     let names: Vec<&str> = others.iter().map(String::as_str).collect();
-    (!names.is_empty()).then(|| {
-        let text = format!(
-            "another group has a Lease for this Service ({}): each group elects a separate leader but counts all \
-             endpoints as members",
-            names.join(", ")
-        );
-        Finding::violation(Rule::SharedService, text)
-            .with_object(format!("Service {namespace}/{service}"))
-            .with_suggestion(&["use a separate Service for each group: kubesup.dev/service: NAME"])
-    })
+    if names.is_empty() {
+        return None;
+    }
+    let text = format!(
+        "another group has a Lease for this Service ({}): each group elects a separate leader but counts all \
+         endpoints as members",
+        names.join(", ")
+    );
+    let finding = Finding::violation(Rule::SharedService, text)
+        .with_object(format!("Service {namespace}/{service}"))
+        .with_suggestion(&["use a separate Service for each group: kubesup.dev/service: NAME"]);
+    Some(finding)
 }

@@ -92,9 +92,12 @@ fn check_contents(subject: &Subject, package: &Package, input: &PackageInput<'_>
         findings.extend(files_not_reloaded(package, input.settings));
         findings.extend(rollout::verification(subject, package, input.settings));
     }
-    let sources = package.hooks.values().chain(&package.install);
-    let sources = sources.chain(package.config.values());
-    for source in sources.chain(package.config_install.values()) {
+    let hooks = package.hooks.values().chain(&package.install);
+    let config = package
+        .config
+        .values()
+        .chain(package.config_install.values());
+    for source in hooks.chain(config) {
         let unknown = unknown(source).into_iter();
         findings.extend(unknown.map(|unknown| {
             let finding = Finding::violation(Rule::UnknownHelper, unknown.text);
@@ -117,11 +120,13 @@ fn check_contents(subject: &Subject, package: &Package, input: &PackageInput<'_>
         }
     }
     // The template engine also parses the deprecated syntax as a helper call.
-    let old = findings
+    let deprecated: Vec<Location> = findings
         .iter()
-        .filter(|found| found.rule == Rule::DeprecatedPathSyntax);
-    let old: Vec<Location> = old.map(|found| found.place.clone()).collect();
-    findings.retain(|found| found.rule != Rule::UnknownHelper || !old.contains(&found.place));
+        .filter(|found| found.rule == Rule::DeprecatedPathSyntax)
+        .map(|found| found.place.clone())
+        .collect();
+    findings
+        .retain(|found| found.rule != Rule::UnknownHelper || !deprecated.contains(&found.place));
     let configuration = input.state.map(|state| merged(package, state));
     findings.extend(configuration.unwrap_or_default());
     findings.extend(input.state.map(environment).unwrap_or_default());
@@ -242,10 +247,13 @@ fn unused_file_modes(
     if objects.any(|object| object.optional || object.label().is_some()) {
         return Vec::new();
     }
-    let rendered = rendered.keys().filter_map(|path| path.split_once('/'));
-    let rendered = rendered.filter(|(top, _)| *top != "hooks");
-    let files = state.inputs.files.keys().map(String::as_str);
-    let files: BTreeSet<&str> = rendered.map(|(_, path)| path).chain(files).collect();
+    let mut files: BTreeSet<&str> = rendered
+        .keys()
+        .filter_map(|path| path.split_once('/'))
+        .filter(|(top, _)| *top != "hooks")
+        .map(|(_, path)| path)
+        .collect();
+    files.extend(state.inputs.files.keys().map(String::as_str));
     let finding = |unused: String| {
         let path = unused.split('=').next().unwrap_or_default();
         let hint = keys::hint(path, files.iter().copied());

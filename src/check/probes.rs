@@ -52,21 +52,18 @@ pub(super) fn findings(subject: &Subject, settings: &Settings) -> Vec<Finding> {
     ];
     let is_sidecar = container.restart_policy.as_deref() == Some("Always")
         && subject.field().starts_with("/spec/initContainers");
-    let configured = probes
-        .into_iter()
-        .filter_map(|(kind, probe)| Some((kind, probe.as_ref()?)));
     let own = subject.field();
-    let mut findings: Vec<Finding> = configured
-        .flat_map(|(kind, probe)| {
-            let field = format!("{own}/{}", kind.field());
-            let found = check_probe(kind, probe, container, settings).into_iter();
-            // The startup probe of a sidecar delays the other containers until the program is ready.
-            let may_block = is_sidecar && kind == Kind::Startup;
-            let found =
-                found.filter(move |finding| !may_block || finding.rule != Rule::ProbeDeadlock);
-            found.map(move |finding| finding.with_field(field.clone()))
-        })
-        .collect();
+    let mut findings = Vec::new();
+    for (kind, probe) in probes {
+        let Some(probe) = probe else { continue };
+        // The startup probe of a sidecar delays the other containers until the program is ready.
+        let may_block = is_sidecar && kind == Kind::Startup;
+        for finding in check_probe(kind, probe, container, settings) {
+            if !may_block || finding.rule != Rule::ProbeDeadlock {
+                findings.push(finding.with_field(format!("{own}/{}", kind.field())));
+            }
+        }
+    }
     let is_finite = runs_to_completion(subject, settings);
     if container.readiness_probe.is_none() && !is_finite {
         let text = "no readiness probe: the Pod becomes ready before the program runs";

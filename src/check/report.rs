@@ -52,8 +52,10 @@ impl Report {
 
     /// Returns the findings of this severity, truncated in number and length, and the number of omitted findings.
     pub(super) fn truncated(&self, severity: Severity) -> (Vec<Finding>, usize) {
-        let same = self.findings.iter();
-        let same = same.filter(|finding| finding.severity == severity);
+        let same = self
+            .findings
+            .iter()
+            .filter(|finding| finding.severity == severity);
         let truncated = same.take(MAX_PROBLEMS).map(|finding| Finding {
             object: truncate_middle(&finding.object),
             message: truncate_middle(&finding.message),

@@ -202,12 +202,10 @@ fn check_bind(bind: &Bind, namespace: &str, inventory: &Inventory) -> Finding {
         return Finding::ok(Rule::Bind, text);
     }
     let names = missing.join(", ");
-    let lines = missing.iter();
-    let lines: Vec<String> = lines
-        .map(|export| format!("    {EXPORT_PREFIX}{export}: VALUE"))
-        .collect();
-    let suggestion = ["metadata:", "  annotations:"].into_iter();
-    let suggestion: Vec<&str> = suggestion.chain(lines.iter().map(String::as_str)).collect();
+    let mut suggestion = vec!["metadata:".to_owned(), "  annotations:".to_owned()];
+    for export in &missing {
+        suggestion.push(format!("    {EXPORT_PREFIX}{export}: VALUE"));
+    }
     let text = format!("does not export {names}, which the package requires");
     violation(&text).with_suggestion(&suggestion)
 }

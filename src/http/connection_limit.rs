@@ -232,7 +232,11 @@ impl ConnectionSlots {
     pub(super) fn evict_one(&mut self) -> bool {
         let busiest_peers = self.busiest_peers(|slot| slot.stage() != Stage::Streaming);
         let longest_idle = self.longest_idle(|slot| busiest_peers.contains(&slot.peer));
-        longest_idle.map(|index| self.close(index)).is_some()
+        let Some(index) = longest_idle else {
+            return false;
+        };
+        self.close(index);
+        true
     }
 
     /// Returns the number of occupied slots.

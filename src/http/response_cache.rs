@@ -90,7 +90,7 @@ mod tests {
             cached.get_at(
                 || begin + time.get(),
                 || time.get(),
-                |known| *known == key,
+                |cached| *cached == key,
                 || {
                     count += 1;
                     time.set(time.get() + takes);

@@ -202,7 +202,7 @@ impl Responses {
         let snapshot = self.snapshot();
         let key = members::MembersKey::new(&snapshot);
         let build = || (key.clone(), json(&MembersBody::new(&snapshot)));
-        self.cache().members.get(|known| known.is(&key), build)
+        self.cache().members.get(|cached| cached.is(&key), build)
     }
 
     /// Returns `/v1/config`, or `null` if redacted.

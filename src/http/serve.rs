@@ -176,9 +176,8 @@ impl Acceptor<'_> {
                 }
                 Err(error) => error,
             };
-            if self.failing.is_due() {
-                warn!(%error, "cannot accept connection");
-            }
+            self.failing
+                .log(|| warn!(%error, "cannot accept connection"));
             if !is_connection_error(&error) {
                 // The process is probably out of file descriptors, so close an idle connection.
                 self.slots.evict_one();
@@ -196,8 +195,10 @@ impl Acceptor<'_> {
         let (handle, registration) = AbortHandle::new_pair();
         let now = Instant::now();
         let (slot, evicted) = self.slots.allocate(peer.ip(), begin, handle, now);
-        if evicted > 0 && self.full.is_due() {
-            warn!(%peer, "too many HTTP connections, closing the longest-idle connections");
+        if evicted > 0 {
+            self.full.log(|| {
+                warn!(%peer, "too many HTTP connections, closing the longest-idle connections");
+            });
         }
         let service = ConnectionService {
             counted: self.service.clone(),
@@ -232,13 +233,13 @@ struct LogLimiter {
 }
 
 impl LogLimiter {
-    fn is_due(&mut self) -> bool {
+    /// Calls `log`, unless the previous message is too recent.
+    fn log(&mut self, log: impl FnOnce()) {
         let now = Instant::now();
-        let due = self.last.is_none_or(|last| now >= last + LOG_INTERVAL);
-        if due {
+        if self.last.is_none_or(|last| now >= last + LOG_INTERVAL) {
             self.last = Some(now);
+            log();
         }
-        due
     }
 }
 

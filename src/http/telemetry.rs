@@ -150,7 +150,9 @@ fn gauge_values<'a>(snapshot: &Snapshot, watches: &Watches) -> GaugeValues<'a> {
             (false, false) => "not_ready",
         };
         for (name, count) in &mut members {
-            *count += usize::from(*name == state);
+            if *name == state {
+                *count += 1;
+            }
         }
     }
     let watches = watches.sample().into_iter();

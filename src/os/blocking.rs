@@ -22,6 +22,13 @@ pub enum Error {
     TimedOut(Duration),
 }
 
+/// The behavior if no thread can be created.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum WithoutThread {
+    Fail,
+    RunHere,
+}
+
 /// A slot for one background operation. Dropping it abandons the operation.
 #[derive(Debug)]
 pub struct Blocking<T> {
@@ -41,18 +48,18 @@ impl<T> Default for Blocking<T> {
 impl<T: Send + 'static> Blocking<T> {
     /// Runs `operation` on a new thread.
     pub fn spawn(name: &str, operation: impl FnOnce() -> T + Send + 'static) -> Self {
-        Self::start(name, operation, false)
+        Self::start(name, operation, WithoutThread::Fail)
     }
 
     /// Runs `operation` on a new thread, or on this thread if no thread can be created.
     pub fn spawn_or_run(name: &str, operation: impl FnOnce() -> T + Send + 'static) -> Self {
-        Self::start(name, operation, true)
+        Self::start(name, operation, WithoutThread::RunHere)
     }
 
     fn start(
         name: &str,
         operation: impl FnOnce() -> T + Send + 'static,
-        is_required: bool,
+        without_thread: WithoutThread,
     ) -> Self {
         let (sender, result) = oneshot::channel();
         let run =
@@ -62,7 +69,7 @@ impl<T: Send + 'static> Blocking<T> {
         let thread = thread::Builder::new().name(name.to_owned());
         match thread.spawn(move || passed.recv().map(|run| run())) {
             Ok(_) => drop(pass.send(Box::new(run))),
-            Err(_) if is_required => run(),
+            Err(_) if without_thread == WithoutThread::RunHere => run(),
             Err(_) => {}
         }
         Blocking {
@@ -128,12 +135,13 @@ impl<T: Clone + Send + 'static> Reloaded<T> {
     /// Returns the value. If the value is too old, first passes it to `reload` on another thread. Cancel-safe.
     pub async fn get(&self, reload: impl FnOnce(T) -> T + Send + 'static) -> T {
         let (value, since, loading) = &mut *self.state.lock().await;
-        if !loading.is_busy()
-            && (self.is_invalid.swap(false, Ordering::Relaxed) || since.elapsed() >= self.max_age)
-        {
-            let previous = value.clone();
-            *loading = Blocking::spawn_or_run("reload", move || reload(previous));
-            *since = Instant::now();
+        if !loading.is_busy() {
+            let was_invalidated = self.is_invalid.swap(false, Ordering::Relaxed);
+            if was_invalidated || since.elapsed() >= self.max_age {
+                let previous = value.clone();
+                *loading = Blocking::spawn_or_run("reload", move || reload(previous));
+                *since = Instant::now();
+            }
         }
         if let Ok(Some(Ok(new))) = timeout_at(*since + RELOAD_TIMEOUT, loading.wait()).await {
             *value = new;

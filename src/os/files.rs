@@ -108,10 +108,11 @@ impl Secrecy {
 
     /// Returns kubesup's user with the service group if hooks may contain secrets, and otherwise `None`.
     fn hook_owner(self, owner: Option<Owner>) -> Option<Owner> {
+        if self == Secrecy::Open {
+            return None;
+        }
         let euid = rustix::process::geteuid().as_raw();
-        owner
-            .filter(|_| self == Secrecy::Secret)
-            .map(|Owner { gid, .. }| Owner { uid: euid, gid })
+        owner.map(|Owner { gid, .. }| Owner { uid: euid, gid })
     }
 }
 
@@ -365,8 +366,11 @@ impl ServiceFiles {
     /// must not be accessible to other users.
     fn needs_new_mode(&self, path: &str) -> bool {
         let is_secret = self.modes.secrecy == Secrecy::Secret;
-        let hook = Some(path).filter(|path| path.starts_with("hooks/"));
-        let found = hook.and_then(|path| self.tree.attributes(path));
+        let found = if path.starts_with("hooks/") {
+            self.tree.attributes(path)
+        } else {
+            None
+        };
         self.modes.have_changed(path, self.ledger.assigned(path))
             || found.is_some_and(|Attributes { mode, .. }| {
                 mode & 0o100 == 0 || is_secret && mode & 0o007 != 0
@@ -425,12 +429,17 @@ impl ServiceFiles {
     }
 
     /// Removes the unused directories of a ledger and returns the updated ledger.
-    fn pruned(&self, known: &Ledger, wanted: &BTreeSet<&str>) -> Result<Ledger, FilesError> {
-        let mut ledger = known.filtered(|path| wanted.contains(path));
+    fn pruned(&self, previous: &Ledger, wanted: &BTreeSet<&str>) -> Result<Ledger, FilesError> {
+        let mut ledger = previous.filtered(|path| wanted.contains(path));
         let mut needed = parents(wanted.iter().copied());
         needed.extend(self.permanent.iter().map(String::as_str));
-        for directory in known.directories().rev() {
-            if needed.contains(directory) || !self.tree.remove_empty_directory(directory)? {
+        for directory in previous.directories().rev() {
+            if needed.contains(directory) {
+                ledger.add_directory(directory);
+                continue;
+            }
+            let is_removed = self.tree.remove_empty_directory(directory)?;
+            if !is_removed {
                 ledger.add_directory(directory);
             }
         }
@@ -457,7 +466,11 @@ impl ServiceFiles {
 }
 
 fn service_owner(mode: u32, owner: Option<Owner>) -> Option<Owner> {
-    owner.filter(|_| mode == SERVICE_DIRECTORY)
+    if mode == SERVICE_DIRECTORY {
+        owner
+    } else {
+        None
+    }
 }
 
 /// Returns all ancestor directories of the paths.

@@ -100,9 +100,11 @@ impl Grants {
     /// Returns whether the rule is granted to the service account.
     pub fn evaluate(&self, rule: &Rule, namespace: &str, account: &str) -> Granted {
         let target_namespace = rule.namespace.as_deref().unwrap_or(namespace);
-        let matching = self.bindings.iter();
-        let matching = matching.filter(|binding| binding.is_for(namespace, account));
-        let bound: Vec<&Binding> = matching.collect();
+        let bound: Vec<&Binding> = self
+            .bindings
+            .iter()
+            .filter(|binding| binding.is_for(namespace, account))
+            .collect();
         let in_target_namespace = |binding: &&&Binding| {
             let namespace = binding.namespace.as_deref();
             namespace.is_none_or(|namespace| namespace == target_namespace)
@@ -129,9 +131,9 @@ impl Grants {
         let missing: Vec<String> = missing.map(|verb| (*verb).to_owned()).collect();
         // Manifests that define or bind the account presumably contain all of its permissions in its namespace.
         // Permissions in other namespaces may be managed separately.
-        let is_known = self.accounts.contains(&format!("{namespace}/{account}"));
+        let is_defined = self.accounts.contains(&format!("{namespace}/{account}"));
         let is_covered = !granted.is_empty()
-            || (target_namespace == namespace && (is_known || !bound.is_empty()));
+            || (target_namespace == namespace && (is_defined || !bound.is_empty()));
         let unknown_role = granted.into_iter().find_map(Result::err);
         match (missing.is_empty(), unknown_role) {
             (true, _) => Granted::Yes,

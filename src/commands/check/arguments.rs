@@ -111,6 +111,9 @@ fn parse_format(name: &str) -> Format {
 pub fn format(arguments: &[OsString]) -> Format {
     let words = arguments.iter().filter_map(|word| word.to_str());
     let words: Vec<&str> = words.take_while(|word| *word != "--").collect();
+    if words.get(1) != Some(&"check") {
+        return Format::Text;
+    }
     let mut values = words.iter().enumerate().filter_map(|(index, word)| {
         let next = words.get(index + 1).copied();
         match (word.strip_prefix("--format"), word.strip_prefix("-o")) {
@@ -120,11 +123,7 @@ pub fn format(arguments: &[OsString]) -> Format {
             (None, None) => None,
         }
     });
-    let is_check = words.get(1) == Some(&"check");
-    values
-        .next()
-        .filter(|_| is_check)
-        .map_or(Format::Text, parse_format)
+    values.next().map_or(Format::Text, parse_format)
 }
 
 #[cfg(test)]

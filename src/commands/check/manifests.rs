@@ -20,7 +20,7 @@ pub(super) fn report(loaded: LoadedManifests) -> Report {
         manifests,
         users,
         errors,
-        strict_errors: refused,
+        strict_errors,
     } = loaded;
     // The subjects are already selected. Drop the Pods and workloads, because the objects are cloned for each subject.
     objects.pods.clear();
@@ -41,7 +41,7 @@ pub(super) fn report(loaded: LoadedManifests) -> Report {
         findings.extend(check_subject(user, &objects, &grants));
     }
     manifests.locate(&mut findings);
-    unread.extend(refused);
+    unread.extend(strict_errors);
     unread.extend(findings);
     unread.extend(objects.notices.iter().map(manifest_findings::notice));
     Report::new(users.iter().map(subject).collect(), unread)

@@ -96,7 +96,7 @@ pub(super) fn scan(inspected: &Inspected, settings: &Settings, objects: &Objects
         .extend(kubesup_check::file_conflicts(&observed_state.warnings));
     let state = observed_state.state;
     let is_complete = inspected.package.is_some() || inspected.program.image == Image::Unused;
-    if let Some(state) = state.as_deref().filter(|_| is_complete) {
+    if is_complete && let Some(state) = &state {
         result.reads_leaders = Renderer::default().reads_leaders(state, &base, settings);
     }
     let findings = kubesup_check::check_package(

@@ -127,8 +127,11 @@ impl Fixture {
     fn apply_bound(&self, store: &mut Store, watch: WatchKey) {
         let has_endpoints = !self.bound.is_empty();
         match &watch {
+            WatchKey::BoundSlices { .. } if !has_endpoints => {
+                store.apply(watch.update(Change::EndpointSlices(Delta::Reset(Vec::new()))));
+            }
             WatchKey::BoundSlices { services, .. } => {
-                let slices = services.iter().filter(|_| has_endpoints).map(|service| {
+                let slices = services.iter().map(|service| {
                     let slice = json!({
                         "metadata": {"name": format!("{service}-1"), "labels": {"kubernetes.io/service-name": service}},
                         "addressType": "IPv4",

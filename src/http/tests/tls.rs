@@ -131,7 +131,7 @@ async fn client_ca_requires_trusted_client_certificate() {
     let https = Https::new();
     issue(&authority(), https.directory.path(), "stranger");
     let tls = Tls::open(https.with_client_authority()).expect("usable files");
-    let (none, stranger, known) = while_serving(Some(tls), async |port| {
+    let (none, stranger, trusted) = while_serving(Some(tls), async |port| {
         (
             get(port, https.client(None)).await,
             get(port, https.client(Some("stranger"))).await,
@@ -141,7 +141,7 @@ async fn client_ca_requires_trusted_client_certificate() {
     .await;
     assert!(none.is_err(), "{none:?}");
     assert!(stranger.is_err(), "{stranger:?}");
-    assert!(known.is_ok_and(|response| response.starts_with("HTTP/1.1 200 OK")));
+    assert!(trusted.is_ok_and(|response| response.starts_with("HTTP/1.1 200 OK")));
 }
 
 #[tokio::test]

@@ -30,6 +30,13 @@ pub struct LinkError {
     reason: String,
 }
 
+/// The handling of an existing link that has the correct target.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum IfCorrect {
+    Keep,
+    Replace,
+}
+
 /// The configured links of a service.
 #[derive(Debug)]
 pub struct Links {
@@ -55,7 +62,7 @@ impl Links {
     pub fn create(&self) -> Result<Vec<PathBuf>, Vec<LinkError>> {
         let (mut created, mut errors) = (Vec::new(), Vec::new());
         for link in &self.links {
-            match self.create_link(link, false) {
+            match self.create_link(link, IfCorrect::Keep) {
                 Ok(true) => created.push(link.path.clone()),
                 Ok(false) => {}
                 Err(reason) => errors.push(LinkError {
@@ -79,7 +86,7 @@ impl Links {
             changed.any(|path| path.starts_with(&link.target))
         };
         let errors = self.links.iter().filter(is_changed).filter_map(|link| {
-            let reason = self.create_link(link, true).err()?;
+            let reason = self.create_link(link, IfCorrect::Replace).err()?;
             let path = link.path.clone();
             Some(LinkError { path, reason })
         });
@@ -113,8 +120,8 @@ impl Links {
         Some(format!("{} {}\n", found.st_ino, path.display()))
     }
 
-    /// Creates or updates a link. Returns `false` if the link was already correct and `renew` is not set.
-    fn create_link(&self, link: &Link, renew: bool) -> Result<bool, String> {
+    /// Creates or updates a link. Returns `false` if the link was already correct and was kept.
+    fn create_link(&self, link: &Link, if_correct: IfCorrect) -> Result<bool, String> {
         let target = self.svc.join(&link.target);
         let (Some(parent), Some(name)) = (link.path.parent(), link.path.file_name()) else {
             return Err("the path has no file name".to_owned());
@@ -129,7 +136,9 @@ impl Links {
             Err(error) => return Err(failure(error)),
             Ok(found) if FileType::from_raw_mode(found.st_mode).is_symlink() => {
                 let found = readlinkat(&directory, name, Vec::new()).map_err(failure)?;
-                if found.as_bytes() == target.as_os_str().as_bytes() && !renew {
+                if found.as_bytes() == target.as_os_str().as_bytes()
+                    && if_correct == IfCorrect::Keep
+                {
                     return Ok(false);
                 }
                 let found = Path::new(std::ffi::OsStr::from_bytes(found.as_bytes()));

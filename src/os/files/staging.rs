@@ -93,7 +93,7 @@ impl<'a> Staging<'a> {
             owner: owner.unwrap_or(process_owner),
         };
         // Hooks are executed, so external changes to their attributes are not preserved.
-        let found = file.found.filter(|_| !is_hook);
+        let found = if is_hook { None } else { file.found };
         let wanted = merge_attributes(desired, ledger.assigned(path), found);
         let write = |owner: Owner| {
             let owner = Some(owner).filter(|owner| *owner != process_owner);

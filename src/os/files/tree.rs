@@ -212,9 +212,11 @@ impl Tree {
         let (parent, name) = split(relative);
         let found = self
             .directory(parent)
-            .and_then(|directory| statat(&directory, name, AtFlags::SYMLINK_NOFOLLOW));
-        let found = found.ok();
-        let found = found.filter(|stat| FileType::from_raw_mode(stat.st_mode).is_file())?;
+            .and_then(|directory| statat(&directory, name, AtFlags::SYMLINK_NOFOLLOW))
+            .ok()?;
+        if !FileType::from_raw_mode(found.st_mode).is_file() {
+            return None;
+        }
         Some(Attributes {
             mode: found.st_mode & 0o777,
             owner: Owner {
@@ -339,7 +341,7 @@ pub(super) fn split(relative: &str) -> (&str, &str) {
 fn init_directory(directory: &OwnedFd, mode: u32, owner: Option<Owner>) -> io::Result<()> {
     let inherited = Mode::from_raw_mode(fstat(directory)?.st_mode) & Mode::SGID;
     if let Some(Owner { uid, gid }) = owner {
-        let gid = Some(gid).filter(|_| inherited.is_empty());
+        let gid = inherited.is_empty().then_some(gid);
         fchown(directory, Some(uid), gid)?;
     }
     fchmod(directory, Mode::from_raw_mode(mode) | inherited)?;

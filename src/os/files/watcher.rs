@@ -222,7 +222,9 @@ impl Mode {
             },
             Mode::Polled { seen, at } => {
                 *at = Instant::now() + POLL_INTERVAL;
-                let is_changed = std::mem::replace(seen, contents(directories)) != *seen;
+                let current = contents(directories);
+                let is_changed = current != *seen;
+                *seen = current;
                 (self, is_changed)
             }
             _ => (started(directories), true),

@@ -219,7 +219,9 @@ impl ProcessCleanup {
                         if sent != Sent::NotYet {
                             self.signaled.insert(identity);
                             self.new += 1;
-                            self.denied += usize::from(sent == Sent::Denied);
+                        }
+                        if sent == Sent::Denied {
+                            self.denied += 1;
                         }
                     }
                     let remaining = std::mem::take(remaining);
@@ -236,7 +238,8 @@ impl ProcessCleanup {
     /// Handles a failed scan, which does not even list kubesup. Processes may remain, so the scan repeats until the
     /// lifecycle timeout expires.
     fn scan_failed(&mut self) -> CleanupStep {
-        if !std::mem::replace(&mut self.has_warned, true) {
+        if !self.has_warned {
+            self.has_warned = true;
             warn!(
                 "cannot scan for remaining processes: /proc is unreadable, retrying; kubesup may have reached \
                  its open file limit"

@@ -122,7 +122,8 @@ impl LogWriter {
             .saturating_add(bytes.len())
             > MAX_QUEUED_BYTES
         {
-            if !std::mem::replace(&mut self.has_lost, true) {
+            if !self.has_lost {
+                self.has_lost = true;
                 warn!(path = %self.path.display(), "dropping output from hook log file: the disk is too slow");
             }
             self.dropped = self.dropped.saturating_add(bytes.len());

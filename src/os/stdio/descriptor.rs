@@ -74,9 +74,10 @@ impl Descriptor {
         );
         Descriptor {
             stream,
-            file_id: stat
-                .filter(|_| is_shareable)
-                .map(|stat| (stat.st_dev, stat.st_ino)),
+            file_id: match stat {
+                Some(stat) if is_shareable => Some((stat.st_dev, stat.st_ino)),
+                _ => None,
+            },
             strategy: match (kind, stat) {
                 (None, _) | (_, None) => WriteStrategy::Discard,
                 (Some(FileType::Fifo), _) => {

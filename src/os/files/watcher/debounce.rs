@@ -50,11 +50,16 @@ impl Notifications {
         };
         let mut was_open = false;
         for path in &paths {
-            was_open |= self.open.remove(path).is_some();
+            let last_write = self.open.remove(path);
+            if last_write.is_some() {
+                was_open = true;
+            }
         }
         // Closing a file without writing to it is not a change.
         let is_change = was_open || !is_written;
-        self.complete += u64::from(is_change);
+        if is_change {
+            self.complete += 1;
+        }
         is_change
     }
 }
@@ -100,8 +105,12 @@ impl Reported {
         }
         if is_written && let Some(quiet) = self.quiet.filter(|quiet| now < *quiet) {
             // A constantly written log file must not delay changes to other files indefinitely.
-            let deadline = is_pending.then(|| *self.deadline.get_or_insert(now + POLL_INTERVAL));
-            let at = deadline.map_or(quiet, |deadline| deadline.min(quiet));
+            let at = if is_pending {
+                let deadline = self.deadline.get_or_insert(now + POLL_INTERVAL);
+                quiet.min(*deadline)
+            } else {
+                quiet
+            };
             if now < at {
                 return Next::At(at);
             }

@@ -87,10 +87,10 @@ impl WatchSet {
             identity: identity(),
             relevance: Relevance::Names(BTreeSet::new()),
         };
-        let known = self.0.entry(path).or_insert(new);
-        match (&mut known.relevance, relevance) {
+        let directory = self.0.entry(path).or_insert(new);
+        match (&mut directory.relevance, relevance) {
             (Relevance::Names(names), Relevance::Names(more)) => names.extend(more),
-            (known, Relevance::All) => *known = Relevance::All,
+            (current, Relevance::All) => *current = Relevance::All,
             (Relevance::All, Relevance::Names(_)) => {}
         }
     }
@@ -98,8 +98,8 @@ impl WatchSet {
     /// Returns the directories that are absent from `other` or have a different identity.
     pub(super) fn difference<'a>(&'a self, other: &'a WatchSet) -> impl Iterator<Item = &'a Path> {
         let is_same = |path: &Path, directory: &Directory| {
-            let known = other.0.get(path);
-            known.is_some_and(|known| known.identity == directory.identity)
+            let counterpart = other.0.get(path);
+            counterpart.is_some_and(|counterpart| counterpart.identity == directory.identity)
         };
         let directories = self.0.iter();
         let new = directories.filter(move |(path, directory)| !is_same(path, directory));

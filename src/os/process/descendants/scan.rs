@@ -63,7 +63,9 @@ impl Scan {
                 *units -= 1;
                 match stat(pid) {
                     Ok(stat) => self.read.extend(parse(&stat)),
-                    Err(error) => self.is_incomplete |= is_resource_error(&error),
+                    Err(error) if is_resource_error(&error) => self.is_incomplete = true,
+                    // The process has exited.
+                    Err(_) => {}
                 }
             }
         }
@@ -100,7 +102,9 @@ impl<'a> Tree<'a> {
         for process in all {
             children.entry(process.parent).or_default().push(process);
             // Parent 0 is outside this PID namespace.
-            inconsistent |= process.alive && process.parent != 0 && !pids.contains(&process.parent);
+            if process.alive && process.parent != 0 && !pids.contains(&process.parent) {
+                inconsistent = true;
+            }
         }
         Tree {
             children,
@@ -130,9 +134,13 @@ impl<'a> Tree<'a> {
         while let Some(parent) = parents.pop() {
             for child in self.children.get(&parent).into_iter().flatten() {
                 // PID reuse during the scan can create a cycle.
-                if !excluded(child) && seen.insert(child.pid) {
-                    parents.push(child.pid);
-                    found.extend(child.alive.then_some(**child));
+                if excluded(child) || seen.contains(&child.pid) {
+                    continue;
+                }
+                seen.insert(child.pid);
+                parents.push(child.pid);
+                if child.alive {
+                    found.push(**child);
                 }
             }
         }
