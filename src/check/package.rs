@@ -273,8 +273,6 @@ fn unused_file_modes(
 }
 
 /// The maximum number of file names in a suggested fix.
-///
-/// A short list is enough to spot a typo.
 const MAX_LISTED_FILES: usize = 10;
 
 /// Checks that a hook has a valid shebang line.

@@ -35,9 +35,7 @@ pub(super) const LOGS: &str = "/v1/logs";
 /// At the limit, kubesup responds with 202. The operation continues, and the history records the result.
 const CONTROL_TIMEOUT: Duration = Duration::from_secs(600);
 
-/// Stack size in bytes of the thread that merges configuration documents.
-///
-/// The same as for the render thread.
+/// Stack size in bytes of the thread that merges configuration documents. Matches the render thread.
 const STACK: usize = 8 * 1024 * 1024;
 
 /// Maximum number of clients that follow the program's output at the same time.

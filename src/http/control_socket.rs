@@ -28,13 +28,11 @@ const MODE: Mode = Mode::RUSR.union(Mode::WUSR);
 const ROOT: u32 = 0o755;
 
 /// Length of the control socket's accept queue.
-///
-/// Only a few users and probes in the Pod connect.
 const BACKLOG: u32 = 64;
 
 /// Maximum size in bytes of a socket path, including the terminator. Longer paths go through `/proc/self/fd`.
 ///
-/// The kernel's limit.
+/// This is the size of `sun_path` on Linux.
 const ADDRESS: usize = 108;
 
 /// How long shutdown waits for the removal of the socket file.

@@ -38,9 +38,6 @@ use super::write_timeout::{Stream, WRITE_TIMEOUT, WriteTimeout};
 use super::{Gateway, auth, stream};
 
 /// Timeout for a client's TLS handshake, for its request headers, and for an idle keep-alive connection.
-///
-/// Clients send a request right after connecting, and frequent pollers keep their connection.
-/// At the limit, kubesup closes the connection.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Maximum size in bytes of the headers of an HTTP request.
@@ -55,8 +52,6 @@ const MAX_HEADER_BYTES: usize = 32 * 1024;
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(10);
 
 /// Minimum interval between log messages about evicted connections or failed accepts.
-///
-/// Makes a connection flood visible without flooding the log.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Serves HTTP until `shutdown` is canceled.

@@ -20,7 +20,6 @@ pub(super) type Stream = Either<TcpStream, UnixStream>;
 /// Time limit for an HTTP client to read a response. For a stream, the limit applies to each stall.
 ///
 /// Enough for 8 MB (10,000 members) at about 2 Mbit/s. The response stays in memory until it is read.
-/// At the limit, kubesup closes the connection.
 pub(super) const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A connection with a write timeout.

@@ -69,8 +69,6 @@ const DATA_DIRECTORIES: [(&str, u32); 5] = [
 /// The file that records the exit status of the `install` hook and the package identifier.
 const INSTALL_STATUS: &str = "INSTALL_HOOK_STATUS";
 /// Maximum number of bytes read from the install status file.
-///
-/// An exit status and a package identifier are shorter.
 const MAX_STATUS_BYTES: usize = 4096;
 /// The file that records the created links. Each line has the inode of the link's directory and the link's path.
 const LINK_RECORD: &str = ".linked";

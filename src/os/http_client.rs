@@ -11,9 +11,6 @@ use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 /// The maximum size of the response headers from a health check, a reconfigure request or a supervisor.
-///
-/// A status line and a few headers are much smaller.
-/// At the limit, the request fails.
 const MAX_HEADER_BYTES: usize = 32 * 1024;
 
 type Connection = Pin<Box<dyn Future<Output = hyper::Result<()>>>>;

@@ -24,7 +24,6 @@ use tokio_util::sync::CancellationToken;
 
 /// How long kubesup waits at exit for buffered output to be written to stdout and stderr.
 ///
-/// An active reader finishes within this time, and shutdown has a deadline.
 /// At the limit, the remaining output is lost.
 pub const FLUSH_TIMEOUT: Duration = Duration::from_millis(250);
 
@@ -36,13 +35,9 @@ pub const FLUSH_TIMEOUT: Duration = Duration::from_millis(250);
 const HOOK_OUTPUT_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// How long the idle writer thread waits for data before it exits.
-///
-/// An unneeded thread should not use memory.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Interval between attempts to start the writer thread after a failure.
-///
-/// The delay is hardly noticeable, and the attempts are cheap.
 const SPAWN_RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
 /// A writer for stdout or stderr, or for both if they have the same destination.

@@ -27,9 +27,6 @@ use tokio_util::sync::CancellationToken;
 use crate::blocking::Blocking;
 
 /// Interval for polling watched files if inotify is unavailable.
-///
-/// Fast enough for manual edits, and polling a small directory takes less than a millisecond.
-/// At the limit, kubesup compares the files again, so a change is detected within this interval.
 pub const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The delay before a late watch starts.
@@ -39,8 +36,6 @@ pub const START_DELAY: Duration = Duration::from_millis(100);
 
 /// Maximum size in bytes of a file whose content is hashed during polling. Larger files are compared by size and
 /// modification time.
-///
-/// Templates are smaller.
 const MAX_HASHED_BYTES: u64 = 4 * 1024 * 1024;
 
 /// A watcher for a set of directories.

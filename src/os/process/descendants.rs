@@ -52,8 +52,6 @@ const MAX_IMMEDIATE_SCANS: u32 = 32;
 const CONFIRMATIONS: u32 = 4;
 
 /// Maximum number of remaining processes that a report lists by name.
-///
-/// The list must fit on a log line.
 const MAX_NAMED: usize = 5;
 
 /// Minimum delay after a scan, as a multiple of the scan's duration.

@@ -24,7 +24,6 @@ pub enum LogAccess {
 
 /// Maximum size of a hook log file, in bytes.
 ///
-/// Exceeds the normal output of a run, and prevents endless output from filling the disk.
 /// At the limit, the file is rotated to `NAME.1`, which replaces the previous `NAME.1`.
 const MAX_LOG_BYTES: u64 = 16 * 1024 * 1024;
 

@@ -16,7 +16,6 @@ use super::log_file::{LogAccess, LogFile};
 
 /// The maximum amount of output that is queued for one log file.
 ///
-/// Absorbs a short disk delay, but uses little memory if the disk stalls.
 /// At the limit, kubesup drops further output and writes the number of dropped bytes to the file.
 const MAX_QUEUED_BYTES: usize = 1024 * 1024;
 

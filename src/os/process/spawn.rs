@@ -198,9 +198,6 @@ impl Exit {
 }
 
 /// Maximum number of output lines in a report about an exited hook or program.
-///
-/// Enough to show the cause of an exit.
-/// At the limit, older lines are omitted.
 const LAST_LINES: usize = 20;
 
 /// A running child. Its output is copied while [`Child::finished`] is polled.

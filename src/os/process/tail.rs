@@ -33,14 +33,10 @@ pub(super) struct Tail {
 }
 
 /// Number of bytes of a child's last output that kubesup retains for exit reports.
-///
-/// Enough for the last lines, and uses only one or two memory pages.
-/// At the limit, the oldest bytes are discarded.
 const TAIL_BYTES: usize = 8 * 1024;
 
 /// Maximum number of bytes of the health check's stdout, and of its stderr, that `…/health` returns.
 ///
-/// The last lines are the most useful, and the log file has the full output.
 /// At the limit, the start of the output is replaced with `…`.
 const STREAM_TAIL_BYTES: usize = 64 * 1024;
 

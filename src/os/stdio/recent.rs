@@ -7,7 +7,6 @@ use tokio::sync::watch;
 
 /// Number of bytes of recent program output (stdout and stderr combined) that kubesup keeps in memory.
 ///
-/// Covers the last few screens of output. Older output is in the container log.
 /// At the limit, the oldest bytes are discarded, and a streaming client receives the number of missed bytes.
 const RECENT_BYTES: usize = 64 * 1024;
 

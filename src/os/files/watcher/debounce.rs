@@ -13,8 +13,6 @@ use tokio::time::Instant;
 use super::POLL_INTERVAL;
 
 /// Period without writes after which a file that is still open counts as complete.
-///
-/// Longer than the gap between two writes, and too short to annoy a user.
 pub(super) const DEBOUNCE: Duration = Duration::from_millis(300);
 
 /// A summary of the file events received so far.
