@@ -21,7 +21,9 @@ use kubesup_os::process::{Processes, Signals};
 use kubesup_os::stdio;
 use kubesup_render::package::problems::Problems;
 use kubesup_service::{DrainMode, ElectionMode, ServiceParams};
-use kubesup_settings::{Key, Layer, Layers, LogFormat, Origin, Problem, Settings, load, resolve};
+use kubesup_settings::{
+    Key, Layer, Layers, LogFormat, Origin, Problem, ProblemKind, Settings, load, resolve,
+};
 use kubesup_state::Store;
 use kubesup_supervisor::cache_dir::Cache;
 use kubesup_supervisor::package as package_at;
@@ -260,7 +262,7 @@ pub(crate) fn layers(
         problems.extend(errors);
     }
     let habitat = load::habitat_environment(environment);
-    let (environment, warnings) = load::environment(environment);
+    let (environment, unknown_variables) = load::environment(environment);
     let flags = with_package(arguments, &environment).unwrap_or_else(|problem| {
         problems.push(problem);
         arguments.flags.clone()
@@ -281,8 +283,11 @@ pub(crate) fn layers(
         Err(errors) => problems.extend(errors),
     }
     // Log the warnings only after the log format is set.
-    for warning in arguments.warnings.iter().chain(&warnings) {
+    for warning in &arguments.warnings {
         warn!("{warning}");
+    }
+    for variable in unknown_variables {
+        warn!("{variable}");
     }
     if problems.is_empty() {
         Ok(layers)
@@ -304,6 +309,7 @@ fn with_package(arguments: &Arguments, environment: &Layer) -> Result<Layer, Pro
     match pkg_ident::locate(package, root) {
         Ok(directory) => Ok(flags.with(Key::Package, directory.display().to_string())),
         Err(reason) => Err(Problem {
+            kind: ProblemKind::InvalidValue(Key::Package),
             place: format!("package {package}"),
             reason,
         }),

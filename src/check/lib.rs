@@ -29,7 +29,8 @@ pub use entrypoint::Entrypoint;
 pub use grace::PostStop;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{Pod, Service, ServiceAccount};
-use kubesup_settings::{Label, Layers, Settings, load, resolve};
+use kubesup_settings::load::UnknownVariable;
+use kubesup_settings::{Label, Layer, Layers, Problem, ProblemKind, Settings, resolve};
 use kubesup_state::pod::layer;
 use kubesup_state::{LocalPod, PodIdentity};
 pub use objects::file_conflicts;
@@ -40,7 +41,6 @@ pub use permissions::granted;
 pub use report::{Format, Report};
 pub use rule::Rule;
 use serde::Serialize;
-pub use services::suggest_service;
 pub use source_map::{Manifests, SourceObject, pointer};
 pub use subject::{Subject, subjects};
 
@@ -197,8 +197,10 @@ pub struct CheckInput<'a> {
     pub identity: &'a PodIdentity,
     /// All settings layers except the Pod's.
     pub layers: &'a Layers,
-    /// A message for each unknown environment variable.
-    pub unknown_variables: &'a [String],
+    /// The `KUBESUP_` variables that are not settings.
+    pub unknown_variables: &'a [UnknownVariable],
+    /// The Services that select the Pod, for suggested fixes.
+    pub selecting_services: &'a [String],
 }
 
 /// A setting that is in effect.
@@ -234,8 +236,9 @@ pub fn resolve_pod(input: &CheckInput<'_>) -> ResolvedPod {
     let mut findings: Vec<Finding> = input
         .unknown_variables
         .iter()
-        .map(|line| {
-            Finding::violation(Rule::UnknownVariable, line).with_field(pod::variable(subject, line))
+        .map(|variable| {
+            Finding::violation(Rule::UnknownVariable, variable.to_string())
+                .with_field(pod::variable(subject, &variable.name))
         })
         .collect();
     let mut resolved = ResolvedPod {
@@ -260,22 +263,23 @@ pub fn resolve_pod(input: &CheckInput<'_>) -> ResolvedPod {
                 ]),
         ),
         Ok(own_pod) => {
-            let (pod_layer, unknown) = layer(pod, &own_pod, &input.layers.below_pod);
-            findings.extend(unknown.into_iter().map(|line| {
-                let field = pod::field_of(subject, &line);
-                Finding::violation(Rule::UnknownAnnotation, line).with_field(field)
+            let (pod_layer, ignored) = layer(pod, &own_pod, &input.layers.below_pod);
+            findings.extend(ignored.into_iter().map(|annotation| {
+                Finding::violation(Rule::UnknownAnnotation, annotation.message)
+                    .with_field(pod::annotation(&annotation.name))
             }));
             findings.extend(pod::unknown_container_annotations(pod, &own_pod));
             resolved.effective = effective(input.layers, &pod_layer);
             match resolve(input.layers, Some(&pod_layer)) {
-                Err(problems) => findings.extend(problems.iter().map(|problem| {
-                    Finding::violation(Rule::InvalidSetting, problem.to_string())
-                        .with_field(pod::field_of(subject, &problem.place))
-                })),
+                Err(problems) => {
+                    for problem in &problems {
+                        findings.push(invalid_setting(input, &pod_layer, problem));
+                    }
+                }
                 Ok(settings) => {
                     findings.extend(pod::findings(pod, &settings));
                     findings.extend(probes::findings(subject, &settings));
-                    findings.extend(rollout::unset(subject, &settings, &resolved.effective));
+                    findings.extend(rollout::unset(subject, &settings, input.layers, &pod_layer));
                     findings.extend(grace::check_probes(subject, &settings));
                     findings.extend(volumes::root(subject, &settings));
                     findings.extend(volumes::cache(subject, &settings));
@@ -289,7 +293,23 @@ pub fn resolve_pod(input: &CheckInput<'_>) -> ResolvedPod {
     resolved
 }
 
-fn effective(layers: &Layers, pod: &kubesup_settings::Layer) -> Vec<EffectiveSetting> {
+fn invalid_setting(input: &CheckInput<'_>, pod_layer: &Layer, problem: &Problem) -> Finding {
+    let finding = Finding::violation(Rule::InvalidSetting, problem.to_string());
+    match problem.kind {
+        ProblemKind::InvalidValue(key) => {
+            finding.with_field(pod::field_of(input.subject, input.layers, pod_layer, key))
+        }
+        ProblemKind::ServiceRequired => {
+            match services::service_suggestion(input.selecting_services) {
+                Some(lines) => finding.with_suggestion(&lines),
+                None => finding,
+            }
+        }
+        ProblemKind::SettingsFile => finding,
+    }
+}
+
+fn effective(layers: &Layers, pod: &Layer) -> Vec<EffectiveSetting> {
     let all = resolve::effective(layers, Some(pod)).into_iter();
     all.map(|(key, value, origin)| EffectiveSetting {
         key: key.name(),
@@ -316,20 +336,23 @@ pub fn related_objects(
     findings
 }
 
-/// Returns whether the Service selects the Pod, allowing for labels that controllers add.
-pub fn selects(service: &Service, pod: &Pod) -> bool {
-    let spec = service.spec.as_ref();
-    let selector = spec.and_then(|spec| spec.selector.as_ref());
-    selector.is_some_and(|selector| !selector.is_empty())
-        && services::unmet(service, pod).is_empty()
+/// Returns the names of the Services that select the Pod in `namespace`, allowing for labels that controllers add.
+pub fn selecting_services(services: &[Service], pod: &Pod, namespace: &str) -> Vec<String> {
+    let selects = |service: &&Service| {
+        let service_namespace = service.metadata.namespace.as_deref().unwrap_or(namespace);
+        let spec = service.spec.as_ref();
+        let selector = spec.and_then(|spec| spec.selector.as_ref());
+        service_namespace == namespace
+            && selector.is_some_and(|selector| !selector.is_empty())
+            && services::unmet(service, pod).is_empty()
+    };
+    let selecting = services.iter().filter(selects);
+    selecting
+        .filter_map(|service| service.metadata.name.clone())
+        .collect()
 }
 
 /// Reports settings in locations that kubesup does not read.
 pub fn misplaced_settings(manifests: &Manifests) -> Vec<Finding> {
     annotations::findings(manifests)
-}
-
-/// Returns a message for each `KUBESUP_` variable that is not a setting.
-pub fn unknown_variables(environment: &BTreeMap<String, String>) -> Vec<String> {
-    load::environment(environment).1
 }

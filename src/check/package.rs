@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kubesup_render::package::environment::EnvironmentError;
-use kubesup_render::package::error::DirectoryError;
+use kubesup_render::package::error::{DirectoryError, DirectoryWarning, WarningKind};
 use kubesup_render::package::overlay::{self, OverlayError};
 use kubesup_render::package::shebang::shebang;
 use kubesup_render::package::{Environment, Package, Source, layers};
@@ -51,16 +51,14 @@ pub fn directory_errors(errors: &[DirectoryError]) -> Vec<Finding> {
 }
 
 /// Converts warnings from reading a package directory, such as unknown hook names, into findings.
-pub fn directory_warnings(warnings: &[String]) -> Vec<Finding> {
-    let to_finding = |warning: &String| {
-        let about = warning.strip_prefix("package ").unwrap_or(warning);
-        let (path, text) = about.split_once(": ").unwrap_or(("", about));
-        let rule = if text.contains("no hook") {
-            Rule::UnknownHook
-        } else {
-            Rule::Package
+pub fn directory_warnings(warnings: &[DirectoryWarning]) -> Vec<Finding> {
+    let to_finding = |warning: &DirectoryWarning| {
+        let rule = match warning.kind {
+            WarningKind::UnknownHook { .. } => Rule::UnknownHook,
+            WarningKind::Empty | WarningKind::InvalidUtf8 { .. } => Rule::Package,
         };
-        Finding::violation(rule, text).in_file(path, None)
+        let finding = Finding::violation(rule, warning.kind.to_string());
+        finding.in_file(warning.path.display().to_string(), None)
     };
     warnings.iter().map(to_finding).collect()
 }

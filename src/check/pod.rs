@@ -3,7 +3,7 @@
 use k8s_openapi::api::core::v1::Pod;
 use kubesup_settings::keys::{self, ANNOTATION_PREFIX};
 use kubesup_settings::names::HEALTHY_GATE;
-use kubesup_settings::{RoleLabel, Settings, Topology};
+use kubesup_settings::{Key, Layer, Layers, Origin, PodField, RoleLabel, Settings, Topology};
 use kubesup_state::LocalPod;
 use kubesup_state::pod::gates;
 
@@ -48,46 +48,39 @@ pub(super) fn unknown_container_annotations(pod: &Pod, own_pod: &LocalPod) -> Ve
             let hint = keys::hint(container, names.iter().copied());
             let text = format!("{annotation}: the Pod has no container {container}{hint}");
             Finding::violation(Rule::UnknownAnnotation, text)
-                .with_field(format!("/metadata/annotations/{}", segment(annotation)))
+                .with_field(self::annotation(annotation))
         })
         .collect()
 }
 
-/// Returns the JSON pointer of the Pod field that a settings error names as its origin.
-pub(super) fn field_of(subject: &Subject, origin: &str) -> String {
-    let word = |mark: &str| {
-        let (_, rest) = origin.split_once(mark)?;
-        let end = rest.find([';', ',', ' ']).unwrap_or(rest.len());
-        Some(rest.get(..end)?.trim_end_matches(':'))
+/// Returns the JSON pointer of the Pod field that sets `key`, or an empty string if the value has another source.
+pub(super) fn field_of(subject: &Subject, layers: &Layers, pod: &Layer, key: Key) -> String {
+    let Some((origin, value)) = layers.find(pod, key) else {
+        return String::new();
     };
-    if origin.contains(" of container ") {
-        return match word("variable ") {
-            Some(_) => variable(subject, origin),
-            None => format!("{}/args", subject.field()),
-        };
-    }
-    let entry = |map: &str, name: &str| format!("/metadata/{map}/{}", segment(name));
-    if let Some(name) = word("annotation ") {
-        return entry("annotations", name);
-    }
-    if let Some(name) = word("label ") {
-        return entry("labels", name);
-    }
-    match word("spec.") {
-        Some(field) => format!("/spec/{field}"),
-        None => String::new(),
+    match &value.field {
+        Some(PodField::Annotation(name)) => annotation(name),
+        Some(PodField::Label(name)) => format!("/metadata/labels/{}", segment(name)),
+        Some(PodField::Subdomain) => "/spec/subdomain".to_owned(),
+        Some(PodField::Container(_)) => match origin {
+            Origin::Environment => variable(subject, &key.environment_name()),
+            Origin::HabitatEnvironment => variable(subject, &key.habitat_environment_name()),
+            _ => format!("{}/args", subject.field()),
+        },
+        Some(PodField::Derived(_)) | None => String::new(),
     }
 }
 
-/// Returns the JSON pointer of the environment variable that `text` mentions.
-pub(super) fn variable(subject: &Subject, text: &str) -> String {
+/// Returns the JSON pointer of an annotation.
+pub(super) fn annotation(name: &str) -> String {
+    format!("/metadata/annotations/{}", segment(name))
+}
+
+/// Returns the JSON pointer of an environment variable, or an empty string if the container does not set it.
+pub(super) fn variable(subject: &Subject, name: &str) -> String {
     let variables = subject.manifest().and_then(|found| found.env.as_deref());
-    let mut names = variables.unwrap_or_default().iter();
-    let is_named = |name: &str| {
-        let mut words = text.split([' ', ';', ':']);
-        words.any(|word| word == name)
-    };
-    match names.position(|variable| is_named(&variable.name)) {
+    let mut variables = variables.unwrap_or_default().iter();
+    match variables.position(|variable| variable.name == name) {
         Some(index) => format!("{}/env/{index}", subject.field()),
         None => String::new(),
     }

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use kubesup_render::package::Package;
 use kubesup_settings::Hook;
-use kubesup_settings::{Key, ObjectKind, Origin, Reconfigure, Rollout, Settings};
+use kubesup_settings::{Key, Layer, Layers, ObjectKind, Origin, Reconfigure, Rollout, Settings};
 
 use super::pod::runs_to_completion;
-use super::{EffectiveSetting, Finding, Rule, Subject, probes, rbac};
+use super::{Finding, Rule, Subject, probes, rbac};
 
 const FIELD: &str = "/metadata/annotations/kubesup.dev~1rollout";
 
@@ -15,14 +15,12 @@ const FIELD: &str = "/metadata/annotations/kubesup.dev~1rollout";
 pub(super) fn unset(
     subject: &Subject,
     settings: &Settings,
-    effective: &[EffectiveSetting],
+    layers: &Layers,
+    pod: &Layer,
 ) -> Option<Finding> {
-    let defaults = Origin::Defaults.to_string();
-    let is_default = |setting: &EffectiveSetting| {
-        setting.key == Key::Rollout.name() && setting.origin == defaults
-    };
+    let origin = layers.find(pod, Key::Rollout).map(|(origin, _)| origin);
     let applies = subject.is_replicated
-        && effective.iter().any(is_default)
+        && origin == Some(&Origin::Defaults)
         && !runs_to_completion(subject, settings)
         && !rbac::names(settings, ObjectKind::ConfigMap).is_empty();
     applies.then(|| {

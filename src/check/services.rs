@@ -65,7 +65,7 @@ fn check_without_service(
 }
 
 /// Returns manifest lines that configure a Service that selects the Pod, if any.
-fn service_suggestion(selecting: &[String]) -> Option<[String; 3]> {
+pub(super) fn service_suggestion(selecting: &[String]) -> Option<[String; 3]> {
     let (first, others) = selecting.split_first()?;
     let others = if others.is_empty() {
         String::new()
@@ -77,18 +77,6 @@ fn service_suggestion(selecting: &[String]) -> Option<[String; 3]> {
         "  annotations:".to_owned(),
         format!("    kubesup.dev/service: {first}{others}"),
     ])
-}
-
-/// Suggests a specific Service in findings that require the `service` setting.
-pub fn suggest_service(findings: &mut [Finding], selecting: &[String]) {
-    let Some(lines) = service_suggestion(selecting) else {
-        return;
-    };
-    for finding in findings {
-        if finding.message.contains("kubesup.dev/service: NAME") {
-            finding.suggestion = lines.to_vec();
-        }
-    }
 }
 
 fn check_peer_service(pod: &Pod, service: &str, namespace: &str, inventory: &Inventory) -> Finding {

@@ -67,6 +67,7 @@ fn resolved(pod: Value, flags: &[(Key, &str)]) -> ResolvedPod {
         identity: &PodIdentity::default(),
         layers: &layers,
         unknown_variables: &[],
+        selecting_services: &[],
     })
 }
 
@@ -240,7 +241,7 @@ fn misspelled_annotations_variables_and_gates_are_errors() {
         ("KUBESUP_GRUOP".to_owned(), "x".to_owned()),
         ("KUBESUP_SERVICE_HOST".to_owned(), "10.0.0.1".to_owned()),
     ]);
-    assert_eq!(unknown_variables(&variables).len(), 1);
+    assert_eq!(load::environment(&variables).1.len(), 1);
 }
 
 #[test]
@@ -264,9 +265,11 @@ fn findings_point_to_their_fields() {
             below_pod: vec![load::defaults()],
             above_pod: vec![variables.in_container("demo"), flags.in_container("demo")],
         },
-        unknown_variables: &[
-            "unknown environment variable KUBESUP_GRUOP; did you mean KUBESUP_GROUP?".to_owned(),
-        ],
+        unknown_variables: &load::environment(
+            &[("KUBESUP_GRUOP".to_owned(), String::new())].into(),
+        )
+        .1,
+        selecting_services: &[],
     });
     let fields: Vec<(&str, &str)> = resolved
         .findings

@@ -15,8 +15,8 @@ pub(super) struct ContainerInputs {
     pub(super) layers: Vec<Layer>,
     /// The variables with literal values.
     pub(super) environment: BTreeMap<String, String>,
-    /// A message for each `KUBESUP_` variable that is not a setting.
-    pub(super) unknown_variables: Vec<String>,
+    /// The `KUBESUP_` variables that are not settings.
+    pub(super) unknown_variables: Vec<load::UnknownVariable>,
     /// The program to run.
     pub(super) program: Program,
     /// The errors in `command` and `args`.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io::{IsTerminal as _, Write as _};
 use std::path::PathBuf;
 
-use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::api::core::v1::{Pod, Service};
 use kubesup_check::{
     CheckInput, Finding, Manifests, ResolvedPod, Rule, Severity, SourceObject, Subject,
 };
@@ -14,7 +14,7 @@ use kubesup_cluster::{client, timeouts::Timeouts};
 use kubesup_manifests::{FieldError, LoadError, Objects, ScanResult};
 use kubesup_render::package::problems::Problems;
 use kubesup_settings::printable;
-use kubesup_settings::{Layers, resolve};
+use kubesup_settings::{Layers, load, resolve};
 use kubesup_state::{PodIdentity, Store};
 
 use super::container::{self, Program};
@@ -147,6 +147,7 @@ pub(super) fn load_manifests(
                 process_env,
                 &base,
                 Caller::Outside,
+                &objects.services,
             )
         };
         subjects.into_iter().map(inspect).collect()
@@ -169,7 +170,15 @@ pub(super) fn inspect_outside(
     let identity = local_identity(arguments, process_env);
     let base = layers(arguments, process_env, None, &process_env.environment)?;
     let caller = Caller::Outside;
-    let user = inspected(subject, &identity, arguments, process_env, &base, caller);
+    let user = inspected(
+        subject,
+        &identity,
+        arguments,
+        process_env,
+        &base,
+        caller,
+        &[],
+    );
     Ok(user)
 }
 
@@ -221,7 +230,15 @@ pub(super) async fn in_cluster(
     let pod = read_pod(&client, &identity, &server).await?;
     let subject = Subject::in_cluster(pod, identity.container.clone());
     let base = layers(arguments, process_env, None, &process_env.environment)?;
-    let inspected = inspected(subject, &identity, arguments, process_env, &base, caller);
+    let inspected = inspected(
+        subject,
+        &identity,
+        arguments,
+        process_env,
+        &base,
+        caller,
+        &[],
+    );
     Ok(LivePod {
         client,
         server,
@@ -249,7 +266,8 @@ async fn read_pod(
     )]))
 }
 
-/// Resolves the settings from the manifest and the caller's flags and environment.
+/// Resolves the settings from the manifest and the caller's flags and environment. `services` improve the suggested
+/// fixes.
 fn inspected(
     subject: Subject,
     identity: &PodIdentity,
@@ -257,6 +275,7 @@ fn inspected(
     process_env: &ProcessEnv,
     base: &Layers,
     caller: Caller,
+    services: &[Service],
 ) -> Inspected {
     let mut container = container::read(&subject);
     // The caller's flags and environment take precedence.
@@ -266,16 +285,19 @@ fn inspected(
         above_pod: above_pod.collect(),
     };
     let mut unknown_variables = container.unknown_variables;
-    for line in kubesup_check::unknown_variables(&process_env.environment) {
-        if !unknown_variables.contains(&line) {
-            unknown_variables.push(line);
+    for variable in load::environment(&process_env.environment).1 {
+        if !unknown_variables.contains(&variable) {
+            unknown_variables.push(variable);
         }
     }
+    let namespace = subject.pod.metadata.namespace.clone();
+    let namespace = namespace.unwrap_or_else(|| identity.namespace.clone());
     let mut resolved = kubesup_check::resolve_pod(&CheckInput {
         subject: &subject,
         identity,
         layers: &layers,
         unknown_variables: &unknown_variables,
+        selecting_services: &kubesup_check::selecting_services(services, &subject.pod, &namespace),
     });
     subject.attach_to(&mut container.findings);
     resolved.findings.extend(container.findings);
@@ -283,9 +305,8 @@ fn inspected(
         Caller::Inside => resolved.settings.clone(),
         Caller::Outside => resolve(base, None).ok(),
     };
-    let namespace = subject.pod.metadata.namespace.clone();
     Inspected {
-        namespace: namespace.unwrap_or_else(|| identity.namespace.clone()),
+        namespace,
         environment: merge_environment(&process_env.environment, container.environment),
         program: Program {
             command: if arguments.command.is_empty() {

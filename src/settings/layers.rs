@@ -57,27 +57,33 @@ pub struct Value {
     pub text: String,
     /// The 1-based line number, if the value comes from a file.
     pub line: Option<usize>,
-    /// The part of the Pod that sets the value.
+    /// The part of a Pod that sets the value.
     pub field: Option<PodField>,
 }
 
-/// A part of a Pod that sets a value.
+/// The part of a Pod that sets a value.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum PodField {
     /// The annotation with this name.
     Annotation(String),
-    /// A flag or variable of the container with this name.
+    /// The label with this name.
+    Label(&'static str),
+    /// `spec.subdomain`.
+    Subdomain,
+    /// Another field from which kubesup derives the value, such as `metadata.name`.
+    Derived(&'static str),
+    /// A flag or variable in the manifest of the container with this name.
     Container(String),
-    /// A field that provides a default, such as `spec.subdomain` or `label app.kubernetes.io/name`.
-    Default(String),
 }
 
 impl fmt::Display for PodField {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             PodField::Annotation(name) => write!(f, "annotation {name}"),
+            PodField::Label(name) => write!(f, "label {name}"),
+            PodField::Subdomain => write!(f, "spec.subdomain"),
+            PodField::Derived(field) => write!(f, "{field}"),
             PodField::Container(name) => write!(f, "container {name}"),
-            PodField::Default(field) => f.write_str(field),
         }
     }
 }
@@ -114,19 +120,9 @@ impl Layer {
         self
     }
 
-    /// Sets a default that comes from a field of this Pod.
+    /// Sets a value that comes from a field of this Pod.
     #[must_use]
-    pub fn with_field(self, key: Key, text: impl Into<String>, field: String) -> Self {
-        self.with_pod_field(key, text, PodField::Default(field))
-    }
-
-    /// Sets a value that comes from an annotation of this Pod.
-    #[must_use]
-    pub fn with_annotation(self, key: Key, text: impl Into<String>, annotation: &str) -> Self {
-        self.with_pod_field(key, text, PodField::Annotation(annotation.to_owned()))
-    }
-
-    fn with_pod_field(mut self, key: Key, text: impl Into<String>, field: PodField) -> Self {
+    pub fn with_field(mut self, key: Key, text: impl Into<String>, field: PodField) -> Self {
         self.values.insert(
             key,
             Value {
@@ -149,13 +145,36 @@ pub struct Layers {
     pub above_pod: Vec<Layer>,
 }
 
+impl Layers {
+    /// Returns the value of `key` that takes precedence, and its origin.
+    pub fn find<'a>(&'a self, pod: &'a Layer, key: Key) -> Option<(&'a Origin, &'a Value)> {
+        let layers = self.below_pod.iter().chain([pod]).chain(&self.above_pod);
+        layers
+            .rev()
+            .find_map(|layer| Some((&layer.origin, layer.values.get(&key)?)))
+    }
+}
+
 /// An error in the value of a setting.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{place}: {reason}")]
 pub struct Problem {
+    /// The kind of the error.
+    pub kind: ProblemKind,
     /// The location, such as `flag --group`, `settings file x.yaml, line 3` or `Pod shop/demo-0, annotation
     /// kubesup.dev/group`.
     pub place: String,
     /// The error message, including the expected values.
     pub reason: String,
+}
+
+/// The kind of a [`Problem`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ProblemKind {
+    /// The value of this setting is invalid.
+    InvalidValue(Key),
+    /// A setting requires a Service, but the Pod has none.
+    ServiceRequired,
+    /// The settings file is unreadable or malformed.
+    SettingsFile,
 }

@@ -49,7 +49,7 @@ pub use file_modes::FileModes;
 pub use hook::Hook;
 pub use keys::Key;
 pub use label::Label;
-pub use layers::{Layer, Layers, Origin, PodField, Problem};
+pub use layers::{Layer, Layers, Origin, PodField, Problem, ProblemKind};
 pub use lease::{RoleLabel, is_of_other_group, lease_name};
 pub use lease_times::{LeaseTimes, OnLost};
 pub use link::{Link, OnConflict};

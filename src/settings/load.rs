@@ -5,7 +5,7 @@ use std::io;
 use std::path::Path;
 
 use super::keys::{self, ENVIRONMENT_PREFIX, Key, KeyScope};
-use super::layers::{Layer, Origin, Problem, Value};
+use super::layers::{Layer, Origin, Problem, ProblemKind, Value};
 
 /// Returns the layer of built-in defaults.
 pub fn defaults() -> Layer {
@@ -25,6 +25,7 @@ pub fn file(path: &Path, text: io::Result<String>) -> (Layer, Vec<Problem>) {
         Ok(text) => parse(&text, origin),
         Err(error) => {
             let problem = Problem {
+                kind: ProblemKind::SettingsFile,
                 place: origin.to_string(),
                 reason: format!("cannot read the file: {error}; check --config"),
             };
@@ -42,6 +43,7 @@ fn parse(text: &str, origin: Origin) -> (Layer, Vec<Problem>) {
     } else {
         serde_yaml::from_str(text).unwrap_or_else(|error| {
             problems.push(Problem {
+                kind: ProblemKind::SettingsFile,
                 place: place.clone(),
                 reason: error.to_string(),
             });
@@ -56,6 +58,7 @@ fn parse(text: &str, origin: Origin) -> (Layer, Vec<Problem>) {
         let Some(key) = Key::from_name(&name) else {
             let hint = keys::hint(&name, Key::ALL.iter().map(|key| key.name()));
             problems.push(Problem {
+                kind: ProblemKind::SettingsFile,
                 place,
                 reason: format!("unknown key {name}{hint}"),
             });
@@ -67,6 +70,7 @@ fn parse(text: &str, origin: Origin) -> (Layer, Vec<Problem>) {
                 layer.values.insert(key, Value { text, line, field });
             }
             None => problems.push(Problem {
+                kind: ProblemKind::SettingsFile,
                 place,
                 reason: format!("{name} must be a single value, not a list or a mapping"),
             }),
@@ -98,10 +102,20 @@ fn lines(text: &str) -> BTreeMap<&str, usize> {
     lines
 }
 
-/// Returns the layer of `KUBESUP_` variables, and warnings for unknown names.
+/// A `KUBESUP_` variable that is not a setting.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("unknown environment variable {name}{hint}")]
+pub struct UnknownVariable {
+    /// The name of the variable.
+    pub name: String,
+    /// The suggestion of a similar name, or an empty string.
+    hint: String,
+}
+
+/// Returns the layer of `KUBESUP_` variables, and the variables with unknown names.
 ///
 /// Skips names that look like Kubernetes service links, which a Service named `kubesup` injects into every Pod.
-pub fn environment(variables: &BTreeMap<String, String>) -> (Layer, Vec<String>) {
+pub fn environment(variables: &BTreeMap<String, String>) -> (Layer, Vec<UnknownVariable>) {
     // Live settings have no variable. `KUBESUP_CONFIG` names the settings file, like `--config`.
     let settable_keys = || Key::ALL.iter().filter(|key| key.scope() != KeyScope::Live);
     let mut layer = Layer::new(Origin::Environment);
@@ -117,7 +131,8 @@ pub fn environment(variables: &BTreeMap<String, String>) -> (Layer, Vec<String>)
                 let names: Vec<String> =
                     settable_keys().map(|key| key.environment_name()).collect();
                 let hint = keys::hint(name, names.iter().map(String::as_str));
-                warnings.push(format!("unknown environment variable {name}{hint}"));
+                let name = name.clone();
+                warnings.push(UnknownVariable { name, hint });
             }
         }
     }
@@ -203,7 +218,7 @@ mod tests {
             .iter()
             .map(|name| ((*name).to_owned(), "x".to_owned()))
             .collect();
-        assert_eq!(environment(&variables).1, Vec::<String>::new());
+        assert_eq!(environment(&variables).1, []);
         for key in Key::ALL {
             let name = key.environment_name();
             let rest = name.strip_prefix(ENVIRONMENT_PREFIX).expect("the prefix");
@@ -211,7 +226,11 @@ mod tests {
         }
         let typo = BTreeMap::from([("KUBESUP_GRUOP".to_owned(), "x".to_owned())]);
         assert_eq!(
-            environment(&typo).1,
+            environment(&typo)
+                .1
+                .iter()
+                .map(ToString::to_string)
+                .collect::<Vec<_>>(),
             ["unknown environment variable KUBESUP_GRUOP; did you mean KUBESUP_GROUP?"]
         );
     }

@@ -16,7 +16,7 @@ use program::count;
 use reader::Reader;
 use references::AcceptedReferences;
 
-use super::layers::{Layer, Layers, Origin, Problem, Value};
+use super::layers::{Layer, Layers, Origin, Problem, ProblemKind, Value};
 use super::rollout::max_unavailable;
 use super::supervision::{
     HealthCheck, OnHealthFailure, Output, RemapExit, RewriteSignals, RunAs, SignalTarget, Stdin,
@@ -47,6 +47,7 @@ pub fn resolve(layers: &Layers, pod: Option<&Layer>) -> Result<Settings, Vec<Pro
         ];
         for (feature, _) in features.into_iter().filter(|(_, is_used)| *is_used) {
             reader.problems.push(Problem {
+kind: ProblemKind::ServiceRequired,
                 place: pod.origin.to_string(),
                 reason: format!(
                     "{feature} requires a Service; set serviceName in the StatefulSet, or add the annotation \

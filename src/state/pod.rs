@@ -12,7 +12,7 @@ use kubesup_rollout::Variant;
 use kubesup_settings::keys::{self, ANNOTATION_PREFIX, Key, KeyScope};
 use kubesup_settings::names::ROLE_LABEL;
 use kubesup_settings::quantity;
-use kubesup_settings::{Layer, Listen, Origin};
+use kubesup_settings::{Layer, Listen, Origin, PodField};
 use serde::{Deserialize, Serialize};
 
 use super::{Part, PodIdentity, Replicas, validate};
@@ -445,25 +445,25 @@ fn resources(
 ///
 /// A service name in the `lower` layers takes precedence over the owner's name, and an explicit `on-exit` takes
 /// precedence over the restart policy.
-pub fn layer(pod: &Pod, own: &LocalPod, lower: &[Layer]) -> (Layer, Vec<String>) {
+pub fn layer(pod: &Pod, own: &LocalPod, lower: &[Layer]) -> (Layer, Vec<IgnoredAnnotation>) {
     let pod_name = format!("{}/{}", own.namespace, own.name);
     let mut layer = Layer::new(Origin::Pod(pod_name.clone()));
     if let Some(subdomain) = pod.spec.as_ref().and_then(|spec| spec.subdomain.as_deref()) {
-        layer = layer.with_field(Key::Service, subdomain, "spec.subdomain".to_owned());
+        layer = layer.with_field(Key::Service, subdomain, PodField::Subdomain);
     }
     if let Some(name) = own.labels.get(NAME) {
-        layer = layer.with_field(Key::Name, name.clone(), format!("label {NAME}"));
+        layer = layer.with_field(Key::Name, name.clone(), PodField::Label(NAME));
     } else if !lower
         .iter()
         .any(|layer| layer.values.contains_key(&Key::Name))
     {
         let (name, field) = owner_name(pod, own);
-        layer = layer.with_field(Key::Name, name, field.to_owned());
+        layer = layer.with_field(Key::Name, name, PodField::Derived(field));
     }
     let sets_on_exit =
         |layer: &Layer| layer.origin != Origin::Defaults && layer.values.contains_key(&Key::OnExit);
     if own.container.is_task && !lower.iter().any(sets_on_exit) {
-        layer = layer.with_field(Key::OnExit, "exit", "restartPolicy".to_owned());
+        layer = layer.with_field(Key::OnExit, "exit", PodField::Derived("restartPolicy"));
     }
     let mut warnings = Vec::new();
     let own_prefix = format!("{}.{ANNOTATION_PREFIX}", own.container.name);
@@ -475,27 +475,42 @@ pub fn layer(pod: &Pod, own: &LocalPod, lower: &[Layer]) -> (Layer, Vec<String>)
             };
             match Key::from_name(name) {
                 Some(key) if key.scope() != KeyScope::Local => {
-                    layer = layer.with_annotation(key, value.clone(), annotation);
+                    layer = layer.with_field(key, value.clone(), PodField::Annotation(annotation.clone()));
                 }
-                Some(_) => warnings.push(format!(
-                    "Pod {pod_name}: annotation {annotation} has no effect; set {name} with a flag, a KUBESUP_ \
-                     environment variable or the settings file"
-                )),
+                Some(_) => warnings.push(IgnoredAnnotation {
+                    name: annotation.clone(),
+                    message: format!(
+                        "Pod {pod_name}: annotation {annotation} has no effect; set {name} with a flag, a KUBESUP_ \
+                         environment variable or the settings file"
+                    ),
+                }),
                 None => {
                     let settings = Key::ALL.iter().filter(|key| key.scope() != KeyScope::Local).map(|key| key.name());
                     let hint = keys::did_you_mean(name, settings)
                         .map(|name| format!("; did you mean {prefix}{name}?"))
                         .unwrap_or_default();
-                    warnings.push(format!("Pod {pod_name}: unknown annotation {annotation}{hint}"));
+                    warnings.push(IgnoredAnnotation {
+                        name: annotation.clone(),
+                        message: format!("Pod {pod_name}: unknown annotation {annotation}{hint}"),
+                    });
                 }
             }
         }
     }
     // A task has no peers to coordinate with, even if it shares its annotations with a container that does.
     if is_task(pod, &own.container.name) && layer.values.contains_key(&Key::Rollout) {
-        layer = layer.with_field(Key::Rollout, "parallel", "restartPolicy".to_owned());
+        layer = layer.with_field(Key::Rollout, "parallel", PodField::Derived("restartPolicy"));
     }
     (layer, warnings)
+}
+
+/// An annotation with kubesup's prefix that sets no setting.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct IgnoredAnnotation {
+    /// The full name of the annotation.
+    pub name: String,
+    /// The warning for the user.
+    pub message: String,
 }
 
 /// Returns whether the kubelet needs the container's exit status to decide what happens next.
@@ -776,7 +791,7 @@ mod tests {
         );
         assert_eq!(warnings.len(), 2, "{warnings:#?}");
         assert!(
-            warnings[0].ends_with(
+            warnings[0].message.ends_with(
                 "unknown annotation kubesup.dev/confg; did you mean kubesup.dev/config?"
             ),
             "{warnings:#?}"
@@ -793,7 +808,12 @@ mod tests {
             let own = LocalPod::from_api(&pod, &identity()).expect("a valid Pod");
             let (_, warnings) = layer(&pod, &own, &[]);
             let expected = format!("unknown annotation {annotation}");
-            assert!(warnings.concat().contains(&expected), "{warnings:#?}");
+            assert!(
+                warnings
+                    .iter()
+                    .any(|ignored| ignored.message.contains(&expected)),
+                "{warnings:#?}"
+            );
         }
     }
 

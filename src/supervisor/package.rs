@@ -10,9 +10,8 @@ mod metafiles;
 use std::path::{Path, PathBuf};
 
 use entry::{FileId, entries, existing, metadata, text};
-use kubesup_render::package::error::DirectoryError;
+use kubesup_render::package::error::{DirectoryError, DirectoryWarning, WarningKind};
 use kubesup_render::package::ident::Ident;
-use kubesup_render::package::overlay::suggestion;
 use kubesup_render::package::{CommandLine, Package, PackageMetadata, schema};
 use kubesup_settings::Hook;
 use kubesup_settings::path;
@@ -27,8 +26,8 @@ const MAX_DEPTH: usize = 32;
 pub struct Read {
     /// The package. The settings later fill in its name, version and user.
     pub package: Package,
-    /// One-line warnings.
-    pub warnings: Vec<String>,
+    /// The problems that did not prevent reading.
+    pub warnings: Vec<DirectoryWarning>,
 }
 
 /// Reads the package in `directory`. Returns all errors together.
@@ -81,7 +80,7 @@ enum Tree {
 #[derive(Default)]
 struct Reader {
     package: Package,
-    warnings: Vec<String>,
+    warnings: Vec<DirectoryWarning>,
     errors: Vec<DirectoryError>,
 }
 
@@ -125,10 +124,10 @@ impl Reader {
             });
         }
         if !found {
-            self.warnings.push(format!(
-                "package {}: the directory does not contain default.toml, hooks/ or config/; check --package",
-                directory.display()
-            ));
+            self.warnings.push(DirectoryWarning {
+                path: directory.to_owned(),
+                kind: WarningKind::Empty,
+            });
         }
         Ok(())
     }
@@ -151,11 +150,10 @@ impl Reader {
                 None if name == "uninstall" => {}
                 // Ignore hidden files such as `.gitkeep`.
                 None if name.starts_with('.') => {}
-                None => self.warnings.push(format!(
-                    "package {}: no hook is named `{name}`, so the file is ignored; {}",
-                    path.display(),
-                    suggestion(&name)
-                )),
+                None => self.warnings.push(DirectoryWarning {
+                    path,
+                    kind: WarningKind::UnknownHook { name },
+                }),
             }
         }
         Ok(())
@@ -210,11 +208,12 @@ impl Reader {
         };
         match text(&path) {
             // Only warn, so that a binary file such as an image or a keystore does not block other edits.
-            Err(DirectoryError::InvalidUtf8 { path, valid_up_to }) => self.warnings.push(format!(
-                "package {}: invalid UTF-8 at byte {valid_up_to}, so the file is not rendered; remove it from \
-                 the package",
-                path.display()
-            )),
+            Err(DirectoryError::InvalidUtf8 { path, valid_up_to }) => {
+                self.warnings.push(DirectoryWarning {
+                    path,
+                    kind: WarningKind::InvalidUtf8 { valid_up_to },
+                });
+            }
             read => drop(files.insert(relative.to_owned(), read?)),
         }
         Ok(())

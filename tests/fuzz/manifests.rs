@@ -116,6 +116,7 @@ fn assert_check_output_valid(survey: ScanResult, given: &LoadOptions) {
                     identity: &PodIdentity::default(),
                     layers: &layers(),
                     unknown_variables: &[],
+                    selecting_services: &[],
                 });
                 findings.extend(resolved.findings);
             }

@@ -50,7 +50,7 @@ impl PackageSource {
         let mut read = |directory: &Path| {
             let read = package::read(directory)
                 .map_err(|errors| ConfigErrors::of(ConfigErrorKind::Package, errors))?;
-            warnings.extend(read.warnings);
+            warnings.extend(read.warnings.iter().map(ToString::to_string));
             Ok::<_, ConfigErrors>(read.package)
         };
         let mut package = match &self.directory {

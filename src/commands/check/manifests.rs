@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use k8s_openapi::api::core::v1::Service;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kubesup_check::rbac::{self, Grants};
 use kubesup_check::{Finding, Inventory, Manifests, PostStop, Report};
@@ -58,7 +57,6 @@ fn grants(manifests: &Manifests) -> Grants {
 
 fn check_subject(user: &Inspected, objects: &Objects, grants: &Grants) -> Vec<Finding> {
     let mut findings = user.resolved.findings.clone();
-    kubesup_check::suggest_service(&mut findings, &selecting(&objects.services, user));
     let Some(settings) = &user.resolved.settings else {
         return findings;
     };
@@ -109,7 +107,11 @@ fn inventory(user: &Inspected, objects: &Objects, settings: &Settings) -> Invent
         config_maps: names(config_maps),
         secrets: names(secrets),
         services,
-        selecting_services: selecting(&objects.services, user),
+        selecting_services: kubesup_check::selecting_services(
+            &objects.services,
+            &user.subject.pod,
+            namespace,
+        ),
         required_exports: BTreeMap::new(),
         other_groups: other_groups(leases, settings),
         accounts: objects.accounts.clone(),
@@ -124,17 +126,6 @@ fn other_groups(mut leases: BTreeSet<String>, settings: &Settings) -> BTreeSet<S
     let own = rbac::lease_name(service, &settings.group);
     leases.retain(|name| is_of_other_group(name, &own));
     leases
-}
-
-/// Returns the names of the Services that select the Pod.
-fn selecting(services: &[Service], user: &Inspected) -> Vec<String> {
-    let services = services.iter().filter(|service| {
-        is_in_namespace(&service.metadata, &user.namespace)
-            && kubesup_check::selects(service, &user.subject.pod)
-    });
-    services
-        .filter_map(|service| service.metadata.name.clone())
-        .collect()
 }
 
 /// Returns whether an object is in `namespace`. An object without a namespace matches, as with `kubectl apply -n`.

@@ -154,7 +154,7 @@ function render() {
   update('health', [shownHealth, health], healthSection);
   $('rollout-section').hidden = !status.rollout;
   update('rollout', status.rollout, rolloutSection);
-  update('members', [members, status.revisions.current?.id, status.ready, status.watches.map(entry => entry.watch)], membersSection);
+  update('members', [members, status.revisions.current?.id, status.ready, status.watches.map(entry => entry.selector)], membersSection);
   update('watches', [status.watches, status.omitted_watches, status.warnings], watchesSection);
   update('routes', [status.service_group, token !== ''], routesSection);
   updateAges();
@@ -282,13 +282,14 @@ function rolloutSection(rollout) {
 }
 
 /** Shows the command that lists the revision of every member. */
-function revisionsHint(watches) {
-  const service = watches.map(watch => watch.match(/^EndpointSlices of Service (\S+)$/)?.[1]).find(Boolean);
+function revisionsHint(selectors) {
+  // The watches of bound Services use the operator `in`.
+  const service = selectors.map(selector => selector.match(/^kubernetes\.io\/service-name=(\S+)$/)?.[1]).find(Boolean);
   return service && el('p', {class: 'muted'}, 'To compare the revisions of all members, run ', code(`kubesup status --service ${service}`));
 }
 
-function membersSection([body, revision, ready, watches]) {
-  const localMode = watches.length === 0;
+function membersSection([body, revision, ready, selectors]) {
+  const localMode = selectors.length === 0;
   if (!body) return el('p', {class: 'muted'}, 'Redacted because HAB_FEAT_REDACT_HTTP is set.');
   const members = [...body.members].sort((a, b) => a.name.localeCompare(b.name, 'en', {numeric: true}));
   if (!members.length) return el('p', {class: 'muted'}, 'No members found yet.');
@@ -308,7 +309,7 @@ function membersSection([body, revision, ready, watches]) {
       el('span', {class: member.address.length > 15 ? null : 'nowrap'}, member.address),
       ...hasRoles ? [member.role === 'leader' ? el('strong', null, 'leader') : member.role ?? ''] : [],
       badge({ready: 'good', 'endpoint pending': 'warn', terminating: 'muted'}[state(member)] ?? 'bad', state(member)),
-    ])), footer, members.length > 1 && revisionsHint(watches)];
+    ])), footer, members.length > 1 && revisionsHint(selectors)];
 }
 
 function watchesSection([watches, omitted, warnings]) {

@@ -1,9 +1,11 @@
-//! Defines the errors from reading a package directory.
+//! Defines the errors and warnings from reading a package directory.
 
 use std::io;
 use std::path::{Path, PathBuf};
 
 use kubesup_settings::path::PathProblem;
+
+use super::overlay::suggestion;
 
 /// An error from reading a package directory.
 #[derive(Debug, thiserror::Error)]
@@ -107,4 +109,39 @@ impl DirectoryError {
             | DirectoryError::Path { path, .. } => path,
         }
     }
+}
+
+/// A problem in a package directory that does not prevent reading the package.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("package {}: {kind}", path.display())]
+pub struct DirectoryWarning {
+    /// The file or directory.
+    pub path: PathBuf,
+    /// The problem.
+    pub kind: WarningKind,
+}
+
+/// The kind of a [`DirectoryWarning`].
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum WarningKind {
+    /// The directory has none of the files of a package.
+    #[error("the directory does not contain default.toml, hooks/ or config/; check --package")]
+    Empty,
+    /// A file in `hooks` does not have the name of a hook.
+    #[error(
+        "no hook is named `{name}`, so the file is ignored; {}",
+        suggestion(name)
+    )]
+    UnknownHook {
+        /// The file name.
+        name: String,
+    },
+    /// A file is not valid UTF-8.
+    #[error(
+        "invalid UTF-8 at byte {valid_up_to}, so the file is not rendered; remove it from the package"
+    )]
+    InvalidUtf8 {
+        /// The length of the valid prefix in bytes.
+        valid_up_to: usize,
+    },
 }

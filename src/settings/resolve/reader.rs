@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::layers::{Origin, PodField, Problem, Value};
+use crate::layers::{Origin, PodField, Problem, ProblemKind, Value};
 use crate::names::is_name;
 use crate::signal;
 use crate::{Key, duration, keys};
@@ -49,7 +49,7 @@ impl Reader<'_> {
             }
             Some((origin @ Origin::Pod(_), value)) => match &value.field {
                 Some(field) => {
-                    if matches!(field, PodField::Default(_)) {
+                    if !matches!(field, PodField::Annotation(_)) {
                         let key = key.name();
                         reason =
                             format!("{reason}; override it with the annotation kubesup.dev/{key}");
@@ -67,7 +67,11 @@ impl Reader<'_> {
             Some((origin, _)) => format!("{origin}, {}", key.name()),
             None => key.name().to_owned(),
         };
-        self.problems.push(Problem { place, reason });
+        self.problems.push(Problem {
+            kind: ProblemKind::InvalidValue(key),
+            place,
+            reason,
+        });
     }
 
     /// Returns the value of a key, or the default if the key is unset or the highest layer sets an empty value.

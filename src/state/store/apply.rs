@@ -112,7 +112,7 @@ impl Store {
         self.gated = pod::gates(pod).any(|gate| gate == HEALTHY_GATE);
         self.pod = match LocalPod::from_api(pod, &self.identity) {
             Ok(own) => {
-                let (layer, warnings) = pod::layer(pod, &own, &self.layers.below_pod);
+                let (layer, ignored) = pod::layer(pod, &own, &self.layers.below_pod);
                 let labels = pod.metadata.labels.as_ref();
                 let source = restored::reduced(pod);
                 let previous = self.source().filter(|previous| ***previous == source);
@@ -120,7 +120,10 @@ impl Store {
                     source: previous.cloned().unwrap_or_else(|| Arc::new(source)),
                     problems: self.update_settings(&own, &layer),
                     own: Arc::new(own),
-                    warnings,
+                    warnings: ignored
+                        .into_iter()
+                        .map(|annotation| annotation.message)
+                        .collect(),
                     role: labels.and_then(|labels| {
                         labels.get(kubesup_settings::names::ROLE_LABEL).cloned()
                     }),

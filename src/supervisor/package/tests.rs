@@ -37,7 +37,7 @@ fn reads_all_files_of_plan() {
         ("plan.sh", "ignored"),
     ]);
     let Read { package, warnings } = read(plan.path()).unwrap();
-    assert_eq!(warnings, Vec::<String>::new());
+    assert_eq!(warnings, []);
     assert_eq!(package.default_toml.unwrap().text, "port = 1");
     assert_eq!(
         package.hooks.keys().collect::<Vec<_>>(),
@@ -90,7 +90,7 @@ fn reads_identifier_and_environment_of_installed_package() {
     ]);
     let directory = image.path().join("hab/pkgs/acme/web/1.0/20240101000000");
     let Read { package, warnings } = read(&directory).unwrap();
-    assert_eq!(warnings, Vec::<String>::new());
+    assert_eq!(warnings, []);
     assert_eq!(package.metadata.ident(), "acme/web/1.0/20240101000000");
     assert_eq!(package.metadata.deps.len(), 2);
     let packages = image.path().join("hab/pkgs");
@@ -134,7 +134,7 @@ fn reports_all_invalid_metafiles_with_lines() {
 #[test]
 fn ignores_directories_named_like_metafiles() {
     let plan = plan(&[("PATH/x", ""), ("hooks/run", "")]);
-    assert_eq!(read(plan.path()).unwrap().warnings, Vec::<String>::new());
+    assert_eq!(read(plan.path()).unwrap().warnings, []);
 }
 
 #[test]
@@ -150,7 +150,7 @@ fn follows_links_of_mounted_config_map() {
     symlink("..data/run", root.join("hooks/run")).unwrap();
     symlink("..data/sub", root.join("config/sub")).unwrap();
     let Read { package, warnings } = read(root).unwrap();
-    assert_eq!(warnings, Vec::<String>::new());
+    assert_eq!(warnings, []);
     assert_eq!(package.hooks[&Hook::Run].text, "exec app");
     assert_eq!(package.config.keys().collect::<Vec<_>>(), ["sub/app.conf"]);
 }
@@ -167,21 +167,23 @@ fn warns_about_unknown_hooks() {
     let warnings = read(plan.path()).unwrap().warnings;
     assert_eq!(warnings.len(), 4, "{warnings:#?}");
     assert!(
-        warnings[0].ends_with("did you mean `health-check`?"),
+        warnings[0]
+            .to_string()
+            .ends_with("did you mean `health-check`?"),
         "{warnings:#?}"
     );
     assert!(
-        warnings[1].contains("no hook is named `lib`"),
+        warnings[1].to_string().contains("no hook is named `lib`"),
         "{warnings:#?}"
     );
     assert!(
-        warnings[2].ends_with(
+        warnings[2].to_string().ends_with(
             "use `reconfigure` instead of `reload`, or a change in config/ will restart the program"
         ),
         "{warnings:#?}"
     );
     assert!(
-        warnings[3].ends_with("did you mean `run`?"),
+        warnings[3].to_string().ends_with("did you mean `run`?"),
         "{warnings:#?}"
     );
 }
@@ -201,7 +203,7 @@ fn ignores_editor_and_file_manager_files() {
     }
     symlink("me@host.1:2", plan.path().join("config/.#app.conf")).unwrap();
     let Read { package, warnings } = read(plan.path()).unwrap();
-    assert_eq!(warnings, Vec::<String>::new());
+    assert_eq!(warnings, []);
     assert_eq!(package.config.keys().collect::<Vec<_>>(), ["app.conf"]);
 }
 
@@ -215,13 +217,17 @@ fn skips_binary_files_with_warning() {
     assert_eq!(package.config.keys().collect::<Vec<_>>(), ["app.conf"]);
     assert_eq!(warnings.len(), 2, "{warnings:#?}");
     let about = "/config/logo.png: invalid UTF-8 at byte 1,";
-    assert!(warnings[0].contains(about), "{warnings:#?}");
+    assert!(warnings[0].to_string().contains(about), "{warnings:#?}");
 }
 
 #[test]
 fn empty_directory_warns_and_missing_directory_fails() {
     let plan = plan(&[]);
-    assert!(read(plan.path()).unwrap().warnings[0].contains("check --package"));
+    assert!(
+        read(plan.path()).unwrap().warnings[0]
+            .to_string()
+            .contains("check --package")
+    );
     let errors = read(&plan.path().join("nowhere")).unwrap_err();
     assert!(
         matches!(errors[..], [DirectoryError::Missing { .. }]),
