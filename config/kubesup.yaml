@@ -39,11 +39,6 @@ cache-secrets: false
 # Gi suffix. Not available as an annotation.
 cache-max-size: 32Mi
 
-# Interval between connection attempts while the API server refuses connections. When the API server returns, Pods
-# reconnect at different times within this interval. Use 1s for a few hundred Pods and 4s for a thousand. If the API
-# server is reachable but requests fail, kubesup uses a backoff from 1s to 30s instead. Not available as an annotation.
-reconnect-period: 4s
-
 # Port or address for the HTTP API, such as 9631 or 127.0.0.1:9631, or "none" to disable. [::]:9631, :9631 and 9631
 # listen on IPv4 and IPv6, or only on IPv4 if IPv6 is unavailable. In local mode, the default is 127.0.0.1:9631. Not
 # available as an annotation.

@@ -203,11 +203,7 @@ impl StateSource {
                 access,
                 freshness_tx,
             } => {
-                let timeouts = Timeouts {
-                    reconnect_period: settings.reconnect_period,
-                    ..Timeouts::default()
-                };
-                let connection = client::connect(*access, timeouts)
+                let connection = client::connect(*access, Timeouts::default())
                     .await
                     .map_err(|error| StartError::Usage(vec![error.to_string()]))?;
                 info!(server = %connection.server(), pod = %format!("{}/{}", identity.namespace, identity.pod_name), "watching");

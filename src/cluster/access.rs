@@ -16,6 +16,7 @@ use kubesup_state::{Selector, WatchSpec};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
+use super::sanitize::sanitize;
 use super::timeouts::CALL;
 use super::watch_error::chain;
 
@@ -199,8 +200,8 @@ pub(super) fn classify_error(error: &kube::Error) -> AccessError {
     if let kube::Error::Api(status) = error {
         return match status.code {
             401 => AccessError::Unauthorized,
-            403 => AccessError::Forbidden(status.message.clone()),
-            code => AccessError::Rejected(format!("{code} {}", status.message)),
+            403 => AccessError::Forbidden(sanitize(&status.message)),
+            code => AccessError::Rejected(format!("{code} {}", sanitize(&status.message))),
         };
     }
     // Use the innermost error, because the wrappers add no information.

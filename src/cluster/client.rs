@@ -8,9 +8,9 @@ use std::io;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
-use http::header::AUTHORIZATION;
 use http::uri::Scheme;
-use http::{Request, StatusCode, Uri};
+use http::{Request, Response, Uri};
+use hyper::body::Bytes;
 use kube::client::Body;
 use kube::client::ConfigExt as _;
 use kube::client::middleware::{AuthLayer, ExtraHeadersLayer};
@@ -20,14 +20,8 @@ use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 use tower::{BoxError, ServiceBuilder, service_fn};
 
-use super::connect_gate::ConnectGate;
-use super::etcd_restore::RestoreDetector;
-use super::freshness::Contact;
-use super::outage::Outage;
 use super::small_file;
-use super::streaming::Streaming;
 use super::timeouts::Timeouts;
-use super::token::TokenFile;
 use super::transport::Transport;
 
 /// Maximum size in bytes of the service account's token or CA file.
@@ -292,11 +286,8 @@ fn proxied(kubeconfig: &Kubeconfig) -> Option<String> {
 pub struct Connection {
     config: Config,
     auth: Option<std::sync::Arc<AuthLayer>>,
-    /// The token file. kubesup reads this file itself, because kube's read can block.
-    token: Option<TokenFile>,
     headers: ExtraHeadersLayer,
     transport: Transport,
-    outage: Outage,
     timeouts: Timeouts,
 }
 
@@ -338,23 +329,13 @@ pub async fn connect(access: Access, timeouts: Timeouts) -> Result<Connection, C
         origin: origin.clone(),
         problem: error.to_string(),
     };
-    let file = config.auth_info.token_file.take();
-    let file = file.filter(|_| config.auth_info.token.is_none());
-    let token = file.map(|file| TokenFile::new(file.into())).transpose();
-    let token = token.map_err(|error| ClientError::Credentials {
-        server: server.clone(),
-        origin: origin.clone(),
-        problem: error.to_string(),
-    })?;
     Ok(Connection {
-        token,
         auth: config
             .auth_layer()
             .map_err(credentials)?
             .map(std::sync::Arc::new),
         headers: config.extra_headers_layer().map_err(credentials)?,
-        transport: Transport::new(tls, name, timeouts.clone()),
-        outage: Outage::default(),
+        transport: Transport::new(tls, name, timeouts.response),
         config,
         timeouts,
     })
@@ -396,61 +377,29 @@ impl Connection {
         &self.timeouts
     }
 
-    /// Returns the gate that tracks whether the server is reachable.
-    pub(super) fn gate(&self) -> ConnectGate {
-        self.transport.gate()
-    }
-
-    /// Returns the shared outage tracker.
-    pub(super) fn outage(&self) -> Outage {
-        self.outage.clone()
-    }
-
-    /// Returns the shared etcd restore detector.
-    pub(super) fn restore_detector(&self) -> RestoreDetector {
-        self.transport.restore_detector()
-    }
-
-    /// Returns the shared record of streaming list support.
-    pub(super) fn streaming(&self) -> Streaming {
-        self.transport.streaming()
-    }
-
-    /// Returns a client for requests other than watches.
+    /// Returns a client that uses this connection.
     pub fn client(&self) -> Client {
-        self.build(None)
+        self.client_with(Transport::send)
     }
 
-    /// Returns a client for one watch. The client records responses in `contact`.
-    pub(super) fn watching(&self, contact: Contact) -> Client {
-        self.build(Some(contact))
-    }
-
-    /// Builds kube's middleware stack on the shared transport, without retries and tracing. Each client owns a small
-    /// task (tower's buffer) that ends when the client is dropped.
-    fn build(&self, contact: Option<Contact>) -> Client {
-        let (transport, token) = (self.transport.clone(), self.token.clone());
+    /// Returns a client that passes each request and the shared transport to `send`.
+    ///
+    /// Builds kube's middleware stack without retries and tracing. Each client owns a small task (tower's buffer) that
+    /// ends when the client is dropped.
+    pub(super) fn client_with<F, B>(
+        &self,
+        send: impl Fn(Transport, Request<Body>) -> F + Clone + Send + 'static,
+    ) -> Client
+    where
+        F: Future<Output = Result<Response<B>, BoxError>> + Send + 'static,
+        B: hyper::body::Body<Data = Bytes, Error: Into<BoxError>> + Send + 'static,
+    {
+        let transport = self.transport.clone();
         let service = ServiceBuilder::new()
             .layer(self.config.base_uri_layer())
             .option_layer(self.auth.as_deref())
             .layer(&self.headers)
-            .service(service_fn(move |mut request: Request<Body>| {
-                let (transport, contact) = (transport.clone(), contact.clone());
-                let token = token.clone();
-                async move {
-                    if let Some(token) = &token {
-                        let header = token.header().await;
-                        request.headers_mut().insert(AUTHORIZATION, header);
-                    }
-                    let response = transport.send(request, contact).await?;
-                    if let Some(token) = &token
-                        && response.status() == StatusCode::UNAUTHORIZED
-                    {
-                        token.invalidate();
-                    }
-                    Ok::<_, BoxError>(response)
-                }
-            }));
+            .service(service_fn(move |request| send(transport.clone(), request)));
         Client::new(service, self.config.default_namespace.clone())
     }
 }

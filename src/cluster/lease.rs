@@ -16,6 +16,8 @@ use kubesup_election::{HolderIdentity, Purpose, Record, Transfer, Write, WriteOu
 use kubesup_settings::names::is_name;
 use kubesup_state::rbac::LEASE_WRITES;
 
+use super::sanitize::sanitize;
+
 /// The annotation for the term that the holder released.
 pub const RELEASED_TERM: &str = "kubesup.dev/released-term";
 /// The annotation for the candidates' bids for the next term.
@@ -287,7 +289,7 @@ pub fn write_error_message(namespace: &str, name: &str, error: &kube::Error) -> 
             let grant = LEASE_WRITES.grant(&[name.to_owned()]);
             format!("403 forbidden; {grant}")
         }
-        kube::Error::Api(status) => format!("{} {}", status.code, status.message.trim()),
+        kube::Error::Api(status) => format!("{} {}", status.code, sanitize(&status.message)),
         other => other.to_string(),
     };
     format!("cannot write Lease: {namespace}/{name}: {cause}")

@@ -4,7 +4,7 @@
 //!
 //! ```text
 //! identity ─▶ client (Access → Connection) ─▶ watch::run ─▶ WatchUpdate, Freshness
-//!                     └ transport: one HTTP/2 connection, timeouts, last contact time
+//!                     └ transport: one HTTP/2 connection, timeouts, detection of a dead peer
 //! ```
 //!
 //! All API server calls are in this crate. `# RBAC` doc sections list the rules that the supervisor needs, one rule
@@ -14,10 +14,8 @@ pub mod access;
 pub mod announce;
 mod backoff;
 pub mod client;
-mod connect_gate;
 mod decode;
 pub mod drain;
-mod etcd_restore;
 pub mod freshness;
 pub mod identity;
 pub mod lease;
@@ -25,18 +23,13 @@ pub mod lease_task;
 #[cfg(test)]
 mod mock_server;
 mod other_groups;
-mod outage;
-mod ping_timer;
 pub mod port_forward;
 mod resolver;
-mod response;
 pub mod rollout;
 pub mod rollout_task;
 mod sanitize;
 mod small_file;
-mod streaming;
 pub mod timeouts;
-mod token;
 pub mod transfer;
 mod transport;
 pub mod watch;

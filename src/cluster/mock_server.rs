@@ -1,4 +1,4 @@
-//! A mock API server that uses plain HTTP. The test writes each response, byte by byte if needed.
+//! A mock API server that uses plain HTTP. The test writes each response.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -24,10 +24,7 @@ pub(super) fn short_timeouts() -> Timeouts {
     Timeouts {
         response: Duration::from_secs(1),
         list: Duration::from_secs(2),
-        streamed: Duration::from_secs(1),
         backoff: Duration::from_millis(20)..=Duration::from_millis(160),
-        reconnect_period: Duration::from_millis(100),
-        steady: Duration::from_millis(100),
         ..Timeouts::default()
     }
 }
@@ -61,15 +58,7 @@ impl Server {
         Server { listener, address }
     }
 
-    /// Returns a connection with streaming lists disabled.
     pub(super) async fn connect(&self, timeouts: Timeouts) -> Connection {
-        let connection = self.connect_first(timeouts).await;
-        connection.streaming().disable();
-        connection
-    }
-
-    /// Returns a connection that has not yet detected streaming list support.
-    pub(super) async fn connect_first(&self, timeouts: Timeouts) -> Connection {
         let directory = tempfile::tempdir().unwrap();
         let file = directory.path().join("kubeconfig");
         let text = format!(
@@ -170,17 +159,6 @@ impl Call {
         self.stream.write_all(text.as_bytes()).await.unwrap();
     }
 
-    /// Writes raw text to a client that may have disconnected.
-    pub(super) async fn try_raw(&mut self, text: &str) -> std::io::Result<()> {
-        self.stream.write_all(text.as_bytes()).await
-    }
-
-    /// Writes a chunk to a client that may have disconnected.
-    pub(super) async fn try_chunk(&mut self, text: &str) -> std::io::Result<()> {
-        let chunk = format!("{:x}\r\n{text}\r\n", text.len());
-        self.try_raw(&chunk).await
-    }
-
     /// Sends the headers of a chunked response.
     pub(super) async fn head(&mut self, code: u16) {
         self.raw(&format!(
@@ -205,43 +183,9 @@ impl Call {
     }
 
     /// Responds with a complete list.
-    pub(super) async fn items(mut self, items: &[Value]) {
-        let list = self.list_at("100", items);
-        self.head(200).await;
-        self.chunk(&list.to_string()).await;
-        self.end().await;
-    }
-
-    /// Builds a list of `items` at `version`.
-    pub(super) fn list_at(&self, version: &str, items: &[Value]) -> Value {
-        let path = self.target.split('?').next().unwrap_or_default();
-        let kind = match path.rsplit('/').next().unwrap_or_default() {
-            _ if self.head.contains("partialobjectmetadatalist") => "PartialObjectMetadataList",
-            "pods" => "PodList",
-            "endpointslices" => "EndpointSliceList",
-            "configmaps" => "ConfigMapList",
-            "secrets" => "SecretList",
-            "services" => "ServiceList",
-            "leases" => "LeaseList",
-            _ => "List",
-        };
-        json!({"apiVersion": "v1", "kind": kind, "metadata": {"resourceVersion": version}, "items": items})
-    }
-
-    /// Sends a complete response with the given status, headers and body.
-    pub(super) async fn page(mut self, head: &str, body: &str) {
-        let length = body.len();
-        self.raw(&format!(
-            "HTTP/1.1 {head}\r\nConnection: close\r\nContent-Length: {length}\r\n\r\n{body}"
-        ))
-        .await;
-    }
-
-    /// Responds to a version probe.
-    pub(super) async fn respond_with_version(self, version: &str) {
-        assert_eq!(self.parameter("limit"), Some("1"), "{}", self.target);
-        let list = self.list_at(version, &[]).to_string();
-        self.page("200 OK", &list).await;
+    pub(super) async fn items(self, items: &[Value]) {
+        let list = json!({"apiVersion": "v1", "kind": "List", "metadata": {"resourceVersion": "100"}, "items": items});
+        self.object(&list).await;
     }
 
     /// Responds with an object.
@@ -256,16 +200,6 @@ impl Call {
         self.head(code).await;
         self.chunk(&status(code).to_string()).await;
         self.end().await;
-    }
-
-    /// Responds with an error status and a `Retry-After` header.
-    pub(super) async fn reject_with_retry_after(mut self, code: u16, seconds: u32) {
-        let body = status(code).to_string();
-        let length = body.len();
-        self.raw(&format!(
-            "HTTP/1.1 {code} X\r\nConnection: close\r\nRetry-After: {seconds}\r\nContent-Length: {length}\r\n\r\n{body}"
-        ))
-        .await;
     }
 
     /// Waits until the client disconnects.

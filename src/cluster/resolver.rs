@@ -9,6 +9,11 @@ use futures::future::{BoxFuture, ready};
 use hyper_util::client::legacy::connect::dns::{GaiResolver, Name};
 use tower::Service;
 
+/// A failed DNS lookup.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub(super) struct LookupError(pub(super) io::Error);
+
 /// The connector's DNS resolver. In-cluster access normally uses an IP address and needs no lookup.
 #[derive(Debug, Clone)]
 pub(super) struct Resolver {
@@ -25,11 +30,11 @@ impl Resolver {
 
 impl Service<Name> for Resolver {
     type Response = std::vec::IntoIter<SocketAddr>;
-    type Error = io::Error;
-    type Future = BoxFuture<'static, io::Result<Self::Response>>;
+    type Error = LookupError;
+    type Future = BoxFuture<'static, Result<Self::Response, LookupError>>;
 
-    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.system.poll_ready(context)
+    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), LookupError>> {
+        self.system.poll_ready(context).map_err(LookupError)
     }
 
     fn call(&mut self, name: Name) -> Self::Future {
@@ -42,6 +47,9 @@ impl Service<Name> for Resolver {
             return Box::pin(ready(Ok(both.into_iter())));
         }
         let lookup = self.system.call(name);
-        Box::pin(async move { Ok(lookup.await?.collect::<Vec<_>>().into_iter()) })
+        Box::pin(async move {
+            let addresses = lookup.await.map_err(LookupError)?;
+            Ok(addresses.collect::<Vec<_>>().into_iter())
+        })
     }
 }

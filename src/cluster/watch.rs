@@ -3,7 +3,7 @@
 //! A watch sends the full state (`Reset`), changes (`Apply`, `Delete`) and errors. After a gap, the watch sends a new
 //! `Reset`, so that no deletion is missed.
 
-mod health;
+mod session;
 #[cfg(test)]
 mod tests;
 mod watcher;
@@ -14,19 +14,15 @@ use futures::StreamExt as _;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use k8s_openapi::api::core::v1::ConfigMap;
-use kube::Api;
 use kube::core::PartialObjectMeta;
-use kube::runtime::watcher::Config;
-use kubesup_state::{
-    Change, Delta, DesiredWatches, Listing, PodIdentity, Selector, WatchKey, WatchUpdate,
-};
+use kubesup_state::{Change, Delta, DesiredWatches, Listing, PodIdentity, WatchKey, WatchUpdate};
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use tracing::{Instrument as _, info_span};
 use watcher::Watcher;
 
 use super::client::Connection;
-use super::freshness::{Contact, Freshness};
+use super::freshness::{Freshness, Recorder};
 use super::watch_spec::Target;
 
 /// Runs the watches in `desired` and sends their updates. Returns on `shutdown` or when either channel closes.
@@ -188,24 +184,15 @@ impl Watches {
         stop: CancellationToken,
     ) -> BoxFuture<'static, ()> {
         let target = Target::new(key.clone(), &self.identity, self.connection.server());
-        let selected = match target.selector() {
-            Selector::Name(name) => Config::default().fields(&format!("metadata.name={name}")),
-            Selector::Labels { selector, .. } => Config::default().labels(selector),
-        };
         let span = info_span!("watch", kind = target.kind(), object = target.object());
-        let contact = Contact::new(key, self.freshness.clone());
-        let client = self.connection.watching(contact.clone());
-        let api = Api::namespaced(client, target.namespace());
-        let run_watcher = Watcher::new(
+        let watcher = Watcher::new(
             target,
-            api,
-            selected,
+            self.connection.clone(),
             delivery,
-            contact,
+            Recorder::new(key, self.freshness.clone()),
             self.updates.clone(),
-            &self.connection,
         );
-        Box::pin(run_watcher.run(stop).instrument(span))
+        Box::pin(watcher.run(stop).instrument(span))
     }
 }
 

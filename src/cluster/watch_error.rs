@@ -2,6 +2,7 @@
 
 use std::error::Error;
 use std::io;
+use std::time::Duration;
 
 use http::StatusCode;
 use kube::client::AuthError;
@@ -9,111 +10,76 @@ use kube::core::Status;
 use kube::runtime::watcher;
 use kubesup_state::{Selector, WatchError, WatchErrorKind};
 
-use super::response::InvalidResponse;
+use super::resolver::LookupError;
 use super::sanitize::sanitize;
 use super::transport::ResponseTimeout;
 use super::watch_spec::Target;
 
 /// Indicates that kubesup retries automatically.
 const RETRYING: &str = "retrying";
-/// The message that hyper's connector wraps around a DNS failure.
-const LOOKUP: &str = "dns error";
+/// Replaces the text of an error in the watch of a Secret, because a parser error may quote a value.
+const REDACTED: &str = "details redacted because they may contain Secret data";
 
-/// Converts an error of kube's watcher.
-pub(super) fn classify(target: &Target, error: &watcher::Error) -> WatchError {
-    let kind = if is_watch_forbidden(error) {
+/// The reason why a kube watcher was abandoned.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Failure {
+    #[error(transparent)]
+    Watcher(#[from] watcher::Error),
+    #[error("the list was incomplete after {0:?}")]
+    ListTimeout(Duration),
+    #[error("{reason}")]
+    Undecodable { name: String, reason: String },
+}
+
+impl Failure {
+    /// Returns the error to report, such as `cannot watch ConfigMap: shop/demo-config: 403 forbidden; grant {…}`.
+    pub(super) fn to_watch_error(&self, target: &Target) -> WatchError {
+        let (kind, object) = (target.kind(), target.object());
+        match self {
+            Failure::Watcher(error) => WatchError {
+                kind: classify(error),
+                message: format!("cannot watch {kind}: {object}: {}", explain(target, error)),
+            },
+            Failure::ListTimeout(_) => WatchError::other(format!(
+                "cannot watch {kind}: {object}: {self}; check the API server and the network ({RETRYING})"
+            )),
+            Failure::Undecodable { name, .. } => {
+                let object = match target.selector() {
+                    Selector::Labels { .. } => format!("{object}, {}", sanitize(name)),
+                    Selector::Name(_) => object,
+                };
+                WatchError::other(format!(
+                    "cannot read {kind}: {object}: {}; the last readable version remains in effect, check the \
+                     object and the API server version",
+                    self.cause(target)
+                ))
+            }
+        }
+    }
+
+    /// Returns the printable details of the failure.
+    pub(super) fn cause(&self, target: &Target) -> String {
+        if target.is_secret() {
+            return REDACTED.to_owned();
+        }
+        sanitize(&self.to_string())
+    }
+}
+
+fn classify(error: &watcher::Error) -> WatchErrorKind {
+    if status(error).is_some_and(|status| status.code == 403) {
         WatchErrorKind::Forbidden
     } else if is_server_down(error) {
         WatchErrorKind::ServerDown
     } else {
         WatchErrorKind::Other
-    };
-    let message = watch_line(target, error);
-    WatchError { kind, message }
-}
-
-/// Formats a watch error, such as `cannot watch ConfigMap: shop/demo-config: 403 forbidden; grant {…}`.
-fn watch_line(target: &Target, error: &watcher::Error) -> String {
-    line(target, &explain(target, error))
-}
-
-/// Formats the message for a watch that is waiting for the version probe.
-pub(super) fn probe_pending_line(target: &Target) -> String {
-    let server = &target.server;
-    line(
-        target,
-        &format!(
-            "waiting for {server} to report its resourceVersion after a lost connection; check the API server"
-        ),
-    )
-}
-
-fn line(target: &Target, explained: &str) -> String {
-    format!(
-        "cannot watch {}: {}: {explained}",
-        target.kind(),
-        target.object()
-    )
-}
-
-/// Formats the message for an object that cannot be decoded. `object` and `reason` must already be sanitized. Do not
-/// pass a serde error for a Secret, because the error may quote a value.
-pub(super) fn undecodable_line(
-    target: &Target,
-    object: &str,
-    reason: &str,
-    others: usize,
-) -> String {
-    let more = if others == 0 {
-        String::new()
-    } else {
-        format!(" (and {others} more)")
-    };
-    let which = match target.selector() {
-        Selector::Labels { .. } => format!("{}, {object}", target.object()),
-        Selector::Name(_) => target.object(),
-    };
-    format!(
-        "cannot read {}: {which}{more}: {reason}; the last readable version remains in effect, check the object \
-         and the API server version",
-        target.kind()
-    )
-}
-
-/// Returns whether the watch's `resourceVersion` has expired (410). This is routine and requires a relist.
-pub(super) fn is_expired(error: &watcher::Error) -> bool {
-    status(error).is_some_and(|status| status.code == 410)
-}
-
-/// Returns whether a permission is missing (403).
-pub(super) fn is_watch_forbidden(error: &watcher::Error) -> bool {
-    status(error).is_some_and(|status| status.code == 403)
-}
-
-/// Returns whether the server responded at all, even with an error or an invalid response. Other errors mean that the
-/// server is unreachable.
-pub(super) fn server_responded(error: &watcher::Error) -> bool {
-    match error {
-        watcher::Error::InitialListFailed(error) | watcher::Error::WatchStartFailed(error) => {
-            match error {
-                kube::Error::Service(_) | kube::Error::HyperError(_) => chain(error)
-                    .any(|error| error.is::<InvalidResponse>() || error.is::<AuthError>()),
-                _ => true,
-            }
-        }
-        _ => true,
     }
 }
 
 /// Returns whether the connection was refused or has no route. A DNS failure or a timeout does not prove that the
 /// server is down.
-pub(super) fn is_server_down(error: &watcher::Error) -> bool {
-    let (watcher::Error::InitialListFailed(failed) | watcher::Error::WatchStartFailed(failed)) =
-        error
-    else {
-        return false;
-    };
-    let refused = |error: &(dyn Error + 'static)| {
+fn is_server_down(error: &watcher::Error) -> bool {
+    let is_refused = |error: &(dyn Error + 'static)| {
         let kind = error.downcast_ref::<io::Error>().map(io::Error::kind);
         matches!(
             kind,
@@ -124,10 +90,9 @@ pub(super) fn is_server_down(error: &watcher::Error) -> bool {
             )
         )
     };
-    !server_responded(error)
-        && chain(failed)
-            .take_while(|error| error.to_string() != LOOKUP)
-            .any(refused)
+    chain(error)
+        .take_while(|error| !error.is::<LookupError>() && !error.is::<AuthError>())
+        .any(is_refused)
 }
 
 /// Iterates over an error and its sources. Also visits the error inside an `io::Error`, which `source` skips.
@@ -144,17 +109,6 @@ pub(super) fn chain<'a>(
             None => error.source(),
         }
     })
-}
-
-/// Returns whether the watch must relist. After these errors, kube's watcher would continue with a stream that lost an
-/// event, or with a version that was just rejected with HTTP 410.
-pub(super) fn needs_new_list(error: &watcher::Error) -> bool {
-    match error {
-        watcher::Error::WatchStartFailed(_) => is_expired(error),
-        watcher::Error::WatchFailed(error) => !matches!(error, kube::Error::ReadEvents(_)),
-        watcher::Error::WatchError(_) => true,
-        watcher::Error::InitialListFailed(_) | watcher::Error::NoResourceVersion => false,
-    }
 }
 
 fn status(error: &watcher::Error) -> Option<&Status> {
@@ -225,14 +179,10 @@ fn explain_credentials(error: &AuthError) -> String {
 /// Describes a transport error by inspecting its source chain.
 fn explain_io(server: &str, error: &kube::Error) -> String {
     let mut deepest = String::new();
-    let mut lookup = false;
     for error in chain(error) {
         deepest = sanitize(&error.to_string());
-        lookup |= deepest == LOOKUP;
-        if let Some(invalid) = error.downcast_ref::<InvalidResponse>() {
-            return format!(
-                "the response from {server} {invalid}; check that {server} is a Kubernetes API server"
-            );
+        if error.is::<LookupError>() {
+            return format!("cannot resolve {server}: {deepest}; check the hostname and DNS");
         }
         if let Some(ResponseTimeout { after }) = error.downcast_ref() {
             let seconds = after.as_secs_f32();
@@ -274,16 +224,11 @@ fn explain_io(server: &str, error: &kube::Error) -> String {
             }
         }
     }
-    if lookup {
-        return format!("cannot resolve {server}: {deepest}; check the hostname and DNS");
-    }
     format!("connection to {server} lost: {deepest}; {RETRYING}")
 }
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use kubesup_state::{PodIdentity, WatchKey};
 
     use super::*;
@@ -315,8 +260,12 @@ mod tests {
         kube::Error::Service(Box::new(io::Error::new(kind, "os text")))
     }
 
+    fn watch_line(target: &Target, error: watcher::Error) -> String {
+        Failure::from(error).to_watch_error(target).message
+    }
+
     fn after_cannot_watch(error: kube::Error) -> String {
-        let line = watch_line(&config_map(), &watcher::Error::InitialListFailed(error));
+        let line = watch_line(&config_map(), watcher::Error::InitialListFailed(error));
         line.strip_prefix("cannot watch ConfigMap: shop/demo-config: ")
             .unwrap()
             .to_owned()
@@ -326,7 +275,7 @@ mod tests {
     fn forbidden_watch_names_rule_to_grant() {
         let line = |key| {
             let error = watcher::Error::WatchStartFailed(api(403));
-            watch_line(&target(key), &error)
+            watch_line(&target(key), error)
         };
         let all = [
             WatchKey::Pod,
@@ -412,6 +361,10 @@ mod tests {
                  10.96.0.1:443 is a Kubernetes API server",
             ),
             (
+                kube::Error::Service(Box::new(LookupError(io::Error::other("no such host")))),
+                "cannot resolve 10.96.0.1:443: no such host; check the hostname and DNS",
+            ),
+            (
                 kube::Error::Service(Box::new(no_token)),
                 "cannot load credentials: failed to read token file '\"/t\"': entity not found; check the \
                  service account mount or the kubeconfig",
@@ -423,7 +376,7 @@ mod tests {
 
     #[test]
     fn server_down_only_if_refused_or_unroutable() {
-        let lookup = io::Error::other(NotFound(io::ErrorKind::ConnectionRefused.into()));
+        let lookup = LookupError(io::ErrorKind::ConnectionRefused.into());
         let no_response = ResponseTimeout {
             after: Duration::from_secs(30),
         };
@@ -452,28 +405,21 @@ mod tests {
         }
     }
 
-    /// Mimics the DNS error of hyper's connector.
-    #[derive(Debug, thiserror::Error)]
-    #[error("dns error")]
-    struct NotFound(#[source] io::Error);
-
     #[test]
-    fn relists_only_if_watcher_cannot_resume() {
-        use watcher::Error as E;
-        let serde = || kube::Error::SerdeError(serde_json::from_str::<u8>("<").unwrap_err());
-        let cut = kube::Error::ReadEvents(io::ErrorKind::ConnectionReset.into());
-        let in_stream = |code| E::WatchError(Status::failure("", "").with_code(code).boxed());
-        for (error, expected) in [
-            (E::InitialListFailed(api(410)), false),
-            (E::WatchStartFailed(api(403)), false),
-            (E::WatchStartFailed(api(410)), true),
-            (E::WatchFailed(cut), false),
-            (E::WatchFailed(serde()), true),
-            (in_stream(410), true),
-            (in_stream(500), true),
-            (E::NoResourceVersion, false),
-        ] {
-            assert_eq!(needs_new_list(&error), expected, "{error:?}");
+    fn parser_errors_of_secret_are_redacted() {
+        let secret = target(WatchKey::Secret { name: "s".into() });
+        let error = serde_json::from_str::<u8>("\"hunter2\"").unwrap_err();
+        let undecodable = Failure::Undecodable {
+            name: "s".into(),
+            reason: error.to_string(),
+        };
+        let invalid = watcher::Error::InitialListFailed(kube::Error::SerdeError(error));
+        for failure in [undecodable, invalid.into()] {
+            let text = failure.to_watch_error(&secret).message + &failure.cause(&secret);
+            assert!(
+                text.contains("Secret") && !text.contains("hunter2"),
+                "{text}"
+            );
         }
     }
 }

@@ -74,7 +74,7 @@ pub(super) fn heading(key: Key) -> &'static str {
         Key::Package | Key::ConfigFrom | Key::Root | Key::UserToml | Key::FileModes | Key::Link | Key::LinkReplace | Key::Watch
         | Key::Strict | Key::Config | Key::Secrets | Key::Hooks | Key::Templates | Key::Files | Key::Env
             => "Package and files",
-        Key::Cache | Key::OfflineTimeout | Key::CacheSecrets | Key::CacheMaxSize | Key::ReconnectPeriod
+        Key::Cache | Key::OfflineTimeout | Key::CacheSecrets | Key::CacheMaxSize
             => "API server outages",
         Key::ListenHttp | Key::Key | Key::Certs | Key::CaCerts
             => "HTTP API",

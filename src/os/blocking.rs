@@ -3,7 +3,6 @@
 //! `tokio::task::spawn_blocking` is unsuitable: it panics if the Pod's process limit prevents a new thread.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
@@ -117,7 +116,6 @@ const RELOAD_TIMEOUT: Duration = Duration::from_millis(500);
 #[derive(Debug)]
 pub struct Reloaded<T> {
     max_age: Duration,
-    is_invalid: AtomicBool,
     /// The value, the start of the last load, and the load in progress.
     state: Mutex<(T, Instant, Blocking<T>)>,
 }
@@ -127,7 +125,6 @@ impl<T: Clone + Send + 'static> Reloaded<T> {
     pub fn new(value: T, max_age: Duration) -> Self {
         Reloaded {
             max_age,
-            is_invalid: AtomicBool::new(false),
             state: Mutex::new((value, Instant::now(), Blocking::default())),
         }
     }
@@ -135,23 +132,15 @@ impl<T: Clone + Send + 'static> Reloaded<T> {
     /// Returns the value. If the value is too old, first passes it to `reload` on another thread. Cancel-safe.
     pub async fn get(&self, reload: impl FnOnce(T) -> T + Send + 'static) -> T {
         let (value, since, loading) = &mut *self.state.lock().await;
-        if !loading.is_busy() {
-            let was_invalidated = self.is_invalid.swap(false, Ordering::Relaxed);
-            if was_invalidated || since.elapsed() >= self.max_age {
-                let previous = value.clone();
-                *loading = Blocking::spawn_or_run("reload", move || reload(previous));
-                *since = Instant::now();
-            }
+        if !loading.is_busy() && since.elapsed() >= self.max_age {
+            let previous = value.clone();
+            *loading = Blocking::spawn_or_run("reload", move || reload(previous));
+            *since = Instant::now();
         }
         if let Ok(Some(Ok(new))) = timeout_at(*since + RELOAD_TIMEOUT, loading.wait()).await {
             *value = new;
         }
         value.clone()
-    }
-
-    /// Makes the next call to [`get`](Self::get) reload the value.
-    pub fn invalidate(&self) {
-        self.is_invalid.store(true, Ordering::Relaxed);
     }
 }
 

@@ -47,12 +47,6 @@ macro_rules! table {
             CacheMaxSize ["cache-max-size" "SIZE" Local Is("32Mi")]
                 "Maximum size of the cached state. A larger state is not cached"
                 + "Specify a number of bytes with an optional Ki, Mi or Gi suffix.";
-            ReconnectPeriod ["reconnect-period" "DURATION" Local Is("4s")]
-                "Interval between connection attempts while the API server refuses connections"
-                + "When the API server returns, Pods reconnect at different times within this interval. Use 1s for \
-                 a few hundred Pods and 4s for a thousand. If the API server is reachable but requests fail, \
-                 kubesup uses a backoff from 1s to 30s instead."
-                { reconnect_period: Duration = positive() };
             ListenHttp ["listen-http" "ADDR" Local Is("[::]:9631")]
                 "Port or address for the HTTP API, such as 9631 or 127.0.0.1:9631, or \"none\" to disable"
                 + "[::]:9631, :9631 and 9631 listen on IPv4 and IPv6, or only on IPv4 if IPv6 is unavailable. In \

@@ -1,4 +1,4 @@
-//! Tests behavior when the API server is unreachable, at startup or later. A TCP proxy simulates the outage.
+//! Tests behavior when the API server is unreachable, at startup or later.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -7,8 +7,9 @@ use std::time::Duration;
 use serde_json::json;
 
 use crate::support::api_server::ApiServer;
+use crate::support::kubesup::Kubesup;
 use crate::support::namespace::Namespace;
-use crate::support::package::{RECONFIGURE, demo_package};
+use crate::support::package::{RECONFIGURE, TestDir, demo_package};
 use crate::support::tcp_proxy::TcpProxy;
 use crate::support::{wait_for, wait_until};
 
@@ -117,32 +118,89 @@ fn startup_serves_http_while_waiting_for_api_server() {
     );
 }
 
+/// Starts kubesup with a ConfigMap, and waits until kubesup is ready.
+fn configured(namespace: &Namespace<'_>, proxy: &TcpProxy, package: &TestDir) -> Kubesup {
+    namespace.grant(&["demo-config"]);
+    namespace.endpoints(&[]);
+    namespace.config_map("demo-config", json!({"greeting": "hi"}));
+    namespace.pod(json!({"kubesup.dev/config": "demo-config"}));
+    package.write("hooks/reconfigure", RECONFIGURE);
+    let kubesup = namespace.kubesup_via(proxy).package(package.path()).start();
+    kubesup.wait_ready();
+    kubesup
+}
+
+/// Waits for the greeting `after`, and asserts that the program was reconfigured for no other reason.
+fn assert_only_edit_arrives(kubesup: &Kubesup) {
+    let recorded = wait_for(
+        "the edit arrives",
+        Duration::from_secs(60),
+        || match kubesup.read("var/reconfigured") {
+            recorded if recorded.ends_with("end\n") => Ok(recorded),
+            recorded => Err((recorded, kubesup.readyz(), kubesup.log())),
+        },
+    );
+    assert_eq!(recorded, "greeting=after\nport=8080\nend\n");
+    kubesup.wait_readyz("[+]watches ok");
+}
+
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn reconnect_period_sets_retry_rate() {
+fn api_server_restart_does_not_disturb_program() {
+    let server = ApiServer::start();
+    let (namespace, proxy) = (Namespace::new(&server), TcpProxy::to(&server));
+    let package = demo_package();
+    let kubesup = configured(&namespace, &proxy, &package);
+    let pid = kubesup.main_pid();
+
+    server.kill();
+    kubesup.wait_readyz("[-]watches failed (informational)");
+    server.resume();
+    kubesup.wait_readyz("[+]watches ok");
+    namespace.config_map("demo-config", json!({"greeting": "after"}));
+
+    assert_only_edit_arrives(&kubesup);
+    assert_eq!(kubesup.main_pid(), pid, "the program must not restart");
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn silently_dropped_connection_is_replaced() {
     let namespace = Namespace::new(ApiServer::shared());
     let proxy = TcpProxy::to(namespace.server);
-    namespace.grant(&[]);
-    namespace.endpoints(&[]);
-    namespace.pod(json!({}));
     let package = demo_package();
-    let kubesup = namespace.kubesup_via(&proxy).package(package.path());
-    let kubesup = kubesup.flag("--reconnect-period", "20ms").start();
-    kubesup.wait_ready();
+    let kubesup = configured(&namespace, &proxy, &package);
+    let pid = kubesup.main_pid();
+
+    proxy.drop_silently();
+    namespace.config_map("demo-config", json!({"greeting": "after"}));
+
+    assert_only_edit_arrives(&kubesup);
+    assert!(kubesup.log().contains("watch failed"), "{}", kubesup.log());
+    assert_eq!(kubesup.main_pid(), pid, "the program must not restart");
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn revoked_permission_is_reported_until_granted_again() {
+    let namespace = Namespace::new(ApiServer::shared());
+    let proxy = TcpProxy::to(namespace.server);
+    let package = demo_package();
+    let kubesup = configured(&namespace, &proxy, &package);
+    let pid = kubesup.main_pid();
+
+    // The API server authorizes only new watches, so force a reconnect.
     proxy.close();
-    let errors = || {
-        let metrics = kubesup.get("/metrics").1;
-        let lines = metrics.lines();
-        let errors = lines.filter(|line| line.starts_with("kubesup_watch_errors_total{"));
-        let counts = errors.filter_map(|line| line.rsplit(' ').next()?.parse::<u64>().ok());
-        counts.sum::<u64>()
-    };
-    // With the default period of 4 s, 50 attempts would take minutes.
-    wait_until("50 connection attempts have failed", errors, |errors| {
-        *errors >= 50
-    });
+    namespace.grant(&["other"]);
     proxy.open();
-    kubesup.wait_readyz("[+]watches ok");
+    kubesup.wait_readyz("demo-config: 403 forbidden; grant");
+    namespace.config_map("demo-config", json!({"greeting": "after"}));
+    assert_eq!(kubesup.get("/readyz").0, 200);
+    assert_eq!(kubesup.read("config/app.conf"), "greeting=hi\nport=8080\n");
+
+    namespace.grant(&["demo-config"]);
+    assert_only_edit_arrives(&kubesup);
+    assert_eq!(kubesup.main_pid(), pid, "the program must not restart");
 }
 
 /// Longer than the timeout for a silent connection.
@@ -153,17 +211,8 @@ const STALL: Duration = Duration::from_secs(30);
 fn program_survives_30s_stall_and_receives_later_edit() {
     let namespace = Namespace::new(ApiServer::shared());
     let proxy = TcpProxy::to(namespace.server);
-    namespace.grant(&["demo-config"]);
-    namespace.endpoints(&[]);
-    namespace.config_map("demo-config", json!({"greeting": "hi"}));
-    namespace.pod(json!({"kubesup.dev/config": "demo-config"}));
     let package = demo_package();
-    package.write("hooks/reconfigure", RECONFIGURE);
-    let kubesup = namespace
-        .kubesup_via(&proxy)
-        .package(package.path())
-        .start();
-    kubesup.wait_ready();
+    let kubesup = configured(&namespace, &proxy, &package);
     let pid = kubesup.main_pid();
 
     proxy.pause();

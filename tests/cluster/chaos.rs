@@ -47,7 +47,7 @@ const SECOND_LEADER: &str = "TWO";
 const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 /// The delay between deleting and recreating an object.
 const RECREATE_DELAY: Duration = Duration::from_millis(500);
-/// The timeout for convergence on a busy machine. A client rereads its token after 50 s, the maximum backoff is 54 s,
+/// The timeout for convergence on a busy machine. A client rereads its token after 50 s, the maximum backoff of a write is 54 s,
 /// and a Lease may then still have to expire.
 const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(150);
 

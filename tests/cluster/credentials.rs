@@ -96,6 +96,47 @@ fn rotated_token_file_is_reloaded() {
     assert_eq!(kubesup.main_pid(), pid, "reconfigured, never restarted");
 }
 
+/// A token is valid for at least ten minutes, so the test invalidates the token by deleting its Secret.
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn expired_token_is_reported_until_replaced() {
+    let server = ApiServer::shared();
+    let namespace = namespace(server, &["first"], json!({"kubesup.dev/config": "first"}));
+    let proxy = TcpProxy::to(server);
+    namespace.config_map("first", json!({"greeting": "first"}));
+    for secret in ["old", "new"] {
+        namespace.put::<Secret>(json!({"metadata": {"name": secret}}));
+    }
+    let dir = TestDir::new();
+    dir.write("token", &token(&namespace, "Secret", "old"));
+    let package = demo_package();
+    package.write("hooks/reconfigure", RECONFIGURE);
+    let kubeconfig = kubeconfig(&namespace, &dir);
+    let builder = namespace.kubesup_with(&proxy.kubeconfig(&kubeconfig));
+    let kubesup = builder.package(package.path()).start();
+    kubesup.wait_ready();
+    let pid = kubesup.main_pid();
+
+    namespace.delete::<Secret>("old");
+    wait_unauthorized(&namespace, &kubeconfig);
+    proxy.close();
+    proxy.open();
+    kubesup.wait_readyz("401 unauthorized");
+    namespace.config_map("first", json!({"greeting": "second"}));
+    dir.write("token", &token(&namespace, "Secret", "new"));
+
+    wait_for(
+        "the new token is used",
+        Duration::from_secs(100),
+        || match kubesup.read("config/app.conf") {
+            text if text.contains("greeting=second") => Ok(()),
+            text => Err((text, kubesup.readyz())),
+        },
+    );
+    kubesup.wait_readyz("[+]watches ok");
+    assert_eq!(kubesup.main_pid(), pid, "the program must not restart");
+}
+
 #[test]
 #[ignore = "needs an API server: run make test"]
 fn revoked_token_is_reported_and_program_keeps_running() {

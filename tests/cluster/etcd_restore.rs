@@ -69,25 +69,33 @@ fn leader(namespace: &Namespace<'_>, package: &TestDir) -> Kubesup {
     kubesup
 }
 
-/// Two independent supervisors share one restore, because restoring a control plane is slow.
+/// Three independent supervisors share one restore, because restoring a control plane is slow.
 #[test]
 #[ignore = "needs an API server: run make test"]
 fn configuration_and_leadership_recover_after_etcd_restore() {
     let server = ApiServer::start();
-    let packages = [demo_package(), demo_package()];
+    let packages = [demo_package(), demo_package(), demo_package()];
     let namespace = Namespace::new(&server);
     let kubesup = configured(&namespace, &packages[0]);
     let pid = kubesup.main_pid();
     let leader_namespace = Namespace::new(&server);
     let leader = leader(&leader_namespace, &packages[1]);
+    let suspended_namespace = Namespace::new(&server);
+    let suspended = configured(&suspended_namespace, &packages[2]);
 
     server.back_up();
     advance_resource_version(&namespace);
     namespace.config_map("demo-config", json!({"greeting": "second"}));
     wait_for_config(&kubesup, "greeting=second\n");
     let seen = version(&namespace, "demo-config");
+    suspended_namespace.config_map("demo-config", json!({"greeting": "second"}));
+    wait_for_config(&suspended, "greeting=second\n");
 
+    // No request of a suspended supervisor fails. Its watches only end.
+    suspended.signal(19);
     server.restore();
+    suspended.signal(18);
+    wait_for_config(&suspended, "greeting=first\n");
     wait_for_config(&kubesup, "greeting=first\n");
     namespace.config_map("demo-config", json!({"greeting": "third"}));
     assert!(
@@ -100,8 +108,6 @@ fn configuration_and_leadership_recover_after_etcd_restore() {
         || kubesup.readyz(),
         |report| report.contains("[+]watches ok"),
     );
-    let log = kubesup.log();
-    assert_eq!(log.matches("resourceVersion decreased").count(), 1, "{log}");
     assert_eq!(kubesup.main_pid(), pid, "the program must not restart");
 
     wait_for_renewal(&leader_namespace, &leader);

@@ -11,7 +11,6 @@ mod events;
 mod faults;
 mod idle_group;
 mod initial_sync;
-mod misbehaving_server;
 mod offline_start;
 mod peers;
 mod replicas;

@@ -417,10 +417,10 @@ fn program_starts_with_config_maps_that_fit() {
     });
 }
 
-/// The list response has about 100 MB, because JSON needs six bytes for a control character.
+/// The pages of the list have about 100 MB, because JSON needs six bytes for a control character.
 #[test]
 #[ignore = "lists 100 MB: run make soak"]
-fn soak_selection_over_list_limit_does_not_prevent_start() {
+fn soak_very_large_selection_does_not_prevent_start() {
     let all = json!({"apiGroups": [""], "resources": ["configmaps"], "verbs": ["list", "watch"]});
     let namespace = Namespace::granting(&[all]);
     namespace.put::<ConfigMap>(object("z", "", "z"));

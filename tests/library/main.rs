@@ -9,5 +9,6 @@ mod kubectl;
 mod lease;
 mod rbac;
 mod rollout;
+mod watch;
 
 use kubesup_e2e as support;

@@ -20,7 +20,6 @@ pub mod contract;
 pub mod forwarding;
 pub mod kubectl;
 pub mod kubesup;
-pub mod mock_api_server;
 pub mod namespace;
 pub mod network;
 pub mod package;

@@ -8,7 +8,7 @@ use std::net::{Ipv4Addr, TcpListener, TcpStream};
 use std::os::fd::OwnedFd;
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Condvar, Mutex, Weak};
 use std::time::Duration;
 
@@ -93,12 +93,16 @@ struct TrafficState {
     connections: Vec<Weak<Connection>>,
 }
 
-/// The client socket and the server socket.
-struct Connection([File; 2]);
+struct Connection {
+    /// The client socket and the server socket.
+    sockets: [File; 2],
+    /// Whether the proxy discards all data.
+    is_dropped: AtomicBool,
+}
 
 impl Connection {
     fn end(&self) {
-        for socket in &self.0 {
+        for socket in &self.sockets {
             let _gone = shutdown(socket, Shutdown::Both);
         }
     }
@@ -205,7 +209,10 @@ impl TcpProxy {
                 traffic.wait_while_paused();
                 // Drop the client if the server is unreachable.
                 if let Ok(server) = to.connect() {
-                    let connection = Arc::new(Connection([client, server]));
+                    let connection = Arc::new(Connection {
+                        sockets: [client, server],
+                        is_dropped: AtomicBool::new(false),
+                    });
                     if traffic.add(&listener, &connection) {
                         forward_both_directions(&traffic, &connection);
                     }
@@ -224,6 +231,14 @@ impl TcpProxy {
             if let Some(connection) = connection.upgrade() {
                 connection.end();
             }
+        }
+    }
+
+    /// Discards all further data of the existing connections without closing them. New connections work.
+    pub fn drop_silently(&self) {
+        let state = self.traffic.state.lock().expect("the lock is not poisoned");
+        for connection in state.connections.iter().filter_map(Weak::upgrade) {
+            connection.is_dropped.store(true, Ordering::Relaxed);
         }
     }
 
@@ -264,16 +279,19 @@ fn forward_both_directions(traffic: &Arc<Traffic>, connection: &Arc<Connection>)
     for direction in [[0, 1], [1, 0]] {
         let (traffic, connection) = (Arc::clone(traffic), Arc::clone(connection));
         std::thread::spawn(move || {
-            let [from, to] = direction.map(|end| &connection.0[end]);
-            forward(&traffic, from, to);
+            forward(&traffic, &connection, direction);
             connection.end();
         });
     }
 }
 
-fn forward(traffic: &Traffic, mut from: &File, mut to: &File) {
+fn forward(traffic: &Traffic, connection: &Connection, direction: [usize; 2]) {
+    let [mut from, mut to] = direction.map(|end| &connection.sockets[end]);
     let mut bytes = [0; 16 * 1024];
     while let Ok(read @ 1..) = from.read(&mut bytes) {
+        if connection.is_dropped.load(Ordering::Relaxed) {
+            continue;
+        }
         traffic.delay();
         traffic.bytes.fetch_add(read, Ordering::Relaxed);
         if to.write_all(&bytes[..read]).is_err() {

@@ -20,7 +20,7 @@ use super::{
 };
 use crate::backoff::Backoff;
 use crate::lease::is_forbidden;
-use crate::timeouts::Timeouts;
+use crate::timeouts::WRITE_BACKOFF;
 
 /// Updates the condition until the Pod is deleted or the snapshot channel closes. Returns immediately if the Pod has no
 /// readiness gate.
@@ -35,7 +35,7 @@ pub(super) async fn run(
     if !snapshots.borrow().observed.gated {
         return;
     }
-    let mut backoff = Backoff::new(Timeouts::default().backoff);
+    let mut backoff = Backoff::new(WRITE_BACKOFF);
     let mut written: Option<Condition> = None;
     let mut warned = false;
     let mut denied = false;
@@ -82,7 +82,7 @@ pub(super) async fn run(
                     log_rejected(&format!("the readiness gate {HEALTHY_GATE}"), error);
                 }
                 debug!(error = ?failed, "cannot write the readiness gate, retrying");
-                sleep(backoff.next(fastrand::f64(), None)).await;
+                sleep(backoff.next(fastrand::f64())).await;
             }
         }
     }

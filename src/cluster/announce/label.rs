@@ -19,7 +19,7 @@ use super::{
 };
 use crate::backoff::Backoff;
 use crate::lease::is_forbidden;
-use crate::timeouts::Timeouts;
+use crate::timeouts::WRITE_BACKOFF;
 
 /// The reason that the last write was rejected. Each kind is logged once.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -37,7 +37,7 @@ pub(super) async fn run(
     mut snapshots: watch::Receiver<Snapshot>,
     label: watch::Sender<Label>,
 ) {
-    let mut backoff = Backoff::new(Timeouts::default().backoff);
+    let mut backoff = Backoff::new(WRITE_BACKOFF);
     let mut written: Option<Role> = None;
     let mut seen = seen(&mut snapshots);
     // Use a separate receiver, so that waiting for a role does not consume label changes.
@@ -102,7 +102,7 @@ pub(super) async fn run(
                         log_rejected(&format!("the label {ROLE_LABEL}"), error);
                     }
                     debug!(error = ?failed, "cannot write the label {ROLE_LABEL}, retrying");
-                    backoff.next(fastrand::f64(), None)
+                    backoff.next(fastrand::f64())
                 }
             }
         };

@@ -4,16 +4,10 @@ mod deltas;
 mod desired;
 mod errors;
 mod interruptions;
-mod outage;
-mod responses;
-mod restored;
-mod streaming_lists;
 
-use std::net::SocketAddr;
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::ConfigMap;
-use kube::Client;
 use kubesup_state::Delta;
 use serde_json::{Value, json};
 
@@ -34,8 +28,8 @@ impl Harness {
         within("a watch update", self.updates.recv()).await.unwrap()
     }
 
-    /// Returns a summary of the next per-watch update: `reset a=1,b=2`, `apply a=3`, `delete a`, `error: …`, or `well`
-    /// for a recovery.
+    /// Returns a summary of the next per-watch update: `reset a=1,b=2`, `apply a=3`, `delete a`, `error: …`, or
+    /// `recovered`.
     async fn next_summary(&mut self) -> String {
         let mut next = self.next().await;
         while next == WatchUpdate::ServerUnreachable {
@@ -135,19 +129,6 @@ async fn script<F: Future<Output = ()>>(
     let server = Server::start().await;
     let connection = server.connect(short_timeouts()).await;
     run_with(keys, connection, |harness| script(server, harness)).await;
-}
-
-/// Runs a ConfigMap watch while the server is down. The script receives the server address and a client.
-async fn script_during_outage<F: Future<Output = ()>>(
-    timeouts: Timeouts,
-    script: impl FnOnce(SocketAddr, Client, Harness) -> F,
-) {
-    let server = Server::start().await;
-    let (address, connection) = (server.address, server.connect(timeouts).await);
-    drop(server);
-    let plain = connection.client();
-    let keys = [config_map_key()];
-    run_with(&keys, connection, |harness| script(address, plain, harness)).await;
 }
 
 /// Runs the watches for `keys` on `connection`, concurrently with the script.

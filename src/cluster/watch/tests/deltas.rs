@@ -91,7 +91,7 @@ async fn selects_pod_by_name_and_slices_by_service() {
 }
 
 #[tokio::test]
-async fn undecodable_object_is_reported_and_watch_continues() {
+async fn undecodable_object_is_reported_and_not_deleted() {
     script(&[config_map_key()], |server, mut harness| async move {
         let mut watch = server
             .list_and_watch("configmaps", &[config_map("1", "1")])
@@ -101,37 +101,38 @@ async fn undecodable_object_is_reported_and_watch_continues() {
         harness
             .expect_error("read ConfigMap: shop/conf: invalid type: integer `7`")
             .await;
-        watch.event("MODIFIED", &config_map("2", "102")).await;
-        assert_eq!(harness.next_summary().await, "apply conf=2");
+        server
+            .list("configmaps")
+            .await
+            .items(&[broken("101")])
+            .await;
+        let mut watch = server
+            .list_and_watch("configmaps", &[config_map("2", "102")])
+            .await;
+        assert_eq!(harness.next_summary().await, "reset conf=2");
         assert_eq!(harness.next_summary().await, "recovered");
-        watch.event("MODIFIED", &broken("103")).await;
-        harness.expect_error("read ConfigMap").await;
         watch.event("DELETED", &broken("104")).await;
         assert_eq!(harness.next_summary().await, "delete conf");
-        assert_eq!(harness.next_summary().await, "recovered");
     })
     .await;
 }
 
 #[tokio::test]
-async fn list_with_undecodable_object_deletes_no_objects() {
+async fn incomplete_list_deletes_no_objects() {
     script(&[config_map_key()], |server, mut harness| async move {
         let other = with(config_map("9", "9"), "name", json!("other"));
-        let mut watch = server
-            .list_and_watch("configmaps", &[broken("1"), other])
-            .await;
-        assert_eq!(harness.next_summary().await, "apply other=9");
-        harness.expect_error("read ConfigMap").await;
-        watch.event("MODIFIED", &config_map("2", "102")).await;
-        assert_eq!(harness.next_summary().await, "apply conf=2");
-        assert_eq!(harness.next_summary().await, "recovered");
-        // All objects decode now, so the watch relists.
+        let first_page =
+            json!({"metadata": {"resourceVersion": "100", "continue": "next"}, "items": [other]});
+        server.list("configmaps").await.object(&first_page).await;
+        server.list("configmaps").await.reject(500).await;
+        harness.expect_error("500").await;
+        server.list("configmaps").await.object(&first_page).await;
         server
             .list("configmaps")
             .await
-            .items(&[config_map("2", "102")])
+            .items(&[config_map("1", "1")])
             .await;
-        assert_eq!(harness.next_summary().await, "reset conf=2");
+        assert_eq!(harness.next_summary().await, "reset other=9,conf=1");
     })
     .await;
 }

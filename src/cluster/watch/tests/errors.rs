@@ -56,24 +56,45 @@ async fn forbidden_watch_is_isolated_and_recovers_when_granted() {
 }
 
 #[tokio::test]
-async fn reestablished_idle_watch_clears_error() {
+async fn error_lasts_until_watch_is_established() {
     script(&[config_map_key()], |server, mut harness| async move {
+        server.list("configmaps").await.items(&[]).await;
+        assert_eq!(harness.next_summary().await, "reset ");
+        server.watch("configmaps").await.reject(403).await;
+        harness.expect_error("403").await;
+        server.list("configmaps").await.items(&[]).await;
+        server.watch("configmaps").await.reject(403).await;
+        let _watch = server.list_and_watch("configmaps", &[]).await;
+        for expected in ["reset ", "reset ", "recovered"] {
+            assert_eq!(harness.next_summary().await, expected);
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn down_server_is_signaled_until_first_list() {
+    let server = Server::start().await;
+    let (address, connection) = (server.address, server.connect(short_timeouts()).await);
+    drop(server);
+    run_with(&[config_map_key()], connection, |mut harness| async move {
+        harness.expect_error("connection refused").await;
+        for _ in 0..2 {
+            assert_eq!(harness.next().await, WatchUpdate::ServerUnreachable);
+        }
+        let server = Server::at(address).await;
         let watch = server.list_and_watch("configmaps", &[]).await;
         assert_eq!(harness.next_summary().await, "reset ");
-        let address = server.address;
         drop((watch, server));
-        // An error about the short-lived watch may come first.
-        let refused = format!("connection refused by {address}; ");
-        while !harness.next_summary().await.contains(&refused) {}
-        let server = Server::at(address).await;
-        let mut watch = server.watch("configmaps").await;
-        watch.head(200).await;
-        server
-            .list("configmaps")
-            .await
-            .respond_with_version("100")
+        while !harness.next_summary().await.contains("connection refused") {}
+        let failed = harness.freshness.borrow().watches[&config_map_key()].errors;
+        harness
+            .wait_for_freshness(&config_map_key(), |watch| watch.errors > failed + 1)
             .await;
-        assert_eq!(harness.next_summary().await, "recovered");
+        assert!(
+            harness.updates.try_recv().is_err(),
+            "no further update after the first list"
+        );
     })
     .await;
 }
@@ -119,32 +140,6 @@ async fn backoff_grows_while_lists_fail() {
             last = Some(tokio::time::Instant::now());
             call.reject(500).await;
         }
-    })
-    .await;
-}
-
-#[tokio::test]
-async fn retry_after_applies_to_one_attempt() {
-    script(&[config_map_key()], |server, mut harness| async move {
-        server
-            .list("configmaps")
-            .await
-            .reject_with_retry_after(429, 1)
-            .await;
-        let throttled_at = tokio::time::Instant::now();
-        let again = server.list("configmaps").await;
-        let delay = throttled_at.elapsed();
-        assert!(delay >= Duration::from_millis(990), "{delay:?}");
-        harness
-            .expect_error("429 too many requests; retrying")
-            .await;
-        // A response without `Retry-After` uses the normal backoff.
-        again.reject(429).await;
-        let refused = tokio::time::Instant::now();
-        server.list("configmaps").await.items(&[]).await;
-        let delay = refused.elapsed();
-        assert!(delay < Duration::from_millis(900), "{delay:?}");
-        assert_eq!(harness.next_summary().await, "reset ");
     })
     .await;
 }
