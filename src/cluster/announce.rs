@@ -17,6 +17,7 @@ use kubesup_state::rbac::Permission;
 use tokio::sync::watch;
 use tracing::{info, warn};
 
+use super::status::invalid_field;
 use super::timeouts::CALL;
 
 /// Delay before kubesup retries an Event, readiness gate or role label write after a 403 response.
@@ -96,19 +97,16 @@ fn is_final(error: &kube::Error, right: Permission) -> Option<String> {
     let kube::Error::Api(status) = error else {
         return None;
     };
-    let status_message = &status.message;
-    // Kubernetes 1.37 returns this message if the Pod was recreated with a different UID.
-    let pod_replaced =
-        status_message.contains("metadata.uid") && status_message.contains("field is immutable");
+    // The UID is immutable, so a write with the previous UID is invalid.
+    if let Some(cause) = invalid_field(status, "metadata.uid") {
+        return Some(format!(
+            "the Pod was replaced by another Pod with the same name ({}: {})",
+            cause.field, cause.message
+        ));
+    }
     match status.code {
         403 => Some(format!("403 forbidden; {}", right.grant(&[]))),
-        404 => Some(format!("404 not found: {status_message}")),
-        422 if pod_replaced => Some(format!(
-            "the Pod was replaced by another Pod with the same name ({})",
-            status_message
-                .split_once("is invalid: ")
-                .map_or(status_message.as_str(), |(_, detail)| detail)
-        )),
+        404 => Some(format!("404 not found: {}", status.message)),
         _ => None,
     }
 }
@@ -176,11 +174,13 @@ mod tests {
 
     #[test]
     fn only_forbidden_or_missing_pod_is_final() {
-        let final_reason = |code, message: &str| {
-            let status = Status::failure(message, "").with_code(code);
+        let final_reason = |code: u16, field: &str| {
+            let cause = serde_json::json!({"field": field, "message": "Invalid value: \"u-1\": field is immutable"});
+            let status = serde_json::json!({"code": code, "details": {"causes": [cause]}});
+            let status: Status = serde_json::from_value(status).unwrap();
             is_final(&kube::Error::Api(Box::new(status)), rbac::POD_STATUS)
         };
-        let forbidden = final_reason(403, "pods is forbidden");
+        let forbidden = final_reason(403, "");
         assert_eq!(
             forbidden.as_deref(),
             Some(
@@ -189,23 +189,20 @@ mod tests {
             )
         );
         assert!(final_reason(404, "").is_some());
-        let another =
-            "Pod \"web-0\" is invalid: metadata.uid: Invalid value: \"u-1\": field is immutable";
         assert_eq!(
-            final_reason(422, another).as_deref(),
+            final_reason(422, "metadata.uid").as_deref(),
             Some(
                 "the Pod was replaced by another Pod with the same name (metadata.uid: Invalid value: \"u-1\": \
                  field is immutable)"
             )
         );
-        let conflict = "Operation cannot be fulfilled on pods: the object has been modified";
-        for (code, message) in [
-            (409, conflict),
+        for (code, field) in [
+            (409, "metadata.uid"),
             (500, ""),
             (422, "status"),
-            (422, "spec: field is immutable"),
+            (422, "spec"),
         ] {
-            assert_eq!(final_reason(code, message), None);
+            assert_eq!(final_reason(code, field), None);
         }
     }
 }

@@ -17,6 +17,7 @@ use kubesup_settings::names::is_name;
 use kubesup_state::rbac::LEASE_WRITES;
 
 use super::sanitize::sanitize;
+use super::status::invalid_field;
 
 /// The annotation for the term that the holder released.
 pub const RELEASED_TERM: &str = "kubesup.dev/released-term";
@@ -310,9 +311,7 @@ fn outcome(error: &kube::Error) -> WriteOutcome {
     match error {
         kube::Error::Api(status) if matches!(status.code, 404 | 409) => WriteOutcome::Conflict,
         // A PUT without a version is invalid if the Lease exists.
-        kube::Error::Api(status)
-            if status.code == 422 && status.message.contains("metadata.resourceVersion") =>
-        {
+        kube::Error::Api(status) if invalid_field(status, "metadata.resourceVersion").is_some() => {
             WriteOutcome::Conflict
         }
         kube::Error::Api(status) if matches!(status.code, 400 | 401 | 403 | 405 | 422) => {

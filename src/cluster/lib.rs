@@ -29,6 +29,7 @@ pub mod rollout;
 pub mod rollout_task;
 mod sanitize;
 mod small_file;
+mod status;
 pub mod timeouts;
 pub mod transfer;
 mod transport;

@@ -28,6 +28,7 @@ use super::access::{AccessError, Object, classify_error};
 use super::client::Connection;
 use super::freshness::Freshness;
 use super::sanitize::sanitize;
+use super::status::lacks_permission;
 use super::timeouts::CALL;
 use super::watch::watch_one;
 
@@ -299,6 +300,12 @@ async fn call<T>(
 ) -> Result<T, RolloutError> {
     let (code, error) = match tokio::time::timeout(CALL, request).await {
         Ok(Ok(response)) => return Ok(response),
+        Ok(Err(kube::Error::Api(status))) if lacks_permission(&status) => {
+            return Err(RolloutError {
+                kind: ErrorKind::Rejected,
+                message: format!("cannot {operation}: 403 forbidden; {grant}"),
+            });
+        }
         Ok(Err(kube::Error::Api(status))) => {
             (Some(status.code), classify_error(&kube::Error::Api(status)))
         }
@@ -315,16 +322,9 @@ async fn call<T>(
         | (_, AccessError::Credentials(_) | AccessError::Untrusted(_)) => ErrorKind::Rejected,
         _ => ErrorKind::Unknown,
     };
-    let cause = match &error {
-        // An admission policy also responds with 403, but a permission does not help then.
-        AccessError::Forbidden(message) if !message.contains("denied") => {
-            format!("403 forbidden; {grant}")
-        }
-        other => sanitize(&other.to_string()),
-    };
     Err(RolloutError {
         kind,
-        message: format!("cannot {operation}: {cause}"),
+        message: format!("cannot {operation}: {}", sanitize(&error.to_string())),
     })
 }
 
