@@ -78,7 +78,9 @@ async fn list_and_watch(
     for slice in &listed.items {
         serving.apply(slice);
     }
-    *had_endpoints |= serving.has_pod();
+    if serving.has_pod() {
+        *had_endpoints = true;
+    }
     if !*had_endpoints {
         return Ok(Some(Endpoints::None));
     }

@@ -127,7 +127,11 @@ pub fn identify(
     };
     let same_pod =
         claimed.name.as_ref() == Some(pod_name) && claims.namespace.as_ref() == Some(namespace);
-    let claimed_uid = claimed.uid.as_deref().filter(|_| same_pod);
+    let claimed_uid = if same_pod {
+        claimed.uid.as_deref()
+    } else {
+        None
+    };
     Ok(PodIdentity {
         namespace: namespace.clone(),
         pod_name: pod_name.clone(),

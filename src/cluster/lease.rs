@@ -54,6 +54,12 @@ pub fn record(lease: &Lease) -> Record {
     let seconds = spec.lease_duration_seconds.unwrap_or_default();
     let holder = spec.holder_identity.as_deref().unwrap_or_default();
     let is_ours = HolderIdentity::parse(holder).is_some();
+    // A Lease with an unrecognized holder does not count as released.
+    let released = if is_ours || holder.is_empty() {
+        annotation(RELEASED_TERM).and_then(|term| term.trim().parse().ok())
+    } else {
+        None
+    };
     Record {
         version: lease.metadata.resource_version.clone().unwrap_or_default(),
         uid: lease.metadata.uid.clone().unwrap_or_default(),
@@ -68,10 +74,7 @@ pub fn record(lease: &Lease) -> Record {
             .as_ref()
             .map(|time| time.0.as_microsecond())
             .unwrap_or_default(),
-        // A Lease with an unrecognized holder does not count as released.
-        released: annotation(RELEASED_TERM)
-            .filter(|_| is_ours || holder.is_empty())
-            .and_then(|term| term.trim().parse().ok()),
+        released,
         bids: annotation(BIDS)
             .unwrap_or_default()
             .parse()

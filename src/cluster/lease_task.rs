@@ -168,7 +168,9 @@ impl Task {
                 write,
                 fencing_token: acquire_version,
             } => {
-                self.has_renewed |= write.purpose == Purpose::Renew;
+                if write.purpose == Purpose::Renew {
+                    self.has_renewed = true;
+                }
                 let base = self.base(&write, acquire_version);
                 let releases = self.config.manages_role_label && write.purpose == Purpose::Release;
                 let label = releases.then(|| self.label.clone());

@@ -86,12 +86,13 @@ pub(super) async fn run(
             if let Some(Err(error)) = &outcome
                 && let Some(reason) = is_final(error, rbac::EVENTS)
             {
-                if denied.replace(Instant::now()).is_none() {
+                if denied.is_none() {
                     info!(
                         "cannot write Events for this Pod: {}/{}: {reason}",
                         local_pod.namespace, local_pod.name
                     );
                 }
+                denied = Some(Instant::now());
                 if !is_forbidden(error) {
                     return;
                 }

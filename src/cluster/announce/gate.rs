@@ -61,7 +61,8 @@ pub(super) async fn run(
                 if let Some(Err(error)) = &failed
                     && let Some(reason) = is_final(error, rbac::POD_STATUS)
                 {
-                    if !std::mem::replace(&mut denied, true) {
+                    if !denied {
+                        denied = true;
                         log_update_failed(
                             &format!("the readiness gate {HEALTHY_GATE}"),
                             &local_pod,

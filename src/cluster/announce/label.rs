@@ -87,7 +87,8 @@ pub(super) async fn run(
                     && let Some(reason) = is_final(error, rbac::POD_ROLE)
                 {
                     label.send_replace(Label::Settled);
-                    if rejection.replace(Rejection::Final) != Some(Rejection::Final) {
+                    if rejection != Some(Rejection::Final) {
+                        rejection = Some(Rejection::Final);
                         log_update_failed(&format!("the label {ROLE_LABEL}"), &local_pod, &reason);
                     }
                     if !is_forbidden(error) {
@@ -97,8 +98,9 @@ pub(super) async fn run(
                 } else {
                     if let Some(Err(error)) = &failed
                         && is_rejected(error)
-                        && rejection.replace(Rejection::Invalid) != Some(Rejection::Invalid)
+                        && rejection != Some(Rejection::Invalid)
                     {
+                        rejection = Some(Rejection::Invalid);
                         log_rejected(&format!("the label {ROLE_LABEL}"), error);
                     }
                     debug!(error = ?failed, "cannot write the label {ROLE_LABEL}, retrying");
