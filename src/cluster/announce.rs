@@ -23,7 +23,6 @@ use super::timeouts::CALL;
 /// Delay before kubesup retries an Event, readiness gate or role label write after a 403 response.
 ///
 /// A Role is often applied after the Pods.
-/// At the limit, kubesup retries the write.
 const FORBIDDEN_RETRY: Duration = Duration::from_secs(30);
 
 /// The identity of this Pod in write requests.

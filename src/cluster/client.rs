@@ -27,7 +27,6 @@ use super::transport::Transport;
 /// Maximum size in bytes of the service account's token or CA file.
 ///
 /// Enough for a bundle of 100 certificates.
-/// At the limit, startup fails with an error that names the file.
 const FILE: u64 = 1 << 20;
 
 /// The variable that holds the API server address in every Pod.

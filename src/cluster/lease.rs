@@ -31,8 +31,6 @@ pub const TRANSFER: &str = "kubesup.dev/transfer";
 pub const ACQUIRE_VERSION: &str = "kubesup.dev/acquire-version";
 
 /// Number of characters to show of a holder identity that kubesup did not write.
-///
-/// The value must fit in a terminal or log line.
 const MAX_HOLDER_CHARS: usize = 100;
 
 /// Returns the holder, escaped and truncated, if the holder is not a kubesup member.

@@ -27,7 +27,6 @@ use super::identity;
 /// Timeout for opening a port-forward connection to a Pod.
 ///
 /// A kubelet on a busy node takes about a second.
-/// At the limit, the command reports the Pod as unreachable.
 const CONNECT: Duration = Duration::from_secs(15);
 
 /// The default HTTP port of kubesup.

@@ -7,7 +7,6 @@ use kubesup_settings::{printable, truncate};
 /// Maximum number of characters of an API server or proxy message that kubesup shows.
 ///
 /// Fits any useful message, and keeps logs, Events and `/readyz` readable.
-/// At the limit, the message is truncated and ends with `…`.
 const MAX_CHARS: usize = 400;
 
 /// Returns the text as one truncated line, with control and bidirectional formatting characters escaped.

@@ -19,8 +19,6 @@ use super::lease::{self, TRANSFER};
 use super::timeouts::CALL;
 
 /// Retry delay after a failed request while waiting for a transfer.
-///
-/// A user is waiting.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 /// Interval between checks for a Lease renewal.
 ///
@@ -29,12 +27,10 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum time that `kubesup leader` waits for the renewal of a Lease that appears to be expired.
 ///
 /// A user is waiting, and a Lease can specify any duration.
-/// At the limit, the command reports that the holder does not renew the Lease.
 const MAX_RENEWAL_WAIT: Duration = Duration::from_secs(60);
 /// Maximum number of attempts to write a leadership transfer request if the Lease update conflicts.
 ///
 /// The leader writes only every few seconds, so repeated conflicts are rare.
-/// At the limit, the command fails with the conflict error.
 const MAX_ATTEMPTS: usize = 10;
 
 /// An error from showing or transferring a group's leadership.

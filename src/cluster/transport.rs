@@ -25,20 +25,14 @@ use super::resolver::Resolver;
 /// Timeout for a TCP connection to the API server, excluding the TLS handshake.
 ///
 /// Allows for SYN retransmissions after 1 s and 3 s, and for a second address.
-/// At the limit, the attempt fails, and kubesup retries with backoff.
 const CONNECT: Duration = Duration::from_secs(5);
 /// Idle time before kubesup sends an HTTP/2 ping or a TCP keepalive probe.
-///
-/// Together with the ping timeout, detects a dead peer in 30 s.
 const PING: Duration = Duration::from_secs(15);
 /// Timeout for the API server's reply to an HTTP/2 ping.
 ///
-/// Matches client-go. Together with the ping interval, detects a dead peer in 30 s.
-/// At the limit, kubesup closes the connection and restarts its watches.
+/// Matches client-go.
 const PONG: Duration = Duration::from_secs(15);
 /// Interval between TCP keepalive probes.
-///
-/// Detects a dead peer in 24 s (15 s + 3 × 3 s).
 const PROBE: Duration = Duration::from_secs(3);
 /// Number of failed TCP keepalive probes before the kernel closes the connection.
 ///

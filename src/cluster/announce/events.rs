@@ -26,7 +26,7 @@ use crate::lease::is_forbidden;
 const CONTROLLER: &str = "kubesup.dev/kubesup";
 /// Number of written Events that kubesup tracks to merge repeats into a series.
 ///
-/// Limits memory use. A repeat of an evicted entry creates a new Event.
+/// A repeat of an evicted entry creates a new Event.
 const TRACKED_EVENTS: usize = 100;
 
 /// The name and repeat count of each written Event.
