@@ -38,7 +38,7 @@ copy_existing rust "$rust"/COPYRIGHT-library.html "$rust"/licenses/{Apache-2.0,M
 
 # Procedural macros and build scripts run in the compiler, so they are not in the binary.
 crates=$(cargo tree --locked --quiet --package kubesup --edges normal,no-proc-macro --prefix none --format '{p} {l}' |
-  sed '/^kubesup/d; s/ (\*)$//' | sort -u)
+  sed '/^$/d; /^kubesup/d; s/ (\*)$//' | sort -u)
 sources=$(cargo metadata --locked --quiet --format-version 1 --filter-platform "$target" |
   grep -o '"manifest_path":"[^"]*"' | sed 's/^"manifest_path":"//; s|/Cargo.toml"$||')
 while read -r name release license; do
