@@ -42,15 +42,6 @@ impl Bids {
         Some(Bids { term, bids })
     }
 
-    /// Returns a candidate's bid for `term`, or 0 if it has not bid.
-    pub fn bid_of(&self, term: u64, identity: &str) -> u64 {
-        let bids = self.for_term(term).iter();
-        bids.filter(|(_, bidder)| bidder == identity)
-            .map(|(value, _)| *value)
-            .max()
-            .unwrap_or_default()
-    }
-
     fn for_term(&self, term: u64) -> &[(u64, String)] {
         if self.term == term { &self.bids } else { &[] }
     }
@@ -153,7 +144,5 @@ mod tests {
             [0, 1, 2, 2]
         );
         assert_eq!(bids.rank(8, 0, D), 0);
-        let bid_of = |term, bidder| bids.bid_of(term, bidder);
-        assert_eq!([bid_of(7, B), bid_of(8, B), bid_of(7, C)], [40, 0, 0]);
     }
 }

@@ -283,8 +283,6 @@ pub struct Leader {
     pub member_id: String,
     /// The term.
     pub term: u64,
-    /// The leader's suitability when it acquired the Lease, or 0 without a `suitability` hook.
-    pub suitability: u64,
     /// The `resourceVersion` of the acquiring write. Empty until a follower learns the value.
     pub acquire_version: String,
     /// Whether the leader is this member.

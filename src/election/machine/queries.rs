@@ -84,12 +84,4 @@ impl LeaderElector {
                 .map(|(holder, term)| (holder.as_str(), *term)),
         }
     }
-
-    /// Returns the holder's bid for its term, or 0 without a bid.
-    pub fn suitability(&self) -> u64 {
-        let (Some(record), Some((holder, term))) = (self.observed.record(), self.holder()) else {
-            return 0;
-        };
-        record.bids.bid_of(term, holder)
-    }
 }

@@ -39,10 +39,6 @@ impl Leadership {
             return kubesup_state::Election::default();
         };
         let holder = self.holder();
-        let suitability = match &self.participation {
-            Participation::Elects(elector) => elector.election.suitability(),
-            Participation::None | Participation::Alone(_) => 0,
-        };
         let own = self
             .leader_term()
             .map(|(term, acquire_version)| kubesup_state::Leader {
@@ -51,7 +47,6 @@ impl Leadership {
                     .map_or_else(String::new, |(holder, _)| holder.clone()),
                 member_id: config.me.member_id(),
                 term,
-                suitability,
                 acquire_version,
                 is_self: true,
             });
@@ -66,7 +61,6 @@ impl Leadership {
                 holder: holder.clone(),
                 member_id: identity.member_id(),
                 term: *term,
-                suitability,
                 acquire_version: acquire_version.unwrap_or_default().to_owned(),
                 is_self: false,
             })
