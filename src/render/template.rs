@@ -113,9 +113,9 @@ fn parse(groups: Vec<Group<'_>>, strictness: Strictness) -> Result<Templates, Ve
             .flat_map(|(_, files)| files)
             .map(|(_, source)| *source)
     };
-    let too_deep: Vec<TemplateError> = sources().filter_map(engine::check_nesting).collect();
-    if !too_deep.is_empty() {
-        return Err(too_deep);
+    let unparsable: Vec<TemplateError> = sources().filter_map(engine::check_parsable).collect();
+    if !unparsable.is_empty() {
+        return Err(unparsable);
     }
     let mut errors = Vec::new();
     let mut registries = Vec::new();

@@ -125,8 +125,7 @@ fn circular_schema_is_rejected() {
     assert_rejects_and_recovers("config.schema.json", &schema, "{}", &["is circular"]);
 }
 
-#[test]
-fn large_prometheus_rules_render_in_raw_block() {
+fn large_prometheus_rules() -> String {
     let mut rules = "groups:\n- name: services\n  rules:\n".to_owned();
     while rules.len() < 900_000 {
         let number = rules.len();
@@ -138,6 +137,21 @@ fn large_prometheus_rules_render_in_raw_block() {
         ];
         writeln!(rules, "  - alert: Errors{number}\n{}", rule.join("\n")).expect("a string");
     }
+    rules
+}
+
+#[test]
+fn large_prometheus_rules_without_raw_block_are_rejected() {
+    let rules = large_prometheus_rules();
+    assert_template_is_rejected(
+        &rules,
+        &["expressions are too many for a file of this size"],
+    );
+}
+
+#[test]
+fn large_prometheus_rules_render_in_raw_block() {
+    let rules = large_prometheus_rules();
     let package = demo_package();
     let template = ["{{{{raw}}}}", &rules, "{{{{/raw}}}}"].concat();
     package.write("config/rules.yml", &template);

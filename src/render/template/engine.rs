@@ -13,7 +13,7 @@ use handlebars::{
 use super::error::TemplateError;
 use super::helpers::{Scope, missing};
 use super::partials::PartialError;
-use super::{Rendered, blocks, checkpoints, helpers, nesting, partials};
+use super::{Rendered, blocks, checkpoints, helpers, nesting, partials, scan};
 use crate::package::Source;
 use crate::package::problems::MAX_PROBLEMS;
 
@@ -201,11 +201,24 @@ fn explain(source: &Source, error: &handlebars::TemplateError) -> TemplateError 
     }
 }
 
-/// Rejects a template whose nesting would overflow the stack of the engine's parser.
-pub(super) fn check_nesting(source: &Source) -> Option<TemplateError> {
-    let line = nesting::check(&source.text).err()?;
-    Some(TemplateError::TooDeep {
-        origin: source.origin.clone(),
-        line,
-    })
+/// The maximum size of a template in bytes, multiplied by the number of its expressions.
+///
+/// The parser's time grows with this product, and the render timeout cannot interrupt the parser. A file that reaches
+/// the limit is usually text in another template language.
+const MAX_PARSE_COST: usize = 1_000_000_000;
+
+/// Rejects a template that would overflow the stack of the engine's parser, or take it too long.
+pub(super) fn check_parsable(source: &Source) -> Option<TemplateError> {
+    let origin = source.origin.clone();
+    if let Err(line) = nesting::check(&source.text) {
+        return Some(TemplateError::TooDeep { origin, line });
+    }
+    let expressions = scan::mustaches(&source.text).count();
+    if expressions.saturating_mul(source.text.len()) > MAX_PARSE_COST {
+        return Some(TemplateError::TooManyExpressions {
+            origin,
+            expressions,
+        });
+    }
+    None
 }

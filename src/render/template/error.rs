@@ -47,6 +47,18 @@ pub enum TemplateError {
         /// The line that exceeds the limit.
         line: usize,
     },
+    /// The template would take too long to parse.
+    #[error(
+        "cannot parse template: {origin}: {expressions} expressions are too many for a file of this size; if they \
+         belong to another program, deliver the file with the files setting or put it in a raw block; otherwise, \
+         split the template into partials"
+    )]
+    TooManyExpressions {
+        /// The origin of the template.
+        origin: String,
+        /// The number of `{{…}}` expressions.
+        expressions: usize,
+    },
     /// The partials form a cycle, or a computed partial name prevents the cycle check.
     #[error(
         "cannot use template: {origin}: partials form a cycle or use a computed name; use literal names and \
@@ -122,6 +134,7 @@ impl TemplateError {
                 Some(*line)
             }
             TemplateError::Cycle { .. }
+            | TemplateError::TooManyExpressions { .. }
             | TemplateError::DeepPartials { .. }
             | TemplateError::Panic { .. } => None,
         }
@@ -133,6 +146,7 @@ impl TemplateError {
             TemplateError::Parse { origin, .. }
             | TemplateError::Render { origin, .. }
             | TemplateError::TooDeep { origin, .. }
+            | TemplateError::TooManyExpressions { origin, .. }
             | TemplateError::Cycle { origin }
             | TemplateError::DeepPartials { origin }
             | TemplateError::Exceeded { origin, .. }

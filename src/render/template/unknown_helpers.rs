@@ -18,8 +18,8 @@ pub struct UnknownHelper {
 /// Returns all calls to unknown helpers, or an empty list if the template does not parse.
 pub fn unknown(source: &Source) -> Vec<UnknownHelper> {
     let mut found = Vec::new();
-    // Deeper templates are rejected anyway, and could overflow the stack.
-    if super::engine::check_nesting(source).is_none()
+    // Other templates are rejected anyway, and are not safe to parse.
+    if super::engine::check_parsable(source).is_none()
         && let Ok(Ok(template)) = std::panic::catch_unwind(|| Template::compile(&source.text))
     {
         walk(&template, &mut found);
