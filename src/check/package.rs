@@ -8,6 +8,7 @@ use kubesup_render::package::overlay::{self, OverlayError};
 use kubesup_render::package::shebang::shebang;
 use kubesup_render::package::{Environment, Package, Source, layers};
 use kubesup_render::revision::Renderer;
+use kubesup_render::template::undefined::UndefinedValue;
 use kubesup_render::template::{self, Strictness, TemplateError, unknown};
 use kubesup_settings::Hook;
 use kubesup_settings::paths::Paths;
@@ -228,9 +229,32 @@ fn rendered(package: &Package, state: &ClusterState, input: &PackageInput<'_>) -
                 check_shebang(source, text)
             });
             let unused = unused_file_modes(&revision.files, state, input.settings);
-            shebang_findings.chain(unused).collect()
+            let undefined = undefined_values(&revision.undefined, state);
+            shebang_findings.chain(undefined).chain(unused).collect()
         }
     }
+}
+
+/// Reports the undefined values that templates print, except for variables that only the kubelet can resolve.
+fn undefined_values(values: &[UndefinedValue], state: &ClusterState) -> Vec<Finding> {
+    let container = &state.pod.container;
+    let is_unresolved = |path: &str| {
+        let Some((_, name)) = path.split_once("kube.env.") else {
+            return false;
+        };
+        let name = name.trim_matches(['[', ']']);
+        container.variables.contains(name) || !container.env_from.is_empty()
+    };
+    let to_finding = |value: &UndefinedValue| {
+        let finding = Finding::violation(Rule::UndefinedValue, value.message())
+            .with_suggestion(&value.suggestions());
+        with_origin(finding, &value.origin, value.line)
+    };
+    values
+        .iter()
+        .filter(|value| !is_unresolved(&value.path))
+        .map(to_finding)
+        .collect()
 }
 
 /// Reports `file-modes` paths that match no file. Optional or label-selected objects disable this check, because they

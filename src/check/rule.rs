@@ -63,6 +63,7 @@ rules! {
     DeprecatedPathSyntax "deprecated-path-syntax" Warning "A template uses the deprecated path syntax a[b], which has no effect";
     Configuration "configuration" Error "The configuration cannot be merged or violates the package's schema, or an environment variable is invalid";
     Rendering "rendering" Error "A template parses but fails to render";
+    UndefinedValue "undefined-value" Warning "A template prints an undefined value, which renders as an empty string";
     FileModes "file-modes" Warning "A file-modes path matches no file, so the mode is not applied";
     FilesNotReloaded "files-not-reloaded" Warning "No hook or setting notifies the program when a service file, such as a certificate, changes";
     ObjectMissing "object-missing" Error "A required ConfigMap or Secret does not exist";

@@ -18,7 +18,6 @@ use kubesup_settings::Hook;
 
 use self::arguments::Arguments;
 use self::version::Version;
-use super::container::Image;
 use super::inspect::{Inspected, load_manifests, print};
 use crate::app::{self, ProcessEnv, StartError};
 
@@ -91,9 +90,10 @@ fn local_versions(
 
 /// Returns the exit status for one container, and the action followed by its details and the differences.
 fn compare(before: Option<&Version>, after: &Version) -> (i32, String) {
+    let warnings = after.warnings(before);
     let result = |status, action: &str, details: &[String]| {
         let mut text = action.to_owned();
-        for line in details.iter().chain(&after.assumptions) {
+        for line in details.iter().chain(&warnings).chain(&after.assumptions) {
             // Writing to a `String` cannot fail.
             let _ = write!(text, "\n  {line}");
         }
@@ -125,7 +125,7 @@ fn compare(before: Option<&Version>, after: &Version) -> (i32, String) {
         return unchanged();
     }
     let unpredicted = pod_action.unwrap_or("unknown");
-    if after.user.package.is_none() && after.user.program.image != Image::Unused {
+    if after.lacks_package() {
         let hint = "cannot render the files: the image may contain a package; set --package DIR";
         return result(EXIT_CHANGED, unpredicted, &[hint.to_owned()]);
     }

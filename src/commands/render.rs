@@ -129,7 +129,7 @@ fn render_template(
     let mut rendered = templates
         .render(context, &SecretPaths::default(), &Limits::default())
         .map_err(|errors| StartError::Problems(lines(errors)))?;
-    for warning in undefined::format_warnings(&package, &rendered.absent) {
+    for warning in undefined::locate(&package, &rendered.absent) {
         log(format!("warning: {warning}"));
     }
     let text = rendered

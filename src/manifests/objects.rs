@@ -14,7 +14,7 @@ use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding, Role, RoleBind
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kubesup_settings::names::SERVICE_LABEL;
 use kubesup_state::pod::is_marked_as_self;
-use kubesup_state::{Change, Delta, MAX_KEYS, PodIdentity, WatchKey, WatchUpdate};
+use kubesup_state::{Change, Delta, MAX_KEYS, PodIdentity, Replicas, WatchKey, WatchUpdate};
 
 use super::deserialize::{self, FieldError};
 use super::error::ManifestError;
@@ -65,6 +65,8 @@ pub struct Workload {
     pub metadata: ObjectMeta,
     /// `spec.serviceName` of a StatefulSet.
     pub service_name: Option<String>,
+    /// `spec.ordinals.start` of a StatefulSet, or 0.
+    pub first_ordinal: u32,
     /// The Pod template.
     pub template: PodTemplateSpec,
 }
@@ -395,9 +397,12 @@ fn workload(
     strict_errors: &mut Vec<FieldError>,
 ) -> Result<Workload, FieldError> {
     let mut service_name = None;
+    let mut first_ordinal = 0;
     let (metadata, template) = match kind {
         "StatefulSet" => {
-            let StatefulSet { metadata, spec, .. } = deserialize::read(node, strict_errors)?;
+            let set: StatefulSet = deserialize::read(node, strict_errors)?;
+            first_ordinal = Replicas::of(&set).first_ordinal().unwrap_or_default();
+            let StatefulSet { metadata, spec, .. } = set;
             service_name = spec.as_ref().and_then(|spec| spec.service_name.clone());
             (metadata, spec.map(|spec| spec.template))
         }
@@ -433,6 +438,7 @@ fn workload(
         api_version: node.text("apiVersion").unwrap_or("apps/v1").to_owned(),
         metadata,
         service_name,
+        first_ordinal,
         template: template.unwrap_or_default(),
     })
 }
@@ -450,6 +456,7 @@ fn custom_workload(node: &Node) -> Option<Workload> {
         api_version: node.text("apiVersion")?.to_owned(),
         metadata: deserialize::read(node.get("metadata")?, ignored).ok()?,
         service_name: spec.text("serviceName").map(str::to_owned),
+        first_ordinal: 0,
         template: deserialize::read(template, ignored).ok()?,
     })
 }

@@ -249,7 +249,7 @@ fn from_workload(workload: &Workload) -> Pod {
     let template = &workload.template;
     let mut metadata = template.metadata.clone().unwrap_or_default();
     metadata.name = Some(if workload.kind == "StatefulSet" {
-        format!("{name}-0")
+        format!("{name}-{}", workload.first_ordinal)
     } else {
         name.clone()
     });
@@ -284,13 +284,15 @@ const MAX_SIMULATED_REPLICAS: u32 = 1000;
 /// Returns the endpoints in `service` of all replicas of the StatefulSet that owns `own`.
 pub(super) fn replica_endpoints(own: &Pod, set: &StatefulSet, service: &str) -> Vec<Endpoint> {
     let namespace = own.metadata.namespace.as_deref().unwrap_or_default();
-    let replicas = Replicas::of(set).count().unwrap_or_default();
+    let replicas = Replicas::of(set);
+    let count = replicas.count().unwrap_or_default();
+    let first = replicas.first_ordinal().unwrap_or_default();
     let prefix = set.metadata.name.as_deref().unwrap_or_default();
     let subdomain = own.spec.as_ref().and_then(|spec| spec.subdomain.as_deref());
-    let endpoint = |ordinal: u32| {
-        let name = format!("{prefix}-{ordinal}");
+    let endpoint = |index: u32| {
+        let name = format!("{prefix}-{}", first + index);
         let has_hostname = subdomain == Some(service);
-        let address = Ipv4Addr::from_bits(Ipv4Addr::LOCALHOST.to_bits() + ordinal);
+        let address = Ipv4Addr::from_bits(Ipv4Addr::LOCALHOST.to_bits() + index);
         let pod_uid = match &own.metadata.uid {
             Some(own_uid) if own.metadata.name.as_ref() == Some(&name) => own_uid.clone(),
             _ => uid(namespace, &name),
@@ -307,7 +309,7 @@ pub(super) fn replica_endpoints(own: &Pod, set: &StatefulSet, service: &str) -> 
             ..Endpoint::default()
         }
     };
-    (0..replicas.min(MAX_SIMULATED_REPLICAS))
+    (0..count.min(MAX_SIMULATED_REPLICAS))
         .map(endpoint)
         .collect()
 }

@@ -17,7 +17,7 @@ use crate::package::values::Values;
 use crate::package::{
     Environment, Hook, Package, Source, environment, layers, links, overlay, service_files,
 };
-use crate::template::undefined::{self, UndefinedRef};
+use crate::template::undefined::{self, UndefinedRef, UndefinedValue};
 use crate::template::{self, Bound, Limits, Reach, Rendered, Strictness, Templates, context};
 
 /// A valid configuration and its rendered files.
@@ -44,6 +44,8 @@ pub struct RenderedConfig {
     pub environment: Arc<Environment>,
     /// One-line warnings for the operator.
     pub warnings: Vec<String>,
+    /// The undefined values that the templates print. `warnings` has a line for each.
+    pub undefined: Vec<UndefinedValue>,
 }
 
 /// How a package uses the replica count of the Pod's StatefulSet.
@@ -62,16 +64,16 @@ pub enum ReplicaUse {
 pub struct Renderer {
     parsed: Option<Parsed>,
     schema: Option<(Source, Schema)>,
-    /// The last warnings about undefined values, cached because finding the line numbers is slower than rendering.
-    cached_warnings: Option<CachedWarnings>,
+    /// The last undefined values, cached because finding the line numbers is slower than rendering.
+    located: Option<Located>,
     limits: Limits,
 }
 
 #[derive(Debug)]
-struct CachedWarnings {
+struct Located {
     package: Arc<Package>,
-    undefined: Vec<UndefinedRef>,
-    lines: Vec<String>,
+    references: Vec<UndefinedRef>,
+    values: Vec<UndefinedValue>,
 }
 
 #[derive(Debug)]
@@ -154,13 +156,15 @@ impl Renderer {
         {
             return Err(ConfigErrors::of(
                 Kind::Template,
-                [format!("cannot render kube.replicas: {cause}")],
+                [format!(
+                    "cannot render kube.replicas or kube.first_ordinal: {cause}"
+                )],
             ));
         }
         // kubesup cannot determine which variables `envFrom` took from a Secret.
         secret_paths.in_context =
             named.env || (named.files && state.inputs.secret_files().next().is_some());
-        let (files, undefined) = parsed.render(&input, &secret_paths, &limits)?;
+        let (files, references) = parsed.render(&input, &secret_paths, &limits)?;
         let directories = settings.linked_directories();
         let dangling_links =
             links::check(&settings.links, &directories, &files, &state.inputs.files);
@@ -168,7 +172,8 @@ impl Renderer {
             return Err(ConfigErrors::of(Kind::Link, dangling_links));
         }
         let mut warnings = parsed.templates.warnings();
-        warnings.extend(self.undefined_warnings(&package, undefined));
+        let undefined = self.locate(&package, references);
+        warnings.extend(undefined.iter().map(ToString::to_string));
         warnings.extend(environment::shadowed(&state.inputs.env, container_env));
         if package.command.is_some() && package.hooks.contains_key(&Hook::Run) {
             warnings.push(
@@ -190,6 +195,7 @@ impl Renderer {
             environment: Arc::new(environment.without(state.removed_variables())),
             staged: None,
             warnings,
+            undefined,
         })
     }
 
@@ -242,24 +248,24 @@ impl Renderer {
         result.ok().map(|(files, _)| files)
     }
 
-    fn undefined_warnings(
+    fn locate(
         &mut self,
         package: &Arc<Package>,
-        undefined: Vec<UndefinedRef>,
-    ) -> Vec<String> {
-        let is_current = |cached_warnings: &&CachedWarnings| {
-            Arc::ptr_eq(&cached_warnings.package, package) && cached_warnings.undefined == undefined
-        };
-        if let Some(cached_warnings) = self.cached_warnings.as_ref().filter(is_current) {
-            return cached_warnings.lines.clone();
+        references: Vec<UndefinedRef>,
+    ) -> Vec<UndefinedValue> {
+        if let Some(cached) = &self.located
+            && Arc::ptr_eq(&cached.package, package)
+            && cached.references == references
+        {
+            return cached.values.clone();
         }
-        let lines = undefined::format_warnings(package, &undefined);
-        self.cached_warnings = Some(CachedWarnings {
+        let values = undefined::locate(package, &references);
+        self.located = Some(Located {
             package: Arc::clone(package),
-            undefined,
-            lines: lines.clone(),
+            references,
+            values: values.clone(),
         });
-        lines
+        values
     }
 
     /// Returns the parts of the context that the templates can read, or `None` if they do not parse.

@@ -78,7 +78,7 @@ pub fn compile_install(
     parse(groups, strictness).map(Templates::with_checkpoints)
 }
 
-/// Returns whether a template is valid and names `kube.replicas`.
+/// Returns whether a template is valid and names `kube.replicas` or `kube.first_ordinal`.
 pub fn names_replicas(text: &str) -> bool {
     let source = Source {
         origin: String::new(),

@@ -42,6 +42,14 @@ impl Replicas {
             Replicas::NotRead | Replicas::Unavailable => None,
         }
     }
+
+    /// Returns the ordinal of the first replica, if known.
+    pub fn first_ordinal(self) -> Option<u32> {
+        match self {
+            Replicas::Known { first, .. } => Some(first),
+            Replicas::NotRead | Replicas::Unavailable => None,
+        }
+    }
 }
 
 /// Returns the number at the end of a StatefulSet Pod's name.

@@ -249,6 +249,40 @@ fn hides_difference_that_placeholders_cannot_show() {
 }
 
 #[test]
+fn warns_about_printed_undefined_values() {
+    let package = demo_package();
+    let with = |text: &str| patched(initial(), &json!({"templates": {"auth.conf": text}}));
+    let before = with("listen ;");
+    for (text, expected, warns) in [
+        ("listen {{cfg.prot}};", (0, "none"), true),
+        ("down: {{ $labels.instance }}", (1, "reload"), true),
+        ("listen {{#if cfg.x}}{{cfg.x}}{{/if}};", (0, "none"), false),
+    ] {
+        let outcome = diff_pods(&package, &before, &with(text));
+        assert_eq!(prediction(&outcome), expected, "{outcome:?}");
+        for part in ["warning: ", "key auth.conf, line 1", "kubesup.dev/files"] {
+            assert_eq!(outcome.stdout.contains(part), warns, "{outcome:?}");
+        }
+    }
+}
+
+#[test]
+fn warns_only_about_new_undefined_values_without_secret() {
+    let with = |text: &str| {
+        let patch = json!({"secret": null, "templates": {"auth.conf": text}});
+        patched(initial(), &patch)
+    };
+    let before = with("{{cfg.password}}");
+    let after = with("{{cfg.prot}}\n{{cfg.password}}");
+    let outcome = diff_pods(&demo_package(), &before, &after);
+    assert!(
+        outcome.stdout.contains("{{cfg.prot}} is not"),
+        "{outcome:?}"
+    );
+    assert!(!outcome.stdout.contains("cfg.password"), "{outcome:?}");
+}
+
+#[test]
 fn reports_unknown_actions_and_errors() {
     let (package, dir) = (demo_package(), TestDir::new());
     let valid = initial();

@@ -56,7 +56,8 @@ fn template_waits_for_permission_and_follows_scaling() {
         "{{#each (range kube.replicas)}}{{this}}{{/each}}",
     );
     let kubesup = namespace.kubesup().package(package.path()).start();
-    let report = kubesup.wait_readyz("cannot render kube.replicas: cannot read StatefulSet");
+    let report = kubesup
+        .wait_readyz("cannot render kube.replicas or kube.first_ordinal: cannot read StatefulSet");
     assert!(report.contains("resources: [statefulsets]"), "{report}");
     namespace.role(minimal_rules(&[rule()]));
     kubesup.wait_ready();
@@ -166,6 +167,12 @@ fn role_includes_stateful_set_only_if_count_is_used() {
             false,
         ),
         ("templates", "c", json!({"a": "{{kube.replicas}}"}), true),
+        (
+            "templates",
+            "c",
+            json!({"a": "{{kube.first_ordinal}}"}),
+            true,
+        ),
         ("hooks", "c", json!({"post-stop": ""}), false),
         ("hooks", "c", json!({"pre-stop": ""}), true),
     ] {

@@ -13,6 +13,7 @@ use kubesup_manifests::Objects;
 use kubesup_render::package::redaction::REDACTED;
 use kubesup_render::package::{Environment, Package, layers, variables};
 use kubesup_render::revision::{RenderedConfig, Renderer};
+use kubesup_render::template::undefined::UndefinedValue;
 use kubesup_render::template::{Bound, Reach};
 use kubesup_settings::Files;
 use kubesup_settings::paths::Paths;
@@ -21,7 +22,7 @@ use kubesup_state::{ClusterState, Inputs, References, Sensitivity};
 use similar::TextDiff;
 
 use crate::app::source::PackageSource;
-use crate::commands::container;
+use crate::commands::container::{self, Image};
 use crate::commands::inspect::Inspected;
 use crate::commands::local_inputs::observe;
 use crate::commands::render::address;
@@ -264,6 +265,35 @@ impl Version {
             && one.package_content() == other.package_content()
             && (&ours.config, &ours.overlay) == (&theirs.config, &theirs.overlay)
             && (&ours.files, &ours.env) == (&theirs.files, &theirs.env)
+    }
+
+    /// Returns whether the image may contain a package that is not available locally.
+    pub(super) fn lacks_package(&self) -> bool {
+        self.user.package.is_none() && self.user.program.image != Image::Unused
+    }
+
+    /// Returns a warning for each undefined value that the templates print.
+    ///
+    /// An input that a placeholder replaces can define values. With placeholders, only new references are reported.
+    pub(super) fn warnings(&self, before: Option<&Version>) -> Vec<String> {
+        let mut values = self.undefined_values();
+        if let Some(before) = before
+            && !self.assumptions.is_empty()
+        {
+            let previous = before.undefined_values();
+            values.retain(|value| previous.iter().all(|old| old.path != value.path));
+        }
+        let warning = |value: &UndefinedValue| format!("warning: {value}");
+        values.iter().map(warning).collect()
+    }
+
+    fn undefined_values(&self) -> Vec<UndefinedValue> {
+        if self.lacks_package() {
+            return Vec::new();
+        }
+        self.render()
+            .map(|render| render.config.undefined)
+            .unwrap_or_default()
     }
 
     pub(super) fn render(&self) -> Result<Render<'_>, Vec<String>> {

@@ -47,7 +47,7 @@ pub struct NamedFields {
     pub env: bool,
     /// `kube.files`.
     pub files: bool,
-    /// `kube.replicas`.
+    /// `kube.replicas` and `kube.first_ordinal`, which both come from the StatefulSet.
     pub replicas: bool,
 }
 
@@ -92,7 +92,8 @@ impl Reach {
             named: NamedFields {
                 env: collector.names_kube_field("env"),
                 files: collector.names_kube_field("files"),
-                replicas: collector.names_kube_field("replicas"),
+                replicas: collector.names_kube_field("replicas")
+                    || collector.names_kube_field("first_ordinal"),
             },
         }
     }

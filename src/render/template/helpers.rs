@@ -1,6 +1,7 @@
 //! Registers the template helpers: Habitat's ten helpers, including their quirks, and kubesup's additions.
 
 mod each;
+mod equality;
 mod lists;
 mod log;
 pub(super) mod missing;
@@ -10,6 +11,7 @@ mod text;
 mod values;
 
 use each::{EACH_ALIVE, EACH_READY};
+use equality::Equality;
 use handlebars::{
     Context, Handlebars, Helper, HelperDef, HelperResult, Output, PathAndJson, RenderContext,
     RenderError, RenderErrorReason, ScopedJson,
@@ -62,6 +64,9 @@ pub(super) fn register<'rc>(render: &mut RenderContext<'_, 'rc>, scope: Scope<'r
         Box::new(missing::RecordMissing(scope.undefined_refs)),
     );
     render.register_local_helper("log", Box::new(log::Log));
+    for equality in [Equality::Equal, Equality::NotEqual] {
+        render.register_local_helper(equality.name(), Box::new(equality));
+    }
     for each in [EACH_ALIVE, EACH_READY] {
         render.register_local_helper(each.name, Box::new(each));
     }

@@ -4,6 +4,7 @@
 //! `with`, `each` or `default` are not reported either.
 
 use std::collections::{BTreeMap, HashSet};
+use std::fmt;
 use std::sync::{Mutex, PoisonError};
 
 use handlebars::{Context, RenderContext};
@@ -20,6 +21,45 @@ pub struct UndefinedRef {
     pub file: String,
     /// The path as written in the template.
     pub path: String,
+}
+
+/// An undefined value that a template prints, with its source location. Displays as a one-line warning.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct UndefinedValue {
+    /// The template's file, or its object and key.
+    pub origin: String,
+    /// The first line that prints the value, if known.
+    pub line: Option<usize>,
+    /// The path as written in the template.
+    pub path: String,
+}
+
+impl UndefinedValue {
+    /// Returns the description of the problem, without the location.
+    pub fn message(&self) -> String {
+        let path = &self.path;
+        format!("{{{{{path}}}}} is not defined in the configuration or the template context")
+    }
+
+    /// Returns the suggested fixes.
+    pub fn suggestions(&self) -> [String; 2] {
+        let path = &self.path;
+        [
+            format!("fix the name, or use \\{{{{{path}}}}} to output literal braces"),
+            "provide a file in another template language through kubesup.dev/files, which kubesup does not render"
+                .to_owned(),
+        ]
+    }
+}
+
+impl fmt::Display for UndefinedValue {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.origin)?;
+        if let Some(line) = self.line {
+            write!(f, ", line {line}")?;
+        }
+        write!(f, ": {}; {}", self.message(), self.suggestions().join("; "))
+    }
 }
 
 /// Collects undefined references during a render. Only one thread renders, but helpers must be `Sync`.
@@ -105,13 +145,13 @@ fn parent(path: &str) -> Option<&str> {
     path.get(..last?).filter(|parent| !parent.is_empty())
 }
 
-/// Returns a warning with the source location for each reference.
-pub fn format_warnings(package: &Package, undefined: &[UndefinedRef]) -> Vec<String> {
+/// Finds the source location of each reference.
+pub fn locate(package: &Package, undefined: &[UndefinedRef]) -> Vec<UndefinedValue> {
     if undefined.is_empty() {
         return Vec::new();
     }
     let sources: BTreeMap<String, &Source> = sources(package).collect();
-    let format_warnings = |undefined: &UndefinedRef| {
+    let locate_one = |undefined: &UndefinedRef| {
         let UndefinedRef { file, path } = undefined;
         let own = sources.get(file).copied();
         let directory = file.split_inclusive('/').next().unwrap_or_default();
@@ -121,24 +161,25 @@ pub fn format_warnings(package: &Package, undefined: &[UndefinedRef]) -> Vec<Str
             .filter(|(other, _)| other.starts_with(directory));
         let mut all = own.into_iter().chain(others.map(|(_, source)| *source));
         let location = all.find_map(|source| Some((source, line(source, path)?)));
-        let location = match (location, own) {
-            (Some((source, line)), _) => format!("{}, line {line}", source.origin),
-            (None, Some(source)) => source.origin.clone(),
-            (None, None) => file.clone(),
+        let (origin, line) = match (location, own) {
+            (Some((source, line)), _) => (&source.origin, Some(line)),
+            (None, Some(source)) => (&source.origin, None),
+            (None, None) => (file, None),
         };
-        format!(
-            "{location}: {{{{{path}}}}} is not defined in the configuration or the template context; fix the name, \
-             or use \\{{{{{path}}}}} to output literal braces"
-        )
+        UndefinedValue {
+            origin: origin.clone(),
+            line,
+            path: path.clone(),
+        }
     };
-    let mut lines: Vec<String> = Vec::new();
-    for line in undefined.iter().map(format_warnings) {
+    let mut values = Vec::new();
+    for value in undefined.iter().map(locate_one) {
         // A partial is also rendered as its own file, which causes duplicates.
-        if !lines.contains(&line) {
-            lines.push(line);
+        if !values.contains(&value) {
+            values.push(value);
         }
     }
-    lines
+    values
 }
 
 /// Returns the first line that prints the path. Skips blocks, which only test the value.

@@ -3,7 +3,9 @@
 use serde_json::Value;
 
 use super::{GOOD, ROLE, check_in};
+use crate::support::kubesup::command;
 use crate::support::package::{TestDir, demo_package};
+use crate::support::repository;
 
 /// Checks the demo package with these additional files. Returns the rule, file and line of each finding.
 fn found(files: &[(&str, &str)]) -> Vec<(String, String, u64)> {
@@ -77,6 +79,57 @@ fn template_and_hook_errors_have_file_and_line() {
         "{open:?}"
     );
     assert_eq!(open[0].1, "config/app.conf");
+}
+
+#[test]
+fn printed_undefined_value_is_warning() {
+    for (path, text) in [
+        ("config/app.conf", "a\nlisten {{cfg.prot}};\n"),
+        ("config/rules.yml", "a\nb: {{ $labels.instance }}\n"),
+        ("hooks/run", "#!/bin/sh\nexec {{pkg.pth}}/server\n"),
+    ] {
+        let dir = demo_package();
+        dir.write("all.yaml", &format!("{GOOD}{ROLE}"))
+            .write(path, text);
+        assert_eq!(
+            findings_in(&dir),
+            single_finding("undefined-value", path, 2)
+        );
+        let outcome = check_in(&dir, &["-q"]);
+        assert_eq!(outcome.code, Some(0), "{outcome:?}");
+        assert!(outcome.stdout.contains("kubesup.dev/files"), "{outcome:?}");
+        assert_eq!(check_in(&dir, &["--strict"]).code, Some(1));
+    }
+}
+
+#[test]
+fn tested_or_unresolved_value_passes_strict_check() {
+    let tested = "{{#if cfg.x}}{{cfg.x}}{{/if}}{{#if (eq cfg.x 1)}}{{/if}}{{default 1 cfg.x}}{{svc.leader.sys.ip}}";
+    let value_from = "env: [{name: A, valueFrom: {secretKeyRef: {name: s, key: a}}}]";
+    let env_from = "envFrom: [{secretRef: {name: s}}]";
+    for (field, text, code) in [
+        ("", tested, 0),
+        (value_from, "{{kube.env.A}}{{@root.kube.env.[A]}}", 0),
+        (value_from, "{{kube.env.B}}", 1),
+        (env_from, "{{kube.env.B}}", 0),
+    ] {
+        let manifests = GOOD.replace("image: demo", &format!("image: demo\n          {field}"));
+        let dir = demo_package();
+        dir.write("all.yaml", &format!("{manifests}{ROLE}"))
+            .write("config/app.conf", text);
+        let outcome = check_in(&dir, &["--strict"]);
+        assert_eq!(outcome.code, Some(code), "{text}: {outcome:?}");
+    }
+}
+
+#[test]
+fn examples_print_no_undefined_values() {
+    let examples = std::fs::read_dir(repository().join("examples")).expect("the examples");
+    for example in examples {
+        let path = example.expect("an example").path().display().to_string();
+        let outcome = command(&["check", "-f", &path], &[]);
+        assert!(!outcome.stdout.contains("[undefined-value]"), "{outcome:?}");
+    }
 }
 
 #[test]

@@ -61,6 +61,51 @@ fn stateful_set_has_all_replicas_with_dns_names() {
     );
 }
 
+/// Returns a StatefulSet whose three replicas start at this ordinal, and whose ConfigMap sets `x` to `"1"`.
+fn starting_at(start: u32) -> [Value; 3] {
+    let metadata = json!({"annotations": {"kubesup.dev/config": "app"}});
+    let name = json!({"name": "app"});
+    [
+        json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": name, "spec": {
+            "replicas": 3, "ordinals": {"start": start}, "serviceName": "app", "selector": {},
+            "template": {"metadata": metadata, "spec": {"containers": [name]}},
+        }}),
+        object(
+            "Service",
+            name.clone(),
+            "spec",
+            json!({"clusterIP": "None"}),
+        ),
+        object("ConfigMap", name, "data", json!({"x": "1"})),
+    ]
+}
+
+#[test]
+fn member_list_starts_at_first_ordinal() {
+    let list = "{{#each (range kube.replicas)}}app-{{add @root.kube.first_ordinal this}} {{/each}}";
+    assert_renders(&starting_at(0), list, "app-0 app-1 app-2 ");
+    assert_renders(&starting_at(1), list, "app-1 app-2 app-3 ");
+    assert_renders(&starting_at(1), "{{kube.first_ordinal}}", "1");
+}
+
+#[test]
+fn simulated_pods_start_at_first_ordinal() {
+    assert_renders(
+        &starting_at(5),
+        "{{kube.pod.name}} {{sys.ip}}{{#each (sort kube.endpoints \"ordinal\")}} {{name}}={{addresses.[0]}}{{/each}}",
+        "app-5 127.0.0.1 app-5=127.0.0.1 app-6=127.0.0.2 app-7=127.0.0.3",
+    );
+}
+
+#[test]
+fn ordinal_equals_digits_from_config_map() {
+    assert_renders(
+        &starting_at(1),
+        "{{eq kube.pod.ordinal cfg.x}} {{ne kube.pod.ordinal cfg.x}} {{contains (range 2) cfg.x}} {{eq 1 cfg.x}}",
+        "true false true false",
+    );
+}
+
 /// Returns a Pod with a Secret in `files` and in `env`.
 fn with_secret() -> [Value; 2] {
     let annotations = json!({"kubesup.dev/files": "secret/s", "kubesup.dev/env": "secret/s"});

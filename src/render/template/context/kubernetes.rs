@@ -68,6 +68,8 @@ pub(super) fn tree(input: &Input<'_>, named: NamedFields) -> Value {
     if let Some(tree) = tree.as_object_mut() {
         if named.replicas {
             tree.insert("replicas".to_owned(), pod.replicas.count().into());
+            let first = pod.replicas.first_ordinal();
+            tree.insert("first_ordinal".to_owned(), first.into());
         }
         if named.env {
             tree.insert("env".to_owned(), environment(input));

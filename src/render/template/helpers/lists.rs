@@ -4,6 +4,7 @@ use handlebars::RenderError;
 use serde_json::{Number, Value};
 
 use super::Arguments;
+use super::equality::is_equal;
 
 /// `{{split "a,b" ","}}` returns the parts of a string. An empty string has no parts.
 pub(super) fn split(arguments: &Arguments<'_>) -> Result<Value, RenderError> {
@@ -24,7 +25,7 @@ pub(super) fn contains(arguments: &Arguments<'_>) -> Result<Value, RenderError> 
     let (collection, value) = (arguments.value(0)?, arguments.value(1)?);
     Ok(Value::Bool(match collection {
         Value::String(text) => text.contains(arguments.string(1)?),
-        Value::Array(list) => list.contains(value),
+        Value::Array(list) => list.iter().any(|item| is_equal(item, value)),
         Value::Object(table) => table.contains_key(arguments.string(1)?),
         _ => return Err(arguments.mismatch(0, "a string, a list or a table")),
     }))

@@ -125,6 +125,74 @@ fn unknown_helpers_blocks_and_partials_are_errors() {
 }
 
 #[test]
+fn equality_matches_engine_without_kube_values() {
+    let engine = handlebars::Handlebars::new();
+    let values = [
+        json!(1),
+        json!("1"),
+        json!(1.0),
+        json!("01"),
+        json!(true),
+        json!(null),
+        json!([1]),
+        json!(["1"]),
+    ];
+    let text = "{{eq cfg.a cfg.b}} {{ne cfg.a cfg.b}} {{eq cfg.a 1}} {{eq \"1\" cfg.b}} {{eq cfg.a cfg.missing}} \
+        {{#eq cfg.a cfg.b}}y{{else}}n{{/eq}} {{#ne cfg.a cfg.b}}y{{/ne}} {{#if (eq cfg.a cfg.b)}}y{{/if}}";
+    for a in &values {
+        for b in &values {
+            let context = json!({"cfg": {"a": a, "b": b}});
+            let expected = engine.render_template(text, &context).expect("a render");
+            assert_eq!(render(text, context), expected, "{a} {b}");
+        }
+    }
+}
+
+#[test]
+fn equality_converts_digits_for_kube_values() {
+    let context = json!({
+        "cfg": {"one": "1", "two": 2},
+        "kube": {"pod": {"ordinal": 1}, "env": {"N": "2"}, "endpoints": [{"ordinal": 1, "ready": true}]},
+    });
+    for (text, printed) in [
+        (
+            "{{eq kube.pod.ordinal cfg.one}} {{ne cfg.one kube.pod.ordinal}}",
+            "true false",
+        ),
+        (
+            "{{eq kube.env.N cfg.two}} {{eq kube.env.N 1}} {{eq kube.env.N \"02\"}}",
+            "true false false",
+        ),
+        (
+            "{{eq kube.pod.ordinal \"one\"}} {{eq kube.pod.ordinal true}}",
+            "false false",
+        ),
+        (
+            "{{#with kube.pod}}{{eq ordinal @root.cfg.one}}{{/with}}",
+            "true",
+        ),
+        (
+            "{{#each kube.endpoints as |e|}}{{eq e.ordinal ../cfg.one}}{{/each}}",
+            "true",
+        ),
+        (
+            "{{#eachReady kube.endpoints as |e|}}{{eq e.ordinal ../cfg.one}}{{/eachReady}}",
+            "true",
+        ),
+        (
+            "{{#each (range 1)}}{{eq @root.kube.pod.ordinal \"1\"}}{{/each}}",
+            "true",
+        ),
+        (
+            "{{contains (split \"0,1\" \",\") kube.pod.ordinal}}",
+            "true",
+        ),
+    ] {
+        assert_eq!(render(text, context.clone()), printed, "{text}");
+    }
+}
+
+#[test]
 fn built_in_helpers_render() {
     let context = json!({"a": 1, "b": 2, "l": ["x", "y"], "o": {"k": "v"}, "s": "x", "t": true});
     for (text, printed) in [

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::{Limits, SecretPaths, Strictness, compile, source};
 use crate::package::{Hook, Package};
-use crate::template::undefined::format_warnings;
+use crate::template::undefined::locate;
 
 fn package(files: &[(&str, &str)]) -> Package {
     let config = files
@@ -21,7 +21,8 @@ fn render_warnings(package: &Package, context: Value) -> Vec<String> {
     let rendered = templates
         .render(context, &SecretPaths::default(), &Limits::default())
         .expect("files");
-    format_warnings(package, &rendered.absent)
+    let values = locate(package, &rendered.absent);
+    values.iter().map(ToString::to_string).collect()
 }
 
 /// Returns the `file, line N: {{path}}` prefix of each warning.
@@ -47,7 +48,8 @@ fn foreign_braces_and_typos_warn_once_with_line() {
     assert_eq!(
         render_warnings(&package(&[("rules.yml", rules)]), context())[0],
         "rules.yml, line 2: {{$labels.instance}} is not defined in the configuration or the template context; \
-         fix the name, or use \\{{$labels.instance}} to output literal braces"
+         fix the name, or use \\{{$labels.instance}} to output literal braces; provide a file in another template \
+         language through kubesup.dev/files, which kubesup does not render"
     );
     let files = [
         ("rules.yml", rules),
