@@ -148,8 +148,8 @@ rollback: true
 # container, or a command that runs with once.
 start-timeout: 60s
 
-# Interval between health checks. kubesup repeats a failing check within 5 seconds until it reaches the threshold. After
-# any other result than OK, the next check runs within 30 seconds.
+# Interval between health checks. kubesup repeats a failing check within 5 seconds. After a WARNING from the check, the
+# next check runs within 30 seconds.
 health-check-interval: 30s
 
 # Timeout for each health check.

@@ -6,19 +6,19 @@ use super::CheckKind;
 use super::restart::Jitter;
 use super::status::{Condition, Health};
 
-/// The maximum interval between health checks while the result is not OK.
+/// The maximum interval between regular health checks after a warning, or while the program is starting.
 ///
 /// Habitat uses the same value.
 /// At the limit, kubesup runs the check again, even if `health-check-interval` is longer.
-const UNHEALTHY_INTERVAL: Duration = Duration::from_secs(30);
+const NOT_OK_INTERVAL: Duration = Duration::from_secs(30);
 /// The delay before the first extra check of a program that is not healthy yet. The delay doubles after each extra
 /// check.
 ///
 /// A program that starts listening just after its first check would otherwise become ready 30 s later.
 const FIRST_EXTRA_CHECK: Duration = Duration::from_secs(1);
-/// The maximum interval after a failed health check, until the failures reach the threshold.
+/// The maximum interval after a failed health check.
 ///
-/// A broken program must leave the Service within seconds.
+/// A broken program must leave the Service within seconds, and return as quickly when it recovers.
 /// At the limit, kubesup runs the check again, even if `health-check-interval` is longer.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 /// The maximum interval between health checks during the stability window.
@@ -60,10 +60,6 @@ enum Requester {
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Checked {
     pub(super) result: Health,
-    /// Whether the check timed out and was killed.
-    pub(super) hung: bool,
-    /// The number of consecutive failures that makes the program unhealthy.
-    pub(super) threshold: u32,
     /// Whether a change is being verified.
     pub(super) is_verifying: bool,
 }
@@ -160,7 +156,7 @@ impl HealthChecks {
     /// Schedules the next check after the configured interval.
     ///
     /// The interval after the first OK result is randomized to spread the group's checks. Extra checks run until the
-    /// program is healthy, unless a check timed out.
+    /// program is healthy.
     pub(super) fn schedule(
         &mut self,
         now: Duration,
@@ -175,7 +171,7 @@ impl HealthChecks {
         self.was_healthy |= is_healthy(checked.result);
         let limit = if checked.is_verifying {
             VERIFICATION_INTERVAL
-        } else if !is_healthy(checked.result) && self.failures < checked.threshold {
+        } else if !is_healthy(checked.result) {
             RETRY_INTERVAL
         } else {
             Duration::MAX
@@ -188,7 +184,7 @@ impl HealthChecks {
                     _ => self.next_interval(checked.result, interval, jitter),
                 };
         }
-        self.next = if self.was_healthy || checked.hung {
+        self.next = if self.was_healthy {
             Some(self.due)
         } else {
             let extra_delay = FIRST_EXTRA_CHECK.saturating_mul(1 << self.extra_checks.min(16));
@@ -209,7 +205,7 @@ impl HealthChecks {
         jitter: &mut Jitter,
     ) -> Duration {
         if result != Health::Ok {
-            interval.min(UNHEALTHY_INTERVAL)
+            interval.min(NOT_OK_INTERVAL)
         } else if self.splayed {
             interval
         } else {
@@ -292,12 +288,9 @@ mod tests {
         assert_eq!(shown(CheckKind::Hook, 3, &results), results);
     }
 
-    /// Returns the outcome of a check that has already reached the threshold.
     fn quick(result: Health) -> Checked {
         Checked {
             result,
-            hung: false,
-            threshold: 0,
             is_verifying: false,
         }
     }
@@ -308,6 +301,7 @@ mod tests {
         let mut jitter = Jitter::new(5);
         let mut checks = HealthChecks::begin(Duration::ZERO);
         let mut after = |now, result, interval| {
+            checks.record(now, result, result, CheckKind::Hook, 1);
             checks.schedule(now, quick(result), interval, &mut jitter);
             checks.next.expect("next check").saturating_sub(now)
         };
@@ -315,11 +309,11 @@ mod tests {
         assert_eq!(after(interval, Health::Ok, interval), interval);
         assert_eq!(
             after(2 * interval, Health::Critical, interval),
-            UNHEALTHY_INTERVAL
+            RETRY_INTERVAL
         );
         assert_eq!(
             after(3 * interval, Health::Unknown, interval),
-            UNHEALTHY_INTERVAL
+            RETRY_INTERVAL
         );
         let short = Duration::from_secs(10);
         let next = after(4 * interval, Health::Warning, short);
@@ -343,19 +337,9 @@ mod tests {
         let begin = || HealthChecks::begin(Duration::from_secs(2));
         let critical = quick(Health::Critical);
         let of = |checked, interval, many| times(&mut begin(), checked, interval, many);
-        assert_eq!(of(critical, 30, 7), [2, 3, 5, 9, 17, 32, 62]);
-        let below_threshold = Checked {
-            threshold: 3,
-            ..critical
-        };
-        assert_eq!(of(below_threshold, 30, 7), [2, 3, 5, 9, 14, 19, 24]);
+        assert_eq!(of(critical, 30, 10), [2, 3, 5, 9, 14, 19, 24, 29, 32, 37]);
         assert_eq!(of(critical, 2, 5), [2, 3, 4, 6, 8]);
         assert_eq!(of(quick(Health::Warning), 30, 3), [2, 32, 62]);
-        let hung = Checked {
-            hung: true,
-            ..critical
-        };
-        assert_eq!(of(hung, 30, 3), [2, 32, 62]);
     }
 
     #[test]

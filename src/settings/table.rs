@@ -160,8 +160,8 @@ macro_rules! table {
                 { start_timeout: Duration = positive() };
             HealthCheckInterval ["health-check-interval" "DURATION" Pod Is("30s")]
                 "Interval between health checks"
-                + "kubesup repeats a failing check within 5 seconds until it reaches the threshold. After any other \
-                 result than OK, the next check runs within 30 seconds."
+                + "kubesup repeats a failing check within 5 seconds. After a WARNING from the check, the next check \
+                 runs within 30 seconds."
                 { health_check_interval: Duration = positive() };
             HealthCheckTimeout ["health-check-timeout" "DURATION" Pod Is("60s")]
                 "Timeout for each health check"

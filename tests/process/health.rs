@@ -1,9 +1,11 @@
 //! Tests the built-in health checks and the actions on failure.
 
+use std::time::Duration;
+
 use crate::support::kubesup::{Builder, Kubesup};
 use crate::support::package::TestDir;
 use crate::support::port::Port;
-use crate::support::wait_until;
+use crate::support::{wait_for, wait_until};
 
 fn with_health_check(dir: &TestDir, check: &str) -> Builder {
     Kubesup::builder()
@@ -35,6 +37,34 @@ fn tcp_check_becomes_critical_when_port_closes() {
         kubesup.output(),
         "up\n",
         "the failure does not restart the program"
+    );
+}
+
+#[test]
+fn program_is_ready_within_seconds_after_dependency_returns() {
+    let port = Port::reserve();
+    let listen = || std::net::TcpListener::bind(port.address()).expect("our port");
+    let dependency = listen();
+    let kubesup = Kubesup::builder()
+        .args(&["--no-cluster", "--name=demo", "--stability-window=1ms"])
+        .flag("--health-check", &format!("tcp://{}", port.address()))
+        .flag("--health-check-threshold", "1")
+        .command(&["sleep", "1000"])
+        .start();
+    kubesup.wait_ready();
+    drop(dependency);
+    kubesup.wait_readyz("health is CRITICAL");
+
+    let _dependency = listen();
+
+    // The regular interval is 30 seconds.
+    wait_for(
+        "kubesup is ready",
+        Duration::from_secs(15),
+        || match kubesup.get("/readyz?verbose") {
+            (200, _) => Ok(()),
+            other => Err(other),
+        },
     );
 }
 

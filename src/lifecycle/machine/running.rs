@@ -125,8 +125,6 @@ impl Lifecycle {
             now.mono,
             Checked {
                 result,
-                hung: ended.killed,
-                threshold: self.policy.settings.health_check_threshold,
                 is_verifying: self.verification.checks_often,
             },
             self.policy.settings.health_check_interval,
