@@ -210,8 +210,9 @@ on-exit: restart
 # of the Pod's grace period].
 # shutdown-timeout: 8s
 
-# Additional signal that makes kubesup shut down. SIGTERM, SIGINT, SIGQUIT and the container's stop signal also start a
-# shutdown.
+# Signal that stops the program, such as the image's STOPSIGNAL [default: the container's stopSignal, or TERM]. kubesup
+# sends this signal when it restarts or stops the program on its own. If kubesup receives this signal, it shuts down, as
+# it does for SIGTERM, SIGINT, SIGQUIT and the container's stopSignal.
 # stop-signal: USR1
 
 # Map the program's exit codes to other exit codes, such as 143=0. A code without =CODE maps to 0.

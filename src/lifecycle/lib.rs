@@ -492,6 +492,9 @@ pub struct Policy {
     pub signal_target: SignalTarget,
     /// The package's stop signal.
     pub stop_signal: Option<i32>,
+    /// The signal that is declared to stop the container. If kubesup initiates a stop, it acts as if it had received
+    /// this signal.
+    pub declared_stop_signal: i32,
     /// The source of health checks.
     pub check: CheckKind,
     /// The drain timing, or `None` to skip the drain.

@@ -433,6 +433,15 @@ impl Lifecycle {
         self.stop.is_some()
     }
 
+    /// Returns the signal that stands for the current stop: the first stop signal that kubesup received, or the
+    /// declared signal if kubesup initiates the stop.
+    pub fn initiating_signal(&self) -> i32 {
+        match self.stop {
+            Some(stop) => stop.signal,
+            None => self.policy.declared_stop_signal,
+        }
+    }
+
     /// Returns whether signals go to the main process or its process group.
     pub fn signal_target(&self) -> SignalTarget {
         self.policy.signal_target

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use kubesup_settings::signal::TERM;
 use kubesup_settings::{Layers, Settings, SignalTarget, resolve};
 
 use crate::{CheckKind, Policy, ReconfigureKind};
@@ -21,6 +22,7 @@ impl Default for Policy {
             probe_grace: None,
             signal_target: SignalTarget::Group,
             stop_signal: None,
+            declared_stop_signal: TERM,
             check: CheckKind::Hook,
             drain: None,
             seed: 1,

@@ -6,7 +6,6 @@ use std::sync::Arc;
 
 use kubesup_lifecycle::status::{Phase, Status};
 use kubesup_lifecycle::{Event, Files};
-use kubesup_settings::signal::TERM;
 use kubesup_state::Leader;
 
 use super::applier::Job;
@@ -154,7 +153,8 @@ impl Service {
             );
             self.log(line.with("term", term));
             self.feed(Event::KillProgram, clocks);
-            self.feed(Event::Stop { signal: TERM }, clocks);
+            let signal = self.lifecycle.initiating_signal();
+            self.feed(Event::Stop { signal }, clocks);
         }
     }
 

@@ -162,7 +162,7 @@ pub enum Input {
         /// The request.
         request: ControlRequest,
     },
-    /// Another component failed. The service shuts down as if it had received SIGTERM.
+    /// Another component failed. The service shuts down as if it had received its stop signal.
     Shutdown,
     /// A timer may be due. See [`Service::due`].
     Tick,

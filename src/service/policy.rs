@@ -38,6 +38,10 @@ pub(super) fn policy(
         stop_signal: metadata
             .and_then(|metadata| metadata.shutdown_signal.as_deref())
             .and_then(signal::number),
+        declared_stop_signal: settings
+            .stop_signal
+            .or_else(|| pod.and_then(container_stop_signal))
+            .unwrap_or(signal::TERM),
         check: if settings.health_check.is_some() {
             CheckKind::Setting
         } else {
@@ -70,12 +74,12 @@ fn seed(uid: &str) -> u64 {
 
 /// Returns the stop signals from the settings and the container, in addition to SIGTERM, SIGINT and SIGQUIT.
 pub(super) fn stop_signals(settings: &Settings, pod: &LocalPod) -> Vec<i32> {
-    let image = pod
-        .container
-        .stop_signal
-        .as_deref()
-        .and_then(signal::number);
-    settings.stop_signal.into_iter().chain(image).collect()
+    let container = container_stop_signal(pod);
+    settings.stop_signal.into_iter().chain(container).collect()
+}
+
+fn container_stop_signal(pod: &LocalPod) -> Option<i32> {
+    signal::number(pod.container.stop_signal.as_deref()?)
 }
 
 #[cfg(test)]
@@ -162,6 +166,16 @@ mod tests {
         let seed = |uid: &str| policy(&settings, Some(&pod(uid, None)), None).seed;
         assert_ne!(seed("a"), seed("b"));
         assert_eq!(seed("a"), seed("a"));
+    }
+
+    #[test]
+    fn stop_signal_setting_overrides_container() {
+        let declared = |given: &[(Key, &str)], container| {
+            policy(&settings(given), Some(&pod("a", container)), None).declared_stop_signal
+        };
+        assert_eq!(declared(&[], None), 15);
+        assert_eq!(declared(&[], Some("SIGQUIT")), 3);
+        assert_eq!(declared(&[(Key::StopSignal, "INT")], Some("SIGQUIT")), 2);
     }
 
     #[test]

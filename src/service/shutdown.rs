@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use kubesup_election::Leaving;
 use kubesup_lifecycle::{Drained, Event};
-use kubesup_settings::signal::TERM;
 
 use super::{Clocks, DrainMode, LogRecord, Output, Service, termination};
 
@@ -115,7 +114,7 @@ impl Service {
     /// Shuts down after another component failed, unless shutdown has already begun.
     pub(super) fn shut_down(&mut self, clocks: Clocks) {
         if !self.is_stopping() {
-            self.stop(TERM, clocks);
+            self.stop(self.lifecycle.initiating_signal(), clocks);
         }
     }
 

@@ -228,7 +228,10 @@ macro_rules! table {
                  shutdown timeout, or the rest of the Pod's grace period]"
                 { shutdown_timeout: Option<Duration> = duration() };
             StopSignal ["stop-signal" "SIGNAL" Pod Unset("USR1")]
-                "Additional signal that makes kubesup shut down. SIGTERM, SIGINT, SIGQUIT and the container's stop signal also start a shutdown"
+                "Signal that stops the program, such as the image's STOPSIGNAL [default: the container's \
+                 stopSignal, or TERM]"
+                + "kubesup sends this signal when it restarts or stops the program on its own. If kubesup receives \
+                 this signal, it shuts down, as it does for SIGTERM, SIGINT, SIGQUIT and the container's stopSignal."
                 { stop_signal: Option<i32> = signal() };
             RemapExit ["remap-exit" "CODE=CODE,…" Pod Unset("143")]
                 "Map the program's exit codes to other exit codes, such as 143=0"

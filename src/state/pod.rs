@@ -61,7 +61,7 @@ pub struct Container {
     pub ports: BTreeMap<String, i32>,
     /// The effective resources from `status.containerStatuses[].resources`. Defaults to the spec.
     pub resources: Resources,
-    /// `status.containerStatuses[].stopSignal`, such as `SIGQUIT`.
+    /// `lifecycle.stopSignal`, or otherwise `status.containerStatuses[].stopSignal`, such as `SIGQUIT`.
     pub stop_signal: Option<String>,
     /// The shortest grace period of the liveness and startup probes, in seconds. The kubelet uses it when such a probe
     /// fails.
@@ -328,11 +328,14 @@ fn container(pod: &Pod, identity: &PodIdentity) -> Result<Container, String> {
         let mut statuses = statuses.into_iter().flatten().flatten();
         statuses.find(|status| status.name == found.name)
     });
+    let lifecycle = found.lifecycle.as_ref();
     Ok(Container {
         name: found.name.clone(),
         ports: ports(found),
         resources: resources(found, status, spec.and_then(|spec| spec.resources.as_ref())),
-        stop_signal: status.and_then(|status| status.stop_signal.clone()),
+        stop_signal: lifecycle
+            .and_then(|lifecycle| lifecycle.stop_signal.clone())
+            .or_else(|| status?.stop_signal.clone()),
         probe_grace: probe_grace(found),
         readiness_probe: ReadinessProbe::of(found),
         variant: Some(variant(found)),

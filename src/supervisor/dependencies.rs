@@ -32,6 +32,6 @@ pub struct Dependencies {
     pub directory: Option<PathBuf>,
     /// The files and directories that kubesup reads in addition to those in the settings, such as the package.
     pub input_paths: Vec<PathBuf>,
-    /// Stops the service like `SIGTERM` if another component fails.
+    /// Stops the service like a stop signal if another component fails.
     pub shutdown: CancellationToken,
 }

@@ -11,6 +11,7 @@ mod restart;
 mod signals;
 mod stalled_volume;
 mod stdin;
+mod stop_signal;
 mod tree;
 mod unread_output;
 mod unstartable;

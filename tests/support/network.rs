@@ -99,7 +99,7 @@ fn rerun_in_namespace(test: &str, environment: &[(&str, &str)]) {
     );
 }
 
-/// Returns the directory that contains redis-server, redis-cli, nginx, ip and tini.
+/// Returns the directory that contains the default programs of `tests/tools/programs.sh`.
 #[expect(
     clippy::disallowed_methods,
     reason = "the test waits for its own children"

@@ -2,13 +2,13 @@
 # Caches the third-party programs that the tests run, and prints their directory. Uses installed programs if available, and
 # unpacks the others from Debian packages without installing the packages or starting services.
 #
-#   tests/tools/programs.sh [PROGRAM...]     default: redis-server redis-cli redis-check-rdb nginx haproxy prometheus ip tini
+#   tests/tools/programs.sh [PROGRAM...]     default: the programs that the black-box tests need
 #
 # KUBESUP_CACHE overrides the cache directory (default: $XDG_CACHE_HOME/kubesup or ~/.cache/kubesup).
 set -euo pipefail
 
 programs=("$@")
-[ ${#programs[@]} -gt 0 ] || programs=(redis-server redis-cli redis-check-rdb nginx haproxy prometheus ip tini)
+[ ${#programs[@]} -gt 0 ] || programs=(redis-server redis-cli redis-check-rdb nginx haproxy prometheus ip tini named dig postgres initdb)
 # The PATH of a regular user may lack the sbin directories.
 PATH=$PATH:/usr/sbin:/sbin
 
@@ -18,6 +18,9 @@ packages_of() { # PROGRAM
     redis-cli | redis-check-rdb) echo redis-tools ;;
     nginx | haproxy | prometheus | tini | dumb-init) echo "$1" ;;
     ip) echo iproute2 ;;
+    named) echo bind9 bind9-libs ;;
+    dig) echo bind9-dnsutils bind9-libs ;;
+    postgres | initdb) apt-cache depends postgresql | grep -oE 'postgresql-[0-9]+$' ;;
     chromedriver) echo chromium-driver ;;
     chromium-headless-shell) echo chromium-headless-shell chromium-common ;;
     *) echo "tests/tools/programs.sh has no package mapping for $1" >&2; exit 1 ;;
@@ -46,15 +49,14 @@ if [ ${#missing[@]} -gt 0 ]; then
       exit 1
     }
   done
+  # A new machine has no package lists. The update requires root.
+  [ -n "$(apt-get indextargets)" ] || apt-get update >&2
   packages=()
   for program in "${missing[@]}"; do
     names=$(packages_of "$program")
     read -ra names <<<"$names"
     packages+=("${names[@]}")
   done
-  if ! apt-cache show --no-all-versions "${packages[@]}" >/dev/null 2>&1; then
-    apt-get update >&2 # A new machine has no package lists. Requires root.
-  fi
   # Find the required libraries that are not installed. chromium-driver depends on the full desktop browser, but needs
   # only the libraries of chromium-common.
   mapfile -t libraries < <(

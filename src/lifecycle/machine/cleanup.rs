@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use kubesup_settings::signal::{KILL, TERM};
+use kubesup_settings::signal::KILL;
 
 use super::super::stop;
 use super::super::{Command, Notice, Now, RemainingProcesses, Scope};
@@ -91,14 +91,14 @@ impl Lifecycle {
         commands: &mut Vec<Command>,
     ) {
         let is_last = matches!(then, NextStep::Finish(_));
-        let received = self.stop.map_or(TERM, |stop| stop.signal);
+        let signal = self.initiating_signal();
         self.stage = Stage::CleaningUp(then, cleanup);
         commands.push(Command::Cleanup {
             signaled: cleanup.signaled.filter(|_| !cleanup.killed),
             signal: match (cleanup.killed, is_last) {
                 (true, _) => KILL,
-                (false, true) => self.policy.settings.rewrite_signal.for_program(received),
-                (false, false) => self.stop_signal(TERM),
+                (false, true) => self.policy.settings.rewrite_signal.for_program(signal),
+                (false, false) => self.stop_signal(signal),
             },
             scope: match (is_last, self.cleanup_mode) {
                 (true, _) => Scope::All,

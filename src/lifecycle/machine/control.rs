@@ -1,7 +1,7 @@
 //! Executes, merges or rejects control requests, depending on the lifecycle stage.
 
 use kubesup_settings::SignalTarget;
-use kubesup_settings::signal::{KILL, TERM};
+use kubesup_settings::signal::KILL;
 
 use super::super::control::{ControlRequest, SHUTTING_DOWN};
 use super::super::decision::{ControlAck, LifecycleAction};
@@ -79,7 +79,8 @@ impl Lifecycle {
             }
             Stage::Initializing => {
                 self.restart_for_request(request, commands);
-                let signal = self.policy.settings.rewrite_signal.for_program(TERM);
+                let rewrite = &self.policy.settings.rewrite_signal;
+                let signal = rewrite.for_program(self.initiating_signal());
                 self.stop_job(Hook::Init, signal, NextStep::Restart, now, commands);
             }
             Stage::BackingOff { .. } => {

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use kubesup_settings::OnHealthFailure;
-use kubesup_settings::signal::TERM;
 
 use super::super::decision::Cause;
 use super::super::health::{self, Checked, HealthChecks};
@@ -142,7 +141,7 @@ impl Lifecycle {
             commands.push(Command::Notify(Notice::Unhealthy { failures }));
             let cause = Cause::Unhealthy { failures };
             self.decide_restart(cause, TerminationReason::RunHookFailed, commands);
-            let signal = self.stop_signal(TERM);
+            let signal = self.stop_signal(self.initiating_signal());
             self.stop_job(Hook::Run, signal, NextStep::Unhealthy, now, commands);
         }
     }

@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use kubesup_settings::signal::TERM;
-
 use super::super::decision::Cause;
 use super::super::stop::{self, Signals, Stop};
 use super::super::{Command, Hook, Now};
@@ -182,8 +180,7 @@ impl Lifecycle {
     /// Sends the stop signal to the main process after any drain, for a shutdown or a planned restart.
     pub(super) fn stop_main(&mut self, now: Now, commands: &mut Vec<Command>) {
         self.end_drain(commands);
-        let received = self.stop.map_or(TERM, |stop| stop.signal);
-        let signal = self.stop_signal(received);
+        let signal = self.stop_signal(self.initiating_signal());
         let then = if self.stop.is_some() {
             NextStep::Finish(0)
         } else {

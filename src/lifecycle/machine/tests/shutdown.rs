@@ -348,3 +348,30 @@ fn rewritten_stop_signal_applies_to_restart() {
     life.ended(Hook::Run, 0);
     assert_eq!(life.stop(), ["signal run 3"]);
 }
+
+#[test]
+fn declared_signal_applies_only_if_none_was_received() {
+    let declared = || Policy {
+        declared_stop_signal: 2,
+        ..policy()
+    };
+    let restart = |policy| {
+        let mut life = Harness::new(policy);
+        life.rendered(&[RUN, CONFIG_1]);
+        life.rendered(&[RUN, CONFIG_2])
+    };
+    assert_eq!(restart(declared()), ["signal run 2"]);
+    let rewritten = declared().with(|settings| {
+        settings.rewrite_signal = RewriteSignals::parse("INT=USR1").expect("a table");
+    });
+    assert_eq!(restart(rewritten), ["signal run 10"]);
+    let package = Policy {
+        stop_signal: Some(3),
+        ..declared()
+    };
+    assert_eq!(restart(package), ["signal run 3"]);
+
+    let mut life = Harness::new(declared());
+    life.rendered(&[RUN]);
+    assert_eq!(life.stop(), ["signal run 15"]);
+}
