@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use clap::{ArgMatches, Args};
 use kubesup_cluster::port_forward::KubeconfigOptions;
-use kubesup_settings::Key;
+use kubesup_settings::{Key, command};
 
 use super::{habitat, settings};
 use crate::app::Arguments;
@@ -42,8 +42,8 @@ pub(super) struct RunFlags {
     #[arg(long, conflicts_with_all = ["filename", "kustomize", "kubeconfig", "pod", "namespace"])]
     #[arg(help_heading = SOURCE)]
     no_cluster: bool,
-    /// Command line to put before the arguments after --. Split with shell quoting rules, but not expanded
-    #[arg(long, value_name = "COMMAND", value_parser = split_command)]
+    /// Command line to put before the arguments after --. Words with shell quoting, or a JSON array
+    #[arg(long, value_name = "COMMAND", value_parser = |text: &str| command::parse(text).map(Vec::into_boxed_slice))]
     entrypoint: Option<Box<[String]>>,
     #[command(flatten)]
     shared: SharedFlags,
@@ -54,14 +54,6 @@ pub(super) struct RunFlags {
     #[arg(long, conflicts_with = Key::LogFormat.name())]
     #[arg(help_heading = settings::heading(Key::LogFormat))]
     json_logging: bool,
-}
-
-fn split_command(text: &str) -> Result<Box<[String]>, &'static str> {
-    match shlex::split(text) {
-        None => Err("expected a closing quote, or a character after the last backslash"),
-        Some(words) if words.is_empty() => Err("expected a program and optional arguments"),
-        Some(words) => Ok(words.into()),
-    }
 }
 
 impl RunFlags {

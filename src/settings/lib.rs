@@ -6,6 +6,7 @@
 pub mod backoff;
 mod bind;
 pub mod cache;
+pub mod command;
 pub mod duration;
 mod env;
 mod file_modes;

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::signal;
+use crate::{command, signal};
 
 /// The maximum time that is reserved for the `post-stop` hook within the Pod's termination grace period.
 ///
@@ -269,7 +269,7 @@ pub enum Host {
 impl HealthCheck {
     /// Parses `http[s]://HOST:PORT/PATH`, `tcp://HOST:PORT` or `exec:COMMAND`.
     ///
-    /// The host defaults to localhost. The command is a JSON array of strings, or is split at whitespace.
+    /// The host defaults to localhost. See [`command::parse`] for the command syntax.
     pub fn parse(text: &str) -> Result<HealthCheck, String> {
         if let Some((scheme @ ("http" | "https"), rest)) = text.split_once("://") {
             let is_https = scheme == "https";
@@ -295,17 +295,7 @@ impl HealthCheck {
             return Ok(HealthCheck::Tcp { host, port });
         }
         if let Some(rest) = text.strip_prefix("exec:") {
-            let rest = rest.trim();
-            let words: Vec<String> = if rest.starts_with('[') {
-                serde_json::from_str(rest).map_err(|error| {
-                    format!("{text:?}: expected a JSON array of strings: {error}")
-                })?
-            } else {
-                rest.split_whitespace().map(str::to_owned).collect()
-            };
-            if words.first().is_none_or(String::is_empty) {
-                return Err(format!("{text:?}: missing command after exec:"));
-            }
+            let words = command::parse(rest).map_err(|error| format!("{text:?}: {error}"))?;
             return Ok(HealthCheck::Exec(words));
         }
         Err(format!(
