@@ -16,7 +16,6 @@ mod oom;
 pub(crate) mod output;
 pub(crate) mod reaper;
 mod sigchld;
-mod signal_handlers;
 pub(crate) mod signals;
 pub(crate) mod spawn;
 mod tail;

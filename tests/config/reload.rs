@@ -83,15 +83,39 @@ fn each_edit_signals_only_main_process_once() {
 }
 
 #[test]
-fn signal_is_not_sent_without_handler() {
+fn program_without_handler_exits_and_starts_with_edit() {
     let dir = demo_package();
+    dir.write(
+        "hooks/run",
+        "#!/bin/sh\nhead -n 1 {{pkg.svc_config_path}}/app.conf\nexec sleep 1000\n",
+    );
     let kubesup = local(&dir).flag("--reconfigure", "signal:HUP").start();
-    kubesup.wait_ready();
-    let pid = kubesup.main_pid();
+    kubesup.wait_printed("greeting=one\n");
     configure(&dir, "two");
-    kubesup.wait_readyz("cannot send signal 1 (HUP): the main process has not installed a handler");
-    assert_eq!(kubesup.main_pid(), pid);
-    assert_eq!(kubesup.get("/readyz").0, 200, "the service stays ready");
+    kubesup.wait_printed("greeting=one\ngreeting=two\n");
+    kubesup.wait_ready();
+}
+
+#[test]
+fn entrypoint_and_exec_accept_quotes_and_json() {
+    for syntax in [
+        |script: &str| format!("sh -c '{script}'"),
+        |script: &str| json!(["sh", "-c", script]).to_string(),
+    ] {
+        let dir = TestDir::new();
+        let exec = |script| format!("exec:{}", syntax(script));
+        let kubesup = local(&dir)
+            .flag("--entrypoint", &syntax("echo $0 && exec sleep 1000"))
+            .flag("--health-check", &exec("true && exit 0"))
+            .flag("--reconfigure", &exec("echo a && echo b"))
+            .command(&["argument"])
+            .start();
+        kubesup.wait_printed("argument\n");
+        kubesup.wait_ready();
+        let outcome = kubesup.run_subcommand(&["reconfigure"]);
+        assert_eq!(outcome.code, Some(0), "{outcome:?}");
+        kubesup.wait_printed("argument\na\nb\n");
+    }
 }
 
 /// Responds to the next request and returns its request line.

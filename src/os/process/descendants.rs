@@ -15,7 +15,6 @@ use kubesup_settings::RemainingProcesses;
 use kubesup_settings::signal::KILL;
 use rustix::io::Errno;
 use rustix::process::{Pid, PidfdFlags, kill_process, pidfd_open, pidfd_send_signal};
-pub(super) use scan::stat;
 use scan::{Process, Scan, Tree};
 use tokio::time::Instant;
 use tracing::warn;
@@ -26,19 +25,6 @@ use super::kill::signal_from_number;
 ///
 /// A slice takes about 2 ms, and probes are served between slices.
 const SLICE_SIZE: usize = 128;
-
-/// Returns the PIDs in a process group. Yields between the slices of the scan.
-pub(super) async fn group_members(group: i32) -> Vec<i32> {
-    let mut scan = Scan::begin();
-    loop {
-        let mut units = SLICE_SIZE;
-        if let Some(all) = scan.read(&mut units) {
-            let members = all.iter().filter(|process| process.group == group);
-            return members.map(|process| process.pid).collect();
-        }
-        tokio::task::yield_now().await;
-    }
-}
 
 /// Maximum number of back-to-back scans while each scan finds new processes to kill. Later scans use the normal
 /// interval.

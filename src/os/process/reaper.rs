@@ -14,7 +14,6 @@ use tracing::debug;
 
 use super::descendants::{CleanupStep, ProcessCleanup};
 use super::kill::{has_members, kill_group, kill_process};
-use super::signal_handlers::{handles_signal, member_handles_signal};
 
 /// Maximum number of processes to reap before yielding to other work.
 ///
@@ -102,16 +101,6 @@ impl Processes {
     /// Signals only an unreaped child. Returns `false` if the signal was not sent.
     pub fn signal(&self, pid: i32, signal: i32) -> bool {
         self.table.borrow().children.contains_key(&pid) && kill_process(pid, signal)
-    }
-
-    /// Returns whether a child catches or blocks the signal.
-    pub fn has_handler(&self, pid: i32, signal: i32) -> bool {
-        handles_signal(pid, signal)
-    }
-
-    /// Returns whether a child ignores the signal, and another process in its group catches or blocks the signal.
-    pub async fn has_handler_in_group(&self, pid: i32, signal: i32) -> bool {
-        member_handles_signal(pid, signal).await
     }
 
     /// Runs a slice of a process cleanup.

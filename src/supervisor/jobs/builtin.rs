@@ -9,7 +9,6 @@ use kubesup_os::http_client::Response;
 use kubesup_os::process::Processes;
 use kubesup_settings::Hook;
 use kubesup_settings::private;
-use kubesup_settings::signal;
 use kubesup_settings::supervision::Url;
 use kubesup_settings::truncate::ELLIPSIS;
 use kubesup_settings::{Reconfigure, Settings, SignalTarget};
@@ -52,7 +51,7 @@ impl Jobs {
                     .map(|main| main.pid);
                 let (processes, signal) = (self.processes.clone(), *signal);
                 Some(Box::pin(async move {
-                    to_probe_result(send_reload_signal(&processes, main, signal, to).await)
+                    to_probe_result(send_reload_signal(&processes, main, signal, to))
                 }))
             }
             (Hook::Reconfigure, _, Some(Reconfigure::Http(url))) => {
@@ -74,24 +73,17 @@ impl Jobs {
     }
 }
 
-/// Sends the reload signal to the main process or its group. Fails without sending if there is no handler yet, because
-/// the signal would terminate the main process or be lost.
-async fn send_reload_signal(
+/// Sends the reload signal to the main process or its group.
+///
+/// `/proc` cannot show whether the program is prepared for the signal. A process that waits in `sigwait` has no
+/// handler, and the JVM has a handler that exits.
+fn send_reload_signal(
     processes: &Processes,
     main: Option<i32>,
     signal: i32,
     to: SignalTarget,
 ) -> Result<(), String> {
     let main = main.ok_or(NOT_RUNNING)?;
-    let is_handled = processes.has_handler(main, signal)
-        || to == SignalTarget::Group && processes.has_handler_in_group(main, signal).await;
-    if !is_handled {
-        let name = signal::name(signal).unwrap_or("real-time");
-        return Err(format!(
-            "cannot send signal {signal} ({name}): the main process has not installed a handler, so the \
-             signal would terminate it or be ignored"
-        ));
-    }
     let is_sent = match to {
         SignalTarget::Process => processes.signal(main, signal),
         SignalTarget::Group => processes.signal_group(main, signal),

@@ -159,7 +159,7 @@ pub(super) fn name(pid: i32) -> Option<String> {
 }
 
 /// Reads `/proc/<pid>/stat`.
-pub(in crate::process) fn stat(pid: i32) -> io::Result<Vec<u8>> {
+fn stat(pid: i32) -> io::Result<Vec<u8>> {
     let mut file = File::open(format!("/proc/{pid}/stat"))?;
     let mut buffer = [0; STAT_BYTES];
     let length = file.read(&mut buffer)?;

@@ -3,6 +3,7 @@
 use kubesup_os::process::test_support::{sh, until, with_processes};
 use kubesup_service::test_support::settings;
 use kubesup_settings::Key;
+use kubesup_settings::signal::KILL;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpListener;
 use tokio::time::Instant;
@@ -85,7 +86,7 @@ async fn endless_or_stalled_body_is_truncated() {
 }
 
 #[test]
-fn reload_signal_is_not_sent_without_handler() {
+fn reload_signal_requires_running_main_process() {
     with_processes(async |processes| {
         let mut jobs = Jobs::new(processes.clone(), Vec::new(), None);
         let settings = settings(&[(Key::Reconfigure, "signal:HUP")]);
@@ -107,20 +108,10 @@ fn reload_signal_is_not_sent_without_handler() {
             }];
         };
 
-        let unprepared = processes.spawn(&sh("exec sleep 600")).expect("a child");
-        is_main(unprepared.pid);
-        let error = reason(&jobs).await.expect("a reason");
-        assert!(
-            error.contains(
-                "cannot send signal 1 (HUP): the main process has not installed a handler"
-            ),
-            "{error}"
-        );
-        assert!(
-            processes.signal(unprepared.pid, 9),
-            "the process is still running"
-        );
-        unprepared.finished().await;
+        let main = processes.spawn(&sh("exec sleep 600")).expect("a child");
+        is_main(main.pid);
+        assert_eq!(reason(&jobs).await, None);
+        main.finished().await;
         assert_eq!(
             reason(&jobs).await.as_deref(),
             Some(NOT_RUNNING),
@@ -130,42 +121,31 @@ fn reload_signal_is_not_sent_without_handler() {
 }
 
 #[test]
-fn group_signal_requires_handler_and_surviving_main_process() {
-    const HANDLER: &str = "trap 'touch signaled' HUP; touch ready; while :; do sleep 0.05; done";
-    const IGNORER: &str = "trap '' HUP; touch ready; exec sleep 600";
+fn group_signal_reaches_child_of_main_process() {
+    const CHILD: &str = "trap 'touch signaled' HUP; touch ready; while :; do sleep 0.05; done";
     with_processes(async |processes| {
-        for (child, trap, target, is_sent) in [
-            (HANDLER, "trap '' HUP", "group", true),
-            (HANDLER, "trap '' HUP", "process", false),
-            (HANDLER, ":", "group", false),
-            (IGNORER, "trap '' HUP", "group", false),
-        ] {
-            let dir = tempfile::tempdir().expect("a directory");
-            let path = dir.path().display();
-            let script = format!("cd {path}; ({child}) & {trap}; exec sleep 600");
-            let main = processes.spawn(&sh(&script)).expect("a child");
-            let name = || std::fs::read_to_string(format!("/proc/{}/comm", main.pid));
-            until(|| dir.path().join("ready").exists()).await;
-            until(|| name().is_ok_and(|name| name == "sleep\n")).await;
-            let mut jobs = Jobs::new(processes.clone(), Vec::new(), None);
-            jobs.children = vec![Running {
-                job: Hook::Run,
-                pid: main.pid,
-                killed: false,
-                kill_token: CancellationToken::new(),
-            }];
-            let given = [
-                (Key::Reconfigure, "signal:HUP"),
-                (Key::SignalTarget, target),
-            ];
-            let builtin = jobs.builtin(Hook::Reconfigure, &settings(&given), None);
-            let reason = builtin.expect("a built-in job").await.reason;
-            if reason.is_none() && is_sent {
-                until(|| dir.path().join("signaled").exists()).await;
-            }
-            processes.signal_group(main.pid, signal::KILL);
-            main.finished().await;
-            assert_eq!(reason.is_none(), is_sent, "{script}, {target}: {reason:?}");
-        }
+        let dir = tempfile::tempdir().expect("a directory");
+        let path = dir.path().display();
+        let script = format!("cd {path}; ({CHILD}) & trap '' HUP; exec sleep 600");
+        let main = processes.spawn(&sh(&script)).expect("a child");
+        let name = || std::fs::read_to_string(format!("/proc/{}/comm", main.pid));
+        until(|| dir.path().join("ready").exists()).await;
+        until(|| name().is_ok_and(|name| name == "sleep\n")).await;
+        let mut jobs = Jobs::new(processes.clone(), Vec::new(), None);
+        jobs.children = vec![Running {
+            job: Hook::Run,
+            pid: main.pid,
+            killed: false,
+            kill_token: CancellationToken::new(),
+        }];
+        let given = [
+            (Key::Reconfigure, "signal:HUP"),
+            (Key::SignalTarget, "group"),
+        ];
+        let builtin = jobs.builtin(Hook::Reconfigure, &settings(&given), None);
+        assert_eq!(builtin.expect("a built-in job").await.reason, None);
+        until(|| dir.path().join("signaled").exists()).await;
+        processes.signal_group(main.pid, KILL);
+        main.finished().await;
     });
 }
