@@ -51,6 +51,17 @@ const SCAN_TIMEOUT: Duration = Duration::from_secs(10);
 /// The kubelet updates a volume in several steps within this time. The delay also limits the rate of scans.
 const SCAN_DELAY: Duration = Duration::from_millis(50);
 
+/// The time for which changed files must stay unmodified before kubesup reports them.
+///
+/// A sidecar that writes a file in place can pause between its writes.
+const QUIET_PERIOD: Duration = Duration::from_secs(1);
+
+/// The maximum number of quiet periods that a change waits for.
+///
+/// A file that changes constantly must not hide a change to another file. At the limit, kubesup reports the files as
+/// they are.
+const MAX_QUIET_PERIODS: u32 = 10;
+
 /// The digests of the watched files over time. The default value watches nothing.
 #[derive(Default)]
 pub(super) struct WatchedFiles(Option<BoxStream<'static, Arc<Files>>>);
@@ -85,23 +96,32 @@ struct Scanner {
     watch: Option<(DirWatcher, Vec<PathBuf>)>,
     scanning: Blocking<(DirWatcher, Vec<PathBuf>, Scan)>,
     reported: Option<Arc<Files>>,
-    /// The warnings of the last scan, which were already logged.
-    warnings: BTreeSet<String>,
+    /// The result of the last scan. Its warnings were already logged.
+    last: Scan,
 }
 
 impl Scanner {
     async fn next(&mut self) -> Arc<Files> {
+        let mut quiet_periods = 0;
         loop {
             let digests = match self.scanning.wait().await {
                 Some(Ok((watcher, directories, scan))) => {
-                    for error in scan.warnings.difference(&self.warnings) {
+                    for error in scan.warnings.difference(&self.last.warnings) {
                         warn!(%error, "cannot watch a path; check the watch setting and the volume mounts");
                     }
-                    self.warnings = scan.warnings;
                     // A directory that appeared during the scan has no watch yet, so scan again without waiting.
                     self.watch =
                         (directories == scan.directories).then_some((watcher, directories));
-                    Arc::new(scan.digests)
+                    let is_settled = self.is_settled(&scan);
+                    self.last = scan;
+                    if !is_settled && quiet_periods < MAX_QUIET_PERIODS {
+                        quiet_periods += 1;
+                        sleep(QUIET_PERIOD).await;
+                        self.spawn_scan();
+                        continue;
+                    }
+                    quiet_periods = 0;
+                    Arc::new(self.last.digests.clone())
                 }
                 Some(Err(error)) => {
                     warn!(%error, "cannot read the watched files");
@@ -126,6 +146,15 @@ impl Scanner {
         }
     }
 
+    /// Returns whether a scan needs no further quiet period. The first scan delays the start, so it never waits.
+    fn is_settled(&self, scan: &Scan) -> bool {
+        let Some(reported) = &self.reported else {
+            return true;
+        };
+        scan.digests == **reported
+            || (scan.digests == self.last.digests && scan.modified == self.last.modified)
+    }
+
     fn spawn_scan(&mut self) {
         let (paths, watch, runtime) = (self.paths.clone(), self.watch.take(), Handle::current());
         let scanning = Blocking::spawn("watch", move || {
@@ -147,6 +176,8 @@ impl Scanner {
 struct Scan {
     /// The digest of each regular file, by absolute path.
     digests: Files,
+    /// The modification time of each regular file, which reveals a write that left the same content.
+    modified: Vec<(i64, i64)>,
     /// The directories in which a relevant change can occur.
     directories: Vec<PathBuf>,
     warnings: BTreeSet<String>,
@@ -166,11 +197,6 @@ impl Scan {
     fn add(&mut self, path: &Path) {
         let nearest = path.ancestors().find(|path| path.is_dir());
         self.directories.extend(nearest.map(Path::to_owned));
-        // The visible files of a volume are links into the kubelet's `..data` directory.
-        let is_visible = |entry: &DirEntry| {
-            let name = entry.file_name().to_string_lossy();
-            entry.depth() == 0 || !(name.starts_with("..") || is_ignored_file(&name))
-        };
         let walk = WalkDir::new(path).follow_links(true).sort_by_file_name();
         let mut entries = walk.into_iter().filter_entry(is_visible);
         for _ in 0..MAX_WATCHED_ENTRIES {
@@ -194,6 +220,8 @@ impl Scan {
                 Ok((metadata, path)) if metadata.is_file() => {
                     let digest = digest(&path, &metadata);
                     self.digests.insert(path.display().to_string(), digest);
+                    self.modified
+                        .push((metadata.mtime(), metadata.mtime_nsec()));
                 }
                 Ok(_) => {}
                 Err(error) => drop(self.warnings.insert(error.to_string())),
@@ -206,6 +234,20 @@ impl Scan {
             ));
         }
     }
+}
+
+/// Returns whether an entry under a watched path is compared.
+fn is_visible(entry: &DirEntry) -> bool {
+    if entry.depth() == 0 {
+        return true;
+    }
+    let name = entry.file_name().to_string_lossy();
+    if name.starts_with("..") || is_ignored_file(&name) {
+        return false;
+    }
+    // The content of a ConfigMap or Secret volume consists of links into `..data`. Any other entry is another mount.
+    let data = entry.path().with_file_name("..data");
+    entry.path_is_symlink() || data.symlink_metadata().is_err()
 }
 
 /// Returns a digest of the content, or of the metadata if the file is too large or only the program can read it.
@@ -239,10 +281,10 @@ mod tests {
     fn scan_skips_pipes_cycles_and_hidden_versions() {
         let root = tempfile::tempdir().expect("a directory");
         let at = |name: &str| root.path().join(name);
-        fs::create_dir(at("..data")).expect("a directory");
-        fs::write(at("..data/a"), "1").expect("a file");
+        fs::create_dir(at("..1")).expect("a directory");
+        fs::write(at("..1/a"), "1").expect("a file");
         fs::write(at(".a.swp"), "1").expect("a file");
-        symlink("..data/a", at("a")).expect("a link");
+        symlink("..1/a", at("a")).expect("a link");
         symlink(".", at("cycle")).expect("a link");
         mknodat(CWD, at("pipe"), FileType::Fifo, Mode::RWXU, 0).expect("a pipe");
 

@@ -1,15 +1,18 @@
 //! Tests the `watch` setting and `--no-cluster`, with volumes that change as the kubelet changes them.
 
 use std::fs;
+use std::io::Write as _;
 use std::os::unix::fs::symlink;
 use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
 
 use serde_json::json;
 
 use crate::config::delivery::{certificate, handshake, wait_state};
 use crate::support::kubesup::{Builder, Kubesup, command, http_get};
 use crate::support::namespace::Namespace;
-use crate::support::package::TestDir;
+use crate::support::package::{TestDir, demo_package};
 use crate::support::port::Port;
 use crate::support::{WAIT_TIMEOUT, network, wait_for, wait_until};
 
@@ -66,6 +69,17 @@ fn printing_changes(builder: Builder) -> Builder {
 #[test]
 #[ignore = "needs nginx: run make test"]
 fn nginx_loads_edit_and_certificate_without_token() {
+    assert_nginx_reloads("nginx");
+}
+
+/// tini waits in `sigtimedwait`, so it has no signal handler.
+#[test]
+#[ignore = "needs nginx and tini: run make test"]
+fn nginx_behind_tini_loads_edit_and_certificate() {
+    assert_nginx_reloads("tini -s -- nginx");
+}
+
+fn assert_nginx_reloads(nginx: &str) {
     let (plain, secure, work) = (Port::reserve(), Port::reserve(), TestDir::new());
     let (first, key, old_client) = certificate();
     let mut tls = Volume::new(&[("tls.crt", first.as_bytes()), ("tls.key", key.as_bytes())]);
@@ -84,7 +98,7 @@ fn nginx_loads_edit_and_certificate_without_token() {
     let binary: (_, &[u8]) = ("logo.bin", b"\0\xff\xfe");
     let mut config = Volume::new(&[("nginx.conf", conf("first").as_bytes()), template, binary]);
     let entrypoint = format!(
-        "nginx -e stderr -p {} -g 'daemon off;'",
+        "{nginx} -e stderr -p {} -g 'daemon off;'",
         work.path().display()
     );
     let kubesup = no_cluster()
@@ -112,6 +126,157 @@ fn nginx_loads_edit_and_certificate_without_token() {
 
     assert_eq!(kubesup.main_pid(), pid);
     assert!(!kubesup.log().contains("WARN"), "{}", kubesup.log());
+}
+
+/// BIND waits in `sigwait`, so it has no signal handler.
+#[test]
+#[ignore = "needs BIND: run make test"]
+#[expect(clippy::disallowed_methods, reason = "dig is a child of the test")]
+fn bind_serves_edited_zone_after_signal() {
+    let (port, work) = (Port::reserve(), TestDir::new());
+    let port_number = port.number().to_string();
+    let zone = |serial: u8| {
+        format!("$TTL 60\n@ SOA ns admin {serial} 60 60 60 60\n@ NS ns\nns A 192.0.2.{serial}\n")
+    };
+    let mut volume = Volume::new(&[("zone", zone(1).as_bytes())]);
+    let (work_path, volume_path) = (work.path().display(), volume.path());
+    let conf = format!(
+        "options {{ directory \"{work_path}\"; pid-file none; session-keyfile none; recursion no;\n\
+         dnssec-validation no; notify no; listen-on port {port_number} {{ 127.0.0.1; }};\n\
+         listen-on-v6 {{ none; }}; }};\n\
+         controls {{ }};\nzone \"example.test\" {{ type primary; file \"{volume_path}/zone\"; }};\n"
+    );
+    work.write("named.conf", &conf);
+    let kubesup = no_cluster()
+        .flag("--watch", &volume_path)
+        .flag("--reconfigure", "signal:HUP")
+        .command(&[
+            "named",
+            "-g",
+            "-n1",
+            "-c",
+            &format!("{work_path}/named.conf"),
+        ])
+        .env("PATH", &network::path())
+        .start();
+    let wait_answer = |address: &str| {
+        wait_for("BIND serves the address", WAIT_TIMEOUT, || {
+            let output = Command::new(network::programs().join("dig"))
+                .args(["@127.0.0.1", "-p", &port_number])
+                .args(["+tcp", "+short", "+tries=1", "ns.example.test"])
+                .output()
+                .expect("dig");
+            if output.stdout.trim_ascii() == address.as_bytes() {
+                Ok(())
+            } else {
+                Err((output, kubesup.log()))
+            }
+        });
+    };
+    wait_answer("192.0.2.1");
+    let pid = kubesup.main_pid();
+
+    volume.update(&[("zone", zone(2).as_bytes())]);
+
+    wait_answer("192.0.2.2");
+    assert_eq!(kubesup.main_pid(), pid);
+}
+
+#[test]
+fn volume_inside_config_map_is_watched_only_if_listed() {
+    let mut volume = Volume::new(&[("tls.crt", b"1")]);
+    let path = volume.path();
+    // The files exceed the limit on entries, and sort before the certificate.
+    for number in 0..1200 {
+        volume.dir.write(&format!("data/{number}"), "");
+    }
+    volume.dir.write("listed/a", "1");
+    let watch = format!("{path},{path}/listed");
+    let kubesup = printing_changes(no_cluster().flag("--watch", &watch)).start();
+    kubesup.wait_ready();
+
+    volume.dir.write("data/0", "changed");
+    volume.update(&[("tls.crt", b"2")]);
+    kubesup.wait_printed(&format!("{path}/tls.crt\n"));
+    volume.dir.write("listed/a", "2");
+    kubesup.wait_printed(&format!("{path}/tls.crt\n{path}/listed/a\n"));
+    assert!(!kubesup.log().contains("WARN"), "{}", kubesup.log());
+}
+
+/// The time for which a slow writer pauses.
+const PAUSE: Duration = Duration::from_millis(450);
+
+#[test]
+fn slow_write_in_place_reloads_only_complete_file() {
+    let dir = TestDir::new();
+    dir.write("a", "old\n");
+    let file = dir.path().join("a");
+    let kubesup = no_cluster()
+        .flag("--watch", &dir.path().display().to_string())
+        .flag("--reconfigure", &format!("exec:wc -l {}", file.display()))
+        .command(&["sleep", "1000"])
+        .start();
+    kubesup.wait_ready();
+
+    // The writer closes the file after each part, as a shell script does. All parts take longer than the quiet period.
+    fs::write(&file, "").expect("a file");
+    for _ in 0..4 {
+        std::thread::sleep(PAUSE);
+        let mut writer = fs::File::options()
+            .append(true)
+            .open(&file)
+            .expect("a file");
+        writer.write_all(b"line\n").expect("a write");
+    }
+
+    kubesup.wait_printed(&format!("4 {}\n", file.display()));
+}
+
+#[test]
+fn slow_write_to_user_toml_reloads_only_complete_file() {
+    let (dir, user) = (demo_package(), TestDir::new());
+    dir.write(
+        "hooks/reconfigure",
+        "#!/bin/sh\nhead -n 1 {{pkg.svc_config_path}}/app.conf\n",
+    );
+    user.write("user.toml", "greeting = 'old'\n");
+    let file = user.path().join("user.toml");
+    let kubesup = no_cluster()
+        .package(dir.path())
+        .flag("--user-toml", &file.display().to_string())
+        .start();
+    kubesup.wait_ready();
+    kubesup.wait_printed("started\n");
+    // The result of this edit shows that the watch has started.
+    user.write("user.toml", "greeting = 'first'\n");
+    kubesup.wait_printed("started\ngreeting=first\n");
+
+    let mut writer = fs::File::create(&file).expect("a file");
+    std::thread::sleep(PAUSE + PAUSE / 3);
+    writer.write_all(b"greeting = 'second'\n").expect("a write");
+    drop(writer);
+
+    kubesup.wait_printed("started\ngreeting=first\ngreeting=second\n");
+}
+
+#[test]
+fn constantly_changing_file_does_not_hide_change() {
+    let dir = TestDir::new();
+    let path = dir.path().display().to_string();
+    let kubesup = printing_changes(no_cluster().flag("--watch", &path)).start();
+    kubesup.wait_ready();
+
+    dir.write("tls.crt", "renewed");
+
+    let mut writes = 0;
+    let write_and_read_output = || {
+        writes += 1;
+        dir.write("busy", &writes.to_string());
+        kubesup.output()
+    };
+    wait_until("the program reloads", write_and_read_output, |output| {
+        output.contains("tls.crt")
+    });
 }
 
 #[test]

@@ -14,8 +14,8 @@ use super::POLL_INTERVAL;
 
 /// Period without writes after which a file that is still open counts as complete.
 ///
-/// Longer than the gap between two writes, and too short to annoy a user.
-pub(super) const DEBOUNCE: Duration = Duration::from_millis(300);
+/// A writer can pause between two writes, for example to download the content.
+pub(super) const DEBOUNCE: Duration = Duration::from_secs(1);
 
 /// A summary of the file events received so far.
 #[derive(Debug, Default)]
@@ -165,7 +165,8 @@ mod tests {
             panic!("told")
         };
         assert_eq!(quiet - fixture.2, DEBOUNCE);
-        assert_eq!(fixture.after(300), Next::Reported);
+        assert_eq!(fixture.after(999), Next::At(quiet));
+        assert_eq!(fixture.after(1), Next::Reported);
     }
 
     #[test]
