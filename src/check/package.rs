@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kubesup_render::package::environment::EnvironmentError;
-use kubesup_render::package::error::DirectoryError;
+use kubesup_render::package::error::{DirectoryError, DirectoryWarning, WarningKind};
 use kubesup_render::package::overlay::{self, OverlayError};
 use kubesup_render::package::shebang::shebang;
 use kubesup_render::package::{Environment, Package, Source, layers};
@@ -51,16 +51,14 @@ pub fn directory_errors(errors: &[DirectoryError]) -> Vec<Finding> {
 }
 
 /// Converts warnings from reading a package directory, such as unknown hook names, into findings.
-pub fn directory_warnings(warnings: &[String]) -> Vec<Finding> {
-    let to_finding = |warning: &String| {
-        let about = warning.strip_prefix("package ").unwrap_or(warning);
-        let (path, text) = about.split_once(": ").unwrap_or(("", about));
-        let rule = if text.contains("no hook") {
-            Rule::UnknownHook
-        } else {
-            Rule::Package
+pub fn directory_warnings(warnings: &[DirectoryWarning]) -> Vec<Finding> {
+    let to_finding = |warning: &DirectoryWarning| {
+        let rule = match warning.kind {
+            WarningKind::UnknownHook { .. } => Rule::UnknownHook,
+            WarningKind::Empty | WarningKind::InvalidUtf8 { .. } => Rule::Package,
         };
-        Finding::violation(rule, text).in_file(path, None)
+        let finding = Finding::violation(rule, warning.kind.to_string());
+        finding.in_file(warning.path.display().to_string(), None)
     };
     warnings.iter().map(to_finding).collect()
 }
@@ -92,9 +90,12 @@ fn check_contents(subject: &Subject, package: &Package, input: &PackageInput<'_>
         findings.extend(files_not_reloaded(package, input.settings));
         findings.extend(rollout::verification(subject, package, input.settings));
     }
-    let sources = package.hooks.values().chain(&package.install);
-    let sources = sources.chain(package.config.values());
-    for source in sources.chain(package.config_install.values()) {
+    let hooks = package.hooks.values().chain(&package.install);
+    let config = package
+        .config
+        .values()
+        .chain(package.config_install.values());
+    for source in hooks.chain(config) {
         let unknown = unknown(source).into_iter();
         findings.extend(unknown.map(|unknown| {
             let finding = Finding::violation(Rule::UnknownHelper, unknown.text);
@@ -117,11 +118,13 @@ fn check_contents(subject: &Subject, package: &Package, input: &PackageInput<'_>
         }
     }
     // The template engine also parses the deprecated syntax as a helper call.
-    let old = findings
+    let deprecated: Vec<Location> = findings
         .iter()
-        .filter(|found| found.rule == Rule::DeprecatedPathSyntax);
-    let old: Vec<Location> = old.map(|found| found.place.clone()).collect();
-    findings.retain(|found| found.rule != Rule::UnknownHelper || !old.contains(&found.place));
+        .filter(|found| found.rule == Rule::DeprecatedPathSyntax)
+        .map(|found| found.place.clone())
+        .collect();
+    findings
+        .retain(|found| found.rule != Rule::UnknownHelper || !deprecated.contains(&found.place));
     let configuration = input.state.map(|state| merged(package, state));
     findings.extend(configuration.unwrap_or_default());
     findings.extend(input.state.map(environment).unwrap_or_default());
@@ -195,7 +198,7 @@ fn merged(package: &Package, state: &ClusterState) -> Vec<Finding> {
     };
     let validated = Renderer::default().validate(merged, package.schema.as_ref());
     let to_finding = |line| Finding::violation(Rule::Configuration, line);
-    let lines = validated.err().unwrap_or_default();
+    let lines = validated.err().unwrap_or_default().lines();
     lines.into_iter().map(to_finding).collect()
 }
 
@@ -213,7 +216,8 @@ fn environment(state: &ClusterState) -> Vec<Finding> {
 fn rendered(package: &Package, state: &ClusterState, input: &PackageInput<'_>) -> Vec<Finding> {
     let result = Renderer::default().make(state, input.package, input.settings, input.paths);
     match result {
-        Err(lines) => {
+        Err(errors) => {
+            let lines = errors.lines();
             let to_finding = |line| Finding::violation(Rule::Rendering, line);
             lines.into_iter().map(to_finding).collect()
         }
@@ -241,10 +245,13 @@ fn unused_file_modes(
     if objects.any(|object| object.optional || object.label().is_some()) {
         return Vec::new();
     }
-    let rendered = rendered.keys().filter_map(|path| path.split_once('/'));
-    let rendered = rendered.filter(|(top, _)| *top != "hooks");
-    let files = state.inputs.files.keys().map(String::as_str);
-    let files: BTreeSet<&str> = rendered.map(|(_, path)| path).chain(files).collect();
+    let mut files: BTreeSet<&str> = rendered
+        .keys()
+        .filter_map(|path| path.split_once('/'))
+        .filter(|(top, _)| *top != "hooks")
+        .map(|(_, path)| path)
+        .collect();
+    files.extend(state.inputs.files.keys().map(String::as_str));
     let finding = |unused: String| {
         let path = unused.split('=').next().unwrap_or_default();
         let hint = keys::hint(path, files.iter().copied());
@@ -264,8 +271,6 @@ fn unused_file_modes(
 }
 
 /// The maximum number of file names in a suggested fix.
-///
-/// A short list is enough to spot a typo.
 const MAX_LISTED_FILES: usize = 10;
 
 /// Checks that a hook has a valid shebang line.

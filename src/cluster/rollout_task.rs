@@ -1,7 +1,7 @@
 //! Runs the task that watches, patches and reads the group's rollout state on behalf of the service.
 
 use futures::StreamExt as _;
-use kubesup_rollout::{Observation, Request, Response};
+use kubesup_rollout::{Request, Response, RolloutWatchUpdate};
 use kubesup_service::{RolloutEvent, RolloutRequest};
 use tokio::sync::{mpsc, watch};
 
@@ -33,7 +33,6 @@ pub async fn run(
             }) = requests.recv().await
             {
                 let response = send(&rollout, request, &config_maps).await;
-                let response = response.map_err(|error| error.message);
                 let _service_exited = events.send(RolloutEvent::Response(number, response)).await;
             }
         };
@@ -46,9 +45,9 @@ pub async fn run(
 fn event(update: StateUpdate) -> RolloutEvent {
     match update {
         StateUpdate::Seen(Ok(StoredState { version, state })) => {
-            RolloutEvent::Seen(Observation::Present { version, state })
+            RolloutEvent::Seen(RolloutWatchUpdate::Present { version, state })
         }
-        StateUpdate::Seen(Err(error)) => RolloutEvent::Seen(Observation::Unusable(error.message)),
+        StateUpdate::Seen(Err(error)) => RolloutEvent::Seen(RolloutWatchUpdate::Unusable(error)),
         StateUpdate::WatchError(error) => RolloutEvent::WatchError(error),
     }
 }

@@ -93,11 +93,11 @@ pub(super) fn gather(
             warnings: objects
                 .warnings()
                 .into_iter()
-                .chain(observed.warnings)
+                .chain(observed.warnings.into_iter().map(|warning| warning.message))
                 .collect(),
         }),
         (_, base) => {
-            problems.extend(base.err().unwrap_or_default());
+            problems.extend(base.err().unwrap_or_default().lines());
             Err(StartError::Problems(problems))
         }
     }

@@ -7,7 +7,6 @@ use http::HeaderMap;
 use kubesup_lifecycle::status::Status;
 use kubesup_os::clock;
 use kubesup_os::metrics::Metrics;
-use kubesup_os::metrics::text::{self, Format};
 use kubesup_render::package::values::Values;
 use kubesup_service::snapshot::{CurrentConfig, Snapshot};
 use kubesup_settings::private::Audience;
@@ -15,7 +14,6 @@ use tokio::sync::watch;
 
 use super::Redaction;
 use super::auth::{Access, Detail};
-use super::butterfly::Butterfly;
 use super::census::Census;
 use super::connection_limit::ConnectionLimits;
 use super::health::{self, HealthKey};
@@ -99,8 +97,6 @@ pub(super) enum Document {
     Config,
     /// `/census`.
     Census,
-    /// `/butterfly`.
-    Butterfly,
     /// `/v1/config`.
     Values,
 }
@@ -206,7 +202,7 @@ impl Responses {
         let snapshot = self.snapshot();
         let key = members::MembersKey::new(&snapshot);
         let build = || (key.clone(), json(&MembersBody::new(&snapshot)));
-        self.cache().members.get(|known| known.is(&key), build)
+        self.cache().members.get(|cached| cached.is(&key), build)
     }
 
     /// Returns `/v1/config`, or `null` if redacted.
@@ -225,18 +221,14 @@ impl Responses {
     }
 
     /// Returns `/metrics`, which is rebuilt regardless of changes because each request updates counters.
-    pub(super) fn scrape(&self, format: Format) -> Bytes {
+    pub(super) fn scrape(&self) -> Bytes {
         let build = || {
             (
                 (),
                 telemetry::text(&self.metrics, &self.snapshot(), &self.watches),
             )
         };
-        let open = self.cache().metrics.get(|()| false, build);
-        match format {
-            Format::OpenMetrics => open,
-            Format::Text => text::to_prometheus_text(&String::from_utf8_lossy(&open)).into(),
-        }
+        self.cache().metrics.get(|()| false, build)
     }
 
     /// Returns `…/health`.
@@ -255,7 +247,6 @@ impl Responses {
             Document::Item => json(&Item::new(service, &snapshot.status, cfg())),
             Document::Config => json(&cfg()),
             Document::Census => json(&Census::new(service)),
-            Document::Butterfly => json(&Butterfly::new(service)),
             Document::Values => json(&*service.values),
         }
     }

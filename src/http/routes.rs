@@ -12,7 +12,7 @@ use axum::middleware;
 use axum::routing::{MethodRouter, any, get};
 use http::{HeaderMap, Method, StatusCode, Uri, header};
 use kubesup_os::clock;
-use kubesup_os::metrics::text::Format;
+use kubesup_os::metrics::CONTENT_TYPE;
 use kubesup_settings::private::Audience;
 
 use super::auth::{self, Access, Client, Detail};
@@ -35,7 +35,6 @@ pub(super) fn router(
     let mut router = Router::new()
         .route("/", resource(root))
         .route("/census", resource(census))
-        .route("/butterfly", resource(butterfly))
         .route("/metrics", resource(metrics))
         .route("/v1/status", native(status))
         .route("/v1/history", native(history))
@@ -169,22 +168,16 @@ async fn services(State(responses): Shared, method: Method) -> HttpResponse {
     reply::document(responses.document(Document::List))
 }
 
+/// Like Habitat, returns 404 if redaction is enabled.
 async fn census(State(responses): Shared) -> HttpResponse {
-    group_document(&responses, Document::Census)
+    if responses.is_redacted() {
+        return reply::empty(StatusCode::NOT_FOUND);
+    }
+    reply::document(responses.document(Document::Census))
 }
 
-async fn butterfly(State(responses): Shared) -> HttpResponse {
-    group_document(&responses, Document::Butterfly)
-}
-
-/// Returns `OpenMetrics` if the client accepts that format, and the Prometheus text format otherwise.
-async fn metrics(State(responses): Shared, headers: HeaderMap) -> HttpResponse {
-    let format = Format::accepted(accept(&headers));
-    reply::with(
-        StatusCode::OK,
-        format.content_type(),
-        responses.scrape(format),
-    )
+async fn metrics(State(responses): Shared) -> HttpResponse {
+    reply::with(StatusCode::OK, CONTENT_TYPE, responses.scrape())
 }
 
 fn accept(headers: &HeaderMap) -> &str {
@@ -242,14 +235,6 @@ async fn follow(
     headers: HeaderMap,
 ) -> HttpResponse {
     responses.streams.open(&headers, audience)
-}
-
-/// Serves group-wide data. Like Habitat, returns 404 if redaction is enabled.
-fn group_document(responses: &Responses, document: Document) -> HttpResponse {
-    if responses.is_redacted() {
-        return reply::empty(StatusCode::NOT_FOUND);
-    }
-    reply::document(responses.document(document))
 }
 
 /// The percent-decoded service group segments of a path, or an error if they are not UTF-8.

@@ -38,9 +38,6 @@ use super::write_timeout::{Stream, WRITE_TIMEOUT, WriteTimeout};
 use super::{Gateway, auth, stream};
 
 /// Timeout for a client's TLS handshake, for its request headers, and for an idle keep-alive connection.
-///
-/// Clients send a request right after connecting, and frequent pollers keep their connection.
-/// At the limit, kubesup closes the connection.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Maximum size in bytes of the headers of an HTTP request.
@@ -55,8 +52,6 @@ const MAX_HEADER_BYTES: usize = 32 * 1024;
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(10);
 
 /// Minimum interval between log messages about evicted connections or failed accepts.
-///
-/// Makes a connection flood visible without flooding the log.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Serves HTTP until `shutdown` is canceled.
@@ -176,9 +171,8 @@ impl Acceptor<'_> {
                 }
                 Err(error) => error,
             };
-            if self.failing.is_due() {
-                warn!(%error, "cannot accept connection");
-            }
+            self.failing
+                .log(|| warn!(%error, "cannot accept connection"));
             if !is_connection_error(&error) {
                 // The process is probably out of file descriptors, so close an idle connection.
                 self.slots.evict_one();
@@ -196,8 +190,10 @@ impl Acceptor<'_> {
         let (handle, registration) = AbortHandle::new_pair();
         let now = Instant::now();
         let (slot, evicted) = self.slots.allocate(peer.ip(), begin, handle, now);
-        if evicted > 0 && self.full.is_due() {
-            warn!(%peer, "too many HTTP connections, closing the longest-idle connections");
+        if evicted > 0 {
+            self.full.log(|| {
+                warn!(%peer, "too many HTTP connections, closing the longest-idle connections");
+            });
         }
         let service = ConnectionService {
             counted: self.service.clone(),
@@ -232,13 +228,13 @@ struct LogLimiter {
 }
 
 impl LogLimiter {
-    fn is_due(&mut self) -> bool {
+    /// Calls `log`, unless the previous message is too recent.
+    fn log(&mut self, log: impl FnOnce()) {
         let now = Instant::now();
-        let due = self.last.is_none_or(|last| now >= last + LOG_INTERVAL);
-        if due {
+        if self.last.is_none_or(|last| now >= last + LOG_INTERVAL) {
             self.last = Some(now);
+            log();
         }
-        due
     }
 }
 

@@ -9,7 +9,6 @@ use super::status::{Condition, Health};
 /// The maximum interval between regular health checks after a warning, or while the program is starting.
 ///
 /// Habitat uses the same value.
-/// At the limit, kubesup runs the check again, even if `health-check-interval` is longer.
 const NOT_OK_INTERVAL: Duration = Duration::from_secs(30);
 /// The delay before the first extra check of a program that is not healthy yet. The delay doubles after each extra
 /// check.
@@ -19,12 +18,10 @@ const FIRST_EXTRA_CHECK: Duration = Duration::from_secs(1);
 /// The maximum interval after a failed health check.
 ///
 /// A broken program must leave the Service within seconds, and return as quickly when it recovers.
-/// At the limit, kubesup runs the check again, even if `health-check-interval` is longer.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 /// The maximum interval between health checks during the stability window.
 ///
 /// With the default threshold, kubesup detects a bad change within 6 seconds.
-/// At the limit, kubesup runs the check again, even if `health-check-interval` is longer.
 const VERIFICATION_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The health check state for one run of the main process.

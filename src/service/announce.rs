@@ -74,7 +74,6 @@ pub struct PodEvent {
 /// The maximum length of an Event message, in bytes.
 ///
 /// The API server accepts at most 1,024 bytes.
-/// At the limit, kubesup truncates the message and appends an ellipsis.
 const MAX_MESSAGE_BYTES: usize = 1000;
 
 /// Tracks which history entries have been reported as Events.
@@ -143,10 +142,10 @@ fn exit_event(change: &Change) -> Option<PodEvent> {
             _ => reported(true, "ProgramFailed", format!("run hook {EXITED_CLEANLY}")),
         });
     }
-    let mut lines = run.into_iter().flat_map(|run| run.output.iter().rev());
+    // If no process ran, the output is the spawn error, which the cause already contains.
+    let started = run.filter(|run| run.pid.is_some());
+    let mut lines = started.into_iter().flat_map(|run| run.output.iter().rev());
     let last_output = lines.find(|line| !line.trim().is_empty());
-    // For a spawn failure, the cause already contains the output.
-    let last_output = last_output.filter(|last_output| !change.cause.contains(last_output.trim()));
     let last_output = last_output.map(|last_output| format!("; {}", last_line(last_output.trim())));
     let text = format!(
         "{} ({}){}",
@@ -261,7 +260,6 @@ const BURST: u32 = 25;
 /// The interval at which kubesup can send one more Event after a burst.
 ///
 /// client-go uses the same value.
-/// At the limit, kubesup drops Events until the interval has passed.
 const PERIOD: Duration = Duration::from_secs(300);
 
 impl RateLimiter {

@@ -2,20 +2,21 @@
 
 use std::time::Duration;
 
+use kubesup_lifecycle::ReloadError;
 use kubesup_lifecycle::status::Condition;
 use kubesup_settings::Settings;
+
+use crate::error::RevisionError;
 
 /// The number of program exits within the stability window that causes a rollback.
 ///
 /// A single exit can have another cause, such as an external SIGKILL.
-/// At the limit, kubesup rolls back to the last known good revision, and retries the change later.
 pub(crate) const MAX_EXITS: u32 = 2;
 
 /// How long a restarted program can take to become healthy with an unverified revision, unless `rollout-timeout`
 /// applies.
 ///
 /// A database can need minutes to replay its log.
-/// At the limit, kubesup rolls back to the last known good revision, and retries the change later.
 pub(crate) const STARTUP_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The state of the program with the selected revision.
@@ -42,14 +43,14 @@ pub(crate) enum Verdict {
 /// The reason why a change failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Cause {
-    pub(crate) message: String,
+    pub(crate) error: RevisionError,
     /// Whether another process killed the program, so that the change may not be at fault.
     pub(crate) is_external: bool,
 }
 
 /// The facts that a verification depends on.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Observation {
+pub(crate) struct VerifierInput {
     pub(crate) condition: Condition,
     /// When the first health check without a result is or was due.
     pub(crate) check_due: Option<Duration>,
@@ -142,11 +143,11 @@ impl Verifier {
     }
 
     /// Records a failed reload. The change fails if it keeps other updates from reaching the program.
-    pub(crate) fn reload_failed(&mut self, error: &str, blocks_updates: bool) {
+    pub(crate) fn reload_failed(&mut self, error: &ReloadError, blocks_updates: bool) {
         self.has_reload_failed = self.has_reloaded && self.earlier_failures.is_none();
         if self.has_reload_failed && blocks_updates {
             self.failure = Some(Cause {
-                message: format!("{error}, which blocks other updates"),
+                error: RevisionError::ReloadBlocksUpdates(error.clone()),
                 is_external: false,
             });
         }
@@ -155,8 +156,8 @@ impl Verifier {
     /// Advances the verification, and returns its result once. `health` describes the last health check.
     pub(crate) fn step(
         &mut self,
-        observed: Observation,
-        health: impl FnOnce() -> String,
+        observed: VerifierInput,
+        health: impl FnOnce() -> RevisionError,
         settings: &Settings,
         now: Duration,
     ) -> Option<Verdict> {
@@ -186,19 +187,14 @@ impl Verifier {
         };
         self.was_failing &= !is_healthy;
         let failure = self.failure.take().or_else(|| {
-            let message = match (is_unhealthy, is_overdue) {
+            let error = match (is_unhealthy, is_overdue) {
                 _ if self.was_failing || self.is_verified => return None,
                 (true, _) => health(),
-                (_, true) => {
-                    format!(
-                        "the program did not become healthy within {:?}",
-                        observed.timeout
-                    )
-                }
+                (_, true) => RevisionError::Timeout(observed.timeout),
                 _ => return None,
             };
             Some(Cause {
-                message,
+                error,
                 is_external: false,
             })
         });

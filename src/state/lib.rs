@@ -42,8 +42,8 @@ use kubesup_settings::{Label, Settings};
 pub use members::{Member, Members, Names, peers, stable_id};
 pub use pod::Container;
 pub use pod::{DEFAULT_GRACE_SECONDS, LocalPod};
-pub use problem::{Problem, WatchError, WatchErrorKind};
-pub use replicas::{Replicas, ordinal};
+pub use problem::{Problem, Warning, WarningKind, WatchError, WatchErrorKind};
+pub use replicas::{Replicas, ReplicasError, ordinal};
 pub use selected::Listing;
 use serde::{Deserialize, Serialize};
 pub use sources::{Object, Part, Parts, References, Sources};
@@ -326,11 +326,36 @@ pub enum Sensitivity {
     Secret,
 }
 
+/// One key of a ConfigMap or Secret. Displays as `ConfigMap shop/demo-hooks, key run`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ObjectKey {
+    /// The object's name in messages, such as `ConfigMap shop/demo-hooks`.
+    pub object: String,
+    /// The key.
+    pub key: String,
+}
+
+impl ObjectKey {
+    /// Creates the key of an object.
+    pub fn new(object: impl Into<String>, key: impl Into<String>) -> ObjectKey {
+        ObjectKey {
+            object: object.into(),
+            key: key.into(),
+        }
+    }
+}
+
+impl fmt::Display for ObjectKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}, key {}", self.object, self.key)
+    }
+}
+
 /// One file of the package that came from a ConfigMap.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OverlayFile {
-    /// The name used in messages, such as `ConfigMap shop/demo-hooks, key run`.
-    pub object: String,
+    /// The object and key that provide the content.
+    pub origin: ObjectKey,
     /// The file's bytes.
     pub content: Blob,
 }
@@ -338,8 +363,8 @@ pub struct OverlayFile {
 /// A ConfigMap or Secret key that is written unchanged to `<svc>/files`.
 #[derive(Clone, PartialEq, Eq)]
 pub struct ServiceFile {
-    /// The name used in messages, such as `Secret shop/demo-tls, key tls.key`.
-    pub object: String,
+    /// The object and key that provide the content.
+    pub origin: ObjectKey,
     /// Whether the content may be displayed.
     pub sensitivity: Sensitivity,
     /// The subdirectory of `files` that the object specifies. Empty for the top level.
@@ -352,7 +377,7 @@ pub struct ServiceFile {
 impl fmt::Debug for ServiceFile {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("ServiceFile")
-            .field("object", &self.object)
+            .field("origin", &self.origin)
             .field("bytes", &self.content.len())
             .finish_non_exhaustive()
     }
@@ -361,8 +386,8 @@ impl fmt::Debug for ServiceFile {
 /// An environment variable from a ConfigMap or Secret key.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Variable {
-    /// The name used in messages, such as `Secret shop/demo-env, key PASSWORD`.
-    pub object: String,
+    /// The object and key that provide the content.
+    pub origin: ObjectKey,
     /// Whether the value may be displayed.
     pub sensitivity: Sensitivity,
     /// The value, or `None` if a required key is missing.
@@ -373,7 +398,7 @@ pub struct Variable {
 impl fmt::Debug for Variable {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Variable")
-            .field("object", &self.object)
+            .field("origin", &self.origin)
             .finish_non_exhaustive()
     }
 }
@@ -404,8 +429,8 @@ pub struct ObservedState {
     pub restored_at: Option<Arc<str>>,
     /// The error of each failing watch. After the first sync, an error means that the state may be stale.
     pub watch_errors: BTreeMap<WatchKey, WatchError>,
-    /// One line for each ignored annotation on this Pod and for invalid values that were ignored in other objects.
-    pub warnings: Vec<String>,
+    /// The ignored annotations of this Pod, and the ignored parts of other objects.
+    pub warnings: Vec<Warning>,
     /// Set if this Pod is terminating or deleted.
     pub termination: Option<PodTermination>,
     /// This Pod's `kubesup.dev/role` label. kubesup writes the label, so it is excluded from the snapshot and never
@@ -417,6 +442,14 @@ impl ObservedState {
     /// Returns one line for each problem, as shown by `/readyz?verbose`.
     pub fn problem_lines(&self) -> Vec<String> {
         self.problems.iter().map(Problem::to_string).collect()
+    }
+
+    /// Returns one line for each warning.
+    pub fn warning_lines(&self) -> Vec<String> {
+        self.warnings
+            .iter()
+            .map(|warning| warning.message.clone())
+            .collect()
     }
 }
 

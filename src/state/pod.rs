@@ -12,7 +12,7 @@ use kubesup_rollout::Variant;
 use kubesup_settings::keys::{self, ANNOTATION_PREFIX, Key, KeyScope};
 use kubesup_settings::names::ROLE_LABEL;
 use kubesup_settings::quantity;
-use kubesup_settings::{Layer, Listen, Origin};
+use kubesup_settings::{Layer, Listen, Origin, PodField};
 use serde::{Deserialize, Serialize};
 
 use super::{Part, PodIdentity, Replicas, validate};
@@ -172,8 +172,12 @@ impl ReadinessProbe {
 /// Hashes the fields that define a rollout variant. Omits the names of volumes, because the service account's volume
 /// has a random name.
 fn variant(container: &ApiContainer) -> Variant {
-    let mounts = container.volume_mounts.iter().flatten();
-    let mounts: Vec<_> = mounts.map(|it| (&it.mount_path, &it.sub_path)).collect();
+    let mounts: Vec<_> = container
+        .volume_mounts
+        .iter()
+        .flatten()
+        .map(|it| (&it.mount_path, &it.sub_path))
+        .collect();
     let ApiContainer {
         image,
         command,
@@ -218,8 +222,8 @@ const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 const NAME: &str = "app.kubernetes.io/name";
 
 impl LocalPod {
-    /// Converts the API object. Fails with a suggested fix if this container cannot be identified.
-    pub fn from_api(pod: &Pod, identity: &PodIdentity) -> Result<LocalPod, String> {
+    /// Converts the API object. Fails if this container cannot be identified.
+    pub fn from_api(pod: &Pod, identity: &PodIdentity) -> Result<LocalPod, ContainerError> {
         let spec = pod.spec.as_ref();
         let status = pod.status.as_ref();
         let name = pod.metadata.name.clone().unwrap_or_default();
@@ -290,37 +294,53 @@ impl LocalPod {
 /// The API server's default for `terminationGracePeriodSeconds`.
 pub const DEFAULT_GRACE_SECONDS: i64 = 30;
 
-fn container(pod: &Pod, identity: &PodIdentity) -> Result<Container, String> {
+/// The reason why the container that runs kubesup cannot be identified.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum ContainerError {
+    /// The Pod has no container with the configured name.
+    #[error(
+        "cannot find container {name:?} in the Pod (containers: {}); fix --container or KUBESUP_CONTAINER",
+        containers.join(", ")
+    )]
+    NotFound {
+        /// The configured name.
+        name: String,
+        /// The names of the Pod's containers.
+        containers: Vec<String>,
+    },
+    /// No name is configured, and the Pod has several containers.
+    #[error(
+        "cannot determine which container runs kubesup (containers: {}); set --container NAME, or add to the \
+         container's env: - {{name: {CONTAINER_VARIABLE}, value: NAME}}",
+        containers.join(", ")
+    )]
+    Ambiguous {
+        /// The names of the Pod's containers.
+        containers: Vec<String>,
+    },
+}
+
+fn container(pod: &Pod, identity: &PodIdentity) -> Result<Container, ContainerError> {
     let spec = pod.spec.as_ref();
-    let containers = spec.map(|spec| spec.containers.as_slice());
-    let containers = containers.unwrap_or_default();
+    let containers = spec
+        .map(|spec| spec.containers.as_slice())
+        .unwrap_or_default();
     // An init container is selected only by name. It does not count when kubesup defaults to the only container.
     let init = spec.and_then(|spec| spec.init_containers.as_deref());
     let all = || containers.iter().chain(init.unwrap_or_default());
-    let names = || {
-        all()
-            .map(|container| container.name.as_str())
-            .collect::<Vec<_>>()
-            .join(", ")
-    };
+    let names = || all().map(|container| container.name.clone()).collect();
     let found = match (&identity.container, containers) {
         (Some(name), _) => all()
             .find(|container| container.name == *name)
-            .ok_or_else(|| {
-                format!(
-                    "cannot find container {name:?} in the Pod (containers: {}); fix --container or KUBESUP_CONTAINER",
-                    names()
-                )
+            .ok_or_else(|| ContainerError::NotFound {
+                name: name.clone(),
+                containers: names(),
             })?,
         (None, [only]) => only,
         (None, _) => all()
             .find(|container| is_marked_as_self(container))
-            .ok_or_else(|| {
-                format!(
-                    "cannot determine which container runs kubesup (containers: {}); set --container NAME, or \
-                     add to the container's env: - {{name: {CONTAINER_VARIABLE}, value: NAME}}",
-                    names()
-                )
+            .ok_or_else(|| ContainerError::Ambiguous {
+                containers: names(),
             })?,
     };
     let status = pod.status.as_ref().and_then(|status| {
@@ -428,25 +448,25 @@ fn resources(
 ///
 /// A service name in the `lower` layers takes precedence over the owner's name, and an explicit `on-exit` takes
 /// precedence over the restart policy.
-pub fn layer(pod: &Pod, own: &LocalPod, lower: &[Layer]) -> (Layer, Vec<String>) {
+pub fn layer(pod: &Pod, own: &LocalPod, lower: &[Layer]) -> (Layer, Vec<IgnoredAnnotation>) {
     let pod_name = format!("{}/{}", own.namespace, own.name);
     let mut layer = Layer::new(Origin::Pod(pod_name.clone()));
     if let Some(subdomain) = pod.spec.as_ref().and_then(|spec| spec.subdomain.as_deref()) {
-        layer = layer.with_field(Key::Service, subdomain, "spec.subdomain".to_owned());
+        layer = layer.with_field(Key::Service, subdomain, PodField::Subdomain);
     }
     if let Some(name) = own.labels.get(NAME) {
-        layer = layer.with_field(Key::Name, name.clone(), format!("label {NAME}"));
+        layer = layer.with_field(Key::Name, name.clone(), PodField::Label(NAME));
     } else if !lower
         .iter()
         .any(|layer| layer.values.contains_key(&Key::Name))
     {
         let (name, field) = owner_name(pod, own);
-        layer = layer.with_field(Key::Name, name, field.to_owned());
+        layer = layer.with_field(Key::Name, name, PodField::Derived(field));
     }
     let sets_on_exit =
         |layer: &Layer| layer.origin != Origin::Defaults && layer.values.contains_key(&Key::OnExit);
     if own.container.is_task && !lower.iter().any(sets_on_exit) {
-        layer = layer.with_field(Key::OnExit, "exit", "restartPolicy".to_owned());
+        layer = layer.with_field(Key::OnExit, "exit", PodField::Derived("restartPolicy"));
     }
     let mut warnings = Vec::new();
     let own_prefix = format!("{}.{ANNOTATION_PREFIX}", own.container.name);
@@ -458,27 +478,42 @@ pub fn layer(pod: &Pod, own: &LocalPod, lower: &[Layer]) -> (Layer, Vec<String>)
             };
             match Key::from_name(name) {
                 Some(key) if key.scope() != KeyScope::Local => {
-                    layer = layer.with_annotation(key, value.clone(), annotation);
+                    layer = layer.with_field(key, value.clone(), PodField::Annotation(annotation.clone()));
                 }
-                Some(_) => warnings.push(format!(
-                    "Pod {pod_name}: annotation {annotation} has no effect; set {name} with a flag, a KUBESUP_ \
-                     environment variable or the settings file"
-                )),
+                Some(_) => warnings.push(IgnoredAnnotation {
+                    name: annotation.clone(),
+                    message: format!(
+                        "Pod {pod_name}: annotation {annotation} has no effect; set {name} with a flag, a KUBESUP_ \
+                         environment variable or the settings file"
+                    ),
+                }),
                 None => {
-                    let known = Key::ALL.iter().filter(|key| key.scope() != KeyScope::Local).map(|key| key.name());
-                    let hint = keys::did_you_mean(name, known)
+                    let settings = Key::ALL.iter().filter(|key| key.scope() != KeyScope::Local).map(|key| key.name());
+                    let hint = keys::did_you_mean(name, settings)
                         .map(|name| format!("; did you mean {prefix}{name}?"))
                         .unwrap_or_default();
-                    warnings.push(format!("Pod {pod_name}: unknown annotation {annotation}{hint}"));
+                    warnings.push(IgnoredAnnotation {
+                        name: annotation.clone(),
+                        message: format!("Pod {pod_name}: unknown annotation {annotation}{hint}"),
+                    });
                 }
             }
         }
     }
     // A task has no peers to coordinate with, even if it shares its annotations with a container that does.
     if is_task(pod, &own.container.name) && layer.values.contains_key(&Key::Rollout) {
-        layer = layer.with_field(Key::Rollout, "parallel", "restartPolicy".to_owned());
+        layer = layer.with_field(Key::Rollout, "parallel", PodField::Derived("restartPolicy"));
     }
     (layer, warnings)
+}
+
+/// An annotation with kubesup's prefix that sets no setting.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct IgnoredAnnotation {
+    /// The full name of the annotation.
+    pub name: String,
+    /// The warning for the user.
+    pub message: String,
 }
 
 /// Returns whether the kubelet needs the container's exit status to decide what happens next.
@@ -530,10 +565,10 @@ fn is_schedule_time(suffix: &str) -> bool {
 
 /// Returns the condition types of a Pod's readiness gates.
 pub fn gates(pod: &Pod) -> impl Iterator<Item = &str> {
-    let spec = pod.spec.as_ref();
-    let gates = spec.and_then(|spec| spec.readiness_gates.as_deref());
-    let gates = gates.unwrap_or_default().iter();
-    gates.map(|gate| gate.condition_type.as_str())
+    pod.spec
+        .iter()
+        .flat_map(|spec| spec.readiness_gates.iter().flatten())
+        .map(|gate| gate.condition_type.as_str())
 }
 
 #[cfg(test)]
@@ -680,7 +715,9 @@ mod tests {
         let pod = pod(
             json!({"metadata": {"name": "demo-0"}, "spec": {"containers": [{"name": "a"}, {"name": "b"}]}}),
         );
-        let error = LocalPod::from_api(&pod, &identity()).expect_err("ambiguous");
+        let error = LocalPod::from_api(&pod, &identity())
+            .expect_err("ambiguous")
+            .to_string();
         assert!(
             error.contains("a, b") && error.contains("KUBESUP_CONTAINER"),
             "{error}"
@@ -734,7 +771,9 @@ mod tests {
         let setup = own(Some("setup")).expect("a container");
         assert_eq!(setup.stop_signal.as_deref(), Some("SIGINT"));
         assert_eq!(own(None).map(|own| own.name), Ok("demo".to_owned()));
-        let error = own(Some("proxy")).expect_err("no such container");
+        let error = own(Some("proxy"))
+            .expect_err("no such container")
+            .to_string();
         assert!(error.contains("(containers: demo, setup)"), "{error}");
     }
 
@@ -755,7 +794,7 @@ mod tests {
         );
         assert_eq!(warnings.len(), 2, "{warnings:#?}");
         assert!(
-            warnings[0].ends_with(
+            warnings[0].message.ends_with(
                 "unknown annotation kubesup.dev/confg; did you mean kubesup.dev/config?"
             ),
             "{warnings:#?}"
@@ -772,7 +811,12 @@ mod tests {
             let own = LocalPod::from_api(&pod, &identity()).expect("a valid Pod");
             let (_, warnings) = layer(&pod, &own, &[]);
             let expected = format!("unknown annotation {annotation}");
-            assert!(warnings.concat().contains(&expected), "{warnings:#?}");
+            assert!(
+                warnings
+                    .iter()
+                    .any(|ignored| ignored.message.contains(&expected)),
+                "{warnings:#?}"
+            );
         }
     }
 

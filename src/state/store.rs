@@ -24,11 +24,13 @@ use restored::RestoredState;
 use super::binds::BindStore;
 use super::config_map::Watched;
 use super::members::{Members, Slice};
+use super::pod::ContainerError;
 use super::selected::Selection;
 use super::validate::InvalidValues;
 use super::{
     Change, ClusterState, DesiredWatches, LocalPod, ObservedState, Part, PodIdentity,
-    PodTermination, References, Replicas, WatchError, WatchKey, WatchUpdate,
+    PodTermination, Problem, References, Replicas, Warning, WarningKind, WatchError, WatchKey,
+    WatchUpdate,
 };
 
 /// The data received from all watches.
@@ -81,7 +83,7 @@ enum PodState {
     /// The API server reports that the Pod does not exist.
     Absent,
     /// The Pod exists but cannot be used, for the given reason.
-    Invalid(String),
+    Invalid(ContainerError),
     /// The Pod exists and is valid.
     Present(Box<Present>),
 }
@@ -92,8 +94,8 @@ struct Present {
     source: Arc<Pod>,
     /// Shared with each observed state.
     own: Arc<LocalPod>,
-    /// One line for each error in the Pod's settings.
-    problems: Vec<String>,
+    /// The errors in the Pod's settings.
+    problems: Vec<Problem>,
     warnings: Vec<String>,
     role: Option<String>,
 }
@@ -224,8 +226,10 @@ impl Store {
             }));
             // The objects in use stay up to date while new references are incomplete.
             let latest = References::of(settings);
-            let in_use = self.state.iter();
-            let in_use = in_use.flat_map(|state| state.inputs.sources.references.iter());
+            let in_use = self
+                .state
+                .iter()
+                .flat_map(|state| state.inputs.sources.references.iter());
             let references = latest.iter().chain(in_use);
             required_watches.extend(references.map(|(_, kind, object)| watch(kind, object)));
             required_watches.extend(BindStore::desired_watches(
@@ -294,11 +298,11 @@ impl Store {
         }
     }
 
-    fn warnings(&self) -> Vec<String> {
-        let mut warnings = match &self.pod {
-            PodState::Present(present) => present.warnings.clone(),
-            _ => Vec::new(),
-        };
+    fn warnings(&self) -> Vec<Warning> {
+        let mut warnings = Vec::new();
+        if let PodState::Present(present) = &self.pod {
+            warnings.extend(WarningKind::Annotation.warnings(present.warnings.clone()));
+        }
         for (service, slices) in &self.slices {
             let mut invalid = InvalidValues::default();
             for slice in slices.values() {
@@ -308,11 +312,12 @@ impl Store {
                 "EndpointSlices of Service {}/{service}",
                 self.identity.namespace
             );
-            warnings.extend(invalid.line(&object));
+            warnings.extend(WarningKind::InvalidValue.warnings(invalid.line(&object)));
         }
-        warnings.extend(self.bound.invalid_values());
+        warnings.extend(WarningKind::InvalidValue.warnings(self.bound.invalid_values()));
         for (label, selection) in &self.selected {
-            warnings.extend(selection.warning(label, &self.identity.namespace));
+            let message = selection.warning(label, &self.identity.namespace);
+            warnings.extend(WarningKind::ServiceFile.warnings(message));
         }
         warnings
     }
@@ -322,13 +327,19 @@ impl Store {
         self.config_maps.retain(|name, _| {
             required_watches.contains(&WatchKey::ConfigMap { name: name.clone() })
         });
-        self.selected.retain(|label, selected| {
-            let label = label.clone();
-            let watch = WatchKey::SelectedConfigMaps { label };
-            if selected.take_relist_request() {
-                self.watches.remove(&watch);
+        for (label, selection) in &mut self.selected {
+            let needs_relist = selection.take_relist_request();
+            if needs_relist {
+                // The watch is added again below, with a new generation.
+                self.watches.remove(&WatchKey::SelectedConfigMaps {
+                    label: label.clone(),
+                });
             }
-            required_watches.contains(&watch)
+        }
+        self.selected.retain(|label, _| {
+            required_watches.contains(&WatchKey::SelectedConfigMaps {
+                label: label.clone(),
+            })
         });
         self.secrets
             .retain(|name, _| required_watches.contains(&WatchKey::Secret { name: name.clone() }));
@@ -342,8 +353,8 @@ impl Store {
         let lease = self
             .effective
             .as_ref()
-            .and_then(|settings| settings.lease_name());
-        let lease = lease.map(|name| WatchKey::Lease { name });
+            .and_then(|settings| settings.lease_name())
+            .map(|name| WatchKey::Lease { name });
         self.watch_errors.retain(|watch, _| {
             let is_rollout = matches!(watch, WatchKey::RolloutState { .. });
             required_watches.contains(watch) || Some(watch) == lease.as_ref() || is_rollout

@@ -7,7 +7,7 @@ use kubesup_check::Format;
 use kubesup_settings::Key;
 
 use crate::app;
-use crate::commands::run::InspectFlags;
+use crate::commands::run::SharedFlags;
 use crate::commands::settings;
 
 /// The arguments of `kubesup check`.
@@ -44,7 +44,7 @@ pub enum FailOn {
 }
 
 const HELP: &str = "\
-Without -f or -k, kubesup checks a Pod in the cluster. See docs/reference/check.md for the rules.
+Specify the manifests with -f or -k. See docs/reference/check.md for the rules.
 
 Exit status: 0 if the check passes, 1 if the check finds errors, 64 for invalid usage.
 
@@ -52,8 +52,8 @@ Examples:
   # Check the manifests in a directory, and fail on warnings too
   kubesup check -f manifests/ --strict
 
-  # Check a running Pod
-  kubesup check --pod shop/web-0";
+  # Check a kustomization
+  kubesup check -k overlays/production";
 
 #[derive(Args)]
 #[command(after_help = HELP)]
@@ -74,12 +74,12 @@ pub(in crate::commands) struct CheckFlags {
     #[arg(long, conflicts_with = "quiet")]
     show_settings: bool,
     #[command(flatten)]
-    inspect: InspectFlags,
+    shared: SharedFlags,
 }
 
 impl CheckFlags {
     pub(in crate::commands) fn into_arguments(self, matches: &ArgMatches) -> Arguments {
-        let mut run = self.inspect.into_arguments(matches);
+        let mut run = self.shared.into_arguments(matches);
         let strict = run.flags.values.remove(&Key::Strict);
         Arguments {
             run,
@@ -111,6 +111,9 @@ fn parse_format(name: &str) -> Format {
 pub fn format(arguments: &[OsString]) -> Format {
     let words = arguments.iter().filter_map(|word| word.to_str());
     let words: Vec<&str> = words.take_while(|word| *word != "--").collect();
+    if words.get(1) != Some(&"check") {
+        return Format::Text;
+    }
     let mut values = words.iter().enumerate().filter_map(|(index, word)| {
         let next = words.get(index + 1).copied();
         match (word.strip_prefix("--format"), word.strip_prefix("-o")) {
@@ -120,11 +123,7 @@ pub fn format(arguments: &[OsString]) -> Format {
             (None, None) => None,
         }
     });
-    let is_check = words.get(1) == Some(&"check");
-    values
-        .next()
-        .filter(|_| is_check)
-        .map_or(Format::Text, parse_format)
+    values.next().map_or(Format::Text, parse_format)
 }
 
 #[cfg(test)]

@@ -38,12 +38,8 @@ impl PackageScan {
     }
 }
 
-/// Checks the package. With manifests, also checks that the package renders.
-pub(super) fn scan(
-    inspected: &Inspected,
-    settings: &Settings,
-    objects: Option<&Objects>,
-) -> PackageScan {
+/// Checks the package, and that the package renders with the objects in the manifests.
+pub(super) fn scan(inspected: &Inspected, settings: &Settings, objects: &Objects) -> PackageScan {
     let mut result = PackageScan {
         findings: Vec::new(),
         required_exports: BTreeMap::new(),
@@ -86,22 +82,21 @@ pub(super) fn scan(
     );
     let base = match base {
         Ok(base) => base,
-        Err(lines) => {
-            let lines = lines.into_iter();
+        Err(errors) => {
+            let lines = errors.lines().into_iter();
             let errors =
                 lines.map(|line| Finding::violation(kubesup_check::Rule::Configuration, line));
             result.findings.extend(errors);
             return result;
         }
     };
-    let observed_state = objects.map(|objects| observe(inspected.store(), objects.clone()));
-    let observed_state = observed_state.unwrap_or_default();
+    let observed_state = observe(inspected.store(), objects.clone());
     result
         .findings
         .extend(kubesup_check::file_conflicts(&observed_state.warnings));
     let state = observed_state.state;
     let is_complete = inspected.package.is_some() || inspected.program.image == Image::Unused;
-    if let Some(state) = state.as_deref().filter(|_| is_complete) {
+    if is_complete && let Some(state) = &state {
         result.reads_leaders = Renderer::default().reads_leaders(state, &base, settings);
     }
     let findings = kubesup_check::check_package(

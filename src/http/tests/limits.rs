@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kubesup_lifecycle::Now;
-use kubesup_service::history::{Attempt, Difference, History, Kind};
+use kubesup_service::history::{Difference, History, Kind, RenderRecord};
 use kubesup_state::WatchKey;
 use serde_json::json;
 
@@ -33,17 +33,18 @@ fn busy_history() -> History {
         rejections[0] = format!("edit {edit}");
         rejections[1] = "\u{1}".repeat(50_000);
         history.record_render(
-            Attempt {
+            RenderRecord {
                 cause: "x".repeat(100_000),
                 differences: (0..50)
                     .map(|key| Difference {
                         object: "ConfigMap shop/demo-config".to_owned(),
                         key: Some(format!("{key}").repeat(300)),
                         change: Kind::Changed,
+                        is_user_edit: true,
                     })
                     .collect(),
                 rejections,
-                ..Attempt::default()
+                ..RenderRecord::default()
             },
             at(edit),
         );
@@ -59,8 +60,15 @@ async fn native_responses_are_truncated_to_1_mib() {
     snapshot.status.pid = None;
     snapshot.status.reconfigure_failure = Some("\u{1}".repeat(3_000_000));
     let view = Arc::make_mut(&mut snapshot.observed);
-    view.problems = many(80_000).into_iter().map(Into::into).collect();
-    view.warnings = vec!["\u{1}".repeat(100_000); 100];
+    view.problems = many(80_000)
+        .into_iter()
+        .map(|pod| kubesup_state::Problem::NoAddress { pod })
+        .collect();
+    let warning = kubesup_state::Warning {
+        kind: kubesup_state::WarningKind::InvalidValue,
+        message: "\u{1}".repeat(100_000),
+    };
+    view.warnings = vec![warning; 100];
     for number in 0..5000 {
         let key = WatchKey::ConfigMap {
             name: format!("config-{number}"),
@@ -115,10 +123,10 @@ async fn repeated_long_rejection_is_deduplicated() {
     let mut history = History::default();
     for second in 0..3 {
         let rejections = many(80_000);
-        let attempt = Attempt {
+        let attempt = RenderRecord {
             cause: "ConfigMap shop/demo-config changed".to_owned(),
             rejections,
-            ..Attempt::default()
+            ..RenderRecord::default()
         };
         history.record_render(attempt, at(second));
     }
@@ -159,31 +167,30 @@ async fn large_responses_are_cached_and_rate_limited() {
     };
     let snapshot = (1..10_000).fold(demo(), member).snapshot();
     let router = TestRouter::new(snapshot.clone());
-    for path in ["/census", "/butterfly"] {
-        let first = router.get(path).await;
-        assert!(first.body.len() > 1_000_000, "{path}: {}", first.body.len());
-        for query in ["", "?a", "?b=c", "?verbose"] {
-            let again = router.get(&format!("{path}{query}")).await;
-            assert_eq!(again.body.as_ptr(), first.body.as_ptr(), "{path}{query}");
-        }
-        // A change of the program's status does not affect group data.
-        let mut other = snapshot.clone();
-        other.status.restart_count += 1;
-        router.snapshots.send_replace(other);
-        assert_eq!(
-            router.get(path).await.body.as_ptr(),
-            first.body.as_ptr(),
-            "{path}"
-        );
-        // A change appears only after the rebuild cooldown.
-        let mut other = snapshot.clone();
-        let service = other.service.as_deref().cloned();
-        other.service = service.map(Arc::new);
-        router.snapshots.send_replace(other);
-        let again = router.get(path).await;
-        assert_eq!(again.body.as_ptr(), first.body.as_ptr(), "{path}");
-        tokio::time::advance(Duration::from_mins(1)).await;
-        let next = router.get(path).await;
-        assert_ne!(next.body.as_ptr(), first.body.as_ptr(), "{path}");
+    let path = "/census";
+    let first = router.get(path).await;
+    assert!(first.body.len() > 1_000_000, "{path}: {}", first.body.len());
+    for query in ["", "?a", "?b=c", "?verbose"] {
+        let again = router.get(&format!("{path}{query}")).await;
+        assert_eq!(again.body.as_ptr(), first.body.as_ptr(), "{path}{query}");
     }
+    // A change of the program's status does not affect group data.
+    let mut other = snapshot.clone();
+    other.status.restart_count += 1;
+    router.snapshots.send_replace(other);
+    assert_eq!(
+        router.get(path).await.body.as_ptr(),
+        first.body.as_ptr(),
+        "{path}"
+    );
+    // A change appears only after the rebuild cooldown.
+    let mut other = snapshot.clone();
+    let service = other.service.as_deref().cloned();
+    other.service = service.map(Arc::new);
+    router.snapshots.send_replace(other);
+    let again = router.get(path).await;
+    assert_eq!(again.body.as_ptr(), first.body.as_ptr(), "{path}");
+    tokio::time::advance(Duration::from_mins(1)).await;
+    let next = router.get(path).await;
+    assert_ne!(next.body.as_ptr(), first.body.as_ptr(), "{path}");
 }

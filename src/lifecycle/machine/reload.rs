@@ -9,7 +9,7 @@ use super::exit::JobExit;
 use super::{Lifecycle, Running};
 use crate::action;
 use crate::decision::{DecisionState, RESTART_EXIT_CODE};
-use crate::reconfigure::{self, Attempt, RELOAD_HOOKS, Reconfigure};
+use crate::reconfigure::{RELOAD_HOOKS, Reconfigure, ReloadError, RunningReload};
 use crate::status::TerminationReason;
 use crate::{Command, Files, Hook, Notice, Now, ReconfigureKind};
 
@@ -17,19 +17,16 @@ use crate::{Command, Files, Hook, Notice, Now, ReconfigureKind};
 ///
 /// A signal can terminate a program that is still starting, but the change may be what the program needs to
 /// become healthy.
-/// At the limit, kubesup sends the signal.
 const MAX_SIGNAL_HOLD: Duration = Duration::from_secs(60);
 
 /// The time after startup for which a reload signal is held if the program has no health check.
 ///
 /// Most programs install their signal handlers within this time.
-/// At the limit, kubesup sends the signal.
 const SIGNAL_HOLD_WITHOUT_CHECK: Duration = Duration::from_secs(5);
 
 /// The time after a reload signal during which the program may discard another signal.
 ///
 /// Some programs, such as `HAProxy`, ignore signals while they reload, which rarely takes longer.
-/// At the limit, kubesup does not repeat a signal that follows the previous signal by this time or more.
 const SIGNAL_BURST: Duration = Duration::from_secs(5);
 
 impl Lifecycle {
@@ -54,7 +51,7 @@ impl Lifecycle {
         if self.reconfigure.retry_at.is_some() {
             return;
         }
-        self.reconfigure.attempt = Some(Attempt {
+        self.reconfigure.attempt = Some(RunningReload {
             changed: self.applied.changed_for(hook, &files),
             overwritten: action::Paths::new(),
             hook,
@@ -140,7 +137,7 @@ impl Lifecycle {
         }
     }
 
-    fn reloaded(&mut self, attempt: Attempt, now: Now, commands: &mut Vec<Command>) {
+    fn reloaded(&mut self, attempt: RunningReload, now: Now, commands: &mut Vec<Command>) {
         let signaled = self.is_signal(attempt.hook);
         commands.push(Command::Notify(Notice::Reconfigured { signaled }));
         self.reconfigure.succeeded(attempt.hook);
@@ -183,7 +180,7 @@ impl Lifecycle {
 
     fn reload_failed(
         &mut self,
-        attempt: Attempt,
+        attempt: RunningReload,
         code: i32,
         error: Option<String>,
         now: Now,
@@ -192,15 +189,15 @@ impl Lifecycle {
         let hook = attempt.hook;
         let has_newer_files = self.rendered.as_ref() != Some(&attempt.files);
         self.record_incomplete(attempt);
-        let message = reconfigure::failure(hook, code, error.as_deref());
-        let jitter = &mut self.jitter;
-        let retry = self.reconfigure.failed(hook, now.mono, message, jitter);
-        let failure = Notice::ReconfigureFailed {
+        let error = ReloadError {
             hook,
             code,
-            error,
-            retry,
+            cause: error,
         };
+        let retry = self
+            .reconfigure
+            .failed(error.clone(), now.mono, &mut self.jitter);
+        let failure = Notice::ReconfigureFailed { error, retry };
         self.hook_exited(DecisionState::Failed, Some(failure.to_string()), commands);
         commands.push(Command::Notify(failure));
         if has_newer_files {
@@ -209,7 +206,7 @@ impl Lifecycle {
     }
 
     /// Records a reload that failed or was killed. The program may have loaded any part of the change.
-    pub(super) fn record_incomplete(&mut self, attempt: Attempt) {
+    pub(super) fn record_incomplete(&mut self, attempt: RunningReload) {
         self.applied.mark_unknown(attempt.changed);
         self.applied.mark_unknown(attempt.overwritten);
         if attempt.hook == Hook::Reconfigure {

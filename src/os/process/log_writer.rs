@@ -16,7 +16,6 @@ use super::log_file::{LogAccess, LogFile};
 
 /// The maximum amount of output that is queued for one log file.
 ///
-/// Absorbs a short disk delay, but uses little memory if the disk stalls.
 /// At the limit, kubesup drops further output and writes the number of dropped bytes to the file.
 const MAX_QUEUED_BYTES: usize = 1024 * 1024;
 
@@ -122,7 +121,8 @@ impl LogWriter {
             .saturating_add(bytes.len())
             > MAX_QUEUED_BYTES
         {
-            if !std::mem::replace(&mut self.has_lost, true) {
+            if !self.has_lost {
+                self.has_lost = true;
                 warn!(path = %self.path.display(), "dropping output from hook log file: the disk is too slow");
             }
             self.dropped = self.dropped.saturating_add(bytes.len());

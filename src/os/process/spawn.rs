@@ -198,9 +198,6 @@ impl Exit {
 }
 
 /// Maximum number of output lines in a report about an exited hook or program.
-///
-/// Enough to show the cause of an exit.
-/// At the limit, older lines are omitted.
 const LAST_LINES: usize = 20;
 
 /// A running child. Its output is copied while [`Child::finished`] is polled.
@@ -214,8 +211,8 @@ pub struct Child {
     pub killed: CancellationToken,
     /// Canceled when the output must stop waiting for a slow reader.
     late: CancellationToken,
-    /// A pidfd that reports the exit immediately, even while `SIGCHLD` is throttled. `None` if the kernel or a sandbox
-    /// does not allow pidfds.
+    /// A pidfd that reports the exit even if no task polls `SIGCHLD`. `None` if the kernel or a sandbox does not allow
+    /// pidfds.
     end: Option<Receiver>,
     processes: Processes,
 }

@@ -127,15 +127,16 @@ impl Scenario {
             self.writes += 1;
             if self.is_forbidden {
                 self.group.pod(index).request = None;
-                return self
-                    .group
-                    .step(index, Input::Response(Err("403 Forbidden".into())));
+                return self.group.step(
+                    index,
+                    Input::Response(Err(RolloutError::new(ErrorKind::Rejected, "403 Forbidden"))),
+                );
             }
         }
         self.group.apply(action);
     }
 
-    fn observe(&mut self, observation: &Observation) {
+    fn observe(&mut self, observation: &RolloutWatchUpdate) {
         for index in 0..self.group.pods.len() {
             self.group.step(index, Input::Observed(observation.clone()));
         }
@@ -249,7 +250,7 @@ fn silent_holder_fails_target_and_keeps_slot() {
     scenario.silent.push(2);
     scenario.run(300);
     // The observers restart their timers after a reconnect.
-    scenario.observe(&Observation::Disconnected);
+    scenario.observe(&RolloutWatchUpdate::Disconnected);
     scenario.run(HOUR);
     scenario.group.apply(Action::WatchState(0));
     scenario.run(329);
@@ -381,14 +382,14 @@ fn new_pod_does_not_block_restarts() {
 
 #[test]
 fn unusable_state_holds_members_and_starts_latest() {
-    let invalid = |error| Observation::Present {
+    let invalid = |error| RolloutWatchUpdate::Present {
         version: "x".into(),
         state: Err(error),
     };
     for (observation, problem) in [
         (
-            Observation::Unusable("not found".into()),
-            Problem::Request("not found".into()),
+            RolloutWatchUpdate::Unusable(RolloutError::new(ErrorKind::Missing, "not found")),
+            Problem::Request(RolloutError::new(ErrorKind::Missing, "not found")),
         ),
         (invalid(StateError::Edited), StateError::Edited.into()),
         (invalid(StateError::Newer(2)), StateError::Newer(2).into()),
@@ -426,7 +427,10 @@ fn revoked_permission_delays_report_but_not_rollback() {
     assert_eq!(scenario.group.selections, [(2, Unhealthy), (2, Initial)]);
     assert_eq!(
         scenario.problems(2),
-        [Problem::Request("403 Forbidden".into())]
+        [Problem::Request(RolloutError::new(
+            ErrorKind::Rejected,
+            "403 Forbidden"
+        ))]
     );
     assert!(scenario.writes < 60, "{} writes", scenario.writes);
     scenario.is_forbidden = false;

@@ -30,13 +30,11 @@ pub(super) const CLASSES: [RetentionClass; 3] = [
 /// failures.
 ///
 /// Enough for a day of edits or a night of failures, at a few hundred bytes each.
-/// At the limit, kubesup drops the oldest entry of the same kind.
 pub const MAX_ENTRIES: usize = 100;
 /// The number of history entries that kubesup retains for events that did not affect the program. Consecutive events
 /// share one entry.
 ///
 /// A flapping peer must not evict other entries.
-/// At the limit, kubesup drops the oldest of these entries.
 const MAX_NO_EFFECT_ENTRIES: usize = 20;
 
 impl RetentionClass {
@@ -48,7 +46,7 @@ impl RetentionClass {
     }
 
     pub(super) fn of(change: &Change) -> RetentionClass {
-        let is_user_edit = change.changed.iter().any(super::Difference::is_user_edit);
+        let is_user_edit = change.is_user_edit();
         // Only other cluster objects changed, such as endpoints.
         let is_live = !change.changed.is_empty() && !is_user_edit;
         let is_quiet = match (change.action, change.result.state) {

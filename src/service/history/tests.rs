@@ -21,14 +21,15 @@ fn at(seconds: u64) -> Now {
     }
 }
 
-fn edit(files: &[&str]) -> Attempt {
-    Attempt {
+fn edit(files: &[&str]) -> RenderRecord {
+    RenderRecord {
         cause: "cluster state changed".to_owned(),
         leadership: None,
         differences: vec![Difference {
             object: "ConfigMap shop/demo".to_owned(),
             key: Some("app.toml".to_owned()),
             change: Kind::Changed,
+            is_user_edit: true,
         }],
         revision: None,
         edits: Vec::new(),
@@ -37,8 +38,8 @@ fn edit(files: &[&str]) -> Attempt {
     }
 }
 
-fn rejected(error: &str) -> Attempt {
-    Attempt {
+fn rejected(error: &str) -> RenderRecord {
+    RenderRecord {
         rejections: vec![error.to_owned()],
         ..edit(&[])
     }
@@ -291,7 +292,7 @@ fn repeated_failure_keeps_latest_errors() {
 #[test]
 fn unchanged_render_adds_no_entry() {
     let mut history = running();
-    let nothing = Attempt {
+    let nothing = RenderRecord {
         differences: Vec::new(),
         ..edit(&[])
     };
@@ -577,7 +578,7 @@ mod differences {
     #[test]
     fn lists_hook_by_config_map_key() {
         let file = OverlayFile {
-            object: "ConfigMap shop/demo-hooks, key run".to_owned(),
+            origin: kubesup_state::ObjectKey::new("ConfigMap shop/demo-hooks", "run"),
             content: "".into(),
         };
         let new = with(
@@ -598,7 +599,7 @@ mod differences {
     #[test]
     fn lists_service_file_by_object_and_key() {
         let file = |content: &[u8]| ServiceFile {
-            object: "Secret shop/demo-tls, key tls.key".to_owned(),
+            origin: kubesup_state::ObjectKey::new("Secret shop/demo-tls", "tls.key"),
             sensitivity: Sensitivity::Secret,
             folder: String::new(),
             content: content.into(),

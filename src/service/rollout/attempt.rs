@@ -3,23 +3,24 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kubesup_rollout::{self as protocol, Progress, Snapshot};
+use kubesup_lifecycle::ReloadError;
+use kubesup_rollout::{self as protocol, ConfigMapSnapshot, Progress};
 use kubesup_settings::private::Audience;
 use kubesup_state::{Inputs, Sources};
 
 use super::sources;
+use crate::error::RevisionError;
 use crate::revisions::{Revision, Revisions};
 
 /// The number of failed reloads that fails a revision in a rollout.
 ///
 /// A single failure can have another cause, such as a program that is busy.
-/// At the limit, the rollout fails, and the member returns to the stable revision.
 const MAX_RELOAD_FAILURES: u32 = 2;
 
 /// The attempt to run the program with one version of the named ConfigMaps.
 #[derive(Debug)]
 pub(super) struct Attempt {
-    snapshot: Snapshot,
+    snapshot: ConfigMapSnapshot,
     /// The inputs that `Revisions` last received.
     inputs: Option<Arc<Inputs>>,
     is_written: bool,
@@ -32,15 +33,15 @@ struct Run {
     is_verified: bool,
     reload_failures: u32,
     /// An exit or a repeated reload failure. It counts until the program passes the stability window.
-    incident: Option<String>,
+    incident: Option<RevisionError>,
     /// A rejection, bad health or a timeout. It counts only while it lasts.
-    error: Option<String>,
+    error: Option<RevisionError>,
     /// When the program must be healthy, and whether that time has passed.
     deadline: Option<(Duration, bool)>,
 }
 
 impl Attempt {
-    pub(super) fn new(snapshot: Snapshot) -> Attempt {
+    pub(super) fn new(snapshot: ConfigMapSnapshot) -> Attempt {
         Attempt {
             snapshot,
             inputs: None,
@@ -49,7 +50,7 @@ impl Attempt {
         }
     }
 
-    pub(super) fn revision(&self) -> protocol::Revision {
+    pub(super) fn revision(&self) -> protocol::SnapshotId {
         self.snapshot.revision()
     }
 
@@ -62,14 +63,14 @@ impl Attempt {
         inputs.is_some_and(|inputs| inputs.sources.references == sources.references)
     }
 
-    pub(super) fn failure(&self) -> Option<&str> {
-        self.run.incident.as_deref().or(self.run.error.as_deref())
+    pub(super) fn failure(&self) -> Option<&RevisionError> {
+        self.run.incident.as_ref().or(self.run.error.as_ref())
     }
 
-    pub(super) fn report(&self) -> (Snapshot, Progress) {
+    pub(super) fn report(&self) -> (ConfigMapSnapshot, Progress) {
         let progress = match self.failure() {
             // Other Pods read the reason, so it must not quote the output of a hook.
-            Some(reason) => Progress::Failed(Audience::Public.view(reason).into_owned()),
+            Some(error) => Progress::Failed(Audience::Public.view(&error.to_string()).into_owned()),
             None if self.run.is_verified => Progress::Verified,
             None => Progress::Verifying,
         };
@@ -85,7 +86,7 @@ impl Attempt {
     pub(super) fn permit(
         &mut self,
         latest: &Revision,
-        snapshot: &Snapshot,
+        snapshot: &ConfigMapSnapshot,
         revisions: &Revisions,
     ) -> Revision {
         let mut permitted = latest.clone();
@@ -118,7 +119,7 @@ impl Attempt {
     /// Records the current error, if any. `timeout` is `None` while the program is not supposed to run.
     pub(super) fn update(
         &mut self,
-        error: Option<String>,
+        error: Option<RevisionError>,
         is_healthy: bool,
         timeout: Option<Duration>,
         now: Duration,
@@ -133,23 +134,21 @@ impl Attempt {
             matches!(run.deadline, Some((_, true))) && !(is_healthy && self.is_written);
         run.error = error.or_else(|| {
             let timeout = timeout.filter(|_| is_overdue)?;
-            Some(format!(
-                "the program did not become healthy within {timeout:?}"
-            ))
+            Some(RevisionError::Timeout(timeout))
         });
     }
 
-    pub(super) fn exited(&mut self, message: &str) {
+    pub(super) fn exited(&mut self, error: &RevisionError) {
         if self.is_written {
-            self.run.incident = Some(message.to_owned());
+            self.run.incident = Some(error.clone());
         }
     }
 
-    pub(super) fn reload_failed(&mut self, error: &str) {
+    pub(super) fn reload_failed(&mut self, error: &ReloadError) {
         if self.is_written && !self.run.is_verified {
             self.run.reload_failures += 1;
             if self.run.reload_failures >= MAX_RELOAD_FAILURES {
-                self.run.incident = Some(error.to_owned());
+                self.run.incident = Some(RevisionError::Reload(error.clone()));
             }
         }
     }

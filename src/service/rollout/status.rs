@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use kubesup_rollout::{Event, Member, MemberSummary, RowState, Snapshot};
+use kubesup_rollout::{ConfigMapSnapshot, Event, Member, MemberSummary, RowState};
 use kubesup_settings::{printable, truncate};
 
 use super::Rollout;
@@ -82,14 +82,14 @@ impl Rollout {
         };
         let (summary, entry) = (member.summary(), member.entry());
         let latest = self.latest.as_ref().map(|(_, it)| it.revision());
-        let selected = member.selected().map(Snapshot::revision);
+        let selected = member.selected().map(ConfigMapSnapshot::revision);
         let recorded = entry.and_then(|entry| Some((entry.target, entry.failure.as_ref()?)));
         self.failure.take_if(|(failed, _)| {
             Some(*failed) != latest || recorded.is_some_and(|(target, _)| target == *failed)
         });
-        let recorded = recorded.map(|(target, it)| (target, &it.pod, &it.reason));
+        let recorded = recorded.map(|(target, it)| (target, &it.pod, it.reason.clone()));
         let own = self.failure.as_ref();
-        let failure = own.map(|(failed, reason)| (*failed, &config.name, reason));
+        let failure = own.map(|(failed, error)| (*failed, &config.name, error.to_string()));
         let failure = failure.or(recorded).map(|(revision, pod, reason)| {
             let text = format!("the rollout of revision {revision} failed on Pod {pod}: {reason}");
             (revision, line(&text))
@@ -118,12 +118,7 @@ impl Rollout {
 
     /// Returns the conditions that stop the rollout, or that keep the program from starting.
     pub(crate) fn blockers(&self, start: &'static str) -> Vec<Blocker> {
-        let blocker = |impact, text: String| Blocker {
-            name: text.clone(),
-            impact,
-            text,
-            reporting: Reporting::Here,
-        };
+        let blocker = |impact, text| Blocker::new(impact, text, Reporting::Here);
         let errors = self.status.body.errors.iter().cloned();
         let mut blockers: Vec<_> = errors.map(|it| blocker("rollout error", it)).collect();
         if self.member.is_some() && self.attempt.is_none() {

@@ -13,7 +13,7 @@ use kubesup_settings::{Layer, resolve};
 use super::{PodState, Present, Store, restored};
 use crate::config_map::{Content, Watched, content, secret_content};
 use crate::members::Slice;
-use crate::{Change, Delta, LocalPod, Replicas, WatchKey, pod};
+use crate::{Change, Delta, LocalPod, Problem, Replicas, WatchKey, pod};
 
 impl Store {
     pub(super) fn apply_change(&mut self, watch: WatchKey, change: Change) {
@@ -75,10 +75,10 @@ impl Store {
 
     /// Resolves the settings with the Pod's layer. If they are invalid, keeps the previous settings and returns the
     /// errors.
-    fn update_settings(&mut self, own: &LocalPod, layer: &Layer) -> Vec<String> {
+    fn update_settings(&mut self, own: &LocalPod, layer: &Layer) -> Vec<Problem> {
         let mut settings = match resolve(&self.layers, Some(layer)) {
             Ok(settings) => settings,
-            Err(errors) => return errors.iter().map(ToString::to_string).collect(),
+            Err(errors) => return errors.into_iter().map(Problem::InvalidSetting).collect(),
         };
         if let Some(version) = own.labels.get("app.kubernetes.io/version") {
             settings.version.clone_from(version);
@@ -112,41 +112,46 @@ impl Store {
         self.gated = pod::gates(pod).any(|gate| gate == HEALTHY_GATE);
         self.pod = match LocalPod::from_api(pod, &self.identity) {
             Ok(own) => {
-                let (layer, warnings) = pod::layer(pod, &own, &self.layers.below_pod);
+                let (layer, ignored) = pod::layer(pod, &own, &self.layers.below_pod);
                 let labels = pod.metadata.labels.as_ref();
                 let source = restored::reduced(pod);
-                let known = self.source().filter(|known| ***known == source);
+                let previous = self.source().filter(|previous| ***previous == source);
                 PodState::Present(Box::new(Present {
-                    source: known.cloned().unwrap_or_else(|| Arc::new(source)),
+                    source: previous.cloned().unwrap_or_else(|| Arc::new(source)),
                     problems: self.update_settings(&own, &layer),
                     own: Arc::new(own),
-                    warnings,
+                    warnings: ignored
+                        .into_iter()
+                        .map(|annotation| annotation.message)
+                        .collect(),
                     role: labels.and_then(|labels| {
                         labels.get(kubesup_settings::names::ROLE_LABEL).cloned()
                     }),
                 }))
             }
-            Err(reason) => PodState::Invalid(reason),
+            Err(error) => PodState::Invalid(error),
         };
     }
 
     fn apply_slices(&mut self, service: String, delta: Delta<EndpointSlice>) {
         self.members.take();
         let name = |slice: &EndpointSlice| slice.metadata.name.clone().unwrap_or_default();
-        let known = self.slices.entry(service.clone()).or_default();
+        let slices = self.slices.entry(service.clone()).or_default();
         // Reuse an equal slice, because the cluster state shares its members and a copy would double the memory use.
-        let read = |slice: &EndpointSlice, known: &mut BTreeMap<String, Slice>| {
+        let read = |slice: &EndpointSlice, slices: &mut BTreeMap<String, Slice>| {
             let (name, slice) = (name(slice), Slice::from_api(slice, &service));
-            let same = known.remove(&name).filter(|known| *known == slice);
+            let same = slices.remove(&name).filter(|previous| *previous == slice);
             (name, same.unwrap_or(slice))
         };
         match delta {
-            Delta::Reset(all) => *known = all.iter().map(|slice| read(slice, known)).collect(),
+            Delta::Reset(all) => *slices = all.iter().map(|slice| read(slice, slices)).collect(),
             Delta::Apply(slice) => {
-                let (name, slice) = read(&slice, known);
-                known.insert(name, slice);
+                let (name, slice) = read(&slice, slices);
+                slices.insert(name, slice);
             }
-            Delta::Delete(slice) => drop(known.remove(&name(&slice))),
+            Delta::Delete(slice) => {
+                slices.remove(&name(&slice));
+            }
         }
     }
 }

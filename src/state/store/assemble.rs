@@ -6,7 +6,10 @@ use kubesup_settings::{FilesRef, ObjectKind as Kind, ObjectRef, ObjectSelector};
 
 use super::file_layout::{FileLayout, ObjectContent};
 use crate::file_keys::is_file;
-use crate::{Document, Inputs, Object, OverlayFile, Part, Sensitivity, ServiceFile, Sources};
+use crate::{
+    Document, Inputs, Object, ObjectKey, OverlayFile, Part, Sensitivity, ServiceFile, Sources,
+    Warning,
+};
 
 impl From<Sources> for Inputs {
     fn from(sources: Sources) -> Inputs {
@@ -86,7 +89,7 @@ impl Sources {
                 for contents in self.contents(Kind::ConfigMap, object) {
                     for (key, content) in contents.content {
                         let file = OverlayFile {
-                            object: format!("{}, key {key}", contents.display_name()),
+                            origin: ObjectKey::new(contents.display_name(), key),
                             content: content.clone(),
                         };
                         files.insert(path(&[top, &object.directory, key]), file);
@@ -98,7 +101,7 @@ impl Sources {
     }
 
     /// Returns the service files. See [`FileLayout`] for conflicting paths.
-    fn files(&self, warnings: &mut Vec<String>) -> BTreeMap<String, ServiceFile> {
+    fn files(&self, warnings: &mut Vec<Warning>) -> BTreeMap<String, ServiceFile> {
         let mut layout = FileLayout::default();
         for FilesRef { kind, object } in &self.references.files {
             for contents in self.contents(*kind, object) {
@@ -108,7 +111,7 @@ impl Sources {
                 let directory = path(&[&object.directory, directory]);
                 for (key, content) in contents.content {
                     let file = ServiceFile {
-                        object: format!("{}, key {key}", contents.display_name()),
+                        origin: ObjectKey::new(contents.display_name(), key),
                         sensitivity: sensitivity(*kind),
                         folder: directory.clone(),
                         content: content.clone(),

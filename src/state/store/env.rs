@@ -8,21 +8,17 @@ use kubesup_settings::{EnvRef, Keys, ObjectKind as Kind};
 
 use super::assemble::sensitivity;
 use super::file_layout::ObjectContent;
-use crate::{Blob, ClusterState, Part, Sources, Variable};
+use crate::{Blob, ClusterState, ObjectKey, Part, Sources, Variable, Warning, WarningKind};
 
 /// The maximum number of invalid keys listed in a warning. Further keys are only counted.
-///
-/// A few examples are enough to find the other keys.
 const MAX_LISTED_KEYS: usize = 3;
 /// The maximum number of characters shown for each key in a warning.
-///
-/// Keeps the warning readable.
 const MAX_KEY_CHARS: usize = 60;
 
 impl Sources {
     /// Returns the variables that the settings request, by name. Like `envFrom`, skips keys that are not valid variable
     /// names.
-    pub(super) fn env(&self, warnings: &mut Vec<String>) -> BTreeMap<String, Variable> {
+    pub(super) fn env(&self, warnings: &mut Vec<Warning>) -> BTreeMap<String, Variable> {
         let mut env = BTreeMap::new();
         for EnvRef {
             kind,
@@ -32,7 +28,7 @@ impl Sources {
         {
             for held in self.contents(*kind, object) {
                 let variable = |key: &str, value| Variable {
-                    object: format!("{}, key {key}", held.display_name()),
+                    origin: ObjectKey::new(held.display_name(), key),
                     sensitivity: sensitivity(*kind),
                     value,
                 };
@@ -56,7 +52,8 @@ impl Sources {
                                 invalid.push(key.as_str());
                             }
                         }
-                        warnings.extend(invalid_keys_warning(held, &invalid));
+                        let message = invalid_keys_warning(held, &invalid);
+                        warnings.extend(WarningKind::InvalidValue.warnings(message));
                     }
                 }
             }

@@ -6,15 +6,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kubesup_settings::Label;
 
-use crate::ServiceFile;
 use crate::config_map::Content;
 use crate::selected::FOLDER_ANNOTATION;
 use crate::validate::MAX_DIRECTORY_DEPTH;
+use crate::{ServiceFile, Warning, WarningKind};
 
 /// The maximum number of warnings about files from ConfigMaps that are selected by label.
 ///
-/// A few examples are enough, and a single faulty script can cause hundreds of conflicts.
-/// At the limit, a final warning reports the number of omitted warnings.
+/// A single faulty script can cause hundreds of conflicts.
 const MAX_WARNINGS: usize = 20;
 
 /// The content of a referenced object.
@@ -118,19 +117,19 @@ impl<'a> FileLayout<'a> {
 
     /// Returns the files and appends the warnings. Drops files of selected objects if a path would be both a file and a
     /// directory.
-    pub(super) fn finish(mut self, warnings: &mut Vec<String>) -> BTreeMap<String, ServiceFile> {
+    pub(super) fn finish(mut self, warnings: &mut Vec<Warning>) -> BTreeMap<String, ServiceFile> {
         for (path, line) in self.nested_under_files() {
             self.files.remove(&path);
             self.lines.push(line);
         }
         let more = self.lines.len().saturating_sub(MAX_WARNINGS);
         self.lines.truncate(MAX_WARNINGS);
-        warnings.append(&mut self.lines);
         if more > 0 {
-            warnings.push(format!(
+            self.lines.push(format!(
                 "label: {more} more file conflicts or invalid directories in selected ConfigMaps"
             ));
         }
+        warnings.extend(WarningKind::ServiceFile.warnings(self.lines));
         let files = self.files.into_iter();
         files.map(|(path, (_, file))| (path, file)).collect()
     }

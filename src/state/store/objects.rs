@@ -6,8 +6,8 @@ use std::sync::Arc;
 use kubesup_settings::{Label, ObjectKind as Kind, ObjectRef, ObjectSelector};
 
 use super::Store;
-use crate::config_map::{MAX_KEYS, Watched};
-use crate::selected::{Objects, Selection};
+use crate::config_map::Watched;
+use crate::selected::Objects;
 use crate::{Edit, Object, Part, Problem, References, Sources, WatchKey};
 
 impl Store {
@@ -34,9 +34,9 @@ impl Store {
         let mut objects = BTreeMap::new();
         let mut is_complete = true;
         // Share unchanged objects, which makes later comparisons cheap.
-        let shared = |part: Part, object: Object| {
-            let known = before.objects.get(&part).filter(|known| ***known == object);
-            (part, known.cloned().unwrap_or_else(|| Arc::new(object)))
+        let shared = |part: Part, object: Object| match before.objects.get(&part) {
+            Some(previous) if **previous == object => (part, Arc::clone(previous)),
+            _ => (part, Arc::new(object)),
         };
         for (setting, kind, reference) in references.iter() {
             match &reference.selector {
@@ -48,22 +48,25 @@ impl Store {
                         continue;
                     }
                     problems.extend(self.missing_object(setting, kind, name, present));
-                    let live = watched.and_then(|watched| named_object(kind, watched));
-                    let known = || before.objects.get(&part).cloned();
-                    match live.map(|live| shared(part.clone(), live).1).or_else(known) {
-                        Some(object) => drop(objects.insert(part, object)),
-                        None => {
-                            is_complete &= reference.optional && before.references.covers(&part);
-                        }
+                    if let Some(live) = watched.and_then(|watched| named_object(kind, watched)) {
+                        let (part, object) = shared(part, live);
+                        objects.insert(part, object);
+                    } else if let Some(previous) = before.objects.get(&part) {
+                        objects.insert(part, Arc::clone(previous));
+                    } else if !reference.optional || !before.references.covers(&part) {
+                        is_complete = false;
                     }
                 }
                 ObjectSelector::Label(label) => {
                     self.check_selected(label, problems);
                     let part = |name: &str| Part::Selected(label.clone(), name.to_owned());
                     let Some(live) = self.selected(label) else {
-                        is_complete &= before.references.covers(&part(""));
-                        let known = before.selected(label);
-                        objects.extend(known.map(|(name, known)| (part(name), Arc::clone(known))));
+                        if !before.references.covers(&part("")) {
+                            is_complete = false;
+                        }
+                        for (name, previous) in before.selected(label) {
+                            objects.insert(part(name), Arc::clone(previous));
+                        }
                         continue;
                     };
                     objects.extend(live.iter().map(|(name, selected)| {
@@ -85,45 +88,48 @@ impl Store {
         })
     }
 
-    /// Returns a message if a named object is unread, does not exist or has too many keys.
+    /// Returns a problem if a named object is unread, does not exist or has too many keys.
     fn missing_object(
         &self,
-        setting: &str,
+        setting: &'static str,
         kind: Kind,
         name: &str,
         present: Option<bool>,
     ) -> Option<Problem> {
-        let display_name = self.object_display_name(kind, name);
+        let object = format!("{} {}/{name}", kind.name(), self.identity.namespace);
         match present {
-            None => Some(self.with_watch_error(
-                &watch_of(kind, name),
-                format!("{display_name} has not been read yet"),
-            )),
-            Some(false) => Some(format!(
-                "{display_name} does not exist; create it, or write \"{name}?\" in the annotation \
-                 kubesup.dev/{setting} to make it optional"
-            ).into()),
-            Some(true) => self.watched(kind, name)?.has_too_many_keys.then(|| {
-                format!("{display_name} has more than {MAX_KEYS} keys; remove keys, or combine them into a document").into()
+            None => Some(Problem::NotRead {
+                object,
+                watch_error: self.watch_errors.get(&watch_of(kind, name)).cloned(),
             }),
+            Some(false) => Some(Problem::ObjectMissing {
+                object,
+                name: name.to_owned(),
+                setting,
+            }),
+            Some(true) => self
+                .watched(kind, name)?
+                .has_too_many_keys
+                .then_some(Problem::TooManyKeys { object }),
         }
     }
 
-    /// Reports a label watch that is unsynced. Reports each problem once, because several settings
-    /// can use the same label.
+    /// Reports a label watch that is unsynced. Reports each problem once, because several entries can use the same
+    /// label.
     fn check_selected(&self, label: &Label, problems: &mut Vec<Problem>) {
-        let display_name = format!(
-            "ConfigMaps in {} with the label {label}",
-            self.identity.namespace
-        );
         if self.selected(label).is_some() {
             return;
         }
         let watch = WatchKey::SelectedConfigMaps {
             label: label.clone(),
         };
-        let problem =
-            self.with_watch_error(&watch, format!("{display_name} have not been read yet"));
+        let problem = Problem::NotListed {
+            objects: format!(
+                "ConfigMaps in {} with the label {label}",
+                self.identity.namespace
+            ),
+            watch_error: self.watch_errors.get(&watch).cloned(),
+        };
         if !problems.contains(&problem) {
             problems.push(problem);
         }
@@ -148,35 +154,19 @@ impl Store {
             .collect()
     }
 
-    /// Returns the write that produced this version of an object, such as `ConfigMap shop/demo-config`. Returns `None`
-    /// if the version is outdated or the writer is unknown.
-    pub fn edit(&self, display_name: &str, version: &str) -> Option<&Edit> {
-        let (kind, name) = display_name.split_once(' ')?;
-        let kind = [Kind::ConfigMap, Kind::Secret]
-            .into_iter()
-            .find(|known| known.name() == kind)?;
-        let (_, name) = name.rsplit_once('/')?;
-        let named = self.watched(kind, name);
-        let named = named.map(|watched| (&watched.version, &watched.edit));
-        let by_label = self.selected.values().filter_map(Selection::current);
-        let selected = by_label.filter(|_| kind == Kind::ConfigMap);
-        let selected = selected.filter_map(|objects| objects.get(name));
-        let selected = selected.map(|selected| (&selected.version, &selected.edit));
-        let mut known = named.into_iter().chain(selected);
-        let (_, edit) = known.find(|(known, _)| *known == version)?;
-        edit.as_ref()
-    }
-
-    fn object_display_name(&self, kind: Kind, name: &str) -> String {
-        format!("{} {}/{name}", kind.name(), self.identity.namespace)
-    }
-
-    /// Returns the problem of an object that has not been read, with the error of its watch.
-    pub(super) fn with_watch_error(&self, watch: &WatchKey, description: String) -> Problem {
-        Problem {
-            description,
-            watch_error: self.watch_errors.get(watch).cloned(),
-        }
+    /// Returns the write that produced this version of an object. Returns `None` if the version is outdated or the
+    /// writer is unknown.
+    pub fn edit(&self, part: &Part, version: &str) -> Option<&Edit> {
+        let watched = match part {
+            Part::Selected(label, name) => {
+                let selected = self.selected(label)?.get(name)?;
+                return (selected.version == version).then_some(selected.edit.as_ref()?);
+            }
+            Part::ConfigMap(name) => self.config_maps.get(name)?,
+            Part::Secret(name) => self.secrets.get(name)?,
+            Part::References | Part::Local => return None,
+        };
+        (watched.version == version).then_some(watched.edit.as_ref()?)
     }
 }
 

@@ -2,8 +2,8 @@
 
 use k8s_openapi::ByteString;
 use kubesup_rollout::{
-    Entry, Observation, Phase, PodId, Request, Response, RowState, STATE_ANNOTATION, Snapshot,
-    SnapshotError, State, snapshot_key,
+    ConfigMapSnapshot, Entry, Phase, PodId, Request, Response, RolloutWatchUpdate, RowState,
+    STATE_ANNOTATION, SnapshotError, State, snapshot_key,
 };
 
 use super::super::pod::{Content, Edit, Pod};
@@ -108,7 +108,7 @@ impl Group {
 
     fn notify(&mut self, index: usize) {
         if !self.pods[index].is_api_down && !self.suspended.contains(&index) {
-            let seen = RolloutEvent::Seen(Observation::Present {
+            let seen = RolloutEvent::Seen(RolloutWatchUpdate::Present {
                 version: self.version.to_string(),
                 state: State::parse(self.annotation.as_deref()),
             });
@@ -128,10 +128,13 @@ impl Group {
         }
     }
 
-    fn respond(&mut self, index: usize, request: Request) -> Result<Response, String> {
+    fn respond(&mut self, index: usize, request: Request) -> Result<Response, crate::RolloutError> {
         let pod = &self.pods[index];
         if pod.is_api_down {
-            return Err("connection refused".to_owned());
+            return Err(crate::RolloutError::new(
+                crate::RolloutErrorKind::Unknown,
+                "connection refused",
+            ));
         }
         Ok(match request {
             Request::ConfigMaps => {
@@ -144,7 +147,7 @@ impl Group {
                     let data = [("a.toml".to_owned(), text.as_bytes().into())];
                     (name.to_owned(), data.into())
                 });
-                Response::ConfigMaps(Some(Snapshot::new(objects.into()).revision()))
+                Response::ConfigMaps(Some(ConfigMapSnapshot::new(objects.into()).revision()))
             }
             Request::Pods => {
                 Response::Pods(self.pods.iter().map(|it| PodId::of(&it.uid)).collect())
@@ -152,11 +155,17 @@ impl Group {
             Request::Snapshot(revision) => {
                 let bytes = self.snapshots.get(&snapshot_key(revision));
                 let snapshot = bytes.ok_or(SnapshotError::Missing);
-                let snapshot = snapshot.and_then(|bytes| Snapshot::decode(bytes, revision));
+                let snapshot =
+                    snapshot.and_then(|bytes| ConfigMapSnapshot::decode(bytes, revision));
                 Response::Snapshot(self.version.to_string(), snapshot)
             }
             Request::Write(patch) => {
-                self.write_error.map_or(Ok(()), Err)?;
+                if let Some(message) = self.write_error {
+                    return Err(crate::RolloutError::new(
+                        crate::RolloutErrorKind::Rejected,
+                        message,
+                    ));
+                }
                 let patch = patch.to_json();
                 if patch["metadata"]["resourceVersion"] != json!(self.version.to_string()) {
                     return Ok(Response::Conflict);
