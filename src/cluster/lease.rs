@@ -16,6 +16,9 @@ use kubesup_election::{HolderIdentity, Purpose, Record, Transfer, Write, WriteOu
 use kubesup_settings::names::is_name;
 use kubesup_state::rbac::LEASE_WRITES;
 
+use super::sanitize::sanitize;
+use super::status::invalid_field;
+
 /// The annotation for the term that the holder released.
 pub const RELEASED_TERM: &str = "kubesup.dev/released-term";
 /// The annotation for the candidates' bids for the next term.
@@ -28,8 +31,6 @@ pub const TRANSFER: &str = "kubesup.dev/transfer";
 pub const ACQUIRE_VERSION: &str = "kubesup.dev/acquire-version";
 
 /// Number of characters to show of a holder identity that kubesup did not write.
-///
-/// The value must fit in a terminal or log line.
 const MAX_HOLDER_CHARS: usize = 100;
 
 /// Returns the holder, escaped and truncated, if the holder is not a kubesup member.
@@ -51,6 +52,12 @@ pub fn record(lease: &Lease) -> Record {
     let seconds = spec.lease_duration_seconds.unwrap_or_default();
     let holder = spec.holder_identity.as_deref().unwrap_or_default();
     let is_ours = HolderIdentity::parse(holder).is_some();
+    // A Lease with an unrecognized holder does not count as released.
+    let released = if is_ours || holder.is_empty() {
+        annotation(RELEASED_TERM).and_then(|term| term.trim().parse().ok())
+    } else {
+        None
+    };
     Record {
         version: lease.metadata.resource_version.clone().unwrap_or_default(),
         uid: lease.metadata.uid.clone().unwrap_or_default(),
@@ -65,10 +72,7 @@ pub fn record(lease: &Lease) -> Record {
             .as_ref()
             .map(|time| time.0.as_microsecond())
             .unwrap_or_default(),
-        // A Lease with an unrecognized holder does not count as released.
-        released: annotation(RELEASED_TERM)
-            .filter(|_| is_ours || holder.is_empty())
-            .and_then(|term| term.trim().parse().ok()),
+        released,
         bids: annotation(BIDS)
             .unwrap_or_default()
             .parse()
@@ -287,7 +291,7 @@ pub fn write_error_message(namespace: &str, name: &str, error: &kube::Error) -> 
             let grant = LEASE_WRITES.grant(&[name.to_owned()]);
             format!("403 forbidden; {grant}")
         }
-        kube::Error::Api(status) => format!("{} {}", status.code, status.message.trim()),
+        kube::Error::Api(status) => format!("{} {}", status.code, sanitize(&status.message)),
         other => other.to_string(),
     };
     format!("cannot write Lease: {namespace}/{name}: {cause}")
@@ -308,9 +312,7 @@ fn outcome(error: &kube::Error) -> WriteOutcome {
     match error {
         kube::Error::Api(status) if matches!(status.code, 404 | 409) => WriteOutcome::Conflict,
         // A PUT without a version is invalid if the Lease exists.
-        kube::Error::Api(status)
-            if status.code == 422 && status.message.contains("metadata.resourceVersion") =>
-        {
+        kube::Error::Api(status) if invalid_field(status, "metadata.resourceVersion").is_some() => {
             WriteOutcome::Conflict
         }
         kube::Error::Api(status) if matches!(status.code, 400 | 401 | 403 | 405 | 422) => {

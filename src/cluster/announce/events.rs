@@ -26,7 +26,7 @@ use crate::lease::is_forbidden;
 const CONTROLLER: &str = "kubesup.dev/kubesup";
 /// Number of written Events that kubesup tracks to merge repeats into a series.
 ///
-/// Limits memory use. A repeat of an evicted entry creates a new Event.
+/// A repeat of an evicted entry creates a new Event.
 const TRACKED_EVENTS: usize = 100;
 
 /// The name and repeat count of each written Event.
@@ -86,12 +86,13 @@ pub(super) async fn run(
             if let Some(Err(error)) = &outcome
                 && let Some(reason) = is_final(error, rbac::EVENTS)
             {
-                if denied.replace(Instant::now()).is_none() {
+                if denied.is_none() {
                     info!(
                         "cannot write Events for this Pod: {}/{}: {reason}",
                         local_pod.namespace, local_pod.name
                     );
                 }
+                denied = Some(Instant::now());
                 if !is_forbidden(error) {
                     return;
                 }
