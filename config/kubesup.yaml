@@ -143,8 +143,8 @@ rollback: true
 # container, or a command that runs with once.
 start-timeout: 60s
 
-# Interval between health checks. kubesup repeats a failing check within 5 seconds until it reaches the threshold. After
-# any other result than OK, the next check runs within 30 seconds.
+# Interval between health checks. kubesup repeats a failing check within 5 seconds. After a WARNING from the check, the
+# next check runs within 30 seconds.
 health-check-interval: 30s
 
 # Timeout for each health check.
@@ -205,8 +205,9 @@ on-exit: restart
 # of the Pod's grace period].
 # shutdown-timeout: 8s
 
-# Additional signal that makes kubesup shut down. SIGTERM, SIGINT, SIGQUIT and the container's stop signal also start a
-# shutdown.
+# Signal that stops the program, such as the image's STOPSIGNAL [default: the container's stopSignal, or TERM]. kubesup
+# sends this signal when it restarts or stops the program on its own. If kubesup receives this signal, it shuts down, as
+# it does for SIGTERM, SIGINT, SIGQUIT and the container's stopSignal.
 # stop-signal: USR1
 
 # Map the program's exit codes to other exit codes, such as 143=0. A code without =CODE maps to 0.
