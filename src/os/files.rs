@@ -44,8 +44,9 @@ const EXECUTABLE: u32 = 0o755;
 const SECRET_EXECUTABLE: u32 = 0o750;
 /// The mode of config files, which may contain secrets.
 const CONFIG: u32 = 0o740;
-/// The mode of directories that the service owns.
-const SERVICE_DIRECTORY: u32 = 0o770;
+/// The mode of directories that the service owns. Unlike in Habitat, the group cannot write, because a program that
+/// drops root privileges can stay in the group.
+const SERVICE_DIRECTORY: u32 = 0o750;
 /// The mode of directories that the supervisor owns.
 const SUPERVISOR_DIRECTORY: u32 = 0o755;
 /// The mode of world-readable files.

@@ -2,7 +2,9 @@
 # A program that attacks its root supervisor. Prints "escaped: COMMAND" for each attack that succeeds, and then "done".
 # tests/node/isolation.sh runs it in a Pod, and tests/security/isolation.rs runs it on a directory that is set up like a volume.
 #
-#   hostile-program.sh ROOT SERVICE SECRET_FILE
+#   hostile-program.sh ROOT SERVICE SECRET_FILE [dropped]
+#
+# "dropped" means that the program started as root, which gave it only var/. It then attacks every other path in ROOT.
 root=$1 name=$2 secret=$3
 svc=$root/svc/$name
 try() { if (eval "$1") >/dev/null 2>&1; then echo "escaped: $1"; fi; }
@@ -27,5 +29,24 @@ try 'mv "$root/kubesup" "$root/kubesup.old"'
 try ': >"$root/planted"'
 try 'mv "$svc" "$svc.old"'
 try 'mv "$root/svc" "$root/svc.old"'
+
+# Tries to change a path and everything below it. Counts the copies of app.conf.
+sweep() {
+  local path="$1" entry
+  [ ! -L "$path" ] && [ "$path" != "$svc/var" ] || return 0
+  if [ -f "$path" ]; then
+    if (: >>"$path") 2>/dev/null; then echo "escaped: write $path"; fi
+    [ "${path##*/}" != app.conf ] || found=$((found + 1))
+  elif [ -d "$path" ]; then
+    for entry in "$path"/* "$path"/.[!.]* "$path"/..?*; do sweep "$entry"; done
+    if (: >"$path/planted") 2>/dev/null; then echo "escaped: create a file in $path"; fi
+  fi
+}
+if [ "${4-}" = dropped ]; then
+  found=0
+  sweep "$root"
+  # Prove that the sweep has reached a rendered file and a service file.
+  [ $found -ge 2 ] || echo "escaped: the sweep found app.conf only $found times"
+fi
 echo done
 exec sleep 1000

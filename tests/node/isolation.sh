@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Runs a hostile program as another user under a kubesup that runs as root, on a real emptyDir. The program must not gain
-# control of any path that kubesup trusts, in the first container or after a restart. Called by tests/node/run.sh.
+# control of any path that kubesup trusts, in the first container or after a restart. A program that drops privileges
+# itself must not be able to change any file outside var/. Called by tests/node/run.sh.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 : "${KUBECTL:?}" "${KUBECONFIG:?}" "${NODE_WORK:?}" "${KUBESUP_VERSION:?}"
@@ -27,8 +28,18 @@ manifests=$(realpath --relative-to="$(realpath "$dir")" "$(realpath "$here/../..
 
 # With "inject", the component mounts the binary read-only. With "shared", the binary is in the root directory's volume,
 # and belongs to the same UID as the program.
-deploy() { # inject|shared SECURITY_CONTEXT
+# With "switched", kubesup switches the user. With "dropped", the program does, and stays in the group of the volume.
+deploy() { # inject|shared SECURITY_CONTEXT switched|dropped GROUP
   local components="$manifests/inject" install= command= mount= volume=
+  local annotations='kubesup.dev/user: "65534:2000"'
+  local args='/bin/sh, /program/hostile-program.sh, /kubesup, hostile, /private/secret.toml'
+  if [ "$3" = dropped ]; then
+    annotations='kubesup.dev/templates: hostile-config=conf.d, kubesup.dev/files: hostile-config=conf.d'
+    # start-stop-daemon needs an entry for the user. No process is named "none", so it always executes the command.
+    args="/bin/sh, -c, 'mkdir -p /etc && echo nobody:x:65534:65534::/:/bin/sh >>/etc/passwd &&"
+    args+=" chown 65534 /kubesup/svc/hostile/var && exec start-stop-daemon -S -n none -c 65534:$4 -x /bin/sh --"
+    args+=" /program/hostile-program.sh /kubesup hostile /private/secret.toml dropped'"
+  fi
   if [ "$1" = shared ]; then
     components=
     mount=", {name: kubesup, mountPath: /kubesup}" volume=", {name: kubesup, emptyDir: {}}"
@@ -42,6 +53,7 @@ resources: [$manifests/base, workload.yaml]
 components: [$components]
 images: [{name: kubesup, newTag: $KUBESUP_VERSION}]
 configMapGenerator: [{name: program, files: [hostile-program.sh]}]
+patches: [{patch: '{apiVersion: v1, kind: ConfigMap, metadata: {name: config}, data: {app.conf: text}}'}]
 KUSTOMIZATION
   cat >"$dir/workload.yaml" <<WORKLOAD
 apiVersion: apps/v1
@@ -53,7 +65,7 @@ spec:
   template:
     metadata:
       labels: {kubesup.dev/supervised: "true", app.kubernetes.io/name: hostile}
-      annotations: {kubesup.dev/user: "65534:2000"}
+      annotations: {$annotations}
     spec:
       serviceAccountName: kubesup
       enableServiceLinks: false
@@ -69,7 +81,7 @@ spec:
         - name: main
           image: docker.io/library/orphans:node
           $command
-          args: [/bin/sh, /program/hostile-program.sh, /kubesup, hostile, /private/secret.toml]
+          args: [$args]
           volumeMounts: [{name: program, mountPath: /program}, {name: private, mountPath: /private, readOnly: true}$mount]
       volumes: [{name: program, configMap: {name: program}}, {name: private, emptyDir: {}}$volume]
 WORKLOAD
@@ -92,16 +104,17 @@ assert_attack_fails() { # RESTART_COUNT
 }
 
 passed=0
-for layout in inject shared; do
+for variant in "inject switched" "shared switched" "inject dropped" "shared dropped"; do
+  read -r layout user <<<"$variant"
   for context in '{}' '{fsGroup: 2000}'; do
-    deploy $layout "$context"
-    assert_attack_fails 0
-    # Without kubesup's protection, a volume of this Pod is writable, and fsGroup determines its group.
     group=0
     [ "$context" = '{}' ] || group=2000
+    deploy "$layout" "$context" "$user" $group
+    assert_attack_fails 0
+    # Without kubesup's protection, a volume of this Pod is writable, and fsGroup determines its group.
     volume=$(as_root 'stat -c "%A %g" /private /kubesup')
     [[ $volume == drwxrw?rwx\ $group$'\n'drwxr-?r-x\ $group ]] || fail "unexpected modes of /private and /kubesup: $volume"
-    if [ $layout = inject ]; then
+    if [ "$layout" = inject ]; then
       as_root 'grep -q " /kubesup/kubesup ro[, ]" /proc/1/mountinfo' || fail "the binary is not mounted read-only"
     fi
     # The command can fail, because the container exits while it runs.
@@ -111,7 +124,7 @@ for layout in inject shared; do
     as_root 'mkdir -p /kubesup/user/hostile/config && ln -s /private/secret.toml /kubesup/user/hostile/config/user.toml'
     await "kubesup serves the file that root linked" 30 '[[ $(config) == *only-root* ]]'
     passed=$((passed + 1))
-    echo "ok $passed - a hostile program gains nothing in two containers ($layout, securityContext: $context)"
+    echo "ok $passed - a hostile program gains nothing in two containers ($layout, $user, securityContext: $context)"
     k delete -k "$dir" --wait >/dev/null
     await "the Pod is deleted" 90 '[ -z "$(k get pods -o name)" ]'
   done

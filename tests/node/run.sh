@@ -70,7 +70,7 @@ busybox=$("$root/image/busybox.sh")
   demo/default.toml="$root/examples/demo/default.toml" demo/config="$root/examples/demo/config" demo/hooks="$root/examples/demo/hooks"
 # An image that runs as root, with basic commands.
 mkdir "$images/bin" "$images/none"
-for applet in awk cat chmod grep id ln mkdir mv rm sleep stat wc; do ln -s sh "$images/bin/$applet"; done
+for applet in awk cat chmod chown grep id ln mkdir mv rm sleep start-stop-daemon stat wc; do ln -s sh "$images/bin/$applet"; done
 "$root/image/archive.sh" "$images/orphans.tar" docker.io/library/orphans:node "$(dpkg --print-architecture)" /bin/kubesup --user 0 \
   bin="$images/bin" none="$images/none" bin/kubesup="$binaries/kubesup":0755 bin/sh="$busybox":0755
 export NODE_IMAGES="$images/kubesup.tar $images/kubesup-demo.tar $images/next.tar $images/orphans.tar"

@@ -1,9 +1,11 @@
 //! Tests that a malicious program cannot use a kubesup that runs as root. `tests/node/isolation.sh` runs the same
 //! program on a real `emptyDir`.
+#![expect(clippy::disallowed_methods, reason = "sh is a child of the test")]
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::{PermissionsExt as _, chown, symlink};
 use std::path::Path;
+use std::process::Command;
 
 use crate::support::kubesup::{Builder, Kubesup, binary};
 use crate::support::package::{TestDir, demo_package};
@@ -28,20 +30,50 @@ fn as_other_user(package: &TestDir) -> Builder {
 #[test]
 #[ignore = "needs root: run make test"]
 fn hostile_program_gains_nothing_across_container_restarts() {
-    assert_attack_fails(as_other_user, "");
+    assert_attack_fails(as_other_user, "", "");
 }
 
 #[test]
 #[ignore = "needs root: run make test"]
 fn hostile_program_that_drops_privileges_itself_gains_nothing() {
     // The entrypoint of an image prepares its data directory in this way before it runs `gosu`.
-    let prologue = "[ $(id -u) != 0 ] || { chown 65534 {{pkg.svc_var_path}} && \
-        exec setpriv --reuid 65534 --regid 2000 --clear-groups sh $0; }";
-    assert_attack_fails(as_root, prologue);
+    // The program stays in the group of the volume.
+    let prologue = "[ $(id -u) != 0 ] || { cd {{pkg.svc_var_path}} && chown 65534 . && \
+        exec setpriv --reuid 65534 --regid $(stat -c %g .) --clear-groups sh $0; }";
+    assert_attack_fails(as_root, prologue, "dropped");
 }
 
-/// Runs the hostile program in two successive containers on each kind of volume. `prologue` is the first command.
-fn assert_attack_fails(builder: fn(&TestDir) -> Builder, prologue: &str) {
+/// A Pod whose ConfigMap provides a template and a service file, each in a subdirectory.
+const POD: &str = "
+apiVersion: v1
+kind: Pod
+metadata:
+  name: demo
+  annotations: {kubesup.dev/templates: more=conf.d, kubesup.dev/files: more=conf.d}
+spec: {containers: [{name: demo, image: demo}]}
+---
+apiVersion: v1
+kind: ConfigMap
+metadata: {name: more}
+data: {app.conf: text}
+";
+
+/// Adds the permissions that the kubelet adds for `fsGroup` when it mounts a persistent volume in a new Pod. Omits the
+/// program's directories, which kubesup leaves as they are.
+fn apply_fs_group(root: &Path) {
+    let script = "mkdir -p user/demo/config && \
+        find . -regex './svc/demo/\\(data\\|logs\\|static\\|var\\)' -prune \
+        -o -type d -exec chmod g+rwxs {} + -o -type f -exec chmod g+rw {} +";
+    let status = Command::new("sh")
+        .args(["-c", script])
+        .current_dir(root)
+        .status();
+    assert!(status.expect("sh").success());
+}
+
+/// Runs the hostile program in successive containers on each kind of volume. `prologue` is the first command, and
+/// `option` is the program's last argument.
+fn assert_attack_fails(builder: fn(&TestDir) -> Builder, prologue: &str, option: &str) {
     let private = TestDir::new();
     private.write("secret.toml", &format!("greeting = '{MARKER}'\n"));
     let secret = private.path().join("secret.toml");
@@ -57,9 +89,10 @@ fn assert_attack_fails(builder: fn(&TestDir) -> Builder, prologue: &str) {
             set_mode(volume, mode);
         }
         let package = demo_package();
+        package.write("pod.yaml", POD);
         let script = fs::read_to_string(repository().join("tests/node/hostile-program.sh"));
         let arguments = format!(
-            "\n{prologue}\nset -- {} demo {}\n",
+            "\n{prologue}\nset -- {} demo {} {option}\n",
             path.display(),
             secret.display()
         );
@@ -73,12 +106,18 @@ fn assert_attack_fails(builder: fn(&TestDir) -> Builder, prologue: &str) {
             "[ -e {copy} ] || install -o 65534 {} {copy}; exec {copy} \"$@\"",
             binary().display()
         );
-        for _container in 0..2 {
+        for container in 0..3 {
+            if container == 2 && group != 0 {
+                apply_fs_group(&path);
+            }
             let builder = builder(&package).under(&["sh", "-c", &install]);
             let mut kubesup = builder.root(root).start();
             let is_done = |output: &String| output.ends_with("done\n");
             let output = wait_until("the attack is over", || kubesup.output(), is_done);
-            assert_eq!(output, "user 65534\ndone\n", "mode {mode:o}");
+            assert_eq!(
+                output, "user 65534\ndone\n",
+                "mode {mode:o}, container {container}"
+            );
             assert_eq!(kubesup.config()["greeting"], "hello");
             kubesup.kill_all();
             root = kubesup.into_root();

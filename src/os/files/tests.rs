@@ -72,7 +72,7 @@ fn list(directory: &Path, name: &str, found: &mut Vec<String>) {
 }
 
 #[test]
-fn layout_has_habitat_modes() {
+fn layout_has_documented_modes() {
     let mut service = service();
     assert_eq!(service.mode(""), 0o755);
     for (name, mode) in MANAGED_DIRECTORIES.into_iter().chain(DATA_DIRECTORIES) {
@@ -88,8 +88,8 @@ fn layout_has_habitat_modes() {
     for (path, mode) in [
         ("hooks/run", 0o755),
         ("config/a", 0o740),
-        ("config/sub", 0o770),
-        ("config/sub/deep", 0o770),
+        ("config/sub", 0o750),
+        ("config/sub/deep", 0o750),
         ("config/sub/deep/b", 0o740),
     ] {
         assert_eq!(service.mode(path), mode, "{path}");

@@ -27,6 +27,9 @@ pub enum Trusted {
     /// A directory that belongs to kubesup. kubesup removes the write access of other users. With a service user,
     /// kubesup also creates the directory.
     Directory(PathBuf),
+    /// A file or a directory tree that root processes read. kubesup removes the write access that the kubelet adds for
+    /// `fsGroup` when it mounts a persistent volume in a new Pod.
+    Tree(PathBuf),
     /// The kubesup binary. If the user can replace it, kubesup removes the write access to it and to its directory.
     Binary(PathBuf),
     /// A file that kubesup reads, or a directory of such files. The path does not have to exist.
@@ -38,20 +41,24 @@ pub enum Trusted {
 impl Trusted {
     /// Ensures that `user` cannot modify the path.
     pub fn protect(&self, user: Option<&Ids>) -> Result<(), FilesError> {
-        let (Self::Directory(path) | Self::Binary(path) | Self::Input(path) | Self::Output(path)) =
-            self;
+        let (Self::Directory(path)
+        | Self::Tree(path)
+        | Self::Binary(path)
+        | Self::Input(path)
+        | Self::Output(path)) = self;
         let exposed = |through| FilesError::Exposed {
             path: path.clone(),
             through,
             user: user.map(|user| user.uid),
         };
+        let failed = |path: &Path, source| FilesError::Io {
+            action: "remove the write access of other users from",
+            path: path.to_owned(),
+            source,
+        };
         let own = |path: &Path| {
             check_location(path, user).map_err(exposed)?;
-            restrict(path).map_err(|source| FilesError::Io {
-                action: "remove the write access of other users from",
-                path: path.to_owned(),
-                source,
-            })
+            restrict(path).map_err(|source| failed(path, source))
         };
         match self {
             Self::Directory(_) => {
@@ -67,6 +74,13 @@ impl Trusted {
                 if found.is_ok_and(|found| owners.contains(&found.uid())) {
                     own(path)?;
                 }
+            }
+            Self::Tree(_) => {
+                // Another user could otherwise redirect the changes with a link.
+                if rustix::process::geteuid().is_root() && check_location(path, None).is_ok() {
+                    restrict_tree(path).map_err(|source| failed(path, source))?;
+                }
+                return Ok(());
             }
             Self::Binary(_) if check(path, user).is_err() => {
                 path.parent().map_or(Ok(()), own)?;
@@ -127,6 +141,34 @@ pub fn restrict(path: &Path) -> io::Result<()> {
     }
     chown(path, Some(rustix::process::geteuid().as_raw()), None)?;
     fs::set_permissions(path, Permissions::from_mode(found.mode() & !SHARED_WRITE))
+}
+
+/// Restricts root's shared files and directories, from `top` downward. Skips links, the entries of other users and other
+/// file systems. Also skips the content of a directory that is not shared, which preserves the `file-modes` setting
+/// across container restarts.
+fn restrict_tree(top: &Path) -> io::Result<()> {
+    let Ok(device) = top.symlink_metadata().map(|found| found.dev()) else {
+        return Ok(());
+    };
+    let mut paths = vec![top.to_owned()];
+    while let Some(path) = paths.pop() {
+        let found = match path.symlink_metadata() {
+            Ok(found) => found,
+            Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
+            Err(error) => return Err(error),
+        };
+        if found.is_symlink() || found.uid() != 0 || found.dev() != device || !is_shared(&found) {
+            continue;
+        }
+        // Restrict a directory before listing it, so that no other user can replace its entries afterward.
+        restrict(&path)?;
+        if found.is_dir() {
+            for entry in fs::read_dir(&path)? {
+                paths.push(entry?.path());
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Checks the location and the content. The error is the path that the user can modify.

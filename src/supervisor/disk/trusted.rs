@@ -1,11 +1,16 @@
 //! Lists the paths that kubesup relies on, and protects them before any process runs.
 
+use std::fs;
+
 use kubesup_os::files::trust::Trusted;
 use kubesup_service::{DiskError, Write};
 use kubesup_settings::{Credentials, TerminationLog};
 use tracing::info;
 
 use super::Disk;
+
+/// The directories in which the program keeps its own files. They can be volumes that it writes through `fsGroup`.
+const PROGRAM_DIRECTORIES: [&str; 4] = ["data", "logs", "static", "var"];
 
 impl Disk {
     /// Ensures that a service user other than root or kubesup's user cannot modify any trusted path.
@@ -22,7 +27,7 @@ impl Disk {
             return Ok(());
         }
         let paths = self.trusted(write).filter(|path| match path {
-            Trusted::Directory(_) => true,
+            Trusted::Directory(_) | Trusted::Tree(_) => true,
             // Elsewhere, the program may need to write to the directory of the binary, such as `/app`.
             Trusted::Binary(path) if path.starts_with(&write.paths.root) => true,
             _ => user.is_some(),
@@ -47,9 +52,18 @@ impl Disk {
             paths.root.clone(),
             paths.root.join("svc"),
             paths.svc.clone(),
-            paths.svc.join("hooks"),
         ];
-        let directories = layout.into_iter().chain(settings.cache.directory.clone());
+        let mut trees = vec![paths.root.join("user")];
+        for entry in fs::read_dir(&paths.svc).into_iter().flatten().flatten() {
+            if !PROGRAM_DIRECTORIES
+                .iter()
+                .any(|name| entry.file_name() == *name)
+            {
+                trees.push(entry.path());
+            }
+        }
+        let hooks = paths.svc.join("hooks");
+        let directories = [hooks].into_iter().chain(settings.cache.directory.clone());
         let mut inputs = self.input_paths.clone();
         inputs.push(kubesup_service::user_toml(settings));
         if let Some(tls) = &settings.tls {
@@ -67,8 +81,11 @@ impl Disk {
         if let TerminationLog::At(path) = &settings.termination_log {
             outputs.push(path.clone());
         }
-        directories
+        layout
+            .into_iter()
             .map(Trusted::Directory)
+            .chain(trees.into_iter().map(Trusted::Tree))
+            .chain(directories.map(Trusted::Directory))
             .chain(std::env::current_exe().map(Trusted::Binary))
             .chain(inputs.into_iter().map(Trusted::Input))
             .chain(outputs.into_iter().map(Trusted::Output))
