@@ -205,3 +205,28 @@ fn user_switch_works_after_binary_is_deleted() {
     // The descriptors are stdin, stdout, stderr and the directory that `ls` reads.
     assert!(text.lines().any(|line| line.trim() == "4"), "{text}");
 }
+
+#[test]
+#[ignore = "needs root: run make test"]
+fn service_user_keeps_pod_groups_except_root() {
+    for fs_group in [2000, 0] {
+        let package = demo_package();
+        package.write("hooks/run", PRINT_IDS);
+        package.write(
+            "hooks/check",
+            "#!/bin/sh\ntest -r {{pkg.svc_config_path}}/app.conf\n",
+        );
+        let root = tempfile::tempdir_in("/tmp").expect("a root directory");
+        std::os::unix::fs::chown(root.path(), None, Some(fs_group)).expect("root");
+        let mode = std::fs::Permissions::from_mode(0o2777);
+        std::fs::set_permissions(root.path(), mode).expect("a mode");
+        let kubesup = Kubesup::builder()
+            .under(&["setpriv", "--groups", "0,2000,3000"])
+            .manifests(package.path())
+            .flag("--name", "demo")
+            .root(root)
+            .flag("--user", "4242")
+            .start();
+        kubesup.wait_printed("4242:4242:4242 2000 3000\nagain\n");
+    }
+}

@@ -3,7 +3,7 @@
 
 use std::fs::{self, Permissions};
 use std::io;
-use std::os::unix::fs::PermissionsExt as _;
+use std::os::unix::fs::{PermissionsExt as _, fchown};
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -34,10 +34,13 @@ impl ServiceFiles {
         self.rename_for_removal(name)?;
         // Old directories that cannot be removed do not block staging.
         let _ = self.remove_all(&format!("{name}-"));
-        let euid = rustix::process::geteuid().as_raw();
         let owner = self.tree.owner();
-        let group = owner.map(|Owner { gid, .. }| Owner { uid: euid, gid });
-        let directory = self.tree.create_directories(name, DIRECTORY, group)?;
+        let directory = self.tree.create_directories(name, DIRECTORY, None)?;
+        if let Some(Owner { gid, .. }) = owner {
+            // The service user may not be in the group that the directory inherits from the volume.
+            fchown(&directory, None, Some(gid))
+                .map_err(|error| self.tree.failed("create directory", name, error))?;
+        }
         for shared in SHARED {
             symlinkat(format!("../{shared}"), &directory, shared)
                 .map_err(|error| self.tree.failed("create symlink", shared, error))?;

@@ -5,7 +5,7 @@
 use std::fs;
 use std::io;
 
-use rustix::process::{getegid, geteuid};
+use rustix::process::{getegid, geteuid, getgroups};
 
 /// The user and group IDs of a child that runs as another user.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -48,15 +48,25 @@ pub enum UserError {
 const PASSWD: &str = "/etc/passwd";
 const GROUP: &str = "/etc/group";
 
-/// Resolves a user, by name or ID, and its groups. Missing files are treated as empty, as in a `scratch` image.
+/// Resolves a user, by name or ID, and its groups, which include the Pod's supplementary groups. Missing files are
+/// treated as empty, as in a `scratch` image.
 pub fn find(user: &str, group: Option<&str>) -> Result<Ids, UserError> {
-    let read = |path| fs::read(path).unwrap_or_default();
-    find_in(
-        user,
-        group,
-        &String::from_utf8_lossy(&read(PASSWD)),
-        &String::from_utf8_lossy(&read(GROUP)),
-    )
+    let read = |path| String::from_utf8_lossy(&fs::read(path).unwrap_or_default()).into_owned();
+    let (passwd, groups) = (read(PASSWD), read(GROUP));
+    let mut ids = find_in(user, group, &passwd, &groups)?;
+    let own = getgroups().unwrap_or_default();
+    let own = own.iter().map(|gid| gid.as_raw());
+    ids.groups.extend(pod_groups(own, &groups));
+    ids.groups.sort_unstable();
+    ids.groups.dedup();
+    Ok(ids)
+}
+
+/// Returns those of kubesup's supplementary groups that come from `fsGroup` and `supplementalGroups`. The container
+/// runtime also adds group 0 and root's groups in the image, such as `disk` and `wheel`.
+fn pod_groups(own: impl Iterator<Item = u32>, groups: &str) -> Vec<u32> {
+    let privileged: Vec<u32> = groups_of("root", groups).chain([0]).collect();
+    own.filter(|gid| !privileged.contains(gid)).collect()
 }
 
 /// Resolves a user from the given contents of `/etc/passwd` and `/etc/group`.
@@ -205,6 +215,13 @@ mod tests {
             Ok((7, 8, vec![8])),
             "a name that looks like a number"
         );
+    }
+
+    #[test]
+    fn pod_groups_exclude_groups_of_root() {
+        let groups = "root:x:0:\ndisk:x:6:root,adm\nusers:x:100:games\n";
+        let own = [0, 6, 100, 2000].into_iter();
+        assert_eq!(pod_groups(own, groups), [100, 2000]);
     }
 
     #[test]
