@@ -2,7 +2,8 @@
 # Requires Kubernetes 1.36 and a container runtime that supports image volumes (containerd 2.1). You need cluster
 # administrator permissions to install the policies. See docs/how-to/add-kubesup-to-a-chart.md.
 #
-# To use another kubesup image, edit the `image` variable.
+# To use another kubesup image, edit the `image` variable. To select other namespaces, edit `namespaceSelector` in both
+# bindings.
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingAdmissionPolicy
 metadata:
@@ -127,6 +128,9 @@ metadata:
   name: kubesup-inject
 spec:
   policyName: kubesup-inject
+  matchResources:
+    # A label and an annotation can replace a container's command, so skip the namespaces with privileged Pods.
+    namespaceSelector: {matchExpressions: [{key: kubernetes.io/metadata.name, operator: NotIn, values: [kube-system, kube-public, kube-node-lease]}]}
 ---
 # Warns if the policy above will not do what the label and the annotations request. A mutating policy cannot warn. This
 # policy also matches workloads, because users do not see the warnings for Pods that a controller creates.
@@ -206,3 +210,5 @@ metadata:
 spec:
   policyName: kubesup-inject
   validationActions: [Warn]
+  matchResources:
+    namespaceSelector: {matchExpressions: [{key: kubernetes.io/metadata.name, operator: NotIn, values: [kube-system, kube-public, kube-node-lease]}]}

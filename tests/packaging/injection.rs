@@ -23,8 +23,12 @@ struct Admission(Namespace<'static>);
 impl Admission {
     /// Returns the admitted object and the warnings.
     fn admit(&self, object: &Value) -> (Value, String) {
+        self.admit_in(&self.0.name, object)
+    }
+
+    fn admit_in(&self, namespace: &str, object: &Value) -> (Value, String) {
         let mut object = object.clone();
-        object["metadata"]["namespace"] = json!(self.0.name);
+        object["metadata"]["namespace"] = json!(namespace);
         let dir = TestDir::new();
         dir.write("object.json", &object.to_string());
         let (mut objects, warnings) = dry_run_create(self.0.server, dir.path());
@@ -250,6 +254,15 @@ fn assert_unusual_pods_are_admitted(admission: &Admission) {
     admission.assert_skipped(&device, "already has a volume or a mount path");
 }
 
+fn assert_system_namespaces_are_skipped(admission: &Admission) {
+    let pod = pod(&[(COMMAND, Value::Null), (ENTRYPOINT, json!("sh"))]);
+    for namespace in ["kube-system", "kube-public", "kube-node-lease"] {
+        let (admitted, _) = admission.admit_in(namespace, &pod);
+        assert_eq!(command(&admitted, 0), [""; 0], "{namespace}");
+    }
+    assert_ne!(command(&admission.admit(&pod).0, 0), [""; 0]);
+}
+
 fn assert_injected_command_runs(admission: &Admission) {
     let entrypoint = r#"/bin/sh -c 'printf "[%s]" "$@"; [ $$ -gt 0 ] && exit 7' sh "a b" c\ d"#;
     let changes = [(COMMAND, Value::Null), (ENTRYPOINT, json!(entrypoint))];
@@ -300,6 +313,7 @@ fn policy_injects_since_1_36_and_is_unknown_before() {
     assert_options_apply(&admission);
     assert_mistakes_warn(&admission);
     assert_unusual_pods_are_admitted(&admission);
+    assert_system_namespaces_are_skipped(&admission);
     assert_injected_command_runs(&admission);
 }
 
@@ -332,4 +346,31 @@ fn chart_renders_only_policies_with_chosen_image() {
     );
     let error = render("1.35.9").expect_err("too old");
     assert!(error.contains("requires Kubernetes 1.36"), "{error}");
+}
+
+#[test]
+#[ignore = "needs helm: run make test"]
+fn chart_adds_namespace_labels_to_both_bindings() {
+    let rendered = helm(&[
+        "template",
+        "kubesup-inject",
+        "manifests/helm",
+        "--kube-version=1.36.0",
+        "--set=injectPolicy=true,injectNamespaceSelector.matchLabels.team=shop",
+    ]);
+    let rendered = rendered.expect("the chart renders");
+    let mut selectors = Vec::new();
+    for document in rendered.split("\n---\n") {
+        let object: Value = serde_yaml::from_str(document).expect("YAML");
+        selectors.extend(
+            object
+                .pointer("/spec/matchResources/namespaceSelector")
+                .cloned(),
+        );
+    }
+    assert_eq!(selectors.len(), 2, "{rendered}");
+    for selector in selectors {
+        assert_eq!(selector["matchLabels"], json!({"team": "shop"}));
+        assert_eq!(selector["matchExpressions"][0]["values"][0], "kube-system");
+    }
 }
