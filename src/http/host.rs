@@ -1,4 +1,4 @@
-//! Validates the `Host` header on a loopback listener to prevent DNS rebinding attacks.
+//! Validates the `Host` header of loopback requests to prevent DNS rebinding attacks.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -7,26 +7,24 @@ use http::{StatusCode, header};
 
 use super::reply::{self, HttpResponse};
 
-/// The hosts that a request may specify.
+/// The restriction of a loopback listener to loopback hosts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct AllowedHosts {
-    /// The listen address.
-    listen_ip: IpAddr,
-}
+pub(super) struct AllowedHosts;
 
 impl AllowedHosts {
     /// Returns the check for a loopback listener. Returns `None` for other listeners, because their valid hostnames are
     /// unknown.
     pub(super) fn of(at: SocketAddr) -> Option<AllowedHosts> {
-        let listen_ip = at.ip().to_canonical();
-        listen_ip
-            .is_loopback()
-            .then_some(AllowedHosts { listen_ip })
+        at.ip().to_canonical().is_loopback().then_some(AllowedHosts)
     }
 
     /// Returns a 403 response if the request specifies another host.
+    #[expect(
+        clippy::unused_self,
+        reason = "only a loopback listener has this value"
+    )]
     pub(super) fn rejection<B>(self, request: &http::Request<B>) -> Option<HttpResponse> {
-        if self.permit(request) {
+        if names_loopback(request) {
             return None;
         }
         if reply::is_native(request.uri().path()) {
@@ -35,28 +33,22 @@ impl AllowedHosts {
         }
         Some(reply::empty(StatusCode::FORBIDDEN))
     }
+}
 
-    /// Returns whether every host in the request is allowed. Browsers always send a host.
-    fn permit<B>(self, request: &http::Request<B>) -> bool {
-        let named = request.headers().get_all(header::HOST).iter();
-        let mut named = named.map(|value| value.to_str().ok()?.parse::<Authority>().ok());
-        named.all(|authority| authority.is_some_and(|named| self.is_allowed(named.host())))
-            && request
-                .uri()
-                .host()
-                .is_none_or(|host| self.is_allowed(host))
-    }
+/// Returns whether every host in the request is a loopback host. Browsers always send a host.
+pub(super) fn names_loopback<B>(request: &http::Request<B>) -> bool {
+    let named = request.headers().get_all(header::HOST).iter();
+    let mut named = named.map(|value| value.to_str().ok()?.parse::<Authority>().ok());
+    named.all(|authority| authority.is_some_and(|named| is_loopback(named.host())))
+        && request.uri().host().is_none_or(is_loopback)
+}
 
-    fn is_allowed(self, host: &str) -> bool {
-        let host = host.strip_prefix('[').unwrap_or(host);
-        let host = host.strip_suffix(']').unwrap_or(host);
-        match host.parse::<IpAddr>() {
-            Ok(address) => {
-                let address = address.to_canonical();
-                address.is_loopback() || address == self.listen_ip
-            }
-            Err(_) => host.eq_ignore_ascii_case("localhost"),
-        }
+fn is_loopback(host: &str) -> bool {
+    let host = host.strip_prefix('[').unwrap_or(host);
+    let host = host.strip_suffix(']').unwrap_or(host);
+    match host.parse::<IpAddr>() {
+        Ok(address) => address.to_canonical().is_loopback(),
+        Err(_) => host.eq_ignore_ascii_case("localhost"),
     }
 }
 
@@ -65,13 +57,11 @@ mod tests {
     use super::*;
 
     fn permits(hosts: &[&str], uri: &str) -> bool {
-        let at = "127.0.0.1:9631".parse().expect("an address");
-        let allowed = AllowedHosts::of(at).expect("a loopback listener");
         let request = http::Request::get(uri);
         let request = hosts
             .iter()
             .fold(request, |request, host| request.header(header::HOST, *host));
-        allowed.permit(&request.body(()).expect("a request"))
+        names_loopback(&request.body(()).expect("a request"))
     }
 
     #[test]

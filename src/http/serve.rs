@@ -35,16 +35,17 @@ use super::reply::HttpResponse;
 use super::telemetry::{MeteredFuture, MeteredRouter};
 use super::tls::Tls;
 use super::write_timeout::{Stream, WRITE_TIMEOUT, WriteTimeout};
-use super::{Gateway, auth, stream};
+use super::{Gateway, auth, host, stream};
 
 /// Timeout for a client's TLS handshake, for its request headers, and for an idle keep-alive connection.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Maximum size in bytes of the headers of an HTTP request.
 ///
-/// Browser headers with cookies take about 8 KiB, and a Kubernetes token can double that.
+/// Fits a browser's headers and a Kubernetes token. Each connection with an incomplete request holds this much memory,
+/// and hyper accepts no lower value.
 /// At the limit, kubesup responds with 431 and closes the connection.
-const MAX_HEADER_BYTES: usize = 32 * 1024;
+const MAX_HEADER_BYTES: usize = 8 * 1024;
 
 /// Delay after a failed accept.
 ///
@@ -195,9 +196,14 @@ impl Acceptor<'_> {
                 warn!(%peer, "too many HTTP connections, closing the longest-idle connections");
             });
         }
+        let origin = match &stream {
+            Either::Right(_) => Origin::ControlSocket,
+            Either::Left(_) if auth::is_localhost(peer.ip()) => Origin::Localhost,
+            Either::Left(_) => Origin::Network,
+        };
         let service = ConnectionService {
             counted: self.service.clone(),
-            is_local: auth::is_localhost(peer.ip()),
+            origin,
             slot,
             queue: Arc::clone(&self.queue),
         };
@@ -307,11 +313,18 @@ impl<F: Future> Future for Iterations<F> {
     }
 }
 
+/// Where a connection comes from.
+#[derive(Debug, Clone, Copy)]
+enum Origin {
+    ControlSocket,
+    Localhost,
+    Network,
+}
+
 /// The HTTP service for one connection.
 struct ConnectionService {
     counted: MeteredRouter,
-    /// Whether the client is on localhost or the control socket.
-    is_local: bool,
+    origin: Origin,
     slot: Arc<Slot>,
     queue: Arc<FairQueue>,
 }
@@ -322,7 +335,13 @@ impl hyper::service::Service<Request<Incoming>> for ConnectionService {
     type Future = ResponseFuture;
 
     fn call(&self, mut request: Request<Incoming>) -> ResponseFuture {
-        if self.is_local {
+        let is_trusted = match self.origin {
+            Origin::ControlSocket => true,
+            // With DNS rebinding, any website can reach a port-forward, but only under the website's own name.
+            Origin::Localhost => host::names_loopback(&request),
+            Origin::Network => false,
+        };
+        if is_trusted {
             request.extensions_mut().insert(Audience::Trusted);
         }
         self.slot.request_received(Instant::now());

@@ -79,7 +79,7 @@ async fn responses(input: &[u8], api: &Api) -> Vec<u8> {
     let mut http = http1::Builder::new();
     http.timer(TokioTimer::new())
         .header_read_timeout(Duration::from_secs(5))
-        .max_buf_size(32 * 1024);
+        .max_buf_size(8 * 1024);
     let mut responses = Vec::new();
     let both = async {
         let serving = async { drop(http.serve_connection(TokioIo::new(server), service).await) };

@@ -18,9 +18,9 @@ use crate::support::{WAIT_TIMEOUT, block_on, wait_until};
 
 /// The start of every secret value.
 const MARKER: &str = "s3cr3t";
-const HIDDEN: &str = "<hidden, see the log>";
+pub(super) const HIDDEN: &str = "<hidden, see the log>";
 /// The mark that kubesup puts before private text internally.
-const START_MARK: char = '\u{2e04}';
+pub(super) const START_MARK: char = '\u{2e04}';
 
 const HOOKS: [&str; 11] = [
     "install",
@@ -62,14 +62,27 @@ const OTHERS: [&str; 10] = [
 
 /// Returns the complete response to a client at another address. A stream ends when it is idle.
 fn get_as_neighbor(kubesup: &Kubesup, path: &str, headers: &str) -> String {
+    // Requests from other Pods have this address behind an Istio sidecar.
+    get_from([127, 0, 0, 6], "localhost", kubesup, path, headers)
+}
+
+/// Returns the responses of all routes to a client at another address.
+pub(super) fn neighbor_responses(kubesup: &Kubesup) -> Vec<String> {
+    let paths = QUOTING.iter().chain(&OTHERS);
+    paths
+        .map(|path| get_as_neighbor(kubesup, path, ""))
+        .collect()
+}
+
+fn get_from(source: [u8; 4], host: &str, kubesup: &Kubesup, path: &str, headers: &str) -> String {
     block_on(async {
         let socket = TcpSocket::new_v4().expect("a socket");
-        // Requests from other Pods have this address behind an Istio sidecar.
-        socket.bind(([127, 0, 0, 6], 0).into()).expect("an address");
-        let address = kubesup.address().parse().expect("an address");
+        socket.bind((source, 0).into()).expect("an address");
+        let address = kubesup.address().replace("0.0.0.0", "127.0.0.1");
+        let address = address.parse().expect("an address");
         let mut stream = socket.connect(address).await.expect("a connection");
         let request = format!(
-            "GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nLast-Event-ID: 0\r\n{headers}\r\n"
+            "GET {path} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\nLast-Event-ID: 0\r\n{headers}\r\n"
         );
         stream
             .write_all(request.as_bytes())
@@ -77,8 +90,10 @@ fn get_as_neighbor(kubesup: &Kubesup, path: &str, headers: &str) -> String {
             .expect("a request");
         let (mut bytes, mut idle) = (Vec::new(), WAIT_TIMEOUT);
         while let Ok(Ok(1..)) = timeout(idle, stream.read_buf(&mut bytes)).await {
-            if path == WATCH && String::from_utf8_lossy(&bytes).contains("data: ") {
-                idle = Duration::from_millis(500);
+            if path == WATCH {
+                // The stream has no data if the history is empty.
+                let has_data = String::from_utf8_lossy(&bytes).contains("data: ");
+                idle = Duration::from_millis(if has_data { 500 } else { 3000 });
             }
         }
         let response = String::from_utf8_lossy(&bytes).into_owned();
@@ -166,10 +181,7 @@ fn secrets_in_output_reach_no_event_and_no_neighbor() {
                 .any(|event| event.reason.as_deref() == Some(reason))
         });
         let pod = block_on(namespace.api::<Pod>().get(POD)).expect("the Pod");
-        let responses = QUOTING
-            .iter()
-            .chain(&OTHERS)
-            .map(|path| get_as_neighbor(&kubesup, path, ""));
+        let responses = neighbor_responses(&kubesup).into_iter();
         for text in responses.chain([format!("{events:?}"), format!("{pod:?}")]) {
             assert!(!text.contains(MARKER), "{hook}: {text}");
         }
@@ -252,4 +264,26 @@ fn token_and_control_socket_give_access_to_output() {
         health.contains(&format!("CRITICAL: {MARKER} (")),
         "{health}"
     );
+}
+
+/// With DNS rebinding, a website reaches a port-forward from localhost, under the website's own name.
+#[test]
+fn localhost_client_with_foreign_host_gets_no_output() {
+    let package = demo_package();
+    let hook = format!("#!/bin/sh\necho {MARKER}\nexit 2\n");
+    package.write("hooks/health-check", &hook);
+    let kubesup = Kubesup::builder()
+        .manifests(package.path())
+        .flag("--name", "demo")
+        .env("HAB_LISTEN_HTTP", "0.0.0.0:0")
+        .start();
+    for path in ["/readyz?verbose", "/v1/status", HEALTH] {
+        let get = |host| get_from([127, 0, 0, 1], host, &kubesup, path, "");
+        wait_until(path, || get("localhost:9631"), |text| text.contains(MARKER));
+        let response = get("evil.example:9631");
+        assert!(
+            response.contains(HIDDEN) && !response.contains(MARKER),
+            "{response}"
+        );
+    }
 }

@@ -8,12 +8,14 @@ use std::net::{Ipv4Addr, TcpStream};
 use std::time::{Duration, Instant};
 
 use flood::{Behavior, Flood};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpSocket;
 
 use super::{Probes, duration, is_long};
 use crate::support::kubesup::{Builder, Kubesup};
 use crate::support::package::demo_package;
 use crate::support::timing::time_without_cpu_wait;
-use crate::support::wait_until;
+use crate::support::{block_on, wait_until};
 
 /// The source address of the probes.
 const SAME: Ipv4Addr = Ipv4Addr::LOCALHOST;
@@ -194,6 +196,36 @@ fn silent_and_idle_connections_time_out() {
     }
 }
 
+#[test]
+#[ignore = "needs time to run under load: run make test"]
+fn incomplete_requests_hold_little_memory() {
+    // The first size is just below the limit.
+    for size in [8000, 32_000] {
+        let package = demo_package();
+        let kubesup = demo().manifests(package.path()).start();
+        kubesup.wait_ready();
+        let before = kubesup.memory_peak();
+        let request = format!("GET / HTTP/1.1\r\nx: {}", "a".repeat(size));
+        block_on(async {
+            let mut streams = Vec::new();
+            // One address can use only half of the connections.
+            for from in [SAME, OTHER].repeat(240) {
+                let socket = TcpSocket::new_v4().expect("a socket");
+                socket.bind((from, 0).into()).expect("an address");
+                let address = kubesup.address().parse().expect("an address");
+                let mut stream = socket.connect(address).await.expect("a connection");
+                let _rejected = stream.write_all(request.as_bytes()).await;
+                streams.push(stream);
+            }
+            for mut stream in streams {
+                let _closed = stream.read_to_end(&mut Vec::new()).await;
+            }
+        });
+        let added = kubesup.memory_peak() - before;
+        assert!(added < 10 * 1024 * 1024, "{size}: {added} bytes");
+    }
+}
+
 /// Oversized or malformed paths and queries receive ordinary responses.
 #[test]
 #[ignore = "needs time to run under load: run make test"]
@@ -202,14 +234,14 @@ fn malformed_requests_get_responses_and_cause_no_harm() {
     let kubesup = demo().manifests(package.path()).start();
     kubesup.wait_ready();
     for (path, status) in [
-        (format!("/{}", "a/".repeat(10_000)), 404),
-        (format!("/services/{}", "%2e%2e%2f".repeat(3000)), 404),
-        (format!("/services/{}/default", "%25".repeat(10_000)), 404),
-        (format!("/services/demo/{}", "%ff".repeat(10_000)), 400),
-        (format!("/readyz?{}", "verbose&".repeat(4000)), 200),
-        (format!("/services?{}", "%00".repeat(10_000)), 200),
+        (format!("/{}", "a/".repeat(3500)), 404),
+        (format!("/services/{}", "%2e%2e%2f".repeat(800)), 404),
+        (format!("/services/{}/default", "%25".repeat(2500)), 404),
+        (format!("/services/demo/{}", "%ff".repeat(2500)), 400),
+        (format!("/readyz?{}", "verbose&".repeat(900)), 200),
+        (format!("/services?{}", "%00".repeat(2500)), 200),
         // These exceed the size limit for request headers.
-        (format!("/services?{}", "a".repeat(60_000)), 431),
+        (format!("/services?{}", "a".repeat(9000)), 431),
         (format!("/{}", "%".repeat(60_000)), 431),
     ] {
         let prefix = path.get(..40).expect("a part").to_owned();
