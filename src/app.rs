@@ -22,7 +22,7 @@ use kubesup_os::stdio;
 use kubesup_render::package::problems::Problems;
 use kubesup_service::{DrainMode, ElectionMode, ServiceParams};
 use kubesup_settings::{
-    Key, Layer, Layers, LogFormat, Origin, Problem, ProblemKind, Settings, load, resolve,
+    Key, Layer, Layers, LogFormat, Origin, Problem, ProblemKind, Settings, load, private, resolve,
 };
 use kubesup_state::Store;
 use kubesup_supervisor::cache_dir::Cache;
@@ -65,7 +65,7 @@ pub fn piped(arguments: &Arguments, directory: Option<&Path>) -> Result<Piped, S
     Piped::read(&arguments.manifests).map_err(|error| StartError::Usage(vec![error.to_string()]))
 }
 
-/// An error that prevents startup.
+/// An error that prevents startup. The message can contain [private] text.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
     /// All errors in the flags or settings.
@@ -310,14 +310,16 @@ fn with_package(arguments: &Arguments, environment: &Layer) -> Result<Layer, Pro
         Ok(directory) => Ok(flags.with(Key::Package, directory.display().to_string())),
         Err(reason) => Err(Problem {
             kind: ProblemKind::InvalidValue(Key::Package),
-            place: format!("package {package}"),
+            place: format!("package {}", private::mark(package)),
             reason,
         }),
     }
 }
 
 pub(crate) fn usage(problems: Vec<Problem>) -> StartError {
-    StartError::Usage(Problems::of(problems).into_lines())
+    StartError::Usage(
+        Problems::of(problems.into_iter().map(|problem| problem.marked())).into_lines(),
+    )
 }
 
 fn listen(settings: &Settings) -> Result<Option<TcpListener>, StartError> {

@@ -24,8 +24,8 @@ use std::path::{Path, PathBuf};
 
 use clap::error::{ContextKind, ErrorKind};
 use clap::{ArgMatches, CommandFactory as _, FromArgMatches as _, Parser};
-use kubesup_settings::keys;
 use kubesup_settings::printable::one_line;
+use kubesup_settings::{keys, private};
 
 use crate::app;
 
@@ -106,7 +106,8 @@ impl Cli {
                 let package = arguments.package.as_deref();
                 if let Some(name) = package.filter(|name| suggest::is_program(name)) {
                     return Err(vec![format!(
-                        "invalid package {name}: expected an identifier or a path"
+                        "invalid package {}: expected an identifier or a path",
+                        private::mark(name)
                     )]);
                 }
                 Invocation::Run(Box::new(arguments))
@@ -135,7 +136,8 @@ pub fn definition() -> clap::Command {
     Cli::command()
 }
 
-/// Parses the command line, including the program name. The error lists every problem.
+/// Parses the command line, including the program name. The error lists every problem, and marks the
+/// arguments in it as private.
 pub fn parse(arguments: &[OsString]) -> Result<Invocation, Vec<String>> {
     let command = Cli::command().bin_name(program(arguments));
     if let Some(problem) = suggest::unknown_command(&command, arguments) {
@@ -170,7 +172,7 @@ fn to_invocation(
                 Ok(Invocation::Print(error.render().to_string()))
             }
             _ => {
-                problems.push(format_clap_error(error));
+                problems.push(private::mark(&format_clap_error(error)));
                 Err(problems)
             }
         },
@@ -248,9 +250,10 @@ fn without_unknown_flags(
             .map(|text| text.split('=').next().unwrap_or(text));
         match name {
             Some(name) if !flags.contains(&name) => {
+                let unknown = private::mark(&format!("--{name}"));
                 problems.push(match keys::did_you_mean(name, flags.iter().copied()) {
-                    Some(flag) => format!("unknown flag --{name}; did you mean --{flag}?"),
-                    None => format!("unknown flag --{name}"),
+                    Some(flag) => format!("unknown flag {unknown}; did you mean --{flag}?"),
+                    None => format!("unknown flag {unknown}"),
                 });
                 // Without `=`, the next argument is the flag's value, unless it is another flag.
                 if !argument.to_string_lossy().contains('=') {
@@ -271,11 +274,14 @@ fn starts_with_dash(argument: &OsStr) -> bool {
 mod tests {
     use kubesup_cluster::port_forward::PodSelection;
     use kubesup_settings::Key;
+    use kubesup_settings::private::Audience;
 
     use super::*;
 
     fn parse_line(words: &str) -> Result<Invocation, Vec<String>> {
-        parse(&words.split(' ').map(OsString::from).collect::<Vec<_>>())
+        let words: Vec<OsString> = words.split(' ').map(OsString::from).collect();
+        let shown = |problem: &String| Audience::Trusted.view(problem).into_owned();
+        parse(&words).map_err(|problems| problems.iter().map(shown).collect())
     }
 
     fn run(words: &str) -> app::Arguments {

@@ -10,6 +10,7 @@ use kubesup::commands::{self, Invocation, diff};
 use kubesup_http::auth::TOKEN_VARIABLE;
 use kubesup_os::{log, process, stdio};
 use kubesup_settings::printable;
+use kubesup_settings::private::Audience;
 use rustix::process::DumpableBehavior;
 
 fn main() -> ExitCode {
@@ -160,7 +161,7 @@ fn report_error(program: &str, command: &str, error: &StartError) -> i32 {
     if matches!(error, StartError::ClosedPipe) {
         return error.exit_code();
     }
-    let mut text = error.to_string();
+    let mut text = Audience::Trusted.view(&error.to_string()).into_owned();
     if error.exit_code() == app::EXIT_USAGE {
         let words: Vec<&str> = ["see", program, command, "--help"]
             .into_iter()

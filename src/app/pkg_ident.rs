@@ -3,6 +3,8 @@
 use std::cmp::Ordering;
 use std::path::{Path, PathBuf};
 
+use kubesup_settings::private;
+
 /// Habitat's installation root.
 const HABITAT: &str = "/hab";
 
@@ -30,7 +32,8 @@ pub(super) fn locate(package: &str, root: Option<&Path>) -> Result<PathBuf, Stri
     if !(2..=4).contains(&parts.len()) || !parts.iter().all(is_part) {
         return Err(format!(
             "expected ORIGIN/NAME[/VERSION[/RELEASE]] or a path that starts with / or ./; to run a program, use \
-             kubesup run -- {package}"
+             kubesup run -- {}",
+            private::mark(package)
         ));
     }
     let mut roots: Vec<PathBuf> = root.into_iter().map(Path::to_owned).collect();

@@ -7,12 +7,13 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
 use kubesup_settings::printable;
+use kubesup_settings::private::Audience;
 use kubesup_settings::{Key, TerminationLog};
 use kubesup_supervisor::termination;
 
 use super::StartError;
 
-/// Writes the startup error of `kubesup run`.
+/// Writes the startup error of `kubesup run`, without its private text.
 ///
 /// `variable` is the value of [`variable_name`], and `directory` is the initial working directory.
 pub fn write(
@@ -25,7 +26,7 @@ pub fn write(
         (TerminationLog::At(path), Some(directory)) => TerminationLog::At(directory.join(path)),
         (destination, _) => destination,
     };
-    let text = format!("kubesup: {error}\n");
+    let text = format!("kubesup: {}\n", Audience::Public.view(&error.to_string()));
     termination::write(&destination, &printable::lines(&text));
 }
 

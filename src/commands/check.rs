@@ -5,6 +5,7 @@ mod manifests;
 mod package;
 
 use kubesup_check::{EffectiveSetting, Finding, Format, Report, Rule, Severity};
+use kubesup_settings::private::Audience;
 pub(super) use package::stateful_set_rule;
 
 use super::inspect::{Inspected, load_manifests, print};
@@ -62,7 +63,7 @@ pub fn failed(format: Format, error: StartError) -> Result<i32, StartError> {
     };
     let findings = lines
         .into_iter()
-        .map(|line| Finding::violation(Rule::Usage, line));
+        .map(|line| Finding::violation(Rule::Usage, Audience::Trusted.view(&line).into_owned()));
     let report = Report::new(Vec::new(), findings.collect());
     print(&report.render(format))?;
     Ok(code)

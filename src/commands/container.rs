@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 
 use kubesup_check::{Entrypoint, Finding, Rule, Subject};
+use kubesup_settings::private::Audience;
 use kubesup_settings::{Key, Layer, load};
 
 use crate::commands::{self, Invocation};
@@ -100,6 +101,7 @@ fn command_line(subject: &Subject, argv: Vec<String>, read: &mut ContainerInputs
     };
     let field = format!("{}/args", subject.field());
     read.findings.extend(problems.into_iter().map(|problem| {
+        let problem = Audience::Trusted.view(&problem);
         Finding::violation(Rule::CommandLine, format!("{command_text}: {problem}"))
             .with_field(field.clone())
             .with_suggestion(&[

@@ -15,6 +15,7 @@ use kubesup_manifests::Objects;
 use kubesup_render::package::problems::Problems;
 use kubesup_render::revision::RenderedConfig;
 use kubesup_settings::Hook;
+use kubesup_settings::private::Audience;
 
 use self::arguments::Arguments;
 use self::version::Version;
@@ -95,7 +96,7 @@ fn compare(before: Option<&Version>, after: &Version) -> (i32, String) {
         let mut text = action.to_owned();
         for line in details.iter().chain(&after.assumptions) {
             // Writing to a `String` cannot fail.
-            let _ = write!(text, "\n  {line}");
+            let _ = write!(text, "\n  {}", Audience::Trusted.view(line));
         }
         (status, text)
     };

@@ -2,8 +2,7 @@
 
 use std::ffi::{OsStr, OsString};
 
-use kubesup_settings::keys;
-use kubesup_settings::truncate;
+use kubesup_settings::{keys, private, truncate};
 
 use super::{starts_with_dash, without_unknown_flags};
 
@@ -73,7 +72,9 @@ pub(super) fn program(command: &clap::Command, arguments: &[OsString]) -> Option
     let command_line = line(&with_dashes(arguments, at));
     let corrected = command_line.split_once(' ').map_or("", |(_, rest)| rest);
     Some(truncate::line(&format!(
-        "missing -- before {name}; use kubesup {corrected}"
+        "missing -- before {}; use kubesup {}",
+        private::mark(&name),
+        private::mark(corrected)
     )))
 }
 
@@ -108,11 +109,18 @@ fn quoted(word: &OsStr) -> String {
 mod tests {
     use std::ffi::OsString;
 
+    use kubesup_settings::private::Audience;
+
     use crate::commands::parse;
 
     fn problems(words: &[&str]) -> Vec<String> {
         let words: Vec<OsString> = words.iter().map(OsString::from).collect();
-        parse(&words).expect_err("problems")
+        let shown = |problem: &String| Audience::Trusted.view(problem).into_owned();
+        parse(&words)
+            .expect_err("problems")
+            .iter()
+            .map(shown)
+            .collect()
     }
 
     #[test]

@@ -5,6 +5,7 @@ use std::fmt;
 use std::path::PathBuf;
 
 use crate::Key;
+use crate::private::Audience;
 
 /// Where a value came from, for messages.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -157,15 +158,22 @@ impl Layers {
 
 /// An error in the value of a setting.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{place}: {reason}")]
+#[error("{}", Audience::Trusted.view(&self.marked()))]
 pub struct Problem {
     /// The kind of the error.
     pub kind: ProblemKind,
     /// The location, such as `flag --group`, `settings file x.yaml, line 3` or `Pod shop/demo-0, annotation
     /// kubesup.dev/group`.
     pub place: String,
-    /// The error message, including the expected values.
+    /// The error message, including the expected values. Text that can quote the value is marked as private.
     pub reason: String,
+}
+
+impl Problem {
+    /// Returns the message with the marks of its private text, for output that the public can read.
+    pub fn marked(&self) -> String {
+        format!("{}: {}", self.place, self.reason)
+    }
 }
 
 /// The kind of a [`Problem`].

@@ -1,10 +1,10 @@
 //! Detects changes to this Pod's settings that take effect only when kubesup restarts.
 
 use super::keys::KeyScope;
-use super::{Key, Settings};
+use super::{Key, Settings, private};
 
 impl Settings {
-    /// Returns a message for each changed setting that is read only at startup.
+    /// Returns a message for each changed setting that is read only at startup. The new values are marked as private.
     pub fn pending(&self, now: &Settings) -> Vec<String> {
         let keys = Key::ALL.iter().filter(|key| key.scope() == KeyScope::Pod);
         let differs = keys.filter(|key| self.raw_values.get(key) != now.raw_values.get(key));
@@ -20,7 +20,7 @@ impl Settings {
 
 fn line(name: &str, value: Option<&String>) -> String {
     let change = match value {
-        Some(value) => format!("changed to {value}"),
+        Some(value) => format!("changed to {}", private::mark(value)),
         None => "was unset".to_owned(),
     };
     format!("{name} {change} on this Pod; the change takes effect when kubesup restarts")
@@ -99,7 +99,7 @@ mod tests {
                 let line = format!(
                     "{} changed to {} on this Pod; the change takes effect when kubesup restarts",
                     key.name(),
-                    non_default_value(*key)
+                    private::mark(non_default_value(*key))
                 );
                 assert_eq!(pending, [line]);
                 assert_eq!(edited.pending(&before).len(), 1, "reverted: {key:?}");
@@ -119,7 +119,9 @@ mod tests {
         };
         assert_eq!(
             before.pending(&newer),
-            ["version changed to 1.2.3 on this Pod; the change takes effect when kubesup restarts"]
+            [
+                "version changed to \u{2e04}1.2.3\u{2e05} on this Pod; the change takes effect when kubesup restarts"
+            ]
         );
         assert_eq!(
             before.pending(&settings_with(&[])),

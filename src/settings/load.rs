@@ -6,6 +6,7 @@ use std::path::Path;
 
 use super::keys::{self, ENVIRONMENT_PREFIX, Key, KeyScope};
 use super::layers::{Layer, Origin, Problem, ProblemKind, Value};
+use super::private;
 
 /// Returns the layer of built-in defaults.
 pub fn defaults() -> Layer {
@@ -45,7 +46,7 @@ fn parse(text: &str, origin: Origin) -> (Layer, Vec<Problem>) {
             problems.push(Problem {
                 kind: ProblemKind::SettingsFile,
                 place: place.clone(),
-                reason: error.to_string(),
+                reason: private::mark(&error.to_string()),
             });
             BTreeMap::new()
         })

@@ -1,8 +1,8 @@
-//! Marks the output of the program and its hooks as private, and hides private text from the public.
+//! Marks output, arguments and setting values as private, and hides private text from the public.
 //!
-//! Output can contain secrets that kubesup cannot identify, such as `envFrom` values. The supervisor therefore encloses
-//! each line in marks when it captures the line. Any message can then quote the line, because [`Audience::view`] finds
-//! the marks where the message leaves kubesup. If truncation removes a mark, more text is hidden, never less.
+//! Such text can contain secrets that kubesup cannot identify, such as `envFrom` values. The code that captures or first
+//! quotes the text therefore encloses it in marks. Any message can then include the text, because [`Audience::view`]
+//! finds the marks where the message leaves kubesup. If truncation removes a mark, more text is hidden, never less.
 
 use std::borrow::Cow;
 

@@ -98,7 +98,7 @@ impl Problem {
             }
             Problem::NoAddress { pod } => format!("Pod {pod} has no IP yet"),
             Problem::UnknownContainer { pod, error } => format!("Pod {pod}: {error}"),
-            Problem::InvalidSetting(problem) => problem.to_string(),
+            Problem::InvalidSetting(problem) => problem.marked(),
             Problem::NoEndpointSlices { service } => {
                 format!(
                     "Service {service} has no EndpointSlices: the Service does not exist or has no selector"

@@ -28,7 +28,7 @@ use kubesup_render::package::Environment;
 use kubesup_service::Service;
 use kubesup_settings::Hook;
 use kubesup_settings::SignalTarget;
-use kubesup_settings::private;
+use kubesup_settings::private::{self, Audience};
 use kubesup_settings::signal::KILL;
 use log_filter::LogFilter;
 use tokio_util::sync::CancellationToken;
@@ -200,6 +200,7 @@ impl Jobs {
             Err(error) => {
                 // Avoid a duplicate log line for failures that the lifecycle reports.
                 if !REPORTED_ELSEWHERE.contains(&job) {
+                    let error = Audience::Trusted.view(&error.to_string()).into_owned();
                     error!(hook = job.name(), %error, "cannot start hook");
                 }
                 not_started(job, error.exit_code(), vec![error.to_string()])

@@ -8,8 +8,8 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use http::{Method, header};
 use kubesup_os::http_client::{self, Response};
-use kubesup_settings::HealthCheck;
 use kubesup_settings::supervision::{Host, Url};
+use kubesup_settings::{HealthCheck, private};
 use tokio::net::TcpStream;
 use tracing::debug;
 
@@ -36,7 +36,7 @@ pub(super) fn probe(check: &HealthCheck) -> Option<impl Future<Output = ProbeRes
         HealthCheck::Exec(_) => return None,
     };
     let target = match &url {
-        Some(url) => format!("GET {} on port {port}", url.path),
+        Some(url) => format!("GET {} on port {port}", private::mark(&url.path)),
         None => format!("port {port}"),
     };
     Some(async move {

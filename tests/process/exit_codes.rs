@@ -146,7 +146,7 @@ fn usage_errors_are_written_to_termination_log() {
     let flag = log.display().to_string();
     let invalid: [(&str, &str, &str); 3] = [
         ("--remap-exit", "143=256", "--remap-exit"),
-        ("--no-such-flag", "x", "--no-such-flag"),
+        ("--no-such-flag", "x", "unknown flag"),
         ("--config", "/no/such/file", "/no/such/file"),
     ];
     for (name, value, named) in invalid {

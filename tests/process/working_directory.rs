@@ -81,7 +81,7 @@ fn command_and_termination_log_use_initial_directory() {
     );
     run("run --listen-http nonsense -f manifests --termination-log said");
     assert!(
-        termination_log().contains("nonsense"),
+        termination_log().contains("--listen-http"),
         "{}",
         termination_log()
     );

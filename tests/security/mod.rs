@@ -4,4 +4,5 @@ pub mod admission;
 mod attack;
 mod isolation;
 mod private_output;
+mod private_settings;
 mod secrecy;

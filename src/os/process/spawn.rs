@@ -11,6 +11,7 @@ use std::process::{ExitStatus, Stdio};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use kubesup_settings::private;
 use nix::sys::signal::{SigSet, SigmaskHow};
 use rustix::pipe::{PipeFlags, pipe_with};
 use rustix::process::{Pid, PidfdFlags, pidfd_open};
@@ -80,18 +81,24 @@ pub enum Stdin {
     Inherit,
 }
 
-/// An error from spawning a child.
+/// An error from spawning a child. The message marks the program as private.
 #[derive(Debug, thiserror::Error)]
 pub enum SpawnError {
     /// The program or its interpreter does not exist.
-    #[error("cannot run {}: not found (or its #! interpreter is missing); check the path and the image", program.display())]
+    #[error(
+        "cannot run {}: not found (or its #! interpreter is missing); check the path and the image",
+        marked(program)
+    )]
     NotFound {
         /// The program.
         program: PathBuf,
     },
     /// The file is not executable.
-    #[error("cannot run {}: {source}; check that the file has execute permission and is a binary or a script that starts \
-     with #!", program.display())]
+    #[error(
+        "cannot run {}: {source}; check that the file has execute permission and is a binary or a script that starts \
+     with #!",
+        marked(program)
+    )]
     NotExecutable {
         /// The program.
         program: PathBuf,
@@ -102,7 +109,7 @@ pub enum SpawnError {
     #[error(
         "cannot run {}: it is built for {built_for}, but this node is {node}; use an image for {node}, or select \
          nodes with the label kubernetes.io/arch={built_for}",
-        program.display()
+        marked(program)
     )]
     WrongArchitecture {
         /// The program.
@@ -113,13 +120,18 @@ pub enum SpawnError {
         node: &'static str,
     },
     /// Any other operating system error.
-    #[error("cannot run {}: {source}{}", program.display(), suggestion(source))]
+    #[error("cannot run {}: {source}{}", marked(program), suggestion(source))]
     System {
         /// The program.
         program: PathBuf,
         /// The underlying error.
         source: io::Error,
     },
+}
+
+/// Marks the program as private, because a command line with a quoting mistake puts its arguments there.
+fn marked(program: &Path) -> String {
+    private::mark(&program.to_string_lossy())
 }
 
 /// Returns a suggested fix for an error that has a common cause.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::layers::{Origin, PodField, Problem, ProblemKind, Value};
 use crate::names::is_name;
 use crate::signal;
-use crate::{Key, duration, keys};
+use crate::{Key, duration, keys, private};
 
 /// The effective value of each key, and the errors found so far.
 pub(super) struct Reader<'a> {
@@ -21,8 +21,23 @@ fn has_credentials(text: &str) -> bool {
 }
 
 impl Reader<'_> {
-    pub(super) fn problem(&mut self, key: Key, mut reason: String) {
-        // The reason can quote any part of the value.
+    /// Records an error. The whole reason is private, because it can quote any part of the value.
+    #[expect(
+        clippy::needless_pass_by_value,
+        reason = "every caller formats a new reason"
+    )]
+    pub(super) fn problem(&mut self, key: Key, reason: String) {
+        self.record(key, private::mark(&reason));
+    }
+
+    /// Records an error that consists of the private value and a public `predicate`, which must not quote the value.
+    fn invalid_value(&mut self, key: Key, text: &str, predicate: &str) {
+        let value = private::mark(&format!("{text:?}"));
+        self.record(key, format!("{value} {predicate}"));
+    }
+
+    fn record(&mut self, key: Key, mut reason: String) {
+        // Hide a password even from the log.
         if self.text(key).is_some_and(has_credentials) {
             "invalid value (hidden because it contains credentials); remove USER:PASSWORD@ from the URL".clone_into(&mut reason);
         }
@@ -109,10 +124,8 @@ impl Reader<'_> {
         if found.is_none() {
             let names: Vec<_> = choices.iter().map(|(name, _)| *name).collect();
             let hint = keys::hint(&text, names.iter().copied());
-            self.problem(
-                key,
-                format!("{text:?} is not one of {}{hint}", names.join(", ")),
-            );
+            let predicate = format!("is not one of {}{hint}", names.join(", "));
+            self.invalid_value(key, &text, &predicate);
         }
         found
     }
@@ -154,7 +167,7 @@ impl Reader<'_> {
         match parsed {
             Ok(duration) => Some(duration),
             Err(error) => {
-                self.problem(key, format!("{text:?} {error}"));
+                self.invalid_value(key, &text, &error.to_string());
                 None
             }
         }
@@ -163,7 +176,7 @@ impl Reader<'_> {
     pub(super) fn positive(&mut self, key: Key) -> Duration {
         let value = self.duration(key);
         if value == Some(Duration::ZERO) {
-            self.problem(key, "must be greater than zero".to_owned());
+            self.record(key, "must be greater than zero".to_owned());
         }
         value.unwrap_or_default()
     }

@@ -118,7 +118,8 @@ async fn post(url: &Url, authorization: Option<&str>) -> Result<(), String> {
         },
         Err(error) => error.to_string(),
     };
-    Err(format!("POST {} on port {}: {reason}", url.path, url.port))
+    let path = private::mark(&url.path);
+    Err(format!("POST {path} on port {}: {reason}", url.port))
 }
 
 /// Returns the first non-empty line of a body, marked as private. An incomplete line ends with [`ELLIPSIS`].

@@ -3,7 +3,7 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use kubesup_os::files::{trust, watched_file};
-use kubesup_settings::Credentials;
+use kubesup_settings::{Credentials, private};
 use kubesup_state::Inputs;
 
 use crate::blocking::Blocking;
@@ -42,7 +42,9 @@ pub(super) async fn authorization(
     let text = read
         .and_then(|text| text.ok_or_else(|| "the file does not exist".to_owned()))
         .map_err(|cause| {
-            format!("cannot read credentials from {name}: {cause}; check reconfigure-credentials")
+            // The cause can repeat the path, which could be a password by mistake.
+            let details = private::mark(&format!("{name}: {cause}"));
+            format!("cannot read credentials from {details}; check reconfigure-credentials")
         })?;
     let text = text.trim_end_matches(['\r', '\n']);
     // A bearer token cannot contain a colon (RFC 6750).

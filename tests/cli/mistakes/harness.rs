@@ -107,10 +107,38 @@ pub fn reproduce(mistakes: &'static [Mistake]) {
     });
 }
 
+/// The causes and suggestions that quote an argument, each with the text that other Pods can read.
+const PUBLIC_TEXTS: [(&str, &str); 4] = [
+    (
+        "cannot run no-such-program: not found",
+        "cannot run <hidden, see the log>: not found",
+    ),
+    ("unknown flag --gruop", "unknown flag <hidden, see the log>"),
+    (
+        "missing -- before nginx",
+        "missing -- before <hidden, see the log>",
+    ),
+    (
+        "use kubesup run -- nginx -g 'daemon off;'",
+        "use kubesup <hidden, see the log>",
+    ),
+];
+
+impl Channel {
+    /// Returns a cause or a suggestion as it appears in this channel.
+    fn shows(self, text: &str) -> &str {
+        let public = PUBLIC_TEXTS.iter().find(|(private, _)| *private == text);
+        match (self, public) {
+            (Channel::Log | Channel::Readyz(_), _) | (_, None) => text,
+            (_, Some((_, public))) => public,
+        }
+    }
+}
+
 impl Mistake {
-    /// Returns whether any line contains both the cause and the suggested fix.
-    fn is_reported<'a>(&self, mut lines: impl Iterator<Item = &'a str>) -> bool {
-        lines.any(|line| line.contains(self.cause) && line.contains(self.suggestion))
+    /// Returns whether the text contains both the cause and the suggested fix.
+    fn is_reported(&self, place: Channel, text: &str) -> bool {
+        text.contains(place.shows(self.cause)) && text.contains(place.shows(self.suggestion))
     }
 }
 
@@ -208,7 +236,7 @@ fn wait_report(
             if omits_cause {
                 lines.any(|line| line.contains(suggestion) && !line.contains(cause))
             } else {
-                mistake.is_reported(lines)
+                lines.any(|line| mistake.is_reported(place, line))
             }
         },
     );
@@ -274,7 +302,7 @@ fn run_command(mistake: &Mistake, call: &Call) {
             _ => format!("{}{}", outcome.log, outcome.stdout),
         };
         // `kubesup check` prints suggested fixes on separate lines.
-        let is_reported = text.contains(mistake.cause) && text.contains(mistake.suggestion);
+        let is_reported = mistake.is_reported(*place, &text);
         assert!(is_reported, "{description}: {place:?}: {text}");
     }
 }

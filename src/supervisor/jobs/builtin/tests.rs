@@ -62,7 +62,8 @@ async fn post_requires_2xx_and_reports_first_line() {
     ] {
         let result = posted(response, "").await;
         assert_eq!(result.code, i32::from(reason.is_some()), "{response}");
-        let reason = reason.map(|reason| format!("POST /-/reload on port PORT: {reason}"));
+        let reason =
+            reason.map(|reason| format!("POST \u{2e04}/-/reload\u{2e05} on port PORT: {reason}"));
         assert_eq!(result.reason, reason, "{response}");
     }
 }
