@@ -122,7 +122,7 @@ fn resume_after_demotion_timeout_kills_program_first() {
 #[test]
 #[ignore = "needs an API server: run make test"]
 fn program_without_reconfigure_exits_before_next_leader() {
-    let group = Group::new(Timing::Short);
+    let group = Group::with_distant_waves();
     let hook = group.package.path().join("hooks/reconfigure");
     std::fs::remove_file(hook).expect("a hook");
     group.hook("run", PROGRAM_RECORDING_EXIT);
@@ -137,21 +137,14 @@ fn program_without_reconfigure_exits_before_next_leader() {
         );
     }
     let (first, second) = two(&members);
-    let at = now();
     group.edit(&json!({"metadata": {"annotations": {"kubesup.dev/transfer": "1"}}}));
-    let promotion = group.wait(second, "starts leads 2");
+    group.wait(second, "starts leads 2");
     group.wait(first, "starts follows");
     let journal = group.journal();
     let ended = index_of(&journal, &first.pod, "ends");
     assert!(
         ended < index_of(&journal, &second.pod, "starts leads 2"),
         "{journal:#?}"
-    );
-    let took = promotion.at.saturating_sub(at);
-    assert!(
-        took < Duration::from_secs(1),
-        "a restart for a promotion does not wait: {took:?} {}",
-        second.kubesup.log()
     );
     group.assert_terms();
 }

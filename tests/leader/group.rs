@@ -87,6 +87,12 @@ impl Group {
         Group::on(ApiServer::shared(), timing, more)
     }
 
+    /// Like `new`, but a restart that waits for the second wave outlasts every wait in the test.
+    pub fn with_distant_waves() -> Group {
+        let interval = json!({"kubesup.dev/restart-interval": "10m"});
+        Group::with(Timing::Defaults, &interval)
+    }
+
     /// Like `with`, but uses the given API server.
     pub fn on(server: &'static ApiServer, timing: Timing, more: &Value) -> Group {
         let namespace = Namespace::new(server);

@@ -1,11 +1,8 @@
 //! Tests a member that holds the Lease but cannot promote its program.
 
-use std::time::Duration;
-
 use serde_json::json;
 
 use super::group::{Group, Member, Timing, name};
-use super::journal::now;
 use crate::support::package::TestDir;
 use crate::support::wait_until;
 
@@ -53,7 +50,7 @@ fn failed_promotion_passes_leadership_to_other_member() {
 #[test]
 #[ignore = "needs an API server: run make test"]
 fn retried_promotion_restart_does_not_wait() {
-    let group = Group::new(Timing::Short);
+    let group = Group::with_distant_waves();
     group.package.write("config/role", ROLE);
     let hook = group.package.path().join("hooks/reconfigure");
     std::fs::remove_file(hook).expect("a hook");
@@ -67,11 +64,7 @@ fn retried_promotion_restart_does_not_wait() {
     group.edit(&json!({"metadata": {"annotations": {"kubesup.dev/transfer": "1"}}}));
     wait_holder(&group, 1);
     second.kubesup.wait_readyz("it is barred");
-    let at = now();
     own.write("user.toml", "barred = false\n");
-    let promotion = group.wait(&second, "starts leads 2");
-    let took = promotion.at.saturating_sub(at);
-    let log = second.kubesup.log();
-    assert!(took < Duration::from_secs(2), "{took:?} {log}");
+    group.wait(&second, "starts leads 2");
     group.wait(&first[0], "starts follows");
 }
