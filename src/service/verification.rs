@@ -174,9 +174,11 @@ impl Verifier {
             is_starting.then(|| self.startup_deadline.unwrap_or(now + observed.timeout));
         let is_healthy =
             observed.condition == Condition::Healthy && self.earlier_failures.is_some();
-        let is_unhealthy = self
-            .earlier_failures
-            .is_some_and(|earlier| failures - earlier >= settings.health_check_threshold);
+        let is_unhealthy = match self.earlier_failures {
+            Some(earlier) => failures - earlier >= settings.health_check_threshold,
+            // After a failed reload, the program can still run an earlier edit that was never verified.
+            None => self.has_reload_failed && failures >= settings.health_check_threshold,
+        };
         let is_overdue = self.startup_deadline.is_some_and(|at| at <= now);
         self.state = if is_healthy {
             ProgramState::Healthy

@@ -265,3 +265,13 @@ fn secret_interrupted_by_rollback_does_not_wait_for_hanging_check() {
     ];
     run(false, false, &scenario);
 }
+
+#[test]
+fn failed_reload_does_not_hide_earlier_unhealthy_edit() {
+    let scenario = [
+        Step::Edit(Edit::Unhealthy),
+        Step::Seconds(1),
+        Step::Edit(Edit::Unloadable),
+    ];
+    run(true, false, &scenario);
+}
