@@ -61,6 +61,6 @@ start_load http https
 echo
 echo "| method | duration | failed requests | dropped connections |"
 echo "|---|---|---|---|"
-measure "ConfigMap edit with \`rollout: rolling\`" edit_config_map
+measure "ConfigMap edit with \`rollout: canary\`" edit_config_map
 measure "\`kubectl rollout restart\`" restart_deployment
 stop_load

@@ -314,8 +314,8 @@ debounce: 50ms
 # Maximum time that debouncing can delay a change.
 debounce-max: 500ms
 
-# How the members of a group apply a ConfigMap edit: "parallel" (all together) or "rolling" (one canary first, with
-# automatic rollback). "rolling" requires a Service and the ConfigMap kubesup.SERVICE.GROUP.rollout (see
+# How the members of a group apply a ConfigMap edit: "parallel" (all together) or "canary" (one canary first, with
+# automatic rollback). "canary" requires a Service and the ConfigMap kubesup.SERVICE.GROUP.rollout (see
 # manifests/rollout). It behaves as "parallel" without a cluster, and in Jobs and init containers.
 rollout: parallel
 

@@ -1,4 +1,4 @@
-//! Measures the writes, network traffic and duration of one rolling rollout, with a real supervisor for each member.
+//! Measures the writes, network traffic and duration of one canary rollout, with a real supervisor for each member.
 
 use std::fs;
 use std::time::{Duration, Instant};
@@ -106,7 +106,7 @@ fn create_group(namespace: &Namespace<'_>, size: u8) {
     namespace.endpoints(&[]);
     let annotations = json!({
         "kubesup.dev/config": "demo-config",
-        "kubesup.dev/rollout": "rolling",
+        "kubesup.dev/rollout": "canary",
         "kubesup.dev/stability-window": "1s",
         "kubesup.dev/events": "false",
         // No EndpointSlice controller is running.

@@ -16,7 +16,7 @@ spec:
       annotations:
         kubesup.dev/config: demo-config
         # Try each edit on one Pod first, and roll back if it fails.
-        kubesup.dev/rollout: rolling
+        kubesup.dev/rollout: canary
         # A short window keeps the demo quick. The default is 30s.
         kubesup.dev/stability-window: 5s
     spec:

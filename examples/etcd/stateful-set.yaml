@@ -16,7 +16,7 @@ spec:
       annotations:
         kubesup.dev/config: etcd-config
         # Restart one member at a time after an edit, and roll back if the edit fails.
-        kubesup.dev/rollout: rolling
+        kubesup.dev/rollout: canary
         kubesup.dev/rollout-max-unavailable: "1"
         # Do not start etcd until enough Pods exist for a quorum.
         kubesup.dev/min-members: majority

@@ -13,7 +13,7 @@ spec:
       annotations:
         kubesup.dev/config: haproxy-config
         # Try each edit on one Pod first, and roll back if it fails.
-        kubesup.dev/rollout: rolling
+        kubesup.dev/rollout: canary
         kubesup.dev/service: haproxy-peers
         # Binds the Service `web` as `backend` for hooks and templates. The Service's Pods do not need to run kubesup.
         kubesup.dev/bind: backend:web

@@ -16,7 +16,7 @@ spec:
       annotations:
         kubesup.dev/config: redis-config
         # Try each edit on one Pod first, and roll back if it fails.
-        kubesup.dev/rollout: rolling
+        kubesup.dev/rollout: canary
         kubesup.dev/topology: leader
         # How often kubesup runs hooks/suitability to refresh this member's bid for leadership.
         kubesup.dev/suitability-interval: 2s

@@ -1,4 +1,4 @@
-# Rolls out ConfigMap edits with a canary and automatic rollback. Sets kubesup.dev/rollout: rolling on the Pods of your
+# Rolls out ConfigMap edits with a canary and automatic rollback. Sets kubesup.dev/rollout: canary on the Pods of your
 # workload, creates the group's state ConfigMap, and allows the Pods to watch and patch only that ConfigMap. An
 # admission policy limits the fields that they can patch. You need cluster administrator permissions to install the
 # policy, which is cluster-scoped.
@@ -25,4 +25,4 @@ patches:
         template:
           metadata:
             annotations:
-              kubesup.dev/rollout: rolling
+              kubesup.dev/rollout: canary

@@ -1,4 +1,4 @@
-//! Checks that a group rolls out its edits, and that a rolling rollout can detect a bad edit.
+//! Checks that a group rolls out its edits, and that a canary rollout can detect a bad edit.
 
 use std::collections::BTreeSet;
 
@@ -29,7 +29,7 @@ pub(super) fn unset(
         Finding::violation(Rule::RolloutUnset, text)
             .with_field("/metadata/annotations")
             .with_suggestion(&[
-                "kubesup.dev/rollout: rolling    # try each edit on one Pod first",
+                "kubesup.dev/rollout: canary     # try each edit on one Pod first",
                 "or kubesup.dev/rollout: parallel to keep this behavior",
             ])
     })
@@ -64,7 +64,7 @@ pub(super) fn verification(
     settings: &Settings,
 ) -> Vec<Finding> {
     let mut findings = Vec::new();
-    if settings.rollout != Rollout::Rolling {
+    if settings.rollout != Rollout::Canary {
         return findings;
     }
     let container = subject.manifest();

@@ -47,7 +47,7 @@ async fn execute(arguments: &Arguments, process_env: &ProcessEnv) -> Result<i32,
         let (Some(_), Some(service)) = (settings.rollout_state_name(), settings.service.clone())
         else {
             return Err(Failure::Query(format!(
-                "this Pod has no rollout state because rollout is parallel; set rollout to rolling, {ALTERNATIVE}"
+                "this Pod has no rollout state because rollout is parallel; set rollout to canary, {ALTERNATIVE}"
             )));
         };
         problems.extend(missing_write_permission(&target, &settings).await);

@@ -218,7 +218,7 @@ impl Metrics {
             unapplied: new.add("kubesup_configuration_unapplied", "1 if the program has not applied the current revision, for example after a failed reconfigure hook, \
              otherwise 0", &[], Gauge::default()),
             rollout_phase: new.add("kubesup_rollout_phase", "1 for the phase of the group's rollout (Progressing, Complete or Failed), otherwise 0. Always 0 \
-             unless rollout is rolling", &["phase"], Family::default()),
+             unless rollout is canary", &["phase"], Family::default()),
             checks: new.add("kubesup_readiness_check", "1 if this /readyz check passes, otherwise 0", &["check"], Family::default()),
             renders: new.add("kubesup_renders_total", "Number of renders, by result: accepted or rejected", &["result"], Family::default()),
             render_duration: new.add("kubesup_render_duration_seconds", "Duration of renders in seconds, including writing the files", &[], Histogram::new(RENDER_BUCKETS)),

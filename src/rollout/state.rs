@@ -126,7 +126,7 @@ pub enum StateError {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum CommandError {
     /// The state has no entry.
-    #[error("no member has joined the rollout; check that the Pods set rollout to rolling")]
+    #[error("no member has joined the rollout; check that the Pods set rollout to canary")]
     NoMembers,
     /// The target has not failed.
     #[error("revision {0} has not failed")]

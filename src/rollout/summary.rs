@@ -8,7 +8,7 @@ use crate::{
     StateError, Variant,
 };
 
-/// The maximum number of members in a group that uses `rollout: rolling`.
+/// The maximum number of members in a group that uses `rollout: canary`.
 /// A rollout sends about 2N writes to each of N members, so its traffic grows faster than the group.
 /// At the limit, the members keep their revision and report an error.
 pub const MAX_MEMBERS: usize = 200;

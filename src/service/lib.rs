@@ -17,7 +17,7 @@
 //!
 //! `Revisions` selects the inputs, `Applier` renders, checks and writes them, and `Verifier` decides whether the
 //! program works with them. Each has private fields, and [`Service`] routes values between them. With
-//! `rollout: rolling`, `Rollout` stands before `Revisions` and replaces the ConfigMaps that the group has not permitted.
+//! `rollout: canary`, `Rollout` stands before `Revisions` and replaces the ConfigMaps that the group has not permitted.
 
 pub mod announce;
 mod applier;

@@ -1,6 +1,6 @@
 //! Decides when a planned restart may begin, so that the members of a group do not restart together.
 //!
-//! With `rollout: rolling`, a member needs a slot. Otherwise, the members do not communicate.
+//! With `rollout: canary`, a member needs a slot. Otherwise, the members do not communicate.
 //! Each member derives the same order from the EndpointSlices, and counts the waves
 //! from the time at which it first needed the restart. A wave begins when `restart-interval` has passed since the
 //! previous wave and less than a full wave of other members is unavailable. A slow start therefore delays all later

@@ -1,4 +1,4 @@
-//! Connects the rollout protocol to the service, if `rollout` is `rolling`.
+//! Connects the rollout protocol to the service, if `rollout` is `canary`.
 //!
 //! The protocol's [`Member`] permits one version of the named ConfigMaps at a time. This module passes that version to
 //! `Revisions` in place of the latest ConfigMaps, and reports the result to the member. `Revisions` still decides what

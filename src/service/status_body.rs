@@ -46,7 +46,7 @@ pub struct StatusBody<C> {
     pub configuration: Configuration,
     /// The revision at each stage.
     pub revisions: RevisionsBody,
-    /// The rollout. Absent unless `rollout: rolling` is in effect.
+    /// The rollout. Absent unless `rollout: canary` is in effect.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rollout: Option<RolloutBody>,
     /// Warnings, for example about unknown annotations.

@@ -106,10 +106,10 @@ impl Settings {
         (self.topology == Topology::Leader).then(|| lease_name(service, &self.group))
     }
 
-    /// Returns the name of the ConfigMap with the group's rollout state, or `None` unless `rollout` is `rolling`.
+    /// Returns the name of the ConfigMap with the group's rollout state, or `None` unless `rollout` is `canary`.
     pub fn rollout_state_name(&self) -> Option<String> {
         let service = self.service.as_ref()?;
-        (self.rollout == Rollout::Rolling).then(|| rollout_state_name(service, &self.group))
+        (self.rollout == Rollout::Canary).then(|| rollout_state_name(service, &self.group))
     }
 
     /// Returns the labels that select ConfigMaps.

@@ -75,7 +75,7 @@ mod tests {
             Key::HealthCheckThreshold => "9",
             Key::OnHealthFailure => "restart",
             Key::OnLostLease => "kill",
-            Key::Rollout => "rolling",
+            Key::Rollout => "canary",
             Key::RolloutMaxUnavailable => "2",
             _ if key.value_name() == "BOOL"
                 && key.default_or_example() == KeyDefault::Is("true") =>

@@ -43,7 +43,7 @@ pub fn resolve(layers: &Layers, pod: Option<&Layer>) -> Result<Settings, Vec<Pro
     if let (Some(pod), None) = (pod, &settings.service) {
         let features = [
             ("the leader topology", settings.topology == Topology::Leader),
-            ("rollout: rolling", settings.rollout == Rollout::Rolling),
+            ("rollout: canary", settings.rollout == Rollout::Canary),
         ];
         for (feature, _) in features.into_iter().filter(|(_, is_used)| *is_used) {
             reader.problems.push(Problem {

@@ -11,7 +11,7 @@ pub enum Rollout {
     #[default]
     Parallel,
     /// One member applies the edit first, and the others follow if it stays healthy.
-    Rolling,
+    Canary,
 }
 
 /// How many members may be updating or unavailable.
@@ -92,17 +92,23 @@ mod tests {
     }
 
     #[test]
-    fn only_rolling_services_have_rollout_state() {
-        let (rolling, service) = ((Key::Rollout, "rolling"), (Key::Service, "web"));
-        let name = state_name(&[rolling, service, (Key::Group, "blue")]).unwrap();
+    fn error_for_rolling_names_canary() {
+        let problems = state_name(&[(Key::Rollout, "rolling")]).unwrap_err();
+        assert!(problems[0].reason.contains("parallel, canary"));
+    }
+
+    #[test]
+    fn only_canary_services_have_rollout_state() {
+        let (canary, service) = ((Key::Rollout, "canary"), (Key::Service, "web"));
+        let name = state_name(&[canary, service, (Key::Group, "blue")]).unwrap();
         assert_eq!(name.as_deref(), Some("kubesup.web.blue.rollout"));
         assert_eq!(state_name(&[service]).unwrap(), None);
-        assert_eq!(state_name(&[rolling, (Key::Once, "true")]).unwrap(), None);
-        let problems = state_name(&[rolling]).unwrap_err();
+        assert_eq!(state_name(&[canary, (Key::Once, "true")]).unwrap(), None);
+        let problems = state_name(&[canary]).unwrap_err();
         assert!(
             problems[0]
                 .reason
-                .starts_with("rollout: rolling requires a Service")
+                .starts_with("rollout: canary requires a Service")
         );
     }
 }

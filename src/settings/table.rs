@@ -343,12 +343,12 @@ macro_rules! table {
                 "Maximum time that debouncing can delay a change"
                 { debounce_max: Duration = duration_or_zero() };
             Rollout ["rollout" "STRATEGY" Pod Is("parallel")]
-                "How the members of a group apply a ConfigMap edit: \"parallel\" (all together) or \"rolling\" \
+                "How the members of a group apply a ConfigMap edit: \"parallel\" (all together) or \"canary\" \
                  (one canary first, with automatic rollback)"
-                + "\"rolling\" requires a Service and the ConfigMap kubesup.SERVICE.GROUP.rollout (see \
+                + "\"canary\" requires a Service and the ConfigMap kubesup.SERVICE.GROUP.rollout (see \
                  manifests/rollout). It behaves as \"parallel\" without a cluster, and in Jobs and init containers."
                 { rollout: Rollout =
-                    one_of(&[("parallel", Rollout::Parallel), ("rolling", Rollout::Rolling)]).unwrap_or_default() };
+                    one_of(&[("parallel", Rollout::Parallel), ("canary", Rollout::Canary)]).unwrap_or_default() };
             RolloutMaxUnavailable ["rollout-max-unavailable" "N" Pod Is("25%")]
                 "Maximum number or percentage of members that can be updating or unready during a rollout"
                 + "A percentage is rounded down, to a minimum of one member. Use the same rollout settings for all \

@@ -608,10 +608,10 @@ mod tests {
     }
 
     #[test]
-    fn task_ignores_rolling_annotation() {
-        for (policy, expected) in [("Always", "rolling"), ("Never", "parallel")] {
+    fn task_ignores_canary_annotation() {
+        for (policy, expected) in [("Always", "canary"), ("Never", "parallel")] {
             let pod = pod(json!({
-                "metadata": {"name": "demo-0", "annotations": {"kubesup.dev/rollout": "rolling"}},
+                "metadata": {"name": "demo-0", "annotations": {"kubesup.dev/rollout": "canary"}},
                 "spec": {"restartPolicy": policy, "containers": [{"name": "demo"}]},
             }));
             let own = LocalPod::from_api(&pod, &identity()).expect("a valid Pod");

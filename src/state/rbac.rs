@@ -30,7 +30,7 @@ pub enum Feature {
     Leader,
     /// Binds to other services.
     Bind,
-    /// Rolling rollouts.
+    /// Canary rollouts.
     Rollout,
 }
 

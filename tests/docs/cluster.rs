@@ -39,12 +39,12 @@ fn cluster() -> &'static ApiServer {
 }
 
 /// Starts a group of one member, which joins the rollout when the page creates the state.
-fn rolling_group(namespace: &Namespace<'_>) -> Group {
+fn canary_group(namespace: &Namespace<'_>) -> Group {
     let rule = json!({"apiGroups": [""], "resources": ["configmaps"], "verbs": ["list", "watch", "patch"]});
     namespace.role(minimal_rules(&[rule]));
     namespace.config_map("demo-config", json!({"greeting": "hello"}));
     let pod = namespace.pod(json!({
-        "kubesup.dev/config": "demo-config", "kubesup.dev/rollout": "rolling", "kubesup.dev/stability-window": "1s",
+        "kubesup.dev/config": "demo-config", "kubesup.dev/rollout": "canary", "kubesup.dev/stability-window": "1s",
     }));
     let target = json!({"kind": "Pod", "name": "demo-0", "uid": pod.metadata.uid});
     namespace.put::<EndpointSlice>(json!({
@@ -113,7 +113,7 @@ impl Fixture {
             }
             "docs/how-to/roll-out-an-edit.md" => {
                 let fixture = Fixture::new(Namespace::new(server));
-                let group = rolling_group(&fixture.namespace);
+                let group = canary_group(&fixture.namespace);
                 (fixture, Some(group))
             }
             "examples/nginx/README.md" | "examples/haproxy/README.md" => {

@@ -72,13 +72,13 @@ for policy in OrderedReady Parallel; do
   k delete statefulset demo --ignore-not-found --wait >/dev/null
   await "the previous Pods are deleted" 60 '[ -z "$(k get pods -l app.kubernetes.io/name=demo -o name)" ]'
   # The first pass rolls out edits, as the example does. The later checks measure how fast each Pod applies an edit.
-  rollout=$([ $policy = OrderedReady ] && echo rolling || echo parallel)
+  rollout=$([ $policy = OrderedReady ] && echo canary || echo parallel)
   k apply -f "$root/examples/demo/config-map.yaml" >/dev/null
-  workload | sed "s/podManagementPolicy: .*/podManagementPolicy: $policy/; s|\(kubesup.dev/rollout:\) rolling|\1 $rollout|" | k apply -f - >/dev/null
+  workload | sed "s/podManagementPolicy: .*/podManagementPolicy: $policy/; s|\(kubesup.dev/rollout:\) canary|\1 $rollout|" | k apply -f - >/dev/null
   await "three replicas are ready ($policy)" 90 'ready 3'
   await "each replica lists three members ($policy)" 20 'each "[ \$(members \$address) -ge 3 ]"'
   pass "three replicas become ready without a peer flag ($policy)"
-  [ $rollout = rolling ] || continue
+  [ $rollout = canary ] || continue
   k get configmap demo-config -o yaml | sed 's/Hello from a ConfigMap/Rolled out/' | k replace -f - >/dev/null
   "$NODE_KUBESUP" rollout status --service demo --wait --timeout 2m >"$NODE_WORK/rollout.log" 2>&1 || fail "the rollout: $(cat "$NODE_WORK/rollout.log")"
   each 'get http://$address:8080/ | grep -q "Rolled out"' || fail "the rollout is complete, but a replica does not serve the edit"

@@ -71,7 +71,7 @@ assert_rejected() { # POD CONFIGMAP KEY VALUE CONDITION (true if the previous co
 }
 
 # nginx uses examples/injected, with leader election enabled. Every Pod must validate each edit, so the rollout is
-# parallel. tests/node/edits.sh tests rolling rollouts.
+# parallel. tests/node/edits.sh tests canary rollouts.
 dir=$NODE_WORK/nginx
 mkdir -p "$dir"
 overlay "$dir" "$(realpath --relative-to="$(realpath "$dir")" "$(realpath "$root")/examples/injected")" "patches:

@@ -118,7 +118,7 @@ fn name_prefix_updates_every_object_reference() {
     find_object(objects, "ConfigMap", state);
     let rule = &find_object(objects, "Role", "shop-kubesup-rollout")["rules"][0];
     assert_eq!(rule["resourceNames"], json!([state]));
-    assert_eq!(annotations["kubesup.dev/rollout"], "rolling");
+    assert_eq!(annotations["kubesup.dev/rollout"], "canary");
     for object in objects {
         if object["kind"] == "RoleBinding" {
             assert_eq!(object["roleRef"]["name"], object["metadata"]["name"]);
@@ -311,7 +311,7 @@ fn workload_values_override_chart_fields() {
         metadata["annotations"]["kubesup.dev/config"],
         "shop-config,extra"
     );
-    assert_eq!(metadata["annotations"]["kubesup.dev/rollout"], "rolling");
+    assert_eq!(metadata["annotations"]["kubesup.dev/rollout"], "canary");
     assert_eq!(spec["replicas"], 0);
     assert_eq!(metadata["labels"]["team"], "a");
     assert_eq!(spec["selector"]["matchLabels"]["team"], Value::Null);

@@ -1,4 +1,4 @@
-//! Runs a group with `rollout: rolling`, and acts as its kubelet and its EndpointSlice controller.
+//! Runs a group with `rollout: canary`, and acts as its kubelet and its EndpointSlice controller.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -77,7 +77,7 @@ impl Group {
             package: TestDir::new(),
             journals: TestDir::new(),
             annotations: json!({
-                "kubesup.dev/rollout": "rolling",
+                "kubesup.dev/rollout": "canary",
                 "kubesup.dev/config": "demo-config",
                 "kubesup.dev/files": "secret/tls?",
                 "kubesup.dev/stability-window": "1s",

@@ -1,4 +1,4 @@
-//! Tests rolling rollouts with one kubesup process for each member, on a real API server.
+//! Tests canary rollouts with one kubesup process for each member, on a real API server.
 
 mod failures;
 mod group;

@@ -95,7 +95,7 @@ fn invalid_settings_stay_out_of_termination_message() {
     assert_termination_message_is_private(&["--config", &file, "--", "true"], &[]);
 }
 
-/// A Pod with a ConfigMap and a rolling rollout, whose kubesup can write Events.
+/// A Pod with a ConfigMap and a canary rollout, whose kubesup can write Events.
 struct Member {
     namespace: Namespace<'static>,
     package: TestDir,
@@ -117,7 +117,7 @@ impl Member {
 
     fn annotate(&self, settings: &[(&str, &str)]) {
         let mut annotations =
-            json!({"kubesup.dev/config": "demo", "kubesup.dev/rollout": "rolling"});
+            json!({"kubesup.dev/config": "demo", "kubesup.dev/rollout": "canary"});
         for (name, value) in settings {
             annotations[format!("kubesup.dev/{name}")] = json!(value);
         }

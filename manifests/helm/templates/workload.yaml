@@ -6,7 +6,7 @@
 {{- if .Values.templates }}{{ $_ := set $annotations "kubesup.dev/templates" (printf "%s-templates" $release) }}{{ end }}
 {{- if .Values.hooks }}{{ $_ := set $annotations "kubesup.dev/hooks" (printf "%s-hooks" $release) }}{{ end }}
 {{- if .Values.components.rollout }}
-{{- $_ := set $annotations "kubesup.dev/rollout" "rolling" }}
+{{- $_ := set $annotations "kubesup.dev/rollout" "canary" }}
 {{- if ne $w.kind "StatefulSet" }}{{ $_ := set $annotations "kubesup.dev/service" (printf "%s-peers" $release) }}{{ end }}
 {{- end }}
 {{- $container := mergeOverwrite (dict "name" "main" "image" (required "workload.image is required: set it to the image of your program" $w.image)) (deepCopy (default dict $w.container)) }}

@@ -1,4 +1,4 @@
-//! Tests rolling rollouts with several simulated Pods.
+//! Tests canary rollouts with several simulated Pods.
 
 mod group;
 
@@ -323,9 +323,9 @@ fn readiness_probe_of_program_lengthens_and_gates_window() {
 
 #[test]
 fn parallel_local_mode_and_tasks_make_no_requests() {
-    let rolling = [(Key::Service, "db"), (Key::Rollout, "rolling")];
-    let task = [rolling[0], rolling[1], (Key::Once, "true")];
-    for (flags, is_local) in [(&rolling[..1], false), (&rolling, true), (&task, false)] {
+    let canary = [(Key::Service, "db"), (Key::Rollout, "canary")];
+    let task = [canary[0], canary[1], (Key::Once, "true")];
+    for (flags, is_local) in [(&canary[..1], false), (&canary, true), (&task, false)] {
         let mut shell = Simulator::new(flags);
         if is_local {
             shell.service.election_mode = ElectionMode::Standalone;

@@ -60,22 +60,22 @@ fn replicas_must_choose_rollout_strategy() {
 }
 
 #[test]
-fn rolling_needs_state_and_permissions() {
-    let rolling = workload("kubesup.dev/rollout: rolling, kubesup.dev/health-check: 'tcp://:80'");
+fn canary_needs_state_and_permissions() {
+    let canary = workload("kubesup.dev/rollout: canary, kubesup.dev/health-check: 'tcp://:80'");
     assert_eq!(
-        violated(&format!("{rolling}{ROLE}")),
+        violated(&format!("{canary}{ROLE}")),
         [
             "permission-missing",
             "permission-missing",
             "rollout-state-missing"
         ]
     );
-    assert_eq!(violated(&with_rbac(&(rolling + STATE))), [""; 0]);
+    assert_eq!(violated(&with_rbac(&(canary + STATE))), [""; 0]);
 }
 
 #[test]
-fn rolling_warns_if_bad_edit_is_undetectable() {
-    let blind = workload("kubesup.dev/rollout: rolling, kubesup.dev/reconfigure: 'signal:HUP'");
+fn canary_warns_if_bad_edit_is_undetectable() {
+    let blind = workload("kubesup.dev/rollout: canary, kubesup.dev/reconfigure: 'signal:HUP'");
     let blind = with_rbac(&(blind + STATE));
     assert_eq!(
         violated(&blind),
@@ -88,7 +88,7 @@ fn rolling_warns_if_bad_edit_is_undetectable() {
     assert_eq!(violated(&probed), ["rollout-unchecked-reload"]);
     let hooks = "---\napiVersion: v1\nkind: ConfigMap\nmetadata: {name: hooks}\ndata: {check: '#!/bin/sh', health-check: '#!/bin/sh'}\n";
     let hooked = workload(
-        "kubesup.dev/rollout: rolling, kubesup.dev/reconfigure: 'signal:HUP', kubesup.dev/hooks: hooks",
+        "kubesup.dev/rollout: canary, kubesup.dev/reconfigure: 'signal:HUP', kubesup.dev/hooks: hooks",
     );
     assert_eq!(violated(&with_rbac(&(hooked + STATE + hooks))), [""; 0]);
 }

@@ -332,7 +332,7 @@ fn commands_use_service_account_in_member_and_job() {
     for (name, annotations) in [
         (
             "demo-0",
-            json!({"kubesup.dev/rollout": "rolling", "kubesup.dev/service": "demo"}),
+            json!({"kubesup.dev/rollout": "canary", "kubesup.dev/service": "demo"}),
         ),
         ("job", json!({})),
     ] {

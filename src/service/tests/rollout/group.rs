@@ -10,7 +10,7 @@ use super::super::pod::{Content, Edit, Pod};
 use super::super::*;
 
 const FLAGS: [(Key, &str); 4] = [
-    (Key::Rollout, "rolling"),
+    (Key::Rollout, "canary"),
     (Key::StabilityWindow, "10s"),
     (Key::RolloutTimeout, "60s"),
     (Key::DrainTimeout, "1s"),
