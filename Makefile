@@ -18,7 +18,7 @@ endif
 # Stops a target whose tests need root, before it builds anything.
 require_root = [ "$$(id -u)" = 0 ] || { echo "cannot run make $@: its tests need root; run it as root, or run cargo test for the tests that do not" >&2; exit 1; }
 
-.PHONY: help demo build dist demo-program manual-program image release docs test test-versions test-node test-node-rollout recording soak attack fuzz lint lint-release audit format bench fleet growth guard
+.PHONY: help demo build dist demo-program manual-program image release docs test test-versions test-node test-node-rollout compare compare-short recording soak attack fuzz lint lint-release audit format bench fleet growth guard
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -80,6 +80,16 @@ test-node-rollout: build demo-program manual-program ## Run ten rolling updates 
 	@tests/tools/kubernetes/toolchain.sh
 	ROLLOUT_ALONE=1 tests/node/run.sh target/$(host)/release tests/node/rollout.sh 10
 
+compare: build ## Compare canary rollouts with plain rolling updates under the real controllers: [SCENARIOS=good-edit] [JOBS=8]
+	@tests/tools/kubernetes/toolchain.sh
+	KUBESUP=target/$(host)/release/kubesup tests/compare/compare.py $(if $(JOBS),--jobs $(JOBS)) $(SCENARIOS)
+
+compare-short: ## Run four scenarios of the comparison with the debug binary, as CI does
+	@tests/tools/kubernetes/toolchain.sh
+	@# Reuse the build of `make test`. `cargo build` would select other features and rebuild the dependencies.
+	cargo test --locked --workspace --no-run
+	KUBESUP=target/debug/kubesup tests/compare/compare.py good-edit unhealthy-edit env-secret-with-edit signal-refused-edit
+
 recording: build demo-program manual-program ## Record the README's terminal session on a real node (needs root and termtosvg)
 	@tests/tools/kubernetes/toolchain.sh
 	tests/node/run.sh target/$(host)/release tests/node/record.sh $(CURDIR)/docs/images/canary.svg
@@ -117,7 +127,6 @@ bench: build ## Run the benchmarks and print the table for docs/performance.md: 
 	KUBESUP_TEST_ASSETS="$$(tests/tools/kubernetes/build.sh)" && export KUBESUP_TEST_ASSETS && \
 	inits="$$(tests/tools/programs.sh tini dumb-init)" && export PATH="$$inits:$$PATH" && \
 	KUBESUP_BINARY="$(CURDIR)/target/$(host)/release/kubesup" KUBESUP_COMPARE="$(COMPARE)" cargo bench --locked --bench budgets -- $(PART)
-	$(if $(COMPARE)$(filter-out rollout,$(PART)),,benches/rollout.sh target/$(host)/release/kubesup)
 
 fleet: build ## Run many supervisors against one API server and print the table for docs/scale.md: [N=1000] [PART=edit]
 	@# Use the default GOGC, as in a real cluster, instead of the higher value for tests.
