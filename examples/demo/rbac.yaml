@@ -26,6 +26,11 @@ rules:
     resources: [configmaps]
     resourceNames: [kubesup.demo.default.rollout]
     verbs: [list, watch, patch]
+  # An edit waits for the workload's own rolling update.
+  - apiGroups: [apps]
+    resources: [statefulsets]
+    resourceNames: [demo]
+    verbs: [list, watch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

@@ -24,7 +24,8 @@ rules:
     resources: [configmaps]
     resourceNames: [kubesup.etcd.default.rollout]
     verbs: [list, watch, patch]
-  # kubesup needs the replica count for min-members, and to detect a scale-down.
+  # kubesup needs the replica count for min-members, and to detect a scale-down. An edit also waits for the
+  # StatefulSet's own rolling update.
   - apiGroups: [apps]
     resources: [statefulsets]
     resourceNames: [etcd]

@@ -30,6 +30,11 @@ rules:
     resources: [configmaps]
     resourceNames: [kubesup.haproxy-peers.default.rollout]
     verbs: [list, watch, patch]
+  # An edit waits for the workload's own rolling update.
+  - apiGroups: [apps]
+    resources: [deployments]
+    resourceNames: [haproxy]
+    verbs: [list, watch]
   - apiGroups: [""]
     resources: [services]
     resourceNames: [web]

@@ -25,6 +25,11 @@ rules:
     resources: [configmaps]
     resourceNames: [kubesup.nginx-peers.default.rollout]
     verbs: [list, watch, patch]
+  # An edit waits for the workload's own rolling update.
+  - apiGroups: [apps]
+    resources: [deployments]
+    resourceNames: [nginx]
+    verbs: [list, watch]
   - apiGroups: [""]
     resources: [services]
     resourceNames: [web]

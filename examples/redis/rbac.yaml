@@ -31,6 +31,11 @@ rules:
     resources: [configmaps]
     resourceNames: [kubesup.redis.default.rollout]
     verbs: [list, watch, patch]
+  # An edit waits for the workload's own rolling update.
+  - apiGroups: [apps]
+    resources: [statefulsets]
+    resourceNames: [redis]
+    verbs: [list, watch]
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
     resourceNames: [kubesup.redis.default]

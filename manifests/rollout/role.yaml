@@ -7,6 +7,11 @@ rules:
     resources: [configmaps]
     resourceNames: [kubesup.peers.default.rollout]
     verbs: [list, watch, patch]
+  # kustomization.yaml sets the name of your workload.
+  - apiGroups: [apps]
+    resources: [deployments, statefulsets, daemonsets]
+    resourceNames: [web]
+    verbs: [list, watch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

@@ -26,6 +26,7 @@
 {{- else if eq $object.kind "Role" }}
 {{- range $object.rules }}
 {{- if has "configmaps" .resources }}{{ $_ := set . "resourceNames" (ternary (list $rolloutState) $configMaps (eq $directory "rollout")) }}{{ end }}
+{{- if has "deployments" .resources }}{{ $_ := set . "resourceNames" (list (printf "%s-%s" $release $.Values.workload.name)) }}{{ end }}
 {{- if has "leases" .resources }}{{ $_ := set . "resourceNames" (ternary $boundLeases (list $lease) (eq $directory "binds")) }}{{ end }}
 {{- if has "services" .resources }}{{ $_ := set . "resourceNames" $.Values.binds }}{{ end }}
 {{- if has "secrets" .resources }}{{ $_ := set . "resourceNames" $.Values.secrets }}{{ end }}
