@@ -80,7 +80,7 @@ for policy in OrderedReady Parallel; do
   pass "three replicas become ready without a peer flag ($policy)"
   [ $rollout = canary ] || continue
   k get configmap demo-config -o yaml | sed 's/Hello from a ConfigMap/Rolled out/' | k replace -f - >/dev/null
-  "$NODE_KUBESUP" rollout status --service demo --wait --timeout 2m >"$NODE_WORK/rollout.log" 2>&1 || fail "the rollout: $(cat "$NODE_WORK/rollout.log")"
+  "$NODE_KUBESUP" rollout status statefulset/demo --wait --timeout 2m >"$NODE_WORK/rollout.log" 2>&1 || fail "the rollout: $(cat "$NODE_WORK/rollout.log")"
   each 'get http://$address:8080/ | grep -q "Rolled out"' || fail "the rollout is complete, but a replica does not serve the edit"
   pass "an edit rolls out to all three replicas"
 done

@@ -1,59 +1,49 @@
 #!/usr/bin/env bash
-# Rolls out good and bad ConfigMap edits to three HAProxy Pods and five nginx Pods, while clients continuously send
+# Rolls out good and bad ConfigMap edits to three HAProxy Pods and three nginx Pods, while clients continuously send
 # requests through the Services. Then replaces the backend Pods and renews HAProxy's certificate.
 # Called by tests/node/run.sh.
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/proxies.sh"
 
-pass() { echo "ok - $proxy: $* ($(requests | wc -l) requests, $(failures | wc -l) failed)"; mark; }
-pods_with() { requests | awk -v edit="$1" '$4 == edit { print $3 }' | sort -u; } # EDIT
-containers() { k get pods -l "app.kubernetes.io/name=$proxy" -o 'jsonpath={range .items[*]}{.metadata.uid} {.status.containerStatuses[0].restartCount}{"\n"}{end}'; }
-# Waits until new requests have reached every Pod, and every Pod has responded with the edit.
-await_serving() { # EDIT
-  local marked
-  mark
-  await "every Pod serves the edit $1" 60 '[ "$(pods_with '"$1"')" = "$(pods | sort)" ]'
-}
-assert_no_failures() { [ -z "$(failures)" ] || fail "requests failed during $1: $(failures | sort | uniq -c)"; }
-assert_rollout_fails() { # REASON
-  local status=0
-  await_rollout || status=$?
-  [ $status = 1 ] && grep -qF "$1" "$work/$proxy.status" ||
-    fail "expected a failure with \"$1\", but rollout status exited with status $status: $(cat "$work/$proxy.status")"
+# The nginx example confirms its reloads, so no Pod restarts the program, and a download from each Pod continues.
+confirmed_edit() {
+  local pod size
+  local -A downloads
+  for pod in $(pods); do
+    curl --silent --fail --no-buffer --output "$work/$pod.download" "http://$(address_of "$pod"):8080/stream" &
+    downloads[$pod]=$!
+  done
+  for pod in "${!downloads[@]}"; do await "the download from $pod starts" 30 '[ -s "$work/$pod.download" ]'; done
+  good_edit
+  for pod in "${!downloads[@]}"; do
+    size=$(stat -c %s "$work/$pod.download")
+    await "the download from $pod continues" 30 '[ "$(stat -c %s "$work/$pod.download")" -gt $size ]'
+    kill "${downloads[$pod]}" || fail "$pod dropped a connection"
+  done
+  pass "a good edit with a confirmed reload drops no connection"
 }
 
-good_edit() {
-  local before
-  before=$(containers)
-  edit good
-  await_rollout || fail "the good edit was not rolled out: $(cat "$work/$proxy.status")"
+harmless_failure() { # NAME RULE REASON
+  edit "$1" "$2"
+  assert_rollout_fails "$3"
+  assert_no_failures "the $1 edit"
+  [ -z "$(pods_with "$1")" ] || fail "$(pods_with "$1") served the $1 edit"
   await_serving good
-  assert_no_failures "a good edit"
-  [ "$(containers)" = "$before" ] || fail "the edit restarted a container"
-  pass "a good edit reaches every Pod without a failed request"
+  assert_no_failures "the rollback of the $1 edit"
+  pass "the $1 edit fails without a failed request"
 }
 
-rejected_edit() {
-  edit rejected "no-such-directive;"
-  assert_rollout_fails "check hook"
-  await_serving good
-  assert_no_failures "a rejected edit"
-  [ -z "$(pods_with rejected)" ] || fail "the rejected edit reached $(pods_with rejected)"
-  pass "a rejected edit causes no failed request"
-}
-
-unhealthy_edit() { # RULE that responds with 503
+unhealthy_reload() {
   local started canary address elapsed_ms
-  # A member that is still in its stability window would delay the edit.
-  await "every member is verified" 60 '[ "$("$NODE_KUBESUP" rollout status --service "$proxy-peers" -o json | grep -c "state.: .verified")" = "$(pods | wc -l)" ]'
   started=$(now_ms)
-  edit unhealthy "$1"
+  edit unhealthy "return 503;"
   await "a canary serves the unhealthy edit" 30 '[ -n "$(pods_with unhealthy)" ]'
   canary=$(pods_with unhealthy | sed -n 1p)
   address=$(address_of "$canary")
   await "$canary is rolled back" 60 '[ "$(curl -s --max-time 5 -o /dev/null -w "%header{x-edit}" "http://$address:8080/")" = "$canary good" ]'
   elapsed_ms=$(($(now_ms) - started))
-  [ "$proxy" != haproxy ] || [ $elapsed_ms -le 15000 ] || fail "the rollback took $elapsed_ms ms, expected at most 15 s"
+  # The rollout waits 5 s before the canary applies the edit.
+  [ $elapsed_ms -le 20000 ] || fail "the rollback took $elapsed_ms ms, expected at most 20 s"
   assert_rollout_fails "$canary"
   await_serving good
   [ "$(failures | awk '{ print $1, $2, $3, $4 }' | sort -u)" = "0 503 $canary unhealthy" ] ||
@@ -61,12 +51,10 @@ unhealthy_edit() { # RULE that responds with 503
   pass "an edit that responds with 503 reaches only the canary, and is rolled back after $elapsed_ms ms"
 }
 
-replace_pod() { # FAILED_EDIT
+new_pod() { # FAILED_EDIT
   local before new
   before=$(pods)
-  k delete pod "${before%%$'\n'*}" --timeout=60s >/dev/null
-  await "a new Pod exists" 30 '[ "$(pods | wc -l)" = 3 ]'
-  await_serving good
+  replace_pod "${before%%$'\n'*}" good
   new=$(pods | grep -vxF "$before")
   # A Pod that started with the failed edit and then rolled back would have started a second worker.
   [ "$(k logs "$new" | grep -c 'New worker')" = 1 ] || fail "$new did not start with the stable revision"
@@ -109,23 +97,28 @@ deploy_backend
 # Both groups spend most of their time in stability windows, so test them concurrently.
 (
   proxy=nginx
-  deploy_proxy 5
-  start_load http http
-  good_edit
-  rejected_edit
-  unhealthy_edit "return 503;"
+  copy_example
+  deploy_proxy "kubesup.dev/health-check: 'http://:8080/'"
+  start_load "start_client http" "start_client http"
+  confirmed_edit
+  harmless_failure rejected "no-such-directive;" check
+  # The check passes, but nginx cannot listen on kubesup's port.
+  harmless_failure busy-port "listen 9631;" reconfigure
+  unhealthy_reload
   stop_load
 ) &
 nginx_tests=$!
 
 proxy=haproxy
-deploy_proxy 3
-start_load http https
+copy_example
+deploy_proxy "kubesup.dev/rollout-timeout: 20s"
+start_load "start_client http" "start_client https"
 good_edit
-rejected_edit
-replace_pod rejected
-unhealthy_edit "http-request return status 503"
-replace_pod unhealthy
+harmless_failure rejected "no-such-directive;" check
+new_pod rejected
+# HAProxy reloads on a signal, so the canary restarts with the edit and never becomes ready.
+harmless_failure unhealthy "http-request return status 503" health
+new_pod unhealthy
 wait $nginx_tests
 # The ConfigMap still contains the failed edit, which must not block the endpoints or the certificate.
 backend_rollout

@@ -102,6 +102,10 @@ await_write() {
   count=$(wc -l <"$work/writes")
   await "a write succeeds" 30 '[ "$(wc -l <"$work/writes")" -gt '"$count"' ]'
 }
+# Prints the longest time between two successful writes, in milliseconds.
+longest_gap() { # FIRST_WRITE
+  tail -n "+$1" "$work/writes" | sort -n | awk 'NR > 1 && $1 - last > max { max = $1 - last } { last = $1 } END { print int(max / 1000) }'
+}
 assert_no_lost_keys() {
   local address lost
   await_write
@@ -121,8 +125,7 @@ keep_logs() {
   done
 }
 # Runs a function that restarts each member. Fails if two members were ever down together, which is a loss of quorum.
-# A member is down from its stop signal until it has rejoined the cluster. Sets `gap` to the longest time between two
-# successful writes, in milliseconds.
+# A member is down from its stop signal until it has rejoined the cluster. Sets `gap` to the `longest_gap`.
 observe_restarts() { # FUNCTION
   local since first
   keep_logs
@@ -139,12 +142,12 @@ observe_restarts() { # FUNCTION
     $3 == "up" { if (down != $2) exit 1; down = "" }
     END { if (down || members != 3) exit 1 }' "$work/events" ||
     fail "the members did not restart one at a time during $1:"$'\n'"$(cat "$work/events")"
-  gap=$(tail -n "+$first" "$work/writes" | sort -n | awk 'NR > 1 && $1 - last > max { max = $1 - last } { last = $1 } END { print int(max / 1000) }')
+  gap=$(longest_gap "$first")
 }
 edit() { k patch configmap etcd-config --type=merge -p "{\"data\": {\"snapshot_count\": \"$1\"}}" >/dev/null; }
 await_edit() { # VALUE
   local pod
-  "$NODE_KUBESUP" rollout status --service etcd --wait --timeout 3m >"$work/rollout" 2>&1 || fail "the rollout did not complete: $(cat "$work/rollout")"
+  "$NODE_KUBESUP" rollout status statefulset/etcd --wait --timeout 3m >"$work/rollout" 2>&1 || fail "the rollout did not complete: $(cat "$work/rollout")"
   for pod in etcd-{0,1,2}; do
     await "$pod runs with the edit" 60 'k logs $pod | grep "snapshot count = " | tail -n 1 | grep -q "= '"$1"'$"'
   done
@@ -177,10 +180,15 @@ assert_no_lost_keys
 pass "Pods that start 30 s apart form one cluster"
 
 original=$(member_ids)
+first=$(wc -l <"$work/writes")
 k scale statefulset etcd --replicas=5 >/dev/null
 await "the cluster has five members" 120 'has_members 5'
 assert_no_lost_keys
-pass "the cluster scales from 3 to 5 members without losing a key"
+! grep -l "received terminated signal" "$NODE_WORK"/logs/pods/default_etcd-*/etcd/*.log || fail "a member stopped during the scale-up"
+gap=$(longest_gap "$first")
+# A busy machine can cause an election, which takes up to twice etcd's election timeout of 1 s.
+[ "$gap" -le 3000 ] || fail "the scale-up stopped writes for $gap ms"
+pass "the cluster scales from 3 to 5 members without losing a key, with at most $gap ms between writes"
 k scale statefulset etcd --replicas=3 >/dev/null
 await "the cluster has three members" 120 'has_members 3'
 assert_no_lost_keys

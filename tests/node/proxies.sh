@@ -92,32 +92,39 @@ install_certificate() { # NAME
   k create secret tls haproxy-tls --cert="$work/$1.crt" --key="$work/$1.key" --dry-run=client -o yaml | k apply -f - >/dev/null
 }
 
-# The remaining functions act on the example that $proxy names.
+# The remaining functions act on the program that $proxy names.
 
 # Sets the proxy's rules. Each response has a header with the Pod and the name of the edit.
 edit() { # NAME [RULE]
-  local header="http-after-response set-header X-Edit \\\"%[hostname] $1\\\""
-  [ "$proxy" = haproxy ] || header="add_header X-Edit \\\"\$hostname $1\\\" always;"
-  k patch configmap "$proxy-config" --type=merge -p "{\"data\": {\"config.yaml\": \"rules: |\\n  $header\\n  ${2:-}\\n\"}}" >/dev/null
+  local header=
+  case $proxy in
+    haproxy) header="http-after-response set-header X-Edit \\\"%[hostname] $1\\\"" ;;
+    nginx) header="add_header X-Edit \\\"\$hostname $1\\\" always;" ;;
+  esac
+  k patch configmap "$proxy-config" --type=merge -p "{\"data\": {\"config.yaml\": \"edit: $1\\nrules: |\\n  $header\\n  ${2:-}\\n\"}}" >/dev/null
 }
-await_rollout() { "$NODE_KUBESUP" rollout status --service "$proxy-peers" --wait --timeout 2m >"$work/$proxy.status" 2>&1; }
+await_rollout() { "$NODE_KUBESUP" rollout status "deployment/$proxy" --wait --timeout 2m >"$work/$proxy.status" 2>&1; }
 pods() { k get pods -l "app.kubernetes.io/name=$proxy" -o 'jsonpath={range .items[*]}{.metadata.name}{"\n"}{end}'; }
 address_of() { k get pod "$1" -o 'jsonpath={.status.podIP}'; }
 
-# Deploys the example with the edit "first". Host paths replace the files that the example's Dockerfile copies.
-deploy_proxy() { # REPLICAS
-  local package=$work/$proxy
-  cp -r "$root/examples/$proxy" "$package"
-  chmod -R a+rX "$package"
+# Copies the example to $work/$proxy, where a test can change it.
+copy_example() {
+  cp -r "$root/examples/$proxy" "$work/$proxy"
   if [ "$proxy" = nginx ]; then
-    sed -i 's|location / {|& {{cfg.rules}}|' "$package/config/nginx.conf"
+    sed -i 's|listen {{cfg.port}};|& {{cfg.rules}}|' "$work/nginx/config/nginx.conf"
   fi
-  k patch --local -f "$root/examples/$proxy/deployment.yaml" -o yaml -p "
+}
+# Deploys three replicas of $work/$proxy with the edit "first". Host paths replace the files that a Dockerfile copies.
+deploy_proxy() { # [ANNOTATIONS], as the entries of a YAML flow mapping
+  local package=$work/$proxy manifest
+  chmod -R a+rX "$package"
+  manifest=$(cat "$package/deployment.yaml")
+  k patch --local -f - -o yaml -p "
 spec:
-  replicas: $1
+  replicas: 3
   template:
     metadata:
-      annotations: {kubesup.dev/stability-window: ${window}s, kubesup.dev/health-check: 'http://:8080/'}
+      annotations: {kubesup.dev/stability-window: ${window}s, ${1:-}}
     spec:
       containers:
         - name: $proxy
@@ -127,7 +134,7 @@ spec:
             - {name: binary, mountPath: /bin/kubesup, readOnly: true}
             - {name: package, mountPath: /$proxy, readOnly: true}
       volumes: [{name: binary, hostPath: {path: '$work/kubesup'}}, {name: package, hostPath: {path: '$package'}}]
-" >"$package/deployment.yaml"
+" <<<"$manifest" >"$package/deployment.yaml"
   k apply -f "$package/config-map.yaml" >/dev/null
   edit first
   rm "$package/config-map.yaml"
@@ -136,7 +143,7 @@ spec:
   await_rollout || fail "the first revision did not become stable: $(cat "$work/$proxy.status")"
   # Clients must not connect before the Service's iptables rules exist. tests/node/rollout.sh explains why.
   service=$(k get service "$proxy" -o 'jsonpath={.spec.clusterIP}')
-  await "the iptables rules of $proxy exist" 30 '[ "$(iptables-save -t nat | grep -c -- "\"default/$proxy:http\" .*-j DNAT")" = '"$1"' ]'
+  await "the iptables rules of $proxy exist" 30 '[ "$(iptables-save -t nat | grep -c -- "\"default/$proxy:http\" .*-j DNAT")" = 3 ]'
 }
 
 # Starts a client that opens a new connection for each request, up to 25 times per second. Appends a line for each
@@ -153,10 +160,46 @@ start_client() { # SCHEME
 mark() { marked=$(wc -l <"$work/$proxy.requests"); }
 requests() { tail -n "+$((marked + 1))" "$work/$proxy.requests"; }
 failures() { requests | awk '$1 != 0 || $2 != 200'; }
-start_load() { # SCHEME...
+start_load() { # COMMAND..., each of which starts a client
+  local command
   clients=() marked=0
   : >"$work/$proxy.requests"
-  for scheme in "$@"; do start_client "$scheme"; done
+  for command in "$@"; do $command; done
   await "the clients send requests" 30 '[ "$(requests | wc -l)" -ge 10 ]'
 }
 stop_load() { kill "${clients[@]}" || fail "a client exited early"; }
+
+pass() { echo "ok - $proxy: $* ($(requests | wc -l) requests, $(failures | wc -l) failed)"; mark; }
+pods_with() { requests | awk -v edit="$1" '$4 == edit { print $3 }' | sort -u; } # EDIT
+containers() { k get pods -l "app.kubernetes.io/name=$proxy" -o 'jsonpath={range .items[*]}{.metadata.uid} {.status.containerStatuses[0].restartCount}{"\n"}{end}'; }
+# Waits until new requests have reached every Pod, and every Pod has responded with the edit.
+await_serving() { # EDIT
+  local marked
+  mark
+  await "every Pod serves the edit $1" 60 '[ "$(pods_with '"$1"')" = "$(pods | sort)" ]'
+}
+assert_no_failures() { [ -z "$(failures)" ] || fail "requests failed during $1: $(failures | sort | uniq -c)"; }
+assert_rollout_fails() { # REASON
+  local status=0
+  await_rollout || status=$?
+  [ $status = 1 ] && grep -qF "$1" "$work/$proxy.status" ||
+    fail "expected a failure with \"$1\", but rollout status exited with status $status: $(cat "$work/$proxy.status")"
+}
+
+good_edit() {
+  local before
+  before=$(containers)
+  edit good
+  await_rollout || fail "the good edit was not rolled out: $(cat "$work/$proxy.status")"
+  await_serving good
+  assert_no_failures "a good edit"
+  [ "$(containers)" = "$before" ] || fail "the edit restarted a container"
+  pass "a good edit reaches every Pod without a failed request"
+}
+
+# Deletes a Pod, and waits until all Pods, including its replacement, serve an edit.
+replace_pod() { # POD EDIT
+  k delete pod "$1" --timeout=60s >/dev/null
+  await "a new Pod exists" 30 '[ "$(pods | wc -l)" = 3 ]'
+  await_serving "$2"
+}

@@ -18,17 +18,17 @@ if [ "$1" = --session ]; then
   }
   run "kubectl get pods"
   run "kubectl patch configmap demo-config -p '{\"data\": {\"server.port\": \"9631\"}}'  # a port that is in use"
-  run "kubesup rollout status --service demo --wait"
-  # Let the canary pass its stability window with the stable revision.
+  run "kubesup rollout status statefulset/demo --wait"
+  # Let the canary become ready with the stable revision.
   sleep 5
-  run "kubesup rollout status --service demo"
+  run "kubesup rollout status statefulset/demo"
   run "kubectl get pods"
   exit
 fi
 
 kubectl apply -f "$root/examples/demo"
 kubectl rollout status statefulset/demo --timeout=2m
-kubesup rollout status --service demo --wait --timeout 2m
+kubesup rollout status statefulset/demo --wait --timeout 2m
 # termtosvg stops at the end of its input, so give it a pipe that stays open.
 mkfifo "$NODE_WORK/input"
 termtosvg "$1" --command "$0 --session" --screen-geometry 110x30 --template base16_default_dark --loop-delay 8000 \

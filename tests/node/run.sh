@@ -117,6 +117,11 @@ haproxy=$("$here/rootfs.sh" haproxy SIGTERM /usr/sbin/haproxy haproxy)
 NODE_IMAGES="$haproxy $nginx" "$here/node.sh" "$here/edits.sh"
 assert_no_leaks "the edit tests"
 
+echo "# reloads by signal under load"
+pgbouncer=$("$here/rootfs.sh" pgbouncer SIGTERM /usr/sbin/pgbouncer pgbouncer)
+NODE_IMAGES="$haproxy $nginx $pgbouncer $postgres" "$here/node.sh" "$here/signals.sh"
+assert_no_leaks "the signal tests"
+
 echo "# the etcd example"
 etcd=$("$here/rootfs.sh" etcd SIGTERM /usr/bin/etcd etcd-server etcd-client grep sed)
 NODE_IMAGES=$etcd "$here/node.sh" "$here/etcd.sh"
