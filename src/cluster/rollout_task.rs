@@ -17,7 +17,7 @@ pub async fn run(
     events: mpsc::Sender<RolloutEvent>,
     freshness: watch::Sender<Freshness>,
 ) {
-    if let Some(RolloutRequest::Watch { service, group }) = requests.recv().await {
+    if let Some(RolloutRequest::Watch { service, group, .. }) = requests.recv().await {
         let rollout = GroupRollout::new(connection.client(), &namespace, &service, &group);
         let mut updates = rollout.watch(connection, freshness).boxed();
         let watching = async {

@@ -101,9 +101,12 @@ async fn read(rollout: &GroupRollout) -> Result<(State, String), RolloutError> {
 
 async fn report(rollout: &GroupRollout, problems: &[Problem]) -> Result<Report, RolloutError> {
     let (state, _) = read(rollout).await?;
-    let mut summary = Summary::new(&state, &rollout.read_peers().await?);
+    let mut summary = Summary::new(&state, &rollout.read_peers().await?, None);
     summary.problems.extend_from_slice(problems);
-    let names = state.newest().map(|entry| entry.config_maps.as_slice());
+    let names = state
+        .group
+        .as_ref()
+        .map(|entry| entry.config_maps.as_slice());
     let latest = rollout.read_config_maps(names.unwrap_or_default()).await?;
     Ok(Report { summary, latest })
 }
@@ -116,13 +119,13 @@ async fn status(
     let mut report = report(rollout, &problems).await?;
     let stored = report
         .summary
-        .entry
+        .group
         .as_ref()
         .filter(|entry| entry.snapshot_size.is_some());
     if let Some(stable) = stored.map(|entry| entry.stable)
         && let (_, Err(error)) = rollout.read_snapshot(stable).await?
         // A rollout that completes between the reads removes the snapshot.
-        && read(rollout).await?.0.newest().is_some_and(|entry| entry.stable == stable)
+        && read(rollout).await?.0.group.as_ref().is_some_and(|entry| entry.stable == stable)
     {
         report
             .summary
@@ -192,7 +195,7 @@ async fn change(
         let (state, version) = read(rollout).await?;
         // Directly after an edit, the recorded target is still the previous revision.
         let mut proposed = state.clone();
-        if let Some(entry) = proposed.entries.last_mut() {
+        if let Some(entry) = &mut proposed.group {
             let latest = rollout.read_config_maps(&entry.config_maps).await?;
             entry.propose(latest.revision());
         }
@@ -206,7 +209,7 @@ async fn change(
                 )));
             }
         };
-        let target = next.newest().map(|entry| entry.target.to_string());
+        let target = next.group.as_ref().map(|entry| entry.target.to_string());
         match rollout.patch(&Patch::new(&version, &state, next)).await {
             Ok(_) => break format!("{done} revision {}", target.unwrap_or_default()),
             Err(error) if error.kind == ErrorKind::Conflict && attempts < MAX_ATTEMPTS => {

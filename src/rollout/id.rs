@@ -1,4 +1,4 @@
-//! Defines the identifiers of revisions, variants and Pods.
+//! Defines the identifiers of revisions, Pod templates and Pods.
 
 use std::fmt;
 
@@ -57,20 +57,14 @@ impl fmt::Display for SnapshotId {
     }
 }
 
-/// The hash of a container's image, command, arguments, `env`, mounts and source annotations.
+/// The hash of a workload's Pod template.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct Variant(Digest);
+pub struct TemplateId(Digest);
 
-impl Variant {
-    /// Hashes the parts that define a variant. They must be equal, and in the same order, in all Pods of a template.
-    pub fn of(parts: impl IntoIterator<Item = impl AsRef<[u8]>>) -> Variant {
-        Variant(Digest::of(parts))
-    }
-}
-
-impl fmt::Display for Variant {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:?}", self.0)
+impl TemplateId {
+    /// Hashes the serialized `spec.template` of a workload.
+    pub fn of(template: impl AsRef<[u8]>) -> TemplateId {
+        TemplateId(Digest::of([template]))
     }
 }
 

@@ -1,43 +1,34 @@
-//! Implements one member's state machine: it records the inputs, selects a revision and schedules requests.
+//! Implements one member's state machine. This file records the inputs, `select` chooses the revision, and `plan`
+//! computes the next write.
 
 mod plan;
+mod select;
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
+use crate::client::{Client, Urgency, Watch};
 use crate::roster::Roster;
 use crate::{
-    ConfigMapSnapshot, Entry, Event, Health, Input, Local, MemberConfig, Output, Peer, PodId,
-    Problem, Progress, Request, Response, RolloutError, RolloutWatchUpdate, Row, RowState,
-    SnapshotError, SnapshotId, State, Summary,
+    ConfigMapSnapshot, Event, Group, Health, Input, Local, MemberConfig, Output, Owner, Peer,
+    Permission, Phase, Problem, Progress, Request, Row, Slot, SnapshotId, Stage, Summary,
+    TemplateId, Workload,
 };
 
 /// The delay between the writes of members with consecutive ranks.
 /// A write usually reaches the other members' watches within this time.
 const RANK_DELAY: Duration = Duration::from_millis(100);
 
-/// The additional delay of the leader's writes.
-/// The followers claim first even if their watches are slower.
+/// The additional delay of the leader's writes. A member that is down waits twice as long.
+/// The available followers claim first even if their watches are slower.
 const LEADER_DELAY: Duration = Duration::from_secs(1);
 
-/// The delay before a write is repeated for the same `resourceVersion`. It doubles up to five times.
-/// The watch usually delivers a newer version much sooner.
-const WRITE_BACKOFF: Duration = Duration::from_secs(1);
+/// The delay between an edit and its first slot.
+/// Helm and kubectl apply the ConfigMaps of a release before its workload.
+const RELEASE_DELAY: Duration = Duration::from_secs(5);
 
-/// The delay before a read is repeated, if it failed or contradicted a watch.
-/// A stale watch usually catches up sooner, and a broken watch causes little load.
-const READ_INTERVAL: Duration = Duration::from_secs(5);
-
-/// A safeguard that the model tests can disable, to show that they detect its absence.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub(crate) enum Safeguard {
-    SingleCanary,
-    StartWithStable,
-    OwnSlotCheck,
-    FailOnVanishedPod,
-    FailingFirst,
-    SingleUseSlot,
-}
+/// The initial backoff before a failing member retries a failed edit. It doubles up to `rollout-timeout`.
+/// A short failure of the stable revision is over by then.
+const RETRY_BACKOFF: Duration = Duration::from_secs(5);
 
 /// The rollout state machine of one member. The [crate documentation](crate) describes how to use it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -45,73 +36,103 @@ pub struct Member {
     config: MemberConfig,
     local: Local,
     roster: Roster,
-    watch: Watch,
-    /// The last readable state.
-    state: State,
-    view: View,
-    selected: Option<ConfigMapSnapshot>,
-    /// Whether the program was already failing when the revision was selected.
-    excused: bool,
-    /// Whether the member selected its revision without a slot, and the program may fail to start with it.
-    may_need_fix: bool,
-    /// The last known stable revision, which outlives a reset of the state.
-    stable: Option<Stable>,
+    /// `None` until the first report.
+    owner: Option<Owner>,
+    /// The workload's Pod template when this Pod first read it.
+    template: Option<TemplateId>,
+    client: Client,
+    history: ContainerHistory,
+    attempt: Option<Attempt>,
+    own_copy: Option<OwnCopy>,
     /// A failure on this member that the state does not reflect yet.
     failed: Option<(SnapshotId, String)>,
-    /// The start of a planned restart's wait for a slot.
-    restart_since: Option<Duration>,
+    /// A revision that this member could not apply, because its restart would have left too few members available.
+    needs_restart: Option<SnapshotId>,
     /// Whether the planned restart may proceed without a slot.
-    restart_forced: bool,
-    in_flight: Option<InFlight>,
-    /// The end of the delay for this member's rank.
-    due: Option<Duration>,
-    /// The error of the last request.
-    error: Option<RolloutError>,
-    #[cfg(test)]
-    pub(crate) disabled: Option<Safeguard>,
+    is_restart_overdue: bool,
+    /// The number of retries of a failed edit since the program was last healthy.
+    retries: u32,
+    since: Since,
+}
+
+/// The best health that the program has had in this container.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+enum ContainerHistory {
+    New,
+    Healthy,
+    Verified,
+}
+
+/// The permitted revision, and the circumstances of its selection.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+struct Attempt {
+    permission: Permission,
+    reason: Reason,
+    /// The revision that the program had before.
+    previous: Option<ConfigMapSnapshot>,
+    since: Duration,
+    /// Whether the member was down when it selected the revision.
+    was_down: bool,
+    /// Whether the member has been healthy and available with the revision.
+    has_worked: bool,
+}
+
+/// Why a member selected a revision.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+enum Reason {
+    /// The container had not been healthy yet.
+    Start,
+    /// The member changed the revision of a running program.
+    Edit,
+    /// The member retries an edit that is still marked as failed.
+    Retry,
+    /// The previous revision did not work on this member.
+    Return,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-enum Watch {
-    Disconnected,
-    Live,
-    Broken(Problem),
+struct OwnCopy {
+    config_maps: ConfigMapSnapshot,
+    /// Whether this container has observed the revision as stable. A forged failure then cannot replace it.
+    is_stable: bool,
 }
 
-/// The values that are valid only for one `resourceVersion` of the state object.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
-struct View {
-    /// `None` until the first readable state arrives.
-    version: Option<String>,
-    reads: Reads,
-    writes: u32,
-    /// The earliest time for another write.
-    backoff: Option<Duration>,
-    /// Whether a write that frees this member's slot was sent. It can take effect at any time.
-    released: bool,
+/// The times at which conditions that still hold began.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
+struct Since {
+    /// The latest revision is unchanged.
+    latest: Duration,
+    /// The program is healthy and available with the permitted revision.
+    ready: Option<Duration>,
+    /// The program is failing with the permitted revision.
+    failing: Option<Duration>,
+    /// This member holds a slot, and whether it was down when it received the slot.
+    slot: Option<(Duration, bool)>,
+    /// A planned restart is waiting.
+    restart: Option<Duration>,
+    /// Every available member has this target.
+    spread: Option<(SnapshotId, Duration)>,
 }
 
-/// The reads that started after the state was observed, and their results.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
-struct Reads {
-    sent: Vec<Request>,
-    latest: Option<SnapshotId>,
-    pods: Option<BTreeSet<PodId>>,
-    expiry: Option<Duration>,
+/// Records when a condition began, or that it has ended.
+fn track(since: &mut Option<Duration>, holds: bool, now: Duration) {
+    *since = holds.then(|| since.unwrap_or(now));
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
-struct Stable {
-    revision: SnapshotId,
-    snapshot: Option<Result<ConfigMapSnapshot, SnapshotError>>,
-}
+impl Attempt {
+    fn revision(&self) -> SnapshotId {
+        self.permission.config_maps.revision()
+    }
 
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
-struct InFlight {
-    /// Whether the view is unchanged since the request was sent.
-    is_current: bool,
-    /// `None` for a read. For a write, the events to report if it succeeds.
-    events: Option<Vec<Event>>,
+    /// Returns whether the program worked before or after it applied the revision in place.
+    fn is_witness(&self) -> bool {
+        self.reason == Reason::Edit && (!self.was_down || self.has_worked)
+    }
+
+    /// Returns whether the program has yet to recover from a revision that failed on this member.
+    fn is_recovering(&self) -> bool {
+        self.reason == Reason::Return && !self.has_worked
+    }
 }
 
 impl Member {
@@ -121,348 +142,250 @@ impl Member {
             config,
             local: Local::default(),
             roster: Roster::default(),
-            watch: Watch::Disconnected,
-            state: State::default(),
-            view: View::default(),
-            selected: None,
-            excused: false,
-            may_need_fix: false,
-            stable: None,
+            owner: None,
+            template: None,
+            client: Client::default(),
+            history: ContainerHistory::New,
+            attempt: None,
+            own_copy: None,
             failed: None,
-            restart_since: None,
-            restart_forced: false,
-            in_flight: None,
-            due: None,
-            error: None,
-            #[cfg(test)]
-            disabled: None,
+            needs_restart: None,
+            is_restart_overdue: false,
+            retries: 0,
+            since: Since::default(),
         }
     }
 
     /// Processes an input at the time `now` on a monotonic clock.
     pub fn step(&mut self, input: Input, now: Duration) -> Vec<Output> {
-        let mut events = Vec::new();
-        match input {
-            Input::Local(local) => {
-                if local.latest != self.local.latest {
-                    self.view
-                        .reads
-                        .sent
-                        .retain(|read| *read != Request::ConfigMaps);
-                }
-                self.local = local;
-            }
-            Input::Peers(peers) => self.roster.set_peers(peers, self.config.settings, now),
-            Input::Observed(watch_update) => self.observe(watch_update),
-            Input::Response(response) => events = self.receive(response, now),
-            Input::Tick => {}
-        }
-        let is_live = self.watch == Watch::Live;
-        if self
-            .roster
-            .refresh(self.config.id, &self.state, is_live, now)
-        {
-            self.restart_since = None;
-        }
-        self.track_stable();
-        self.track_failure();
+        let mut events = self.record(input, now);
+        self.track_conditions(now);
         if !self.local.terminating {
-            self.select();
+            events.extend(self.select(now));
+            self.track_conditions(now);
         }
-        events.extend(self.track_restart(now));
+        if self.restart_deadline().is_some_and(|at| at <= now) {
+            self.is_restart_overdue = true;
+            events.push(Event::SlotTimeout);
+        }
         let request = self.schedule(now).map(Output::Request);
-        events
-            .into_iter()
-            .map(Output::Event)
-            .chain(request)
-            .collect()
+        let events = events.into_iter().map(Output::Event);
+        events.chain(request).collect()
     }
 
-    /// Returns the ConfigMaps that the service must use. `None` means that it must keep its last known good revision,
-    /// or wait if it has none.
-    pub fn selected(&self) -> Option<&ConfigMapSnapshot> {
-        self.selected.as_ref()
+    /// Returns the ConfigMaps that the service must use, or `None` if it must wait.
+    pub fn permission(&self) -> Option<&Permission> {
+        self.attempt.as_ref().map(|attempt| &attempt.permission)
     }
 
-    /// Returns the last known stable revision of this member's variant.
-    pub fn stable(&self) -> Option<SnapshotId> {
-        self.stable.as_ref().map(|stable| stable.revision)
+    /// Returns the revision that this member returns to if an edit fails: the last stable revision that it ran, or else
+    /// the revision with which it first became healthy. The service caches it for the next container.
+    pub fn own_copy(&self) -> Option<&ConfigMapSnapshot> {
+        self.own_copy.as_ref().map(|own| &own.config_maps)
     }
 
-    /// Returns the last known entry of this member's Pod template, or else of its variant.
-    pub fn entry(&self) -> Option<&Entry> {
-        let (entries, template) = (|| self.state.entries.iter(), self.config.template);
-        let shared = entries().find(|entry| template.is_some() && entry.template == template);
-        shared.or_else(|| entries().find(|entry| entry.variant == self.config.variant))
+    /// Returns the last known state of the group, unless it describes other ConfigMaps.
+    pub fn group(&self) -> Option<&Group> {
+        let group = self.client.state().group.as_ref();
+        group.filter(|group| group.config_maps == self.config.config_maps)
+    }
+
+    /// Returns whether health checks must run often, because the rollout is incomplete or waits for this member.
+    pub fn is_watching(&self) -> bool {
+        let phase = self.group().map(Group::phase);
+        phase == Some(Phase::Progressing) || self.since.slot.is_some()
     }
 
     /// Returns whether the planned restart in [`Local::wants_restart`] may begin.
     pub fn may_restart(&self) -> bool {
-        self.local.wants_restart
-            && (self.restart_forced
-                || self.slot().is_some()
-                || self.is_failing()
-                || self.failed.is_some()
-                || !self.roster.has_served(self.config.id, &self.state))
-    }
-
-    /// Returns whether failed health checks must not fail the revision now, because another member is restarting.
-    pub fn ignores_health(&self) -> bool {
-        self.roster.is_restarting() && !self.is_updating()
+        if !self.local.wants_restart {
+            return false;
+        }
+        self.slot().and_then(|row| row.slot) == Some(Slot::Restart) || !self.restart_needs_slot()
     }
 
     /// Returns the next time after `now` at which the member needs an [`Input::Tick`].
     pub fn next_deadline(&self, now: Duration) -> Option<Duration> {
+        let (since, settings) = (self.since, self.config.settings);
+        let after = |start: Option<Duration>, delay| start?.checked_add(delay);
+        let attempt = self.attempt.as_ref();
+        let unfinished = attempt.filter(|attempt| !attempt.has_worked);
         let timers = [
-            self.due,
-            self.view.backoff,
-            self.view.reads.expiry,
+            Some(since.latest + RELEASE_DELAY),
+            after(since.ready, self.min_ready()),
+            after(since.slot.map(|(at, _)| at), settings.stability_window),
+            after(since.restart, settings.timeout),
+            after(since.spread.map(|(_, at)| at), settings.stability_window),
+            after(unfinished.map(|attempt| attempt.since), settings.timeout),
             self.restart_deadline(),
+            self.retry_deadline(),
         ];
-        let timers = timers.into_iter().flatten().chain(self.roster.deadlines());
-        timers.filter(|deadline| *deadline > now).min()
+        let timers = timers.into_iter().flatten();
+        timers
+            .chain(self.client.deadlines())
+            .chain(self.roster.deadlines())
+            .filter(|deadline| *deadline > now)
+            .min()
     }
 
     /// Describes the last known state of the rollout, and this member's problems.
     pub fn summary(&self) -> Summary {
-        let mut summary = Summary::new(&self.state, self.roster.peers());
+        let mut summary = Summary::new(self.client.state(), self.roster.peers(), self.workload());
         summary.problems = self.problems();
         summary
     }
 
     /// Returns the conditions that stop this member's rollout or weaken its guarantees.
     pub fn problems(&self) -> Vec<Problem> {
-        if let Watch::Broken(problem) = &self.watch {
+        if let Watch::Broken(problem) = self.client.watch() {
             return vec![problem.clone()];
         }
-        let mut problems =
-            crate::summary::problems(&self.state, self.entry(), self.roster.peers().len());
-        problems.extend(self.error.clone().map(Problem::Request));
-        if let Some(Stable {
-            revision,
-            snapshot: Some(Err(error)),
-        }) = self.stable
-        {
-            problems.push(Problem::Snapshot(revision, error));
+        let mut problems = crate::summary::problems(self.group(), self.roster.peers().len());
+        problems.extend(self.client.error().cloned().map(Problem::Request));
+        if let Some(Owner::Unreadable(error)) = &self.owner {
+            problems.push(Problem::Workload(error.clone()));
+        }
+        if let Some(group) = &self.client.state().group {
+            if self.group().is_none() && !self.is_workload_updating() {
+                problems.push(Problem::OtherConfigMaps(group.config_maps.clone()));
+            }
+            if let Some(Err(error)) = self.client.stored() {
+                problems.push(Problem::Snapshot(group.stable, *error));
+            }
         }
         problems
     }
 
-    fn observe(&mut self, watch_update: RolloutWatchUpdate) {
-        self.watch = match watch_update {
-            RolloutWatchUpdate::Disconnected => Watch::Disconnected,
-            RolloutWatchUpdate::Unusable(error) => Watch::Broken(Problem::Request(error)),
-            RolloutWatchUpdate::Present {
-                state: Err(error), ..
-            } => Watch::Broken(error.into()),
-            RolloutWatchUpdate::Present {
-                version,
-                state: Ok(state),
-            } => {
-                self.state = state;
-                if self.view.version.is_none() && self.has(Safeguard::OwnSlotCheck) {
-                    let slot = self.row().filter(|_| self.is_updating());
-                    let reason = "the container stopped while it was applying the revision";
-                    self.failed = slot.map(|row| (row.revision, reason.to_owned()));
+    /// Records an input, and returns the events of a successful write.
+    fn record(&mut self, input: Input, now: Duration) -> Vec<Event> {
+        match input {
+            Input::Local(local) => {
+                if local.latest != self.local.latest {
+                    self.since.latest = now;
+                    self.client.config_maps_changed();
                 }
-                if self.view.version.as_ref() != Some(&version) {
-                    self.view = View {
-                        version: Some(version),
-                        ..View::default()
-                    };
-                    if let Some(request) = &mut self.in_flight {
-                        request.is_current = false;
-                    }
-                }
-                Watch::Live
+                self.local = local;
             }
-        };
-    }
-
-    fn receive(&mut self, response: Result<Response, RolloutError>, now: Duration) -> Vec<Event> {
-        let Some(InFlight { is_current, events }) = self.in_flight.take() else {
-            return Vec::new();
-        };
-        self.error = response.as_ref().err().cloned();
-        if events.is_some() {
-            self.due = None;
-            if is_current {
-                self.view.backoff = Some(now + WRITE_BACKOFF * (1 << self.view.writes.min(5)));
-                self.view.writes = self.view.writes.saturating_add(1);
+            Input::Peers(peers) => self.roster.set_peers(peers),
+            Input::Workload(owner) => {
+                self.owner = Some(owner);
+                self.template = self.template.or(self.workload().map(|it| it.template));
             }
-        } else if is_current {
-            self.view.reads.expiry = Some(now + READ_INTERVAL);
-        }
-        match response {
-            Ok(Response::Written) => return events.unwrap_or_default(),
-            Ok(Response::ConfigMaps(latest)) if is_current => self.view.reads.latest = latest,
-            // A list without this Pod may only show that the Service is being replaced.
-            Ok(Response::Pods(pods)) if is_current && pods.contains(&self.config.id) => {
-                self.view.reads.pods = Some(pods);
-            }
-            Ok(Response::Snapshot(version, result)) => {
-                // In a newer version, the snapshot may be missing because another revision has become stable.
-                let applies = match &result {
-                    Ok(snapshot) => self.stable() == Some(snapshot.revision()),
-                    Err(_) => is_current && self.view.version == Some(version),
-                };
-                if let Some(stable) = self.stable.as_mut().filter(|_| applies) {
-                    stable.snapshot = Some(result);
+            Input::Observed(update) => {
+                let is_first = !self.client.has_state();
+                self.client.observe(update);
+                if is_first && let Some(row) = self.row().copied() {
+                    // The previous container wrote this row, and may have started before a template change.
+                    self.template = row.template.or(self.template);
+                    let reason = "the container exited after it had applied the revision";
+                    self.failed = row.exit_fails.then(|| (row.revision, reason.to_owned()));
                 }
             }
-            _ => {}
+            Input::Response(response) => return self.client.receive(self.config.id, response, now),
+            Input::Tick => {}
         }
         Vec::new()
     }
 
-    fn track_stable(&mut self) {
-        let Some(revision) = self.entry().map(|entry| entry.stable) else {
-            return;
-        };
-        let snapshot = self.contents(revision).cloned().map(Ok);
-        if snapshot.is_some() || self.stable() != Some(revision) {
-            self.stable = Some(Stable { revision, snapshot });
+    /// Updates the facts that depend on time or on earlier inputs.
+    fn track_conditions(&mut self, now: Duration) {
+        let is_live = *self.client.watch() == Watch::Live;
+        let group = self.client.state().group.as_ref();
+        self.roster.refresh(self.config.id, group, is_live, now);
+
+        let progress = self.progress();
+        let is_verified = progress == Some(&Progress::Verified);
+        let is_ready = (is_verified || progress == Some(&Progress::Healthy)) && !self.is_down();
+        let has_failed = matches!(progress, Some(Progress::Failed(..)));
+        let is_failing = has_failed && self.local.health == Health::Failing;
+        track(&mut self.since.ready, is_ready, now);
+        track(&mut self.since.failing, is_failing, now);
+        if is_verified {
+            self.history = ContainerHistory::Verified;
+        } else if self.local.health == Health::Healthy {
+            self.history = self.history.max(ContainerHistory::Healthy);
         }
-    }
-
-    /// Records a failure of the selected revision, and forgets a failure that needs no further write or rollback.
-    fn track_failure(&mut self) {
-        let is_open = |member: &Member, revision: SnapshotId| match member.entry() {
-            Some(entry) if entry.stable == revision || entry.promoted => false,
-            Some(entry) => {
-                entry.goal() == revision || member.row().is_some_and(|row| row.revision == revision)
-            }
-            None => member
-                .stable()
-                .is_some_and(|stable| stable != revision && member.contents(stable).is_some()),
-        };
-        if self
-            .failed
-            .as_ref()
-            .is_some_and(|(revision, _)| !is_open(self, *revision))
-        {
-            self.failed = None;
+        if is_ready && let Some(attempt) = &mut self.attempt {
+            attempt.has_worked = true;
+            self.retries = 0;
         }
-        match self.progress() {
-            Some((_, Progress::Verified)) => self.excused = false,
-            Some((revision, Progress::Failed(reason)))
-                if is_open(self, revision)
-                    && (!self.excused || self.local.health == Health::Healthy) =>
-            {
-                // A revision that is no longer the target fails only the member that is updating to it.
-                let is_target = self.entry().is_none_or(|entry| entry.target == revision);
-                if is_target || self.is_updating() {
-                    self.failed = Some((revision, reason.chars().take(400).collect()));
-                }
-            }
-            _ => {}
-        }
-    }
 
-    fn select(&mut self) {
-        let failed = self.failed.as_ref().map(|(revision, _)| *revision);
-        let usable = |revision: SnapshotId| {
-            if Some(revision) == failed {
-                return None;
-            }
-            self.contents(revision)
-        };
-        let entry = self
-            .entry()
-            .filter(|_| !matches!(self.watch, Watch::Broken(_)));
-        let goal = entry.map(Entry::goal).or(self.latest());
-        let has_slot = |goal| self.slot().is_some_and(|row| row.is_updating_to(goal));
-        let is_failing = self.is_failing() && self.has(Safeguard::FailingFirst);
-        let is_promoted = entry.is_some_and(|entry| entry.promoted);
-        let has_observed = self.view.version.is_some() || self.watch != Watch::Disconnected;
-
-        let permitted =
-            goal.filter(|goal| has_observed && (is_promoted || is_failing || has_slot(*goal)));
-        let next = if let Some(goal) = permitted.and_then(usable) {
-            Some(goal)
-        } else if let Some(selected) = &self.selected {
-            // Without a row, a member cannot claim a slot, and it cannot join with a failed revision.
-            let is_stuck = entry.is_some()
-                && self.row().is_none()
-                && matches!(self.progress(), Some((_, Progress::Failed(_))));
-            if Some(selected.revision()) == failed || is_stuck {
-                self.stable().and_then(usable)
-            } else {
-                Some(selected)
-            }
-        } else if let Some(running) = self.running()
-            && Some(running.revision()) != failed
-        {
-            Some(running)
-        } else {
-            self.initial(entry)
-                .filter(|_| has_observed)
-                .and_then(usable)
-        };
-        let next = next.cloned();
-        self.may_need_fix &= is_promoted || self.local.health != Health::Healthy;
-        if next != self.selected {
-            // A slot holder must report the result, or it could use up the budget without ever failing the target.
-            self.excused = is_failing && !self.is_updating();
-            self.may_need_fix = self.excused || is_promoted;
-            let is_adopted = self.selected.is_none() && self.running() == next.as_ref();
-            self.local.attempt.take_if(|_| !is_adopted);
-            self.selected = next;
-        }
-    }
-
-    /// Returns the revision that a new process starts with.
-    fn initial(&self, entry: Option<&Entry>) -> Option<SnapshotId> {
-        let latest = self.latest();
-        let Some(entry) = entry.filter(|_| self.has(Safeguard::StartWithStable)) else {
-            return latest;
-        };
-        let is_target = latest == Some(entry.target);
-        if is_target
-            && entry.failure.is_none()
-            && entry.is_target_verified()
-            && self.failed.is_none()
-        {
-            latest
-        } else if self.contents(entry.stable).is_some() || self.missing_snapshot().is_some() {
-            Some(entry.stable)
-        } else {
-            latest.filter(|_| !is_target || entry.failure.is_none())
-        }
-    }
-
-    /// Returns the stable revision if its snapshot has yet to be read.
-    fn missing_snapshot(&self) -> Option<SnapshotId> {
-        self.entry()?.snapshot_size?;
-        let stable = self.stable.as_ref()?;
-        stable.snapshot.is_none().then_some(stable.revision)
-    }
-
-    fn track_restart(&mut self, now: Duration) -> Option<Event> {
+        let has_slot = self.row().is_some_and(|row| row.slot.is_some());
+        self.since.slot = has_slot.then(|| self.since.slot.unwrap_or((now, self.is_down())));
         if !self.local.wants_restart {
-            (self.restart_since, self.restart_forced) = (None, false);
+            self.is_restart_overdue = false;
+        }
+        track(&mut self.since.restart, self.local.wants_restart, now);
+        self.since.spread = match (self.spread_target(), self.since.spread) {
+            (Some(target), Some((previous, at))) if target == previous => Some((target, at)),
+            (target, _) => target.map(|target| (target, now)),
+        };
+    }
+
+    /// Returns the target if it only has to pass the last stability window.
+    fn spread_target(&self) -> Option<SnapshotId> {
+        let group = self.group()?;
+        let is_open = match group.stage {
+            Stage::Proven => group.target != group.stable && !self.is_workload_updating(),
+            Stage::Promoted => true,
+            _ => false,
+        };
+        let has_spread = group.rows.iter().all(|(id, row)| {
+            let is_applying = row.slot.is_some() && !row.is_own_copy;
+            !is_applying && (row.revision == group.target || !self.roster.is_available(*id))
+        });
+        (is_open && has_spread).then_some(group.target)
+    }
+
+    /// Returns whether a planned restart must wait for a slot.
+    fn restart_needs_slot(&self) -> bool {
+        let is_exempt = self.history == ContainerHistory::New
+            || self.is_restart_overdue
+            || self.roster.get(self.config.id).is_none()
+            || self.attempt.as_ref().is_some_and(Attempt::is_recovering)
+            || self.group().is_some_and(|it| it.stage == Stage::Promoted)
+            || (self.local.health == Health::Failing && !self.can_claim());
+        !is_exempt
+    }
+
+    /// Returns whether the state can grant a slot.
+    fn can_claim(&self) -> bool {
+        let is_foreign = self.client.state().group.is_some() && self.group().is_none();
+        *self.client.watch() == Watch::Live
+            && self.client.error().is_none()
+            && !is_foreign
+            && self.roster.peers().len() <= crate::MAX_MEMBERS
+    }
+
+    /// Returns the time at which a restart proceeds without a slot, because the state cannot grant one. Members time
+    /// out one after another, because they usually start waiting together.
+    fn restart_deadline(&self) -> Option<Duration> {
+        if self.may_restart() || self.can_claim() {
             return None;
         }
-        self.restart_since.get_or_insert(now);
-        self.restart_forced |= self.state.newest().is_some_and(|entry| entry.promoted);
-        let has_expired = self
-            .restart_deadline()
-            .is_some_and(|deadline| deadline <= now);
-        self.restart_forced |= has_expired;
-        has_expired.then_some(Event::SlotTimeout)
-    }
-
-    /// Returns the time at which a restart proceeds without a slot. Members time out in waves, because they usually
-    /// start waiting together.
-    fn restart_deadline(&self) -> Option<Duration> {
-        let since = self.restart_since.filter(|_| !self.may_restart())?;
         let settings = self.config.settings;
-        let wave =
-            self.rank(|_| true) as usize / settings.max_unavailable.of(self.roster.peers().len());
         let delay = settings
             .stability_window
-            .saturating_mul(u32::try_from(wave).ok()?);
+            .saturating_mul(self.rank(|_| true));
+        let since = self.since.restart?;
         since.checked_add(settings.timeout)?.checked_add(delay)
+    }
+
+    /// Returns when this member next switches between a failed edit and the revision that it returned to.
+    fn retry_deadline(&self) -> Option<Duration> {
+        let (attempt, settings) = (self.attempt.as_ref()?, self.config.settings);
+        self.group()?.failure()?;
+        let (since, initial) = match self.since.failing {
+            Some(since) => (since, RETRY_BACKOFF),
+            // A program that starts slowly looks like a program that cannot start.
+            None if attempt.reason == Reason::Retry || self.history == ContainerHistory::New => {
+                (attempt.since, settings.stability_window)
+            }
+            None => return None,
+        };
+        let backoff =
+            kubesup_settings::backoff::exponential(initial, self.retries, settings.timeout);
+        since.checked_add(backoff)
     }
 
     /// Returns how many of the matching peers go before this member: followers by descending name, then the leader.
@@ -475,76 +398,65 @@ impl Member {
 
     /// Returns the request to send now.
     fn schedule(&mut self, now: Duration) -> Option<Request> {
-        if self.in_flight.is_some() || self.watch != Watch::Live {
+        if !self.client.prepare(now) {
             return None;
         }
-        if self.view.reads.expiry.is_some_and(|expiry| expiry <= now) {
-            self.view.reads = Reads::default();
-        }
-        let write = self.plan(now);
-        let is_urgent = write.is_some() && (self.failed.is_some() || self.local.terminating);
-        let needed = self.needed_reads();
-        if write.is_none() && needed.is_empty() {
-            (self.due, self.error, self.view.reads.expiry) = (None, None, None);
-            self.view.reads.sent.clear();
-            return None;
-        }
-        let mut unsent = needed
-            .into_iter()
-            .filter(|read| !self.view.reads.sent.contains(read));
-        let read = unsent.next().filter(|_| !is_urgent);
-        if read.is_none() && (write.is_none() || self.view.backoff.is_some_and(|end| now < end)) {
-            return None;
-        }
-        let is_contended = !is_urgent
-            && !matches!(read, Some(Request::Snapshot(_)))
-            && !self.row().is_some_and(Row::holds_slot);
-        if is_contended {
-            let due = self.due.unwrap_or_else(|| now + self.delay());
-            if now < *self.due.insert(due) {
-                return None;
-            }
-        }
-        let (request, events) = if let Some(read) = read {
-            self.view.reads.sent.push(read.clone());
-            (read, None)
-        } else {
-            let (patch, events) = write?;
-            self.view.released |= !patch.state.row(self.config.id).is_some_and(Row::holds_slot);
-            (Request::Write(patch), Some(events))
-        };
-        self.in_flight = Some(InFlight {
-            is_current: true,
-            events,
-        });
-        Some(request)
+        let (reads, write, urgency) = (self.needed_reads(), self.plan(now), self.urgency());
+        self.client
+            .schedule(self.config.id, reads, write, urgency, now)
     }
 
-    /// Returns the delay that orders this member among the members that probably want to make the same change.
-    fn delay(&self) -> Duration {
-        let row = self.row();
-        let rank = self.rank(|peer| peer.is_available() && self.state.row(peer.id) == row);
-        let is_last = self.local.leader && self.roster.peers().len() > 1;
-        RANK_DELAY * rank + LEADER_DELAY * u32::from(is_last)
+    /// Orders this member among the members that probably want to make the same change.
+    fn urgency(&self) -> Urgency {
+        let is_suspect = matches!(self.progress(), Some(Progress::Failed(..)))
+            && self.attempt.as_ref().is_some_and(Attempt::is_witness)
+            && self.row().is_some_and(|row| !row.is_own_copy);
+        if self.failed.is_some() || self.local.terminating || is_suspect {
+            return Urgency::Urgent;
+        }
+        let (group, row) = (self.group(), self.row());
+        // The canary of an unfinished edit also tries the next edit.
+        if row.is_some_and(|row| row.slot.is_some() || self.is_only_member_with(row)) {
+            return Urgency::After(Duration::ZERO);
+        }
+        let is_rival = |peer: &Peer| {
+            peer.is_available() && group.and_then(|group| group.rows.get(&peer.id)) == row
+        };
+        let mut delay = RANK_DELAY * self.rank(is_rival);
+        let mut others = self.roster.peers().iter();
+        if others.any(|peer| peer.id != self.config.id && peer.is_available()) {
+            if self.is_down() {
+                delay += RANK_DELAY * u32::try_from(self.roster.size()).unwrap_or(0);
+                delay += LEADER_DELAY * 2;
+            } else if self.local.leader {
+                delay += LEADER_DELAY;
+            }
+        }
+        Urgency::After(delay)
+    }
+
+    /// Returns whether only this member has applied the revision in its row.
+    fn is_only_member_with(&self, own: &Row) -> bool {
+        let rows = self.group().into_iter().flat_map(|it| it.rows.values());
+        !own.is_own_copy && rows.filter(|row| row.revision == own.revision).count() == 1
     }
 
     fn needed_reads(&self) -> Vec<Request> {
+        let mut reads = Vec::new();
+        let Some(group) = &self.client.state().group else {
+            return reads;
+        };
         if self.local.terminating {
-            return Vec::new();
+            return reads;
         }
-        let mut reads = Vec::from_iter(self.missing_snapshot().map(Request::Snapshot));
-        if let (Some(entry), Some(latest)) = (self.entry(), self.latest())
-            && entry.target != latest
-        {
+        if self.awaits_stored_copy() {
+            reads.push(Request::Snapshot(group.stable));
+        }
+        if self.group().is_some() && self.latest().is_some_and(|latest| latest != group.target) {
             reads.push(Request::ConfigMaps);
         }
-        let me = self.config.id;
-        if self.roster.get(me).is_some()
-            && self
-                .state
-                .rows()
-                .any(|(id, _)| self.roster.get(*id).is_none())
-        {
+        let is_listed = |id| self.roster.get(id).is_some();
+        if is_listed(self.config.id) && !group.rows.keys().all(|id| is_listed(*id)) {
             reads.push(Request::Pods);
         }
         reads
@@ -554,74 +466,82 @@ impl Member {
         self.local.latest.as_ref().map(ConfigMapSnapshot::revision)
     }
 
-    fn contents(&self, revision: SnapshotId) -> Option<&ConfigMapSnapshot> {
-        let stable = self
-            .stable
-            .as_ref()
-            .and_then(|stable| stable.snapshot.as_ref()?.as_ref().ok());
-        let mut known = self.selected.iter().chain(&self.local.latest).chain(stable);
-        known.find(|snapshot| snapshot.revision() == revision)
+    fn permitted(&self) -> Option<SnapshotId> {
+        self.attempt.as_ref().map(Attempt::revision)
     }
 
-    /// Returns the revision that the service is applying or running, unless it has failed.
-    fn running(&self) -> Option<&ConfigMapSnapshot> {
-        let (snapshot, progress) = self.local.attempt.as_ref()?;
-        (!matches!(progress, Progress::Failed(_))).then_some(snapshot)
+    fn is_own_copy(&self, revision: SnapshotId) -> bool {
+        self.own_copy().map(ConfigMapSnapshot::revision) == Some(revision)
     }
 
-    /// Returns the selected revision and its progress.
-    fn progress(&self) -> Option<(SnapshotId, &Progress)> {
-        let (snapshot, progress) = self.local.attempt.as_ref()?;
-        (Some(snapshot) == self.selected.as_ref()).then_some((snapshot.revision(), progress))
+    /// Returns the progress of the permitted revision.
+    fn progress(&self) -> Option<&Progress> {
+        let (number, progress) = self.local.progress.as_ref()?;
+        (*number == self.permission()?.attempt).then_some(progress)
     }
 
     fn row(&self) -> Option<&Row> {
-        self.entry()?.rows.get(&self.config.id)
-    }
-
-    /// Returns whether the program is failing, or has not finished starting with a revision that cannot roll back.
-    fn is_failing(&self) -> bool {
-        let health = self.local.health;
-        health == Health::Failing || (self.may_need_fix && health == Health::Starting)
-    }
-
-    fn is_updating(&self) -> bool {
-        self.row()
-            .is_some_and(|row| row.state == RowState::Updating)
+        self.group()?.rows.get(&self.config.id)
     }
 
     /// Returns this member's row if the member may use its slot.
     fn slot(&self) -> Option<&Row> {
-        let is_released = self.view.released && self.has(Safeguard::SingleUseSlot);
-        self.row().filter(|row| row.holds_slot() && !is_released)
+        if self.client.has_released() {
+            return None;
+        }
+        self.row().filter(|row| row.slot.is_some())
     }
 
-    #[cfg(not(test))]
-    #[expect(clippy::unused_self, reason = "only tests disable safeguards")]
-    fn has(&self, _: Safeguard) -> bool {
-        true
-    }
-}
-
-#[cfg(test)]
-impl Member {
-    fn has(&self, safeguard: Safeguard) -> bool {
-        self.disabled != Some(safeguard)
+    fn is_down(&self) -> bool {
+        self.local.health != Health::Healthy || !self.roster.is_available(self.config.id)
     }
 
-    /// Ends the delay for the rank, so that the model needs no clock for it. Returns whether a delay was running.
-    pub(crate) fn skip_delay(&mut self, now: Duration) -> bool {
-        self.due.take_if(|due| *due > now).is_some() && self.due.replace(now).is_none()
+    fn is_canary(&self, group: &Group) -> bool {
+        group.canary.is_some_and(|it| it.pod == self.config.id)
     }
 
-    /// Returns whether the member waits before it repeats a request.
-    pub(crate) fn is_backing_off(&self) -> bool {
-        self.in_flight.is_none()
-            && (self.view.backoff.is_some() || self.view.reads.expiry.is_some())
+    fn workload(&self) -> Option<&Workload> {
+        match &self.owner {
+            Some(Owner::Known(workload)) => Some(workload),
+            _ => None,
+        }
     }
 
-    /// Ends the waits of [`Member::is_backing_off`].
-    pub(crate) fn skip_backoff(&mut self) {
-        (self.view.backoff, self.view.writes, self.view.reads) = (None, 0, Reads::default());
+    /// Returns whether the workload is replacing its Pods, or has not been read yet.
+    fn is_workload_updating(&self) -> bool {
+        self.owner.is_none() || self.workload().is_some_and(|it| it.update.is_some())
+    }
+
+    fn min_ready(&self) -> Duration {
+        self.workload().map_or(Duration::ZERO, |it| it.min_ready)
+    }
+
+    fn desired_replicas(&self) -> usize {
+        self.workload().map_or(self.roster.size(), |it| it.replicas)
+    }
+
+    /// Returns whether enough members stay available if this member restarts.
+    fn can_spare(&self, group: &Group) -> bool {
+        let remaining = self.roster.peers().iter().filter(|peer| {
+            let slot = group.rows.get(&peer.id).and_then(|row| row.slot);
+            peer.id != self.config.id && peer.is_available() && slot != Some(Slot::Restart)
+        });
+        let desired = self.desired_replicas();
+        self.is_down() || remaining.count() + group.budget(desired) >= desired
+    }
+
+    /// Returns whether another member of the newest Pod template is available without the target.
+    fn has_working_peer(&self, group: &Group) -> bool {
+        group.rows.iter().any(|(id, row)| {
+            *id != self.config.id
+                && self.roster.is_available(*id)
+                && row.revision != group.target
+                && self.is_newest(row.template)
+        })
+    }
+
+    /// Returns whether a Pod with this [`Row::template`] has the newest template. Outside an update, all Pods have it.
+    fn is_newest(&self, template: Option<TemplateId>) -> bool {
+        !self.is_workload_updating() || template == self.workload().map(|it| it.template)
     }
 }

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use crate::{
-    ConfigMapSnapshot, Failure, Patch, Peer, PodId, RolloutError, Settings, SnapshotError,
-    SnapshotId, State, StateError, Variant,
+    ConfigMapSnapshot, Failure, Owner, Patch, Peer, PodId, RolloutError, Settings, SnapshotError,
+    SnapshotId, State, StateError,
 };
 
 /// The fixed properties of a member. If one changes, create a new member.
@@ -15,11 +15,6 @@ pub struct MemberConfig {
     pub id: PodId,
     /// This Pod's name.
     pub name: String,
-    /// This Pod's variant.
-    pub variant: Variant,
-    /// The hash of this Pod's template, if known. Pods of one template share an entry even if their variants differ,
-    /// because an admission webhook can give each Pod its own `env`.
-    pub template: Option<Variant>,
     /// The names of the ConfigMaps that the Pod's annotations name, including optional ones.
     pub config_maps: Vec<String>,
     /// This member's settings.
@@ -33,6 +28,8 @@ pub enum Input {
     Local(Local),
     /// The EndpointSlices changed. The list includes this Pod and unready Pods, and has each Pod once.
     Peers(Vec<Peer>),
+    /// The workload that owns this Pod changed. A healthy member applies no edit before the first report.
+    Workload(Owner),
     /// The watch of the state object reported a change.
     Observed(RolloutWatchUpdate),
     /// The request completed or timed out. A write that reported an error may still take effect.
@@ -47,9 +44,12 @@ pub struct Local {
     /// The latest revision, after the debounce period and whether or not it is valid. `None` until the watches have
     /// synced, and while a required ConfigMap does not exist.
     pub latest: Option<ConfigMapSnapshot>,
-    /// The revision that the service is applying or running, and its progress. The progress counts only if this is the
-    /// selected revision. While nothing is selected, the member adopts a revision that has not failed.
-    pub attempt: Option<(ConfigMapSnapshot, Progress)>,
+    /// The revision that an offline start selected. The member adopts it as its first [`Permission`].
+    pub running: Option<ConfigMapSnapshot>,
+    /// The previous container's [own copy](crate::Member::own_copy), from the cache.
+    pub cached: Option<ConfigMapSnapshot>,
+    /// A [`Permission::attempt`] and its progress. The member ignores the progress of an earlier attempt.
+    pub progress: Option<(u64, Progress)>,
     /// The program's health.
     pub health: Health,
     /// Whether a planned restart is waiting or draining. Clear this when `health` changes to `Starting`.
@@ -60,16 +60,43 @@ pub struct Local {
     pub terminating: bool,
 }
 
-/// The progress of the selected revision on this member.
+/// The ConfigMaps that the service must use.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub struct Permission {
+    /// The content of the ConfigMaps that the annotations name.
+    pub config_maps: ConfigMapSnapshot,
+    /// A number that changes with each selection. The service then starts to judge the program again.
+    pub attempt: u64,
+    /// Whether this member is the canary of a larger group. If a reload reports no result, it must restart instead.
+    pub needs_proof: bool,
+    /// Whether the content comes from the state object, and not from the ConfigMaps.
+    pub is_stored: bool,
+}
+
+/// The progress of the permitted revision on this member.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Progress {
-    /// The service is validating or applying the revision, or the stability window has not ended.
-    Verifying,
+    /// The service is validating or applying the revision, or is waiting for a health check.
+    Applying,
+    /// The program has passed a health check that began after it loaded the revision.
+    Healthy,
     /// The program stayed healthy for the stability window. A later planned restart does not reset this.
     Verified,
-    /// The revision was rejected, a reload failed twice, the program exited or became unhealthy, or `rollout-timeout`
-    /// expired. The reason is stored in a ConfigMap, so it must not contain a Secret.
-    Failed(String),
+    /// The program does not work. The reason is stored in a ConfigMap, so it must not contain private text.
+    Failed(Cause, String),
+}
+
+/// The kind of a failure.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum Cause {
+    /// Validation, rendering or the check rejected the revision, so the program still has its previous files.
+    Rejected,
+    /// The reload failed twice.
+    Reload,
+    /// The program exited.
+    Exit,
+    /// The program is unhealthy, or did not become healthy within `rollout-timeout`.
+    Health,
 }
 
 /// The health of the program.
@@ -148,6 +175,8 @@ pub enum Event {
     Complete(SnapshotId),
     /// A planned restart proceeds, because it has waited too long for a slot.
     SlotTimeout,
+    /// This member loads the stored copy of this stable revision.
+    StoredCopy(SnapshotId),
 }
 
 impl Event {
@@ -158,6 +187,7 @@ impl Event {
             Event::Failed(..) => "RolloutFailed",
             Event::Complete(_) => "RolloutComplete",
             Event::SlotTimeout => "RolloutSlotTimeout",
+            Event::StoredCopy(_) => "RolloutStoredCopy",
         }
     }
 
@@ -178,6 +208,10 @@ impl fmt::Display for Event {
             Event::SlotTimeout => {
                 f.write_str("restarting without a slot, because rollout-timeout has expired")
             }
+            Event::StoredCopy(revision) => write!(
+                f,
+                "loading the stored copy of stable revision {revision}, because the latest revision has failed"
+            ),
         }
     }
 }

@@ -1,42 +1,32 @@
 //! Tracks the availability of the peers, and how long they have held their slots.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::{Peer, Phase, PodId, Row, Settings, State};
+use crate::{Group, Peer, PodId, Row, Slot, SnapshotId, Stage};
 
-/// One member's observations of the group.
+/// How long health failures are still ignored after another member's restart.
+///
+/// A quorum needs a moment to form again, and the next health check runs within two seconds.
+const RECOVERY: Duration = Duration::from_secs(5);
+
+/// One member's observations of the other members.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub struct Roster {
+    /// Sorted by ID.
     peers: Vec<Peer>,
-    /// The peers that have been available.
-    served: BTreeSet<PodId>,
-    /// The Pods that have served and are terminating or gone, oldest first.
-    departed: Vec<Departure>,
-    /// The slots of the other members.
-    slots: BTreeMap<PodId, Slot>,
+    /// Each slot holder's row, and the time at which the slot expires.
+    slots: BTreeMap<PodId, (Row, Duration)>,
+    /// The canary and its target, and the time at which another member can replace it.
+    canary: Option<(PodId, SnapshotId, Duration)>,
+    is_restarting: bool,
+    recovers_at: Option<Duration>,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
-struct Departure {
-    peer: Peer,
-    /// The time until which the Pod counts as unavailable.
-    expiry: Duration,
-    is_replaced: bool,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-struct Slot {
-    row: Row,
-    /// The time at which the holder counts as silent, if it is applying a target.
-    deadline: Option<Duration>,
-    /// Whether the holder has been unavailable with this slot.
-    restarted: bool,
-}
-
-/// Returns the part of a Pod's name that identifies its controller.
-fn owner(peer: &Peer) -> Option<&str> {
-    Some(peer.name.rsplit_once('-')?.0)
+/// Returns when a slot or the canary's role expires. A running member has reported a result before then.
+fn expiry(row: &Row, now: Duration) -> Duration {
+    now.saturating_add(row.settings.timeout)
+        .saturating_add(row.settings.stability_window)
 }
 
 impl Roster {
@@ -53,106 +43,74 @@ impl Roster {
         self.get(id).is_some_and(Peer::is_available)
     }
 
-    pub fn has_served(&self, id: PodId, state: &State) -> bool {
-        self.served.contains(&id) || state.row(id).is_some()
+    /// Returns the number of Pods that are not terminating.
+    pub fn size(&self) -> usize {
+        self.peers.iter().filter(|peer| !peer.terminating).count()
     }
 
-    /// Replaces the peers. A Pod that has departed counts as unavailable until a replacement has served for the
-    /// stability window, or until the timeout if no replacement serves.
-    ///
-    /// A rolling update deletes the next Pod as soon as a replacement serves. Without the window, a member would claim
-    /// a slot at that same moment.
-    pub fn set_peers(&mut self, mut peers: Vec<Peer>, settings: Settings, now: Duration) {
+    pub fn set_peers(&mut self, mut peers: Vec<Peer>) {
         peers.sort_by_key(|peer| peer.id);
-        for old in std::mem::replace(&mut self.peers, peers) {
-            let left = self.get(old.id).is_none_or(|peer| peer.terminating);
-            if left && self.served.remove(&old.id) {
-                self.departed.push(Departure {
-                    peer: old,
-                    expiry: now.saturating_add(settings.timeout),
-                    is_replaced: false,
-                });
-            }
+        self.peers = peers;
+    }
+
+    /// Records the slots and the canary of the other members. `is_live` is false while they may be unable to write.
+    pub fn refresh(&mut self, me: PodId, group: Option<&Group>, is_live: bool, now: Duration) {
+        let rows = || group.into_iter().flat_map(|group| &group.rows);
+        let holders = || rows().filter(|(id, row)| **id != me && row.slot.is_some());
+        let is_restarting = holders().any(|(_, row)| row.slot == Some(Slot::Restart));
+        if self.is_restarting && !is_restarting {
+            self.recovers_at = Some(now + RECOVERY);
         }
-        for peer in self.peers.iter().filter(|peer| peer.is_available()) {
-            if self.served.insert(peer.id)
-                && let Some(old) = self.departed.iter_mut().find(|old| !old.is_replaced)
+        self.recovers_at.take_if(|at| *at <= now);
+        self.is_restarting = is_restarting;
+
+        let (slots, canary) = (std::mem::take(&mut self.slots), self.canary.take());
+        let (Some(group), true) = (group, is_live) else {
+            return;
+        };
+        for (id, row) in holders() {
+            let at = match slots.get(id) {
+                Some((previous, at)) if previous == row => *at,
+                _ => expiry(row, now),
+            };
+            self.slots.insert(*id, (*row, at));
+        }
+        if let Some(pod) = group.canary.map(|canary| canary.pod)
+            && let Some(row) = group.rows.get(&pod)
+            && pod != me
+            && !(matches!(group.stage, Stage::Failed(_)) && self.is_available(pod))
+        {
+            let at = match canary {
+                Some((previous, target, at)) if (previous, target) == (pod, group.target) => at,
+                _ => expiry(row, now),
+            };
+            self.canary = Some((pod, group.target, at));
+        }
+    }
+
+    /// Returns whether another member is restarting, or has only just finished.
+    pub fn has_restart(&self) -> bool {
+        self.is_restarting || self.recovers_at.is_some()
+    }
+
+    /// Frees the slots and the canary's role that have expired, for example because a node was lost.
+    pub fn expire(&self, group: &mut Group, now: Duration) {
+        for (id, (_, at)) in &self.slots {
+            if *at <= now
+                && let Some(row) = group.rows.get_mut(id)
             {
-                old.expiry = now.saturating_add(settings.stability_window);
-                old.is_replaced = true;
+                row.slot = None;
             }
         }
-        // In a Deployment's rolling update, a replacement serves before the old Pod departs.
-        let owners: BTreeSet<_> = self.peers.iter().map(owner).collect();
-        self.departed
-            .retain(|old| owners.contains(&owner(&old.peer)));
-    }
-
-    /// Expires departed Pods and records the slots in `state`. Returns whether another member has a new slot.
-    pub fn refresh(&mut self, me: PodId, state: &State, is_live: bool, now: Duration) -> bool {
-        self.departed.retain(|old| now < old.expiry);
-        let mut previous = std::mem::take(&mut self.slots);
-        let mut has_new_slot = false;
-        for entry in &state.entries {
-            // A holder cannot report while the API server is unavailable, and a retry starts a new attempt.
-            let is_timed = is_live && entry.phase() == Phase::Progressing;
-            let rows = entry.rows.iter();
-            for (&id, &row) in rows.filter(|(id, row)| **id != me && row.holds_slot()) {
-                let known = previous.remove(&id).filter(|slot| slot.row == row);
-                has_new_slot |= known.is_none();
-                let limit = row
-                    .settings
-                    .timeout
-                    .saturating_add(row.settings.stability_window);
-                let deadline = known
-                    .and_then(|slot| slot.deadline)
-                    .or(now.checked_add(limit));
-                let slot = Slot {
-                    row,
-                    deadline: deadline.filter(|_| is_timed && row.is_updating_to(entry.target)),
-                    restarted: known.is_some_and(|slot| slot.restarted) || !self.is_available(id),
-                };
-                self.slots.insert(id, slot);
-            }
+        if self.canary.is_some_and(|(.., at)| at <= now) {
+            group.canary = None;
         }
-        has_new_slot
-    }
-
-    /// Returns whether a Pod that has departed still counts as unavailable.
-    pub fn has_departures(&self) -> bool {
-        !self.departed.is_empty()
-    }
-
-    /// Returns whether another member has restarted and still holds its slot.
-    pub fn is_restarting(&self) -> bool {
-        self.slots.values().any(|slot| slot.restarted)
-    }
-
-    /// Returns each member that is applying a target, and the time at which it counts as silent.
-    pub fn slot_deadlines(&self) -> impl Iterator<Item = (PodId, Duration)> {
-        self.slots
-            .iter()
-            .filter_map(|(id, slot)| Some((*id, slot.deadline?)))
     }
 
     pub fn deadlines(&self) -> impl Iterator<Item = Duration> {
-        let expiries = self.departed.iter().map(|old| old.expiry);
-        expiries.chain(self.slot_deadlines().map(|(_, deadline)| deadline))
-    }
-
-    /// Returns whether the budget has room for a slot for `me`.
-    pub fn has_room(&self, me: PodId, state: &State, for_restart: bool) -> bool {
-        let rows = state.rows();
-        let mut busy: BTreeSet<_> = rows
-            .filter(|(id, row)| row.holds_slot() || !self.is_available(**id))
-            .map(|(id, _)| *id)
-            .chain(self.departed.iter().map(|old| old.peer.id))
-            .collect();
-        // A new Pod may be unable to serve until the other members have restarted.
-        let unavailable = self.peers.iter().filter(|peer| !peer.is_available());
-        let counted = unavailable.filter(|peer| !for_restart || self.served.contains(&peer.id));
-        busy.extend(counted.map(|peer| peer.id));
-        busy.remove(&me);
-        busy.len() < state.budget(self.peers.len())
+        let slots = self.slots.values().map(|(_, at)| *at);
+        slots
+            .chain(self.canary.map(|(.., at)| at))
+            .chain(self.recovers_at)
     }
 }

@@ -11,9 +11,9 @@ use std::sync::Arc;
 
 use crate::id::{Digest, SnapshotId};
 
-/// The total size of the snapshots in a group's rollout state.
+/// The size of the snapshot in a group's rollout state.
 /// Kubernetes limits the data of a ConfigMap to this size.
-/// At the limit, kubesup stores no snapshot and reports an error. New Pods start with the latest revision, or wait if
+/// At the limit, kubesup stores no snapshot and reports an error. New Pods start with the latest revision, even if
 /// that revision has failed.
 pub const MAX_SNAPSHOT_BYTES: usize = 1024 * 1024;
 

@@ -7,53 +7,75 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::id::Digest;
-use crate::{PodId, STATE_ANNOTATION, Settings, SnapshotId, Variant};
+use crate::{PodId, STATE_ANNOTATION, Settings, SnapshotId, TemplateId, WorkloadRef};
 
 /// The version of the JSON format.
-const VERSION: u64 = 1;
+const VERSION: u64 = 2;
 
 /// The content of the state annotation.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub struct State {
-    /// One entry for each variant, oldest first.
-    pub entries: Vec<Entry>,
+    /// The rollout, or `None` until the first member has joined.
+    pub group: Option<Group>,
     /// Whether the annotation exists.
     pub(crate) initialized: bool,
 }
 
-/// The rollout of one variant.
+/// The rollout of a group.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Entry {
-    /// The variant.
-    pub variant: Variant,
-    /// The [`template`](crate::MemberConfig::template) of the member that created the entry.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub template: Option<Variant>,
+pub struct Group {
+    /// The workload that owns the members, if a member could read it.
+    pub workload: Option<WorkloadRef>,
+    /// The Pod template that `stage` refers to.
+    pub template: Option<TemplateId>,
     /// The names of the ConfigMaps that make up a revision, including optional ones.
     pub config_maps: Vec<String>,
-    /// The last revision that the group verified.
+    /// The revision that a new Pod starts with if the target has failed.
     pub stable: SnapshotId,
-    /// The size of the stable revision's snapshot in bytes, or `None` if it exceeded the size limit.
+    /// The size of the stable revision's snapshot in bytes, or `None` if no snapshot is stored.
     pub snapshot_size: Option<usize>,
     /// The latest revision, as recorded for the group.
     pub target: SnapshotId,
-    /// The failure of the target.
-    pub failure: Option<Failure>,
-    /// Whether members apply the target without slots or rollback.
-    pub promoted: bool,
-    /// Whether a member cannot claim a slot, and counts a deleted Pod as unavailable. Only status output uses this.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub awaits_replacement: bool,
+    /// Which members may apply the target.
+    pub stage: Stage,
+    /// The member that tries the target first, or that retries it after a failure.
+    pub canary: Option<Canary>,
     /// The members that have joined.
     #[serde(with = "grouped")]
     pub rows: BTreeMap<PodId, Row>,
 }
 
+/// What the group knows about its target.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Stage {
+    /// Only the canary may apply the target.
+    Canary,
+    /// The target made an unavailable canary healthy, so the other unavailable members may follow.
+    Repairing,
+    /// A member was healthy with the target for the stability window, so all members may follow.
+    Proven,
+    /// All members apply the target without slots or rollback.
+    Promoted,
+    /// The target has failed.
+    Failed(Failure),
+}
+
+/// The member that goes first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Canary {
+    /// The member's Pod.
+    pub pod: PodId,
+    /// Whether the member was unhealthy or unavailable before. An available member may then replace it.
+    pub was_down: bool,
+}
+
 /// The failure of a target revision. Another Pod wrote the text, so escape it before you print it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Failure {
-    /// The name of the Pod on which the revision failed, or its ID if the name is unknown.
+    /// The name of the Pod on which the revision failed.
     pub pod: String,
     /// The cause.
     pub reason: String,
@@ -61,27 +83,30 @@ pub struct Failure {
 
 /// The record of one member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub struct Row {
-    /// The revision that `state` refers to.
+    /// The revision that the member runs, or applies with its slot.
     pub revision: SnapshotId,
-    /// Whether the member is verified or holds a slot.
-    pub state: RowState,
+    /// The member's slot.
+    pub slot: Option<Slot>,
+    /// Whether `revision` is the member's [own copy](crate::Member::own_copy).
+    pub is_own_copy: bool,
+    /// Whether an exit of the container fails `revision`: the program worked before it applied the revision in place.
+    pub exit_fails: bool,
+    /// The workload's Pod template at the time that the Pod first read it.
+    pub template: Option<TemplateId>,
     /// The member's settings.
     pub settings: Settings,
 }
 
-/// The relation between a member and the revision in its row.
+/// A member's recorded permission to disrupt its program.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub enum RowState {
-    /// This is the last revision that the member verified.
-    Verified,
-    /// The member has selected the revision without a slot, and has not verified it yet.
-    Unverified,
-    /// The member holds a slot to apply the revision.
-    Updating,
-    /// The member has verified the revision, and holds a slot for a planned restart.
-    Restarting,
+pub enum Slot {
+    /// The member may reload its program.
+    Reload,
+    /// The member may also restart its program.
+    Restart,
 }
 
 /// The progress of a rollout.
@@ -125,7 +150,7 @@ pub enum StateError {
 /// The reason why `retry` or `promote` has nothing to change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum CommandError {
-    /// The state has no entry.
+    /// The state has no group.
     #[error("no member has joined the rollout; check that the Pods set rollout to canary")]
     NoMembers,
     /// The target has not failed.
@@ -134,7 +159,7 @@ pub enum CommandError {
 }
 
 impl State {
-    /// Parses the value of the state annotation. A missing or empty annotation is a state without entries.
+    /// Parses the value of the state annotation. A missing or empty annotation is a state without a group.
     pub fn parse(annotation: Option<&str>) -> Result<State, StateError> {
         let Some(text) = annotation.filter(|text| !text.trim().is_empty()) else {
             return Ok(State::default());
@@ -146,142 +171,138 @@ impl State {
         let unreadable = |cause: &str| StateError::Unreadable(cause.to_owned());
         match document.get("version").and_then(Value::as_u64) {
             Some(VERSION) => {}
+            // The members rebuild the state of an older release from their own copies.
+            Some(1..VERSION) => return Ok(State::default()),
             Some(version) if version > VERSION => return Err(StateError::Newer(version)),
             _ => return Err(unreadable("the version is missing or invalid")),
         }
-        let entries = document.get("entries").unwrap_or(&Value::Null);
-        if document.get("checksum") != Some(&checksum(entries)) {
+        let group = document.get("group").unwrap_or(&Value::Null);
+        if document.get("checksum") != Some(&checksum(group)) {
             return Err(StateError::Edited);
         }
-        let entries = Vec::deserialize(entries);
-        Ok(State::new(
-            entries.map_err(|_| unreadable("an entry is invalid"))?,
-        ))
+        let group = Option::deserialize(group).map_err(|_| unreadable("the group is invalid"))?;
+        Ok(State::new(group))
     }
 
-    /// Returns a state with these entries, oldest first.
-    pub fn new(entries: Vec<Entry>) -> State {
+    /// Returns a state with this group.
+    pub fn new(group: Option<Group>) -> State {
         State {
-            entries,
+            group,
             initialized: true,
         }
     }
 
     /// Returns the value of the state annotation.
     pub fn to_json(&self) -> String {
-        let entries = json!(self.entries);
-        json!({"version": VERSION, "checksum": checksum(&entries), "entries": entries}).to_string()
+        let group = json!(self.group);
+        json!({"version": VERSION, "checksum": checksum(&group), "group": group}).to_string()
     }
 
-    /// Returns the entry of the newest variant, which the commands and the phase annotation refer to.
-    pub fn newest(&self) -> Option<&Entry> {
-        self.entries.last()
-    }
-
-    /// Returns the state after `kubesup rollout retry`, which clears the failure of the newest variant.
+    /// Returns the state after `kubesup rollout retry`, which gives a failed target another canary.
     pub fn retry(&self) -> Result<State, CommandError> {
-        let mut next = self.clone();
-        let entry = next.entries.last_mut().ok_or(CommandError::NoMembers)?;
-        let failure = entry.failure.take();
-        failure.ok_or(CommandError::NotFailed(entry.target))?;
-        Ok(next)
+        let mut group = self.group.clone().ok_or(CommandError::NoMembers)?;
+        if group.failure().is_none() {
+            return Err(CommandError::NotFailed(group.target));
+        }
+        group.begin();
+        Ok(State::new(Some(group)))
     }
 
-    /// Returns the state after `kubesup rollout promote`. The members of the newest variant apply the target without
-    /// slots or rollback, and all members perform the restarts that are waiting for a slot.
+    /// Returns the state after `kubesup rollout promote`. The members apply the target without slots or rollback, even
+    /// during a rolling update, and perform the restarts that are waiting for a slot.
     pub fn promote(&self) -> Result<State, CommandError> {
-        let mut next = self.clone();
-        let entry = next.entries.last_mut().ok_or(CommandError::NoMembers)?;
-        (entry.failure, entry.promoted) = (None, true);
-        Ok(next)
+        let mut group = self.group.clone().ok_or(CommandError::NoMembers)?;
+        (group.stage, group.canary) = (Stage::Promoted, None);
+        Ok(State::new(Some(group)))
     }
 
-    /// Returns the rows of all variants.
-    pub(crate) fn rows(&self) -> impl Iterator<Item = (&PodId, &Row)> {
-        self.entries.iter().flat_map(|entry| &entry.rows)
-    }
-
-    /// Returns the row of a Pod in any variant.
-    pub(crate) fn row(&self, id: PodId) -> Option<&Row> {
-        self.entries.iter().find_map(|entry| entry.rows.get(&id))
-    }
-
-    /// Returns how many members may be updating or unavailable. The strictest setting of any member applies.
-    pub(crate) fn budget(&self, members: usize) -> usize {
-        let limits = self.rows().map(|(_, row)| row.settings.max_unavailable);
-        limits.map(|limit| limit.of(members)).min().unwrap_or(1)
-    }
-
-    /// Returns the size of each stored snapshot. Variants with the same stable revision share a snapshot.
-    pub(crate) fn snapshots(&self) -> BTreeMap<SnapshotId, usize> {
-        let entries = self.entries.iter();
-        entries
-            .filter_map(|entry| Some((entry.stable, entry.snapshot_size?)))
-            .collect()
+    /// Returns the revision whose snapshot is in the state object.
+    pub(crate) fn stored_revision(&self) -> Option<SnapshotId> {
+        let group = self.group.as_ref()?;
+        group.snapshot_size.map(|_| group.stable)
     }
 }
 
 /// Returns the checksum that detects manual edits. It does not authenticate the writer.
-fn checksum(entries: &Value) -> Value {
-    json!(Digest::of([entries.to_string()]))
+fn checksum(group: &Value) -> Value {
+    json!(Digest::of([group.to_string()]))
 }
 
-impl Entry {
-    /// Returns the revision that the members should run.
-    pub fn goal(&self) -> SnapshotId {
-        match self.failure {
-            Some(_) => self.stable,
-            None => self.target,
+impl Group {
+    /// Returns the phase of the target.
+    pub fn phase(&self) -> Phase {
+        match self.stage {
+            Stage::Failed(_) => Phase::Failed,
+            _ if self.target == self.stable => Phase::Complete,
+            _ => Phase::Progressing,
+        }
+    }
+
+    /// Returns the failure of the target.
+    pub fn failure(&self) -> Option<&Failure> {
+        match &self.stage {
+            Stage::Failed(failure) => Some(failure),
+            _ => None,
         }
     }
 
     /// Makes `latest` the target, and returns whether the target has changed. The caller must have read `latest` after
-    /// it observed this entry.
+    /// it observed this state.
     pub fn propose(&mut self, latest: SnapshotId) -> bool {
-        let is_new = self.target != latest;
-        if is_new {
-            (self.target, self.failure, self.promoted) = (latest, None, false);
+        if self.target == latest {
+            return false;
         }
-        is_new
+        // If the new edit fails, the members must not also undo an edit that all of them already run.
+        let is_accepted = matches!(self.stage, Stage::Proven | Stage::Promoted);
+        if is_accepted && latest != self.stable && self.common_revision() == Some(self.target) {
+            self.set_stable(self.target);
+        }
+        self.target = latest;
+        self.begin();
+        true
     }
 
-    /// Returns the phase of the target.
-    pub fn phase(&self) -> Phase {
-        match self.failure {
-            Some(_) => Phase::Failed,
-            None if self.target == self.stable => Phase::Complete,
-            None => Phase::Progressing,
-        }
-    }
-
-    /// Returns the phase of `revision`, which is `Progressing` if no member has proposed the revision yet.
-    pub fn phase_of(&self, revision: SnapshotId) -> Phase {
-        if revision == self.target {
-            self.phase()
+    /// Begins a new attempt to roll out the target.
+    pub(crate) fn begin(&mut self) {
+        self.canary = None;
+        self.stage = if self.target == self.stable {
+            Stage::Proven
         } else {
-            Phase::Progressing
+            Stage::Canary
+        };
+    }
+
+    /// Returns whether a member can still fail `revision`.
+    pub(crate) fn can_fail(&self, revision: SnapshotId) -> bool {
+        revision == self.target
+            && self.phase() == Phase::Progressing
+            && self.stage != Stage::Promoted
+    }
+
+    /// Returns the revision that all members run, if no member holds a slot.
+    pub(crate) fn common_revision(&self) -> Option<SnapshotId> {
+        let revision = self.rows.values().next()?.revision;
+        let mut rows = self.rows.values();
+        rows.all(|row| row.revision == revision && row.slot.is_none())
+            .then_some(revision)
+    }
+
+    /// Makes `revision` stable. The members that run it make it their own copy, so their rows change in the same write.
+    pub(crate) fn set_stable(&mut self, revision: SnapshotId) {
+        if self.stable != revision {
+            (self.stable, self.snapshot_size) = (revision, None);
+        }
+        for row in self.rows.values_mut() {
+            if row.revision == revision {
+                (row.is_own_copy, row.exit_fails) = (true, false);
+            }
         }
     }
 
-    /// Returns whether a member has verified the target.
-    pub(crate) fn is_target_verified(&self) -> bool {
-        self.rows.values().any(|row| row.has_verified(self.target))
-    }
-}
-
-impl Row {
-    /// Returns whether the member holds a slot.
-    pub fn holds_slot(&self) -> bool {
-        matches!(self.state, RowState::Updating | RowState::Restarting)
-    }
-
-    pub(crate) fn is_updating_to(&self, revision: SnapshotId) -> bool {
-        self.revision == revision && self.state == RowState::Updating
-    }
-
-    /// Returns whether the member has verified `revision` and still uses it.
-    pub fn has_verified(&self, revision: SnapshotId) -> bool {
-        self.revision == revision && matches!(self.state, RowState::Verified | RowState::Restarting)
+    /// Returns how many of this many members may hold a slot. The strictest setting of any member applies.
+    pub(crate) fn budget(&self, members: usize) -> usize {
+        let limits = self.rows.values().map(|row| row.settings.max_unavailable);
+        limits.map(|limit| limit.of(members)).min().unwrap_or(1)
     }
 }
 

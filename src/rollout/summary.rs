@@ -1,11 +1,10 @@
 //! Describes a rollout for status output.
 
-use std::collections::BTreeSet;
 use std::fmt;
 
 use crate::{
-    Entry, Phase, PodId, RolloutError, Row, RowState, Settings, SnapshotError, SnapshotId, State,
-    StateError, Variant,
+    Group, Phase, PodId, RolloutError, Row, Settings, SnapshotError, SnapshotId, Stage, State,
+    StateError, Update, Workload,
 };
 
 /// The maximum number of members in a group that uses `rollout: canary`.
@@ -33,15 +32,14 @@ impl Peer {
     }
 }
 
-/// The progress of the newest variant's rollout.
+/// The progress of a group's rollout.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Summary {
-    /// The entry of the newest variant, or `None` if no member has joined.
-    pub entry: Option<Entry>,
-    /// The peers and the members that have a row, in all variants, sorted by name.
+    /// The group, or `None` if no member has joined.
+    pub group: Option<Group>,
+    /// The Pods that are not terminating, sorted by name.
     pub members: Vec<MemberSummary>,
-    /// The next step of the rollout or rollback, or `None` if every peer has joined and every member of the entry has
-    /// verified the goal.
+    /// The next step of the rollout or rollback, or `None` if it has ended.
     pub waiting: Option<Wait>,
     /// The problems that the state and the peers reveal.
     pub problems: Vec<Problem>,
@@ -50,56 +48,90 @@ pub struct Summary {
 /// The progress of one member.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MemberSummary {
-    /// The Pod's name, or its ID if the Pod is not a peer.
+    /// The Pod's name.
     pub name: String,
-    /// Whether the Pod is serving and not terminating.
+    /// Whether the Pod is serving.
     pub available: bool,
-    /// The member's variant, or `None` if it has not joined.
-    pub variant: Option<Variant>,
     /// The member's row, or `None` if it has not joined.
     pub row: Option<Row>,
 }
 
-/// The condition that a rollout is waiting for. The lists contain Pod names.
+/// The condition that a rollout is waiting for. The strings are Pod names.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Wait {
     /// No member has joined.
     Join,
+    /// The workload is replacing its Pods, and these Pods are unavailable.
+    Update(Update, Vec<String>),
     /// These Pods have not joined, so their revision is unknown.
     Newcomers(Vec<String>),
-    /// These members hold slots, or are verifying a revision without a slot.
+    /// These members hold slots.
     Slots(Vec<String>),
-    /// These members are unavailable, and use up the budget.
+    /// The canary has not passed the stability window.
+    Canary(String),
+    /// These members are unavailable.
     Unavailable(Vec<String>),
-    /// A Pod that has left the EndpointSlices uses up the budget.
-    Replacement,
-    /// These members can claim a slot.
+    /// Fewer Pods exist than the workload specifies.
+    Replicas {
+        /// The number of available Pods.
+        available: usize,
+        /// The desired number of Pods.
+        desired: usize,
+    },
+    /// These members can apply the target.
     Claim(Vec<String>),
-    /// A member can make the target the stable revision.
+    /// These members still run the failed target.
+    Rollback(Vec<String>),
+    /// Every available member has the target, which must now pass a stability window.
     Completion,
+}
+
+/// Formats up to three Pod names.
+struct Names<'a>(&'a [String]);
+
+impl fmt::Display for Names<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (named, rest) = self.0.split_at(self.0.len().min(3));
+        f.write_str(&named.join(", "))?;
+        if !rest.is_empty() {
+            write!(f, " and {} more", rest.len())?;
+        }
+        Ok(())
+    }
 }
 
 impl fmt::Display for Wait {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (pods, condition) = match self {
-            Wait::Join => return f.write_str("waiting for a member to become healthy and join"),
-            Wait::Completion => return f.write_str("waiting for a member to complete the rollout"),
-            Wait::Replacement => {
-                return f.write_str(
-                    "waiting for the replacement of a deleted Pod, or for rollout-timeout after a scale-down",
-                );
+        const FIX: &str = "if this lasts, check the log, and fix or delete the Pod";
+        f.write_str("waiting for ")?;
+        match self {
+            Wait::Join => f.write_str("a member to become healthy and join"),
+            Wait::Update(Update::Progressing, pods) if pods.is_empty() => {
+                f.write_str("the workload's rolling update")
             }
-            Wait::Newcomers(pods) => (pods, "become healthy and join"),
-            Wait::Slots(pods) => (pods, "finish updating or restarting"),
-            Wait::Unavailable(pods) => (pods, "become available"),
-            Wait::Claim(pods) => (pods, "start updating"),
-        };
-        let named: Vec<_> = pods.iter().take(3).map(String::as_str).collect();
-        write!(f, "waiting for {}", named.join(", "))?;
-        if pods.len() > named.len() {
-            write!(f, " and {} more", pods.len() - named.len())?;
+            Wait::Update(Update::Progressing, pods) => write!(
+                f,
+                "the workload's rolling update, and for {} to become available; if this lasts, check the Pod's log",
+                Names(pods)
+            ),
+            Wait::Update(update, _) => write!(
+                f,
+                "the workload's update, which {update}; finish the update, or run kubesup rollout promote to apply \
+                 the edit to the old Pods"
+            ),
+            Wait::Newcomers(pods) => write!(f, "{} to become healthy and join", Names(pods)),
+            Wait::Slots(pods) => write!(f, "{} to finish updating or restarting", Names(pods)),
+            Wait::Canary(pod) => write!(f, "the canary {pod} to pass the stability window"),
+            Wait::Unavailable(pods) => write!(f, "{} to become available; {FIX}", Names(pods)),
+            Wait::Replicas { available, desired } => write!(
+                f,
+                "the workload's Pods, of which {available} of {desired} are available; if this lasts, check the \
+                 workload's Events"
+            ),
+            Wait::Claim(pods) => write!(f, "{} to start updating", Names(pods)),
+            Wait::Rollback(pods) => write!(f, "{} to roll back", Names(pods)),
+            Wait::Completion => f.write_str("the last stability window to end"),
         }
-        write!(f, " to {condition}")
     }
 }
 
@@ -117,6 +149,15 @@ pub enum Problem {
         "cannot use the snapshot of stable revision {0}: {1}; new Pods start with the latest revision until a rollout stores a new snapshot"
     )]
     Snapshot(SnapshotId, SnapshotError),
+    /// The state describes these ConfigMaps, and this member's annotations name others.
+    #[error(
+        "cannot join the rollout: the other members use different ConfigMaps ({}); this Pod joins when they are replaced",
+        .0.join(", ")
+    )]
+    OtherConfigMaps(Vec<String>),
+    /// The workload cannot be read.
+    #[error("{0}; kubesup assumes that no rolling update is in progress")]
+    Workload(RolloutError),
     /// Two members have these settings.
     #[error(
         "members have different rollout settings ({0}, and {1}), so the lowest rollout-max-unavailable applies; use the same settings in all Pods"
@@ -131,91 +172,121 @@ pub enum Problem {
 
 impl Summary {
     /// Describes `state`. A caller that has read `binaryData` should also check the stable revision's snapshot, and add
-    /// a [`Problem::Snapshot`] if [`Entry::snapshot_size`] is set and the snapshot is missing or cannot be decoded.
-    pub fn new(state: &State, peers: &[Peer]) -> Summary {
-        let member = |id: PodId, name: String, available: bool| {
-            let mut entries = state.entries.iter();
-            let entry = entries.find(|entry| entry.rows.contains_key(&id));
-            MemberSummary {
-                name,
-                available,
-                variant: entry.map(|entry| entry.variant),
-                row: state.row(id).copied(),
-            }
-        };
-        let present: BTreeSet<_> = peers.iter().map(|peer| peer.id).collect();
-        let absent = state.rows().filter(|(id, _)| !present.contains(id));
-        let mut members: Vec<_> = absent
-            .map(|(id, _)| member(*id, id.to_string(), false))
+    /// a [`Problem::Snapshot`] if [`Group::snapshot_size`] is set and the snapshot is missing or cannot be decoded.
+    pub fn new(state: &State, peers: &[Peer], workload: Option<&Workload>) -> Summary {
+        let group = state.group.as_ref();
+        let mut members: Vec<_> = peers
+            .iter()
+            .filter(|peer| !peer.terminating)
+            .map(|peer| MemberSummary {
+                name: peer.name.clone(),
+                available: peer.serving,
+                row: group.and_then(|group| group.rows.get(&peer.id)).copied(),
+            })
             .collect();
-        for peer in peers {
-            members.push(member(peer.id, peer.name.clone(), peer.is_available()));
-        }
         members.sort_by(|a, b| a.name.cmp(&b.name));
-        let entry = state.newest();
-        let budget = state.budget(peers.len());
-        let is_new = |peer: &&Peer| !peer.terminating && state.row(peer.id).is_none();
-        let newcomers = peers.iter().filter(is_new);
-        let newcomers: Vec<_> = newcomers.map(|peer| peer.name.clone()).collect();
-        let waiting = entry.map_or(Some(Wait::Join), |entry| wait(entry, &members, budget));
+        let waiting = match group {
+            Some(group) => {
+                let canary = group.canary.map(|canary| canary.pod);
+                let canary = peers.iter().find(|peer| Some(peer.id) == canary);
+                wait(group, &members, canary, workload)
+            }
+            None => Some(Wait::Join),
+        };
         Summary {
-            entry: entry.cloned(),
-            waiting: waiting.or((!newcomers.is_empty()).then_some(Wait::Newcomers(newcomers))),
+            group: group.cloned(),
             members,
-            problems: problems(state, entry, peers.len()),
+            waiting,
+            problems: problems(group, peers.len()),
+        }
+    }
+
+    /// Returns the outcome for the revision of the live ConfigMaps. It is `Complete` only if that revision is stable,
+    /// no update is in progress, and the desired number of Pods is available with the revision.
+    pub fn phase_of(&self, live: SnapshotId) -> Phase {
+        let Some(group) = self.group.as_ref().filter(|group| group.target == live) else {
+            return Phase::Progressing;
+        };
+        match (group.phase(), &self.waiting) {
+            // A failed edit is tried again with the new Pod template.
+            (_, Some(Wait::Update(..))) => Phase::Progressing,
+            (Phase::Failed, _) => Phase::Failed,
+            (phase, None) => phase,
+            (_, Some(_)) => Phase::Progressing,
         }
     }
 }
 
-fn wait(entry: &Entry, members: &[MemberSummary], budget: usize) -> Option<Wait> {
+fn wait(
+    group: &Group,
+    members: &[MemberSummary],
+    canary: Option<&Peer>,
+    workload: Option<&Workload>,
+) -> Option<Wait> {
     let names = |filter: &dyn Fn(&MemberSummary) -> bool| -> Vec<String> {
         let matching = members.iter().filter(|member| filter(member));
         matching.map(|member| member.name.clone()).collect()
     };
-    let behind = names(&|member| {
-        member.variant == Some(entry.variant)
-            && member
-                .row
-                .is_some_and(|row| !row.has_verified(entry.goal()))
-    });
-    let slots = names(&|member| {
-        let is_verifying = |row: Row| row.state == RowState::Unverified && member.available;
-        member
-            .row
-            .is_some_and(|row| row.holds_slot() || is_verifying(row))
-    });
+    let has_target = |member: &MemberSummary| member.row.map(|row| row.revision == group.target);
     let unavailable = names(&|member| !member.available);
-    if behind.is_empty() && entry.phase() != Phase::Progressing {
-        None
-    } else if entry.rows.is_empty() {
-        Some(Wait::Join)
-    } else if !slots.is_empty() {
-        Some(Wait::Slots(slots))
-    } else if behind.is_empty() {
-        Some(Wait::Completion)
-    } else if unavailable.len() >= budget {
+    if let Some(workload) = workload {
+        if let Some(update) = workload.update {
+            return Some(Wait::Update(update, unavailable));
+        }
+        if group.template != Some(workload.template) && group.phase() == Phase::Failed {
+            return Some(Wait::Update(Update::Progressing, unavailable));
+        }
+    }
+    let holders = names(&|member| member.row.is_some_and(|row| row.slot.is_some()));
+    if group.phase() == Phase::Failed {
+        let affected = names(&|member| has_target(member) == Some(true));
+        if !affected.is_empty() {
+            return Some(Wait::Rollback(affected));
+        }
+        return (!holders.is_empty()).then_some(Wait::Slots(holders));
+    }
+    if !holders.is_empty() {
+        return Some(Wait::Slots(holders));
+    }
+    if let (Stage::Canary | Stage::Repairing, Some(canary)) = (&group.stage, canary)
+        && canary.is_available()
+    {
+        return Some(Wait::Canary(canary.name.clone()));
+    }
+    let available = members.len() - unavailable.len();
+    let desired = workload.map_or(members.len().max(1), |workload| workload.replicas);
+    let behind = names(&|member| member.available && has_target(member) == Some(false));
+    let newcomers = names(&|member| member.available && member.row.is_none());
+    if available < desired && !unavailable.is_empty() {
         Some(Wait::Unavailable(unavailable))
-    } else if entry.awaits_replacement {
-        Some(Wait::Replacement)
-    } else {
+    } else if available < desired {
+        Some(Wait::Replicas { available, desired })
+    } else if !behind.is_empty() {
         Some(Wait::Claim(behind))
+    } else if !newcomers.is_empty() {
+        Some(Wait::Newcomers(newcomers))
+    } else {
+        (group.phase() == Phase::Progressing).then_some(Wait::Completion)
     }
 }
 
-/// Returns the problems of a group with this many peers, as they affect the members of `entry`.
-pub(crate) fn problems(state: &State, entry: Option<&Entry>, peers: usize) -> Vec<Problem> {
+/// Returns the problems of a group with this many peers.
+pub(crate) fn problems(group: Option<&Group>, peers: usize) -> Vec<Problem> {
     let mut problems = Vec::new();
     if peers > MAX_MEMBERS {
         problems.push(Problem::TooManyMembers(peers));
     }
-    let settings = || state.rows().map(|(_, row)| row.settings);
+    let Some(group) = group else {
+        return problems;
+    };
+    let settings = || group.rows.values().map(|row| row.settings);
     if let (Some(low), Some(high)) = (settings().min(), settings().max())
         && low != high
     {
         problems.push(Problem::Settings(low, high));
     }
-    if let Some(entry) = entry.filter(|entry| entry.snapshot_size.is_none()) {
-        problems.push(Problem::Snapshot(entry.stable, SnapshotError::TooLarge));
+    if group.snapshot_size.is_none() {
+        problems.push(Problem::Snapshot(group.stable, SnapshotError::TooLarge));
     }
     problems
 }

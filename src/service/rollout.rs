@@ -15,8 +15,8 @@ use attempt::Attempt;
 use kubesup_lifecycle::ReloadError;
 use kubesup_lifecycle::status::{Condition, Phase};
 use kubesup_rollout::{
-    self as protocol, ConfigMapSnapshot, ErrorKind, Health, Local, Member, MemberConfig, PodId,
-    Request, Response, RolloutError, RolloutWatchUpdate, Variant,
+    self as protocol, ConfigMapSnapshot, ErrorKind, Health, Local, Member, MemberConfig, Owner,
+    PodId, Request, Response, RolloutError, RolloutWatchUpdate, WorkloadRef,
 };
 use kubesup_settings::Settings;
 use kubesup_state::{ClusterState, Members, WatchError, WatchErrorKind, WatchKey, WatchUpdate};
@@ -37,6 +37,8 @@ pub enum RolloutRequest {
         service: String,
         /// The group.
         group: String,
+        /// The workload that owns this Pod. Respond with [`RolloutEvent::Workload`].
+        owner: Option<WorkloadRef>,
     },
     /// Send a request once, and respond with [`RolloutEvent::Response`].
     Send {
@@ -56,6 +58,8 @@ pub enum RolloutEvent {
     Seen(RolloutWatchUpdate),
     /// The watch failed with this error, or recovered.
     WatchError(Option<WatchError>),
+    /// The workload that owns this Pod changed.
+    Workload(Owner),
     /// The result of the request with this ID.
     Response(u64, Result<Response, RolloutError>),
 }
@@ -74,9 +78,8 @@ pub(super) struct Rollout {
     watch_error: Option<WatchError>,
     /// The ID of the last request. A new member must not receive the response to its predecessor's request.
     request: u64,
-    /// The container's variant and template at startup. The Pod shows a new image before the kubelet replaces the
-    /// container.
-    container: Option<(Variant, Option<Variant>)>,
+    owner: Option<Owner>,
+    number: u64,
     /// The latest revision after the debounce period, and its named ConfigMaps.
     latest: Option<(Revision, ConfigMapSnapshot)>,
     /// The member's selection when the service last acted on it.
@@ -111,8 +114,7 @@ impl Rollout {
 
     /// Returns whether `kubesup rollout promote` forbids a rollback.
     pub(super) fn is_promoted(&self) -> bool {
-        let entry = self.member().and_then(Member::entry);
-        entry.is_some_and(|entry| entry.promoted && Some(entry.target) == self.on_disk)
+        self.member().is_some()
     }
 
     /// Returns whether the service may retry a failed revision by its own rules.
@@ -121,9 +123,8 @@ impl Rollout {
     }
 
     /// Records an unexpected exit of the program. `is_unhealthy` means that kubesup stopped it after a health check.
-    pub(super) fn exited(&mut self, error: &RevisionError, is_unhealthy: bool) {
-        let is_ignored = is_unhealthy && self.member().is_some_and(Member::ignores_health);
-        if let Some(attempt) = self.attempt.as_mut().filter(|_| !is_ignored) {
+    pub(super) fn exited(&mut self, error: &RevisionError, _is_unhealthy: bool) {
+        if let Some(attempt) = self.attempt.as_mut() {
             attempt.exited(error);
         }
     }
@@ -144,7 +145,11 @@ impl Rollout {
 
     /// Returns, once, that the verified revision may become the last known good.
     pub(super) fn take_stable(&mut self) -> bool {
-        let both = self.member().and_then(Member::stable).zip(self.on_disk);
+        let both = self
+            .member()
+            .and_then(Member::own_copy)
+            .map(ConfigMapSnapshot::revision)
+            .zip(self.on_disk);
         both.is_none_or(|(stable, on_disk)| stable == on_disk)
             && std::mem::take(&mut self.has_verdict)
     }
@@ -207,6 +212,7 @@ impl Service {
             self.outputs.push(Output::Rollout(RolloutRequest::Watch {
                 service: service.clone(),
                 group: settings.group.clone(),
+                owner: self.observed.pod.as_ref().and_then(|pod| pod.owner.clone()),
             }));
         }
     }
@@ -227,6 +233,10 @@ impl Service {
         let input = match event {
             RolloutEvent::Response(number, response) => {
                 (number == rollout.request).then_some(protocol::Input::Response(response))
+            }
+            RolloutEvent::Workload(owner) => {
+                rollout.owner = Some(owner.clone());
+                Some(protocol::Input::Workload(owner))
             }
             RolloutEvent::Seen(seen) => {
                 rollout.seen = Some(seen);
@@ -272,16 +282,9 @@ impl Service {
             let attempt = || Attempt::new(snapshot.clone());
             rollout.attempt.get_or_insert_with(attempt);
         } else {
-            let container = &state.pod.container;
-            let hashes = container.variant.map(|it| (it, container.template));
-            rollout.container = rollout.container.or(hashes);
-            let (variant, template) = rollout.container.unzip();
-            let with_sources = |hash| Variant::of(serde_json::to_vec(&(hash, &sources.references)));
             let config = MemberConfig {
                 id: PodId::of(&state.pod.member_id()),
                 name: state.pod.name.clone(),
-                variant: with_sources(variant),
-                template: template.flatten().map(|it| with_sources(Some(it))),
                 config_maps: sources::names(&sources.references),
                 settings: protocol::Settings {
                     max_unavailable: self.current.settings().rollout_max_unavailable,
@@ -300,6 +303,15 @@ impl Service {
         }
         rollout.latest = Some((latest, snapshot));
         self.report_to_member(clocks);
+        if let Some(rollout) = self.rollout.as_mut().filter(|_| has_new_member)
+            && let Some(owner) = rollout.owner.clone()
+        {
+            rollout.send(
+                protocol::Input::Workload(owner),
+                clocks.lifecycle.mono,
+                &mut self.outputs,
+            );
+        }
         if let Some(rollout) = self.rollout.as_mut().filter(|_| has_new_member)
             && let Some(watch_update) = rollout.watch_update()
         {
@@ -348,7 +360,9 @@ impl Service {
         let Some(rollout) = self.rollout.as_mut().filter(|_| !is_frozen) else {
             return false;
         };
-        let selected = rollout.member().and_then(Member::selected).cloned();
+        let permission = rollout.member().and_then(Member::permission).cloned();
+        rollout.number = permission.as_ref().map_or(0, |it| it.attempt);
+        let selected = permission.map(|it| it.config_maps);
         let revision = selected.as_ref().map(ConfigMapSnapshot::revision);
         let before = std::mem::replace(&mut rollout.selected, revision);
         let Some(selected) = selected.filter(|_| before != revision) else {
@@ -407,7 +421,12 @@ impl Service {
         let latest = latest.filter(|(it, _)| sources::exist(&it.inputs.sources, observed));
         let local = Local {
             latest: latest.map(|(_, snapshot)| snapshot.clone()),
-            attempt: rollout.attempt.as_ref().map(Attempt::report),
+            running: rollout.attempt.as_ref().map(|it| it.report().0),
+            cached: None,
+            progress: rollout
+                .attempt
+                .as_ref()
+                .map(|it| (rollout.number, it.report().1)),
             health,
             wants_restart: self.restart_gate.wants_slot(),
             leader: self.leadership.shown().is_self_leader(),
@@ -423,7 +442,6 @@ impl Service {
         let Some(rollout) = &mut self.rollout else {
             return;
         };
-        let ignores_health = rollout.member().is_some_and(Member::ignores_health);
         let Some(attempt) = &mut rollout.attempt else {
             return;
         };
@@ -437,7 +455,7 @@ impl Service {
         }
         let error = if !attempt.is_written() {
             self.revisions.config_map_error()
-        } else if self.verifier.has_failed() && !ignores_health {
+        } else if self.verifier.has_failed() {
             Some(match self.lifecycle.condition() {
                 Condition::Failing(_) => RevisionError::unhealthy(&self.lifecycle.status()),
                 _ => RevisionError::Timeout(timeout),
@@ -468,7 +486,7 @@ impl Service {
         // Until a revision has worked, an edit has nothing to break, and may be the fix that the program needs.
         let has_nothing_to_lose = self.revisions.target().is_none()
             && rollout.selected.is_some()
-            && rollout.member().and_then(Member::entry).is_none();
+            && rollout.member().and_then(Member::group).is_none();
         match condition {
             _ if rollout.is_failing => Health::Failing,
             _ if is_healthy => Health::Healthy,

@@ -8,7 +8,7 @@ use k8s_openapi::api::core::v1::{
 };
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
-use kubesup_rollout::Variant;
+use kubesup_rollout::{WorkloadKind, WorkloadRef};
 use kubesup_settings::keys::{self, ANNOTATION_PREFIX, Key, KeyScope};
 use kubesup_settings::names::ROLE_LABEL;
 use kubesup_settings::quantity;
@@ -46,7 +46,10 @@ pub struct LocalPod {
     pub terminating: bool,
     /// The name of the StatefulSet that owns the Pod.
     pub stateful_set: Option<String>,
-    /// The desired replicas of that StatefulSet. Set only in the cluster state.
+    /// The Deployment, StatefulSet or DaemonSet that owns the Pod.
+    #[serde(skip)]
+    pub owner: Option<WorkloadRef>,
+    /// The desired replicas of the StatefulSet. Set only in the cluster state.
     pub replicas: Replicas,
     /// The container that kubesup runs in.
     pub container: Container,
@@ -85,12 +88,6 @@ pub struct Container {
     /// The readiness probe.
     #[serde(skip)]
     pub readiness_probe: Option<ReadinessProbe>,
-    /// The hash of the image, command, arguments, `env` and mounts.
-    #[serde(skip)]
-    pub variant: Option<Variant>,
-    /// The hash of the image and of the label that identifies the Pod template, if the Pod has such a label.
-    #[serde(skip)]
-    pub template: Option<Variant>,
 }
 
 impl Container {
@@ -167,34 +164,6 @@ impl ReadinessProbe {
         });
         self.port.is_none() || self.port != own.map(Into::into)
     }
-}
-
-/// Hashes the fields that define a rollout variant. Omits the names of volumes, because the service account's volume
-/// has a random name.
-fn variant(container: &ApiContainer) -> Variant {
-    let mounts: Vec<_> = container
-        .volume_mounts
-        .iter()
-        .flatten()
-        .map(|it| (&it.mount_path, &it.sub_path))
-        .collect();
-    let ApiContainer {
-        image,
-        command,
-        args,
-        env,
-        ..
-    } = container;
-    Variant::of(serde_json::to_vec(&(image, command, args, env, mounts)))
-}
-
-/// Hashes the controller's label for the Pod template. Includes the image, which can change without that label.
-fn template(pod: &Pod, container: &ApiContainer) -> Option<Variant> {
-    let mut labels = pod.metadata.labels.iter().flatten();
-    let label = labels.find(|(name, _)| {
-        *name == "controller-revision-hash" || name.ends_with("pod-template-hash")
-    })?;
-    Some(Variant::of(serde_json::to_vec(&(label, &container.image))))
 }
 
 /// Limits and requests as numbers.
@@ -279,6 +248,7 @@ impl LocalPod {
                 .unwrap_or(DEFAULT_GRACE_SECONDS),
             terminating: pod.metadata.deletion_timestamp.is_some(),
             stateful_set: stateful_set(pod).map(str::to_owned),
+            owner: owner(pod),
             replicas: Replicas::NotRead,
             container: container(pod, identity)?,
             name,
@@ -358,8 +328,6 @@ fn container(pod: &Pod, identity: &PodIdentity) -> Result<Container, ContainerEr
             .or_else(|| status?.stop_signal.clone()),
         probe_grace: probe_grace(found),
         readiness_probe: ReadinessProbe::of(found),
-        variant: Some(variant(found)),
-        template: template(pod, found),
         is_task: is_task(pod, &found.name),
         ..Container::with_environment(found)
     })
@@ -375,12 +343,34 @@ fn env_from(container: &ApiContainer) -> impl Iterator<Item = (Part, String)> {
     })
 }
 
-/// Returns the name of the StatefulSet that owns the Pod. Ignores kinds with that name in other API groups.
-pub fn stateful_set(pod: &Pod) -> Option<&str> {
+/// Returns the name of the Pod's owner of this kind. Ignores kinds with the same name in other API groups.
+fn owner_name<'a>(pod: &'a Pod, kind: &str) -> Option<&'a str> {
     let mut owners = pod.metadata.owner_references.iter().flatten();
-    let owner =
-        owners.find(|owner| owner.kind == "StatefulSet" && owner.api_version == "apps/v1")?;
+    let owner = owners.find(|owner| owner.kind == kind && owner.api_version == "apps/v1")?;
     Some(owner.name.as_str()).filter(|name| validate::is_name(name))
+}
+
+/// Returns the name of the StatefulSet that owns the Pod.
+pub fn stateful_set(pod: &Pod) -> Option<&str> {
+    owner_name(pod, "StatefulSet")
+}
+
+/// Returns the workload that owns the Pod. A Deployment names each ReplicaSet after itself and the template's hash, so
+/// kubesup needs no permission to read the ReplicaSet.
+pub fn owner(pod: &Pod) -> Option<WorkloadRef> {
+    let (kind, name) = if let Some(name) = stateful_set(pod) {
+        (WorkloadKind::StatefulSet, name)
+    } else if let Some(name) = owner_name(pod, "DaemonSet") {
+        (WorkloadKind::DaemonSet, name)
+    } else {
+        let hash = pod.metadata.labels.as_ref()?.get("pod-template-hash")?;
+        let name = owner_name(pod, "ReplicaSet")?.strip_suffix(hash.as_str())?;
+        (WorkloadKind::Deployment, name.strip_suffix('-')?)
+    };
+    Some(WorkloadRef {
+        kind,
+        name: name.to_owned(),
+    })
 }
 
 /// The environment variable that contains this container's name.

@@ -1,6 +1,6 @@
 //! Formats the progress of a rollout. Other Pods write the state, so all text from it is escaped.
 
-use kubesup_rollout::{ConfigMapSnapshot, Entry, MemberSummary, Phase, RowState, Summary, Wait};
+use kubesup_rollout::{ConfigMapSnapshot, MemberSummary, Phase, Slot, Stage, Summary, Wait};
 use kubesup_settings::printable;
 use serde_json::{Value, json};
 
@@ -16,10 +16,7 @@ pub(super) struct Report {
 impl Report {
     /// Returns the phase of the latest revision.
     pub(super) fn phase(&self) -> Phase {
-        let entry = self.summary.entry.as_ref();
-        entry.map_or(Phase::Progressing, |entry| {
-            entry.phase_of(self.latest.revision())
-        })
+        self.summary.phase_of(self.latest.revision())
     }
 
     /// Returns whether the latest revision is stable, and no Pod has yet to verify it.
@@ -29,7 +26,7 @@ impl Report {
 
     /// Returns one line with the result of the latest revision, or with the next step.
     pub(super) fn progress(&self) -> String {
-        let Some(entry) = &self.summary.entry else {
+        let Some(entry) = &self.summary.group else {
             return Wait::Join.to_string();
         };
         let (latest, stable) = (self.latest.revision(), entry.stable);
@@ -47,7 +44,7 @@ impl Report {
                 .map(|name| format!("; ConfigMap {name} does not exist"));
             let line = format!("revision {latest}: waiting for a member to start the rollout");
             std::iter::once(line).chain(absent).collect()
-        } else if let Some(failure) = &entry.failure {
+        } else if let Some(failure) = entry.failure() {
             format!(
                 "revision {latest} failed on {}: {}; the stable revision is {stable}{waiting}; fix or revert the \
                  edit, or run kubesup rollout retry",
@@ -57,7 +54,7 @@ impl Report {
             format!("revision {latest} successfully rolled out")
         } else {
             let rows = entry.rows.values();
-            let updated = rows.filter(|row| row.has_verified(latest));
+            let updated = rows.filter(|row| row.revision == latest);
             let (updated, members) = (updated.count(), entry.rows.len());
             format!("revision {latest}: {updated} of {members} members updated{waiting}")
         };
@@ -74,13 +71,17 @@ impl Report {
 
     /// Returns the revisions, the progress, the problems and a table of the members.
     pub(super) fn text(&self, object: &str) -> String {
-        let entry = self.summary.entry.as_ref();
+        let entry = self.summary.group.as_ref();
         let mut lines = vec![
             format!("state     {object}"),
             format!("phase     {}", self.phase()),
         ];
         if let Some(entry) = entry {
-            let promoted = if entry.promoted { " (promoted)" } else { "" };
+            let promoted = if entry.stage == Stage::Promoted {
+                " (promoted)"
+            } else {
+                ""
+            };
             lines.push(format!("stable    {}", entry.stable));
             lines.push(format!("target    {}{promoted}", entry.target));
         }
@@ -88,12 +89,7 @@ impl Report {
         lines.extend(self.warnings());
         let row = |member: &MemberSummary| {
             let revision = member.row.map(|row| row.revision.to_string());
-            let is_older = member.variant.is_some() && !is_newest(member, entry);
-            let older = if is_older {
-                " (older Pod template)"
-            } else {
-                ""
-            };
+            let older = "";
             vec![
                 plain(&member.name),
                 plain(if member.available { "yes" } else { "no" }),
@@ -114,40 +110,33 @@ impl Report {
     }
 
     pub(super) fn to_json(&self) -> Value {
-        let entry = self.summary.entry.as_ref();
+        let entry = self.summary.group.as_ref();
         let members = self.summary.members.iter().map(|member| {
             json!({
                 "pod": member.name,
                 "available": member.available,
                 "revision": member.row.map(|row| row.revision),
                 "state": member_state(member),
-                "variant": member.variant,
             })
         });
         json!({
             "phase": self.phase().to_string(),
             "message": self.progress(),
-            "variant": entry.map(|entry| entry.variant),
             "latest": entry.map(|_| self.latest.revision()),
             "target": entry.map(|entry| entry.target),
             "stable": entry.map(|entry| entry.stable),
-            "promoted": entry.is_some_and(|entry| entry.promoted),
-            "failure": entry.and_then(|entry| entry.failure.as_ref()),
+            "promoted": entry.is_some_and(|entry| entry.stage == Stage::Promoted),
+            "failure": entry.and_then(|entry| entry.failure()),
             "members": members.collect::<Vec<_>>(),
             "errors": self.summary.problems.iter().map(ToString::to_string).collect::<Vec<_>>(),
         })
     }
 }
 
-fn is_newest(member: &MemberSummary, newest: Option<&Entry>) -> bool {
-    member.variant == newest.map(|entry| entry.variant)
-}
-
 fn member_state(member: &MemberSummary) -> Option<&'static str> {
-    member.row.map(|row| match row.state {
-        RowState::Verified => "verified",
-        RowState::Unverified => "unverified",
-        RowState::Updating => "updating",
-        RowState::Restarting => "restarting",
+    member.row.map(|row| match row.slot {
+        None => "verified",
+        Some(Slot::Reload) => "updating",
+        Some(Slot::Restart) => "restarting",
     })
 }

@@ -2,276 +2,388 @@
 
 use std::time::Duration;
 
-use super::{Member, Safeguard};
+use super::{Attempt, ContainerHistory, Member, RELEASE_DELAY, Reason};
+use crate::client::Write;
 use crate::{
-    ConfigMapSnapshot, Entry, Event, Failure, Health, MAX_MEMBERS, MAX_SNAPSHOT_BYTES, Patch,
-    Phase, PodId, Progress, Row, RowState, SnapshotId, State, Variant,
+    Canary, Cause, ConfigMapSnapshot, Event, Failure, Group, Health, MAX_MEMBERS,
+    MAX_SNAPSHOT_BYTES, Progress, Row, Slot, SnapshotId, Stage, State,
 };
 
 impl Member {
-    /// Returns the write and its events, or `None` if the state needs no change.
-    pub(super) fn plan(&self, now: Duration) -> Option<(Patch, Vec<Event>)> {
-        let (mut next, mut events, mut store) = (self.state.clone(), Vec::new(), None);
-        let (me, variant) = (self.config.id, self.variant());
-        for entry in &mut next.entries {
-            self.record_failures(entry, now, &mut events);
-            // A Pod changes its variant if its image or annotations are changed in place.
-            if self.local.terminating || entry.variant != variant {
-                entry.rows.remove(&me);
+    /// Returns the write, or `None` if the state needs no change.
+    pub(super) fn plan(&self, now: Duration) -> Option<Write> {
+        let state = self.client.state();
+        let mut group = state.group.clone();
+        let (mut events, mut store) = (Vec::new(), None);
+        if let Some(group) = &mut group {
+            self.remove_departed(group, now);
+        }
+        let is_listed = self.roster.get(self.config.id).is_some();
+        let is_member = is_listed && !self.local.terminating;
+        let is_vacant =
+            self.group().is_none() && group.as_ref().is_none_or(|it| it.rows.is_empty());
+        if is_vacant && is_member {
+            group = self.new_group().or(group);
+        }
+        if let Some(group) = &mut group
+            && group.config_maps == self.config.config_maps
+        {
+            self.record_failure(group, &mut events);
+            if is_member {
+                self.advance(group, &mut events, now);
+                store = self.store_snapshot(group);
             }
         }
-        if !self.local.terminating {
-            if self.entry().is_none() {
-                next.entries.extend(self.new_entry());
-            }
-            if let Some(index) = next
-                .entries
-                .iter()
-                .position(|entry| entry.variant == variant)
-            {
-                events.extend(self.propose(next.entries.get_mut(index)?));
-                if let Some(row) = self.next_row(&next, next.entries.get(index)?) {
-                    let entry = next.entries.get_mut(index)?;
-                    entry.rows.insert(me, row);
-                    events.extend(self.complete(entry));
-                    let awaits = self.awaits_replacement(&next, next.entries.get(index)?);
-                    next.entries.get_mut(index)?.awaits_replacement = awaits;
-                    next.entries.retain(|entry| !entry.rows.is_empty());
-                    store = self.store_snapshot(&mut next);
-                }
-            }
-        }
-        if next == self.state {
+        if group == state.group {
             return None;
         }
-        if !self.state.initialized {
-            // A state without entries also removes the snapshots that a reset left behind.
-            (next, events, store) = (State::new(Vec::new()), Vec::new(), None);
+        if !state.initialized {
+            // A state without a group also removes the snapshot that a reset left behind.
+            (group, events, store) = (None, Vec::new(), None);
         }
-        let mut patch = Patch::new(self.view.version.as_ref()?, &self.state, next);
-        patch.store = store;
-        Some((patch, events))
+        Some(Write {
+            next: State::new(group),
+            store,
+            events,
+        })
     }
 
-    /// Returns the variant of the entry that this member uses or would create.
-    fn variant(&self) -> Variant {
-        self.entry()
-            .map_or(self.config.variant, |entry| entry.variant)
-    }
-
-    /// Records this member's failure and those of silent or vanished slot holders. Removes the rows of vanished Pods.
-    fn record_failures(&self, entry: &mut Entry, now: Duration, events: &mut Vec<Event>) {
-        let is_gone = |id: &PodId| {
-            let pods = self.view.reads.pods.as_ref();
-            *id != self.config.id && pods.is_some_and(|pods| !pods.contains(id))
-        };
-        let is_updating = |id: &PodId| {
-            entry
-                .rows
-                .get(id)
-                .is_some_and(|row| row.is_updating_to(entry.target))
-        };
-        let name = |id: PodId| {
-            self.roster
-                .get(id)
-                .map_or_else(|| id.to_string(), |peer| peer.name.clone())
-        };
-        let is_own = entry.variant == self.variant();
-        let own = self
-            .failed
-            .as_ref()
-            .filter(|(revision, _)| is_own && *revision == entry.target);
-        let vanished = entry.rows.keys().find(|id| is_gone(id) && is_updating(id));
-        let mut deadlines = self.roster.slot_deadlines();
-        let silent = deadlines.find(|(id, deadline)| *deadline <= now && is_updating(id));
-
-        let failure = if let Some((_, reason)) = own {
-            Some((self.config.name.clone(), reason.as_str()))
-        } else if let Some(id) = vanished.filter(|_| self.has(Safeguard::FailOnVanishedPod)) {
-            Some((
-                name(*id),
-                "the Pod disappeared while it was applying the revision",
-            ))
-        } else {
-            silent.map(|(id, _)| {
-                (
-                    name(id),
-                    "the Pod reported no result within rollout-timeout",
-                )
-            })
-        };
-        if let Some((pod, reason)) = failure
-            && entry.phase() == Phase::Progressing
-            && !entry.promoted
-        {
-            let failure = Failure {
-                pod,
-                reason: reason.to_owned(),
-            };
-            events.push(Event::Failed(entry.target, failure.clone()));
-            entry.failure = Some(failure);
+    /// Removes the rows of deleted Pods, and frees what silent members hold. Neither fails the target.
+    fn remove_departed(&self, group: &mut Group, now: Duration) {
+        let me = self.config.id;
+        let is_leaving = self.local.terminating || self.group().is_none();
+        self.roster.expire(group, now);
+        group.rows.retain(|id, _| {
+            let is_terminating = self.roster.get(*id).is_some_and(|peer| peer.terminating);
+            let is_gone = self
+                .client
+                .confirmed_pods()
+                .is_some_and(|it| !it.contains(id));
+            !(is_terminating || is_gone || (*id == me && is_leaving))
+        });
+        group.canary.take_if(|it| !group.rows.contains_key(&it.pod));
+        if group.canary.is_none() && group.stage == Stage::Repairing {
+            group.stage = Stage::Canary;
         }
-        entry.rows.retain(|id, _| !is_gone(id));
     }
 
-    /// Returns the selected revision if it is verified and the program is healthy.
-    fn verified(&self) -> Option<SnapshotId> {
-        let (revision, progress) = self.progress()?;
-        (*progress == Progress::Verified && self.local.health == Health::Healthy)
-            .then_some(revision)
-    }
-
-    /// Returns the revision with which this member can join.
-    fn joinable(&self) -> Option<SnapshotId> {
-        self.roster.get(self.config.id)?;
-        self.verified()
-            .filter(|_| self.roster.peers().len() <= MAX_MEMBERS)
-    }
-
-    fn new_entry(&self) -> Option<Entry> {
-        let own = self.joinable()?;
-        let known = self
-            .stable()
-            .filter(|stable| self.contents(*stable).is_some());
-        let stable = known.unwrap_or(own);
-        Some(Entry {
-            variant: self.config.variant,
-            template: self.config.template,
+    fn new_group(&self) -> Option<Group> {
+        let stable = self.own_copy()?.revision();
+        let is_possible =
+            self.history > ContainerHistory::New && self.roster.peers().len() <= MAX_MEMBERS;
+        is_possible.then(|| Group {
+            workload: None,
+            template: None,
             config_maps: self.config.config_maps.clone(),
             stable,
             snapshot_size: None,
             target: stable,
-            failure: None,
-            promoted: false,
-            awaits_replacement: false,
+            stage: Stage::Proven,
+            canary: None,
             rows: [].into(),
         })
     }
 
-    fn propose(&self, entry: &mut Entry) -> Option<Event> {
-        let confirmed = self
-            .view
-            .reads
-            .latest
-            .filter(|read| Some(*read) == self.latest());
-        (entry.propose(confirmed?) && entry.target != entry.stable)
-            .then_some(Event::Started(entry.target))
-    }
-
-    /// Returns the row that this member should have, or `None` if it cannot join yet.
-    fn next_row(&self, state: &State, entry: &Entry) -> Option<Row> {
-        let (me, settings, goal) = (self.config.id, self.config.settings, entry.goal());
-        let row = |revision, state| {
-            Some(Row {
-                revision,
-                state,
-                settings,
-            })
+    fn record_failure(&self, group: &mut Group, events: &mut Vec<Event>) {
+        let Some((revision, reason)) = &self.failed else {
+            return;
         };
-        let Some(old) = entry.rows.get(&me) else {
-            return row(self.joinable()?, RowState::Verified);
-        };
-        if self
-            .failed
-            .as_ref()
-            .is_some_and(|(failed, _)| *failed == old.revision)
-        {
-            return row(entry.stable, RowState::Updating);
-        }
-        let is_on_goal = self.selected.as_ref().map(ConfigMapSnapshot::revision) == Some(goal);
-        let may_update = !is_on_goal && self.may_update(state, entry);
-        if old.holds_slot() {
-            let has_restarted =
-                old.state == RowState::Restarting && self.local.health == Health::Healthy;
-            return match self.verified().or(has_restarted.then_some(old.revision)) {
-                Some(revision) if !self.local.wants_restart || self.view.released => {
-                    row(revision, RowState::Verified)
-                }
-                _ if may_update || (is_on_goal && self.is_updating()) => {
-                    row(goal, RowState::Updating)
-                }
-                _ => row(old.revision, old.state),
+        if group.can_fail(*revision) {
+            let failure = Failure {
+                pod: self.config.name.clone(),
+                reason: reason.clone(),
             };
-        }
-        let revision = self
-            .selected
-            .as_ref()
-            .map_or(old.revision, ConfigMapSnapshot::revision);
-        let (idle, busy) = if self.verified().is_some() || old.has_verified(revision) {
-            (RowState::Verified, RowState::Restarting)
-        } else {
-            (RowState::Unverified, RowState::Updating)
-        };
-        let needs_slot = self.local.wants_restart && !self.may_restart();
-        if may_update && self.roster.has_room(me, state, false) {
-            row(goal, RowState::Updating)
-        } else if needs_slot && self.roster.has_room(me, state, true) {
-            row(revision, busy)
-        } else {
-            row(revision, idle)
+            events.push(Event::Failed(group.target, failure.clone()));
+            group.stage = Stage::Failed(failure);
         }
     }
 
-    /// Returns whether this member may have a slot for the goal, if the budget has room.
-    fn may_update(&self, state: &State, entry: &Entry) -> bool {
-        let goal = entry.goal();
-        let is_newest = state
-            .newest()
-            .is_some_and(|newest| newest.variant == entry.variant);
-        let has_canary = self.has(Safeguard::SingleCanary)
-            && !entry.is_target_verified()
-            && entry.rows.values().any(|row| row.is_updating_to(goal));
-        // A slot holder whose program is still starting must be able to switch to a fix.
-        (self.local.health == Health::Healthy || self.is_updating())
-            && self.contents(goal).is_some()
-            // Otherwise, either the target is about to change or this member's watch is stale.
-            && self.latest().is_none_or(|latest| latest == entry.target)
-            && self.roster.peers().len() <= MAX_MEMBERS
-            && (goal == entry.stable || (is_newest && !has_canary))
-    }
-
-    /// Returns the next value of [`Entry::awaits_replacement`]. Members observe departures at different times, so only
-    /// a change of the shared state clears the flag. Otherwise, they would overwrite each other's value.
-    fn awaits_replacement(&self, state: &State, entry: &Entry) -> bool {
-        let goal = entry.goal();
-        let is_stalled = !entry.promoted
-            && !state.rows().any(|(_, row)| row.holds_slot())
-            && entry.rows.values().any(|row| row.revision != goal);
-        let is_blocked = self.roster.has_departures()
-            && self.selected.as_ref().map(ConfigMapSnapshot::revision) != Some(goal)
-            && self.may_update(state, entry);
-        is_stalled && (entry.awaits_replacement || is_blocked)
-    }
-
-    fn complete(&self, entry: &mut Entry) -> Option<Event> {
-        let is_done = |(id, row): (&PodId, &Row)| {
-            let is_serving = self.roster.get(*id).is_none_or(|peer| peer.serving);
-            !row.holds_slot() && (row.has_verified(entry.target) || !is_serving)
-        };
-        if entry.failure.is_some()
-            || self.verified() != Some(entry.target)
-            || !entry.rows.iter().all(is_done)
+    /// Applies the changes that only a listed, running member makes.
+    fn advance(&self, group: &mut Group, events: &mut Vec<Event>, now: Duration) {
+        if self.roster.peers().len() > MAX_MEMBERS {
+            return;
+        }
+        let stable = group.stable;
+        let mut has_begun = self.follow_template(group);
+        if let Some(latest) = self.latest()
+            && self.client.confirmed_revision() == Some(latest)
         {
+            has_begun |= group.propose(latest);
+        }
+        self.report_result(group);
+        self.update_row(group, now);
+        self.complete(group, now);
+        if group.stable != stable {
+            events.push(Event::Complete(group.stable));
+        }
+        if has_begun && group.target != group.stable {
+            events.push(Event::Started(group.target));
+        }
+    }
+
+    /// Records the workload. Returns whether a failed target gets another attempt, because the template has changed.
+    fn follow_template(&self, group: &mut Group) -> bool {
+        let Some(workload) = self.workload() else {
+            return false;
+        };
+        // Members of different workloads must not overwrite each other.
+        let recorded = group.workload.as_ref();
+        if recorded.is_some_and(|it| *it != workload.reference) && group.rows.len() > 1 {
+            return false;
+        }
+        group.workload = Some(workload.reference.clone());
+        if workload.update.is_some() {
+            return false;
+        }
+        let previous = group.template.replace(workload.template);
+        if previous.is_none_or(|it| it == workload.template) || group.stage == Stage::Promoted {
+            return false;
+        }
+        let had_failed = group.failure().is_some();
+        group.begin();
+        had_failed
+    }
+
+    /// Records that the target works on this member.
+    fn report_result(&self, group: &mut Group) {
+        let Some(attempt) = &self.attempt else {
+            return;
+        };
+        if attempt.revision() != group.target || self.since.ready.is_none() {
+            return;
+        }
+        let is_verified = self.progress() == Some(&Progress::Verified);
+        let is_repaired = attempt.was_down && self.is_canary(group);
+        match group.stage {
+            Stage::Canary | Stage::Repairing if is_verified && !self.is_workload_updating() => {
+                (group.stage, group.canary) = (Stage::Proven, None);
+            }
+            Stage::Canary if is_repaired => group.stage = Stage::Repairing,
+            Stage::Failed(_) if is_repaired && attempt.reason == Reason::Retry => {
+                group.stage = Stage::Repairing;
+            }
+            _ => {}
+        }
+    }
+
+    /// Joins the group, and claims, keeps or frees this member's slot.
+    fn update_row(&self, group: &mut Group, now: Duration) {
+        let (me, Some(attempt)) = (self.config.id, &self.attempt) else {
+            return;
+        };
+        let old = group.rows.get(&me).copied();
+        let (revision, slot) = match self.claim(group, now) {
+            Some((revision, slot)) => (revision, Some(slot)),
+            None if old.is_none() && self.history == ContainerHistory::New => return,
+            None => {
+                let held = old.and_then(|row| row.slot);
+                (
+                    self.loaded_revision(attempt),
+                    self.next_slot(group, held, now),
+                )
+            }
+        };
+        let is_own_copy = self.is_own_copy(revision) || revision == group.stable;
+        let is_witness = if revision == attempt.revision() {
+            attempt.is_witness()
+        } else {
+            !self.is_down()
+        };
+        let row = Row {
+            revision,
+            slot,
+            is_own_copy,
+            // A container that keeps exiting never passes the stability window.
+            exit_fails: is_witness && !is_own_copy && self.history == ContainerHistory::Verified,
+            template: self.template,
+            settings: self.config.settings,
+        };
+        group.rows.insert(me, row);
+        if revision != group.target && group.failure().is_none() && self.is_canary(group) {
+            group.begin();
+        }
+    }
+
+    /// Returns the permitted revision, unless it was rejected and the program still has the previous revision.
+    fn loaded_revision(&self, attempt: &Attempt) -> SnapshotId {
+        match (self.progress(), &attempt.previous) {
+            (Some(Progress::Failed(Cause::Rejected, _)), Some(previous)) => previous.revision(),
+            _ => attempt.revision(),
+        }
+    }
+
+    /// Returns another revision that this member may apply now, and its slot. Records the member if it is the canary.
+    fn claim(&self, group: &mut Group, now: Duration) -> Option<(SnapshotId, Slot)> {
+        let canary = Some(Canary {
+            pod: self.config.id,
+            was_down: self.is_down(),
+        });
+        if self.wants_retry(group, now) {
+            let is_taken = group.canary.is_some_and(|other| {
+                let row = group.rows.get(&other.pod);
+                other.pod != self.config.id && row.is_some_and(|row| self.is_newest(row.template))
+            });
+            if is_taken {
+                return None;
+            }
+            // The slot can exceed the budget, because its holder may be waiting for the stable revision to work.
+            group.canary = canary;
+            return Some((group.target, Slot::Restart));
+        }
+        let goal = self.goal()?.revision();
+        let is_retrying =
+            self.attempt.as_ref()?.reason == Reason::Retry && group.failure().is_some();
+        if self.history == ContainerHistory::New || self.permitted() == Some(goal) || is_retrying {
             return None;
         }
-        entry.promoted = false;
-        (entry.stable != entry.target).then(|| {
-            (entry.stable, entry.snapshot_size) = (entry.target, None);
-            Event::Complete(entry.target)
-        })
+        let slot = if self.needs_restart == Some(goal) {
+            Slot::Restart
+        } else {
+            Slot::Reload
+        };
+        if !self.has_room(group) || (slot == Slot::Restart && !self.can_spare(group)) {
+            return None;
+        }
+        if self.is_own_copy(goal) || self.latest() != Some(goal) {
+            // This is a return from a failed or reverted edit.
+            return Some((goal, slot));
+        }
+        let is_blocked = self.is_workload_updating() && self.local.health != Health::Failing;
+        if goal != group.target || is_blocked || now < self.since.latest + RELEASE_DELAY {
+            return None;
+        }
+        let may_apply = match (&group.stage, group.canary) {
+            (Stage::Proven, _) => true,
+            (Stage::Repairing, _) => self.is_down(),
+            (Stage::Canary, None) => true,
+            (Stage::Canary, Some(other)) => other.was_down && !self.is_down(),
+            (Stage::Promoted | Stage::Failed(_), _) => false,
+        };
+        if may_apply && group.stage == Stage::Canary {
+            group.canary = canary;
+        }
+        may_apply.then_some((goal, slot))
+    }
+
+    /// Returns the slot that this member should have if it keeps its revision. `held` is its current slot.
+    fn next_slot(&self, group: &Group, held: Option<Slot>, now: Duration) -> Option<Slot> {
+        let (attempt, settings) = (self.attempt.as_ref()?, self.config.settings);
+        // These slots can exceed the budget. They stop the other members until this member works again.
+        let is_recovering =
+            attempt.is_recovering() && now < attempt.since.saturating_add(settings.timeout);
+        if self.local.wants_restart && (is_recovering || self.may_claim_restart(group, held, now)) {
+            return Some(Slot::Restart);
+        }
+        if is_recovering || self.is_suspect() {
+            return held.or(Some(Slot::Reload));
+        }
+        if self.is_finished(held?, now) {
+            return None;
+        }
+        held
+    }
+
+    fn may_claim_restart(&self, group: &Group, held: Option<Slot>, now: Duration) -> bool {
+        if held == Some(Slot::Restart) && !self.client.has_released() {
+            return true;
+        }
+        if held == Some(Slot::Reload) && self.can_spare(group) {
+            return true;
+        }
+        if !self.restart_needs_slot() || held == Some(Slot::Restart) {
+            return false;
+        }
+        // The controller deletes the next Pod as soon as all Pods are available, so a restart waits for an update.
+        let is_safe = self.is_down() || (self.can_spare(group) && !self.is_workload_updating());
+        let timeout = self.config.settings.timeout;
+        let is_overdue = self
+            .since
+            .restart
+            .is_some_and(|at| at.saturating_add(timeout) <= now);
+        (is_safe && self.has_room(group)) || (is_overdue && self.other_slots(group) == 0)
+    }
+
+    /// Returns whether this member no longer needs its slot.
+    fn is_finished(&self, slot: Slot, now: Duration) -> bool {
+        let has_elapsed = |since: Duration, delay| since.saturating_add(delay) <= now;
+        if self
+            .since
+            .ready
+            .is_some_and(|at| has_elapsed(at, self.min_ready()))
+        {
+            return true;
+        }
+        let cause = match self.progress() {
+            Some(Progress::Failed(cause, _)) => Some(*cause),
+            _ => None,
+        };
+        match self.since.slot {
+            _ if cause == Some(Cause::Rejected) && slot == Slot::Reload => true,
+            // A member that was already down may never recover.
+            Some((since, true)) => {
+                (cause.is_some() && slot == Slot::Reload)
+                    || has_elapsed(since, self.config.settings.stability_window)
+            }
+            _ => false,
+        }
+    }
+
+    fn other_slots(&self, group: &Group) -> usize {
+        let rows = group.rows.iter();
+        rows.filter(|(id, row)| **id != self.config.id && row.slot.is_some())
+            .count()
+    }
+
+    fn has_room(&self, group: &Group) -> bool {
+        self.other_slots(group) < group.budget(self.desired_replicas())
+    }
+
+    /// Makes a revision stable if the group has settled on it.
+    fn complete(&self, group: &mut Group, now: Duration) {
+        if let Some(common) = group.common_revision()
+            && common != group.stable
+            && common != group.target
+            && self.permitted() == Some(common)
+            && self.since.ready.is_some()
+            && group.rows.values().all(|row| row.is_own_copy)
+        {
+            // The Pods were replaced, and the old stable revision may not work with their template.
+            let was_complete = group.target == group.stable;
+            group.set_stable(common);
+            if was_complete {
+                group.begin();
+            }
+        }
+        let window = self.config.settings.stability_window;
+        let has_passed = self.since.spread.is_some_and(|(target, since)| {
+            target == group.target && since.saturating_add(window) <= now
+        });
+        let is_running = group.rows.iter().all(|(id, row)| {
+            row.slot.is_none() && (!row.exit_fails || self.roster.is_available(*id))
+        });
+        if has_passed
+            && is_running
+            && matches!(group.stage, Stage::Proven | Stage::Promoted)
+            && self.permitted() == Some(group.target)
+            && self.since.ready.is_some()
+        {
+            group.set_stable(group.target);
+            group.begin();
+        }
     }
 
     /// Returns the snapshot of the stable revision and records its size, if it is not stored yet and fits.
-    fn store_snapshot(&self, state: &mut State) -> Option<ConfigMapSnapshot> {
-        let mut sizes = state.snapshots();
-        let mut entries = state.entries.iter_mut();
-        let entry = entries
-            .find(|entry| entry.variant == self.variant() && entry.snapshot_size.is_none())?;
-        let snapshot = self.contents(entry.stable)?;
-        sizes.insert(entry.stable, snapshot.size());
-        (sizes.into_values().fold(0, usize::saturating_add) <= MAX_SNAPSHOT_BYTES).then(|| {
-            entry.snapshot_size = Some(snapshot.size());
-            snapshot.clone()
-        })
+    fn store_snapshot(&self, group: &mut Group) -> Option<ConfigMapSnapshot> {
+        if group.snapshot_size.is_some() {
+            return None;
+        }
+        let permitted = self.permission().map(|it| &it.config_maps);
+        let mut copies = permitted.into_iter().chain(self.own_copy());
+        let snapshot = copies.find(|it| it.revision() == group.stable)?;
+        if snapshot.size() > MAX_SNAPSHOT_BYTES {
+            return None;
+        }
+        group.snapshot_size = Some(snapshot.size());
+        Some(snapshot.clone())
     }
 }

@@ -70,9 +70,12 @@ impl Attempt {
     pub(super) fn report(&self) -> (ConfigMapSnapshot, Progress) {
         let progress = match self.failure() {
             // Other Pods read the reason, so it must not quote the output of a hook.
-            Some(error) => Progress::Failed(Audience::Public.view(&error.to_string()).into_owned()),
+            Some(error) => Progress::Failed(
+                protocol::Cause::Exit,
+                Audience::Public.view(&error.to_string()).into_owned(),
+            ),
             None if self.run.is_verified => Progress::Verified,
-            None => Progress::Verifying,
+            None => Progress::Applying,
         };
         (self.snapshot.clone(), progress)
     }

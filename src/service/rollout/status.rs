@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use kubesup_rollout::{ConfigMapSnapshot, Event, Member, MemberSummary, RowState};
+use kubesup_rollout::{Event, Member, MemberSummary, Slot};
 use kubesup_settings::{printable, truncate};
 
 use super::Rollout;
@@ -51,12 +51,11 @@ impl RolloutStatus {
 }
 
 fn member_body(member: MemberSummary) -> RolloutMemberBody {
-    let state = match member.row.map(|row| row.state) {
+    let state = match member.row.map(|row| row.slot) {
         None => "joining",
-        Some(RowState::Verified) => "verified",
-        Some(RowState::Unverified) => "unverified",
-        Some(RowState::Updating) => "updating",
-        Some(RowState::Restarting) => "restarting",
+        Some(None) => "verified",
+        Some(Some(Slot::Reload)) => "updating",
+        Some(Some(Slot::Restart)) => "restarting",
     };
     RolloutMemberBody {
         pod: line(&member.name),
@@ -80,10 +79,10 @@ impl Rollout {
         let Some((config, member)) = &self.member else {
             return;
         };
-        let (summary, entry) = (member.summary(), member.entry());
+        let (summary, entry) = (member.summary(), member.group());
         let latest = self.latest.as_ref().map(|(_, it)| it.revision());
-        let selected = member.selected().map(ConfigMapSnapshot::revision);
-        let recorded = entry.and_then(|entry| Some((entry.target, entry.failure.as_ref()?)));
+        let selected = member.permission().map(|it| it.config_maps.revision());
+        let recorded = entry.and_then(|entry| Some((entry.target, entry.failure()?)));
         self.failure.take_if(|(failed, _)| {
             Some(*failed) != latest || recorded.is_some_and(|(target, _)| target == *failed)
         });
@@ -97,8 +96,7 @@ impl Rollout {
         let status = Arc::make_mut(&mut self.status);
         let rejection = failure.clone().filter(|it| Some(it.0) == latest);
         status.rejection = rejection.filter(|_| selected != latest).map(|it| it.1);
-        let is_newest = summary.entry.as_ref().map(|it| it.variant) == entry.map(|it| it.variant);
-        let waiting = summary.waiting.filter(|_| is_newest);
+        let waiting = summary.waiting;
         status.body = RolloutBody {
             phase: entry.map(|entry| entry.phase().to_string()),
             revision: selected.map(|it| it.to_string()),
@@ -122,7 +120,7 @@ impl Rollout {
         let errors = self.status.body.errors.iter().cloned();
         let mut blockers: Vec<_> = errors.map(|it| blocker("rollout error", it)).collect();
         if self.member.is_some() && self.attempt.is_none() {
-            let text = match self.member().and_then(Member::entry) {
+            let text = match self.member().and_then(Member::group) {
                 Some(entry) => format!("stable revision {} is not available", entry.stable),
                 None => "the rollout state has not been read yet".to_owned(),
             };

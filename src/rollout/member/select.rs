@@ -1,0 +1,308 @@
+//! Selects the revision that the service must use, and decides whether a failure counts.
+
+use std::time::Duration;
+
+use super::{Attempt, ContainerHistory, Member, OwnCopy, Reason};
+use crate::client::Watch;
+use crate::{
+    Cause, ConfigMapSnapshot, Event, Group, Health, Permission, Progress, Slot, SnapshotId, Stage,
+};
+
+/// The maximum number of characters in the reason for a failure.
+/// Every write sends the state to every member.
+/// At the limit, the rest appears only in the log of the Pod that failed.
+const MAX_REASON_CHARS: usize = 400;
+
+impl Member {
+    /// Updates the permission. Returns an event if the member loads the stored copy.
+    pub(super) fn select(&mut self, now: Duration) -> Option<Event> {
+        if self.attempt.is_none()
+            && let Some(running) = self.local.running.clone()
+        {
+            self.begin(running, Reason::Start, now);
+        }
+        self.track_own_copy();
+        self.track_failure(now);
+        let (config_maps, reason) = self.next_selection(now)?;
+        let is_withdrawal = reason == Reason::Edit && self.must_withdraw();
+        if is_withdrawal {
+            self.needs_restart = self.permitted();
+        }
+        if self.attempt.as_ref().map(|it| it.reason) == Some(Reason::Retry) {
+            self.retries = self.retries.saturating_add(1);
+        }
+        let revision = config_maps.revision();
+        self.begin(config_maps, reason, now);
+        if is_withdrawal && let Some(attempt) = &mut self.attempt {
+            // The program never loaded the withdrawn revision.
+            attempt.previous = None;
+        }
+        self.track_own_copy();
+        self.permission()?
+            .is_stored
+            .then_some(Event::StoredCopy(revision))
+    }
+
+    fn begin(&mut self, config_maps: ConfigMapSnapshot, reason: Reason, now: Duration) {
+        let revision = config_maps.revision();
+        let is_canary = self
+            .group()
+            .is_some_and(|group| self.is_canary(group) && group.target == revision);
+        let permission = Permission {
+            attempt: self.permission().map_or(1, |it| it.attempt + 1),
+            needs_proof: is_canary && self.desired_replicas() > 1,
+            is_stored: self.latest() != Some(revision)
+                && !self.is_own_copy(revision)
+                && matches!(self.client.stored(), Some(Ok(stored)) if *stored == config_maps),
+            config_maps,
+        };
+        let was_down = self.is_down();
+        let previous = self.attempt.take();
+        self.attempt = Some(Attempt {
+            permission,
+            reason,
+            previous: previous.map(|it| it.permission.config_maps),
+            since: now,
+            was_down,
+            has_worked: false,
+        });
+        // The slot's time limits begin again.
+        self.since.slot = None;
+    }
+
+    fn track_own_copy(&mut self) {
+        let permitted = self.permission().map(|it| &it.config_maps);
+        let stable = self.group().map(|group| group.stable);
+        let (config_maps, is_stable) = match permitted {
+            Some(permitted) if Some(permitted.revision()) == stable => (Some(permitted), true),
+            _ if self.own_copy.is_some() => return,
+            _ if self.local.cached.is_some() => (self.local.cached.as_ref(), false),
+            _ if self.history > ContainerHistory::New => (permitted, false),
+            _ => return,
+        };
+        self.own_copy = config_maps.cloned().map(|config_maps| OwnCopy {
+            config_maps,
+            is_stable,
+        });
+    }
+
+    /// Records a failure of the permitted revision, and forgets a failure that needs no write.
+    fn track_failure(&mut self, now: Duration) {
+        let is_lifted = self.group().is_some_and(|group| group.failure().is_none());
+        if let Some(attempt) = &mut self.attempt
+            && attempt.reason == Reason::Retry
+            && is_lifted
+        {
+            attempt.reason = Reason::Edit;
+        }
+        if let Some((revision, _)) = self.failed {
+            let is_open = match self.usable_group() {
+                Some(group) => group.can_fail(revision),
+                None => self.latest().is_none_or(|latest| latest == revision),
+            };
+            if !is_open {
+                self.failed = None;
+            }
+        }
+        if let (Some(revision), Some(reason)) = (self.permitted(), self.failure(now))
+            && self.usable_group().is_none_or(|it| it.can_fail(revision))
+        {
+            self.failed = Some((revision, reason.chars().take(MAX_REASON_CHARS).collect()));
+        }
+    }
+
+    /// Returns the reason if the permitted revision has failed on this member.
+    fn failure(&self, now: Duration) -> Option<&str> {
+        let (attempt, group) = (self.attempt.as_ref()?, self.group());
+        let Progress::Failed(cause, reason) = self.progress()? else {
+            return None;
+        };
+        let revision = attempt.revision();
+        if self.is_own_copy(revision) || group.is_some_and(|it| it.stage == Stage::Promoted) {
+            return None;
+        }
+        if attempt.is_witness() {
+            let is_ignored = *cause == Cause::Health && self.roster.has_restart();
+            return (!is_ignored).then_some(reason);
+        }
+        // This program did not work before either, or the edit may belong to another Pod template.
+        let group = group.filter(|group| group.can_fail(revision))?;
+        if self.is_workload_updating() {
+            return None;
+        }
+        let is_alone = group.stage == Stage::Canary && self.has_working_peer(group);
+        let counts = match attempt.reason {
+            Reason::Edit if *cause == Cause::Rejected => true,
+            Reason::Edit => {
+                let deadline = attempt.since.saturating_add(self.config.settings.timeout);
+                is_alone && self.is_canary(group) && deadline <= now
+            }
+            Reason::Start => {
+                is_alone && (self.is_canary(group) || group.canary.is_none_or(|it| it.was_down))
+            }
+            Reason::Retry | Reason::Return => false,
+        };
+        counts.then_some(reason)
+    }
+
+    /// Returns whether a health failure is ignored only because another member is restarting.
+    pub(super) fn is_suspect(&self) -> bool {
+        self.roster.has_restart()
+            && matches!(self.progress(), Some(Progress::Failed(Cause::Health, _)))
+            && self.attempt.as_ref().is_some_and(|attempt| {
+                attempt.is_witness()
+                    && self
+                        .group()
+                        .is_some_and(|it| it.can_fail(attempt.revision()))
+            })
+    }
+
+    /// Returns the revision that replaces the permitted revision now.
+    fn next_selection(&self, now: Duration) -> Option<(ConfigMapSnapshot, Reason)> {
+        let (config_maps, reason) = self.choose(now)?;
+        (Some(config_maps.revision()) != self.permitted()).then(|| (config_maps.clone(), reason))
+    }
+
+    fn choose(&self, now: Duration) -> Option<(&ConfigMapSnapshot, Reason)> {
+        if *self.client.watch() == Watch::Starting {
+            return None;
+        }
+        let Some(attempt) = &self.attempt else {
+            return Some((self.start_revision()?, Reason::Start));
+        };
+        let (group, revision) = (self.usable_group(), attempt.revision());
+        let is_new = self.history == ContainerHistory::New;
+        let is_retrying = attempt.reason == Reason::Retry && self.latest() == Some(revision);
+        if is_retrying && !self.must_end_retry(now) {
+            return None;
+        }
+        if is_retrying || self.failure(now).is_some() {
+            let reason = if is_new {
+                Reason::Start
+            } else {
+                Reason::Return
+            };
+            return Some((self.fallback(revision)?, reason));
+        }
+        if self.must_withdraw() {
+            return Some((attempt.previous.as_ref()?, Reason::Edit));
+        }
+        if let (Some(group), Some(row)) = (group, self.slot())
+            && self.is_canary(group)
+            && row.revision == group.target
+            && self.wants_retry(group, now)
+        {
+            return Some((self.local.latest.as_ref()?, Reason::Retry));
+        }
+        if is_new {
+            return Some((self.start_revision()?, Reason::Start));
+        }
+        let goal = self.goal()?;
+        let is_permitted = match group {
+            Some(group) if group.stage == Stage::Promoted && group.target == goal.revision() => {
+                true
+            }
+            _ if self.has_slot_for(goal.revision()) => true,
+            // The edit may be the fix, and the state cannot grant a slot.
+            _ => self.local.health == Health::Failing && !self.can_claim(),
+        };
+        is_permitted.then_some((goal, Reason::Edit))
+    }
+
+    fn has_slot_for(&self, revision: SnapshotId) -> bool {
+        self.slot().is_some_and(|row| {
+            let is_sufficient =
+                self.needs_restart != Some(revision) || row.slot == Some(Slot::Restart);
+            row.revision == revision && is_sufficient
+        })
+    }
+
+    /// Returns whether the permitted revision turned out to need a restart that the group cannot afford. The member
+    /// then frees its slot, because an unavailable member may need it.
+    fn must_withdraw(&self) -> bool {
+        let (Some(group), Some(attempt)) = (self.group(), &self.attempt) else {
+            return false;
+        };
+        attempt.reason == Reason::Edit
+            && attempt.previous.is_some()
+            && !attempt.has_worked
+            && self.local.wants_restart
+            && !self.may_restart()
+            && self
+                .slot()
+                .is_some_and(|row| row.revision == attempt.revision())
+            && !self.can_spare(group)
+    }
+
+    /// Returns the revision for a container that has not been healthy yet.
+    fn start_revision(&self) -> Option<&ConfigMapSnapshot> {
+        let can_wait = self.awaits_stored_copy()
+            && self.client.error().is_none()
+            && *self.client.watch() == Watch::Live;
+        match self.goal() {
+            None if !can_wait => self.local.latest.as_ref(),
+            goal => goal,
+        }
+    }
+
+    /// Returns the revision that this member should have: the latest revision, unless it has failed.
+    pub(super) fn goal(&self) -> Option<&ConfigMapSnapshot> {
+        match self.latest().or(self.permitted()) {
+            Some(revision) if self.has_failed(revision) => self.fallback(revision),
+            _ => self.local.latest.as_ref(),
+        }
+    }
+
+    fn has_failed(&self, revision: SnapshotId) -> bool {
+        let group = self.group();
+        group.is_some_and(|group| group.target == revision && group.failure().is_some())
+            || self.failed.as_ref().is_some_and(|it| it.0 == revision)
+    }
+
+    /// Returns the revision that replaces a failed revision.
+    fn fallback(&self, failed: SnapshotId) -> Option<&ConfigMapSnapshot> {
+        match &self.own_copy {
+            Some(own) if own.is_stable || own.config_maps.revision() != failed => {
+                Some(&own.config_maps)
+            }
+            _ => self.client.stored()?.as_ref().ok(),
+        }
+    }
+
+    /// Returns whether this member needs the stored copy of the stable revision, and has not read it yet.
+    pub(super) fn awaits_stored_copy(&self) -> bool {
+        self.group().is_some_and(|group| {
+            group.snapshot_size.is_some()
+                && self.client.stored().is_none()
+                && self.has_failed(group.target)
+                && self.fallback(group.target).is_none()
+        })
+    }
+
+    /// Returns whether this member should try the failed target again, because nothing else works.
+    pub(super) fn wants_retry(&self, group: &Group, now: Duration) -> bool {
+        group.failure().is_some()
+            && self.latest() == Some(group.target)
+            && self.permitted().is_some_and(|it| it != group.target)
+            && self.retry_deadline().is_some_and(|at| at <= now)
+            && self.is_newest(self.template)
+            && !self.has_working_peer(group)
+    }
+
+    fn must_end_retry(&self, now: Duration) -> bool {
+        let is_overdue = self.retry_deadline().is_some_and(|at| at <= now);
+        matches!(self.progress(), Some(Progress::Failed(..)))
+            || (is_overdue && self.since.ready.is_none())
+            || self
+                .group()
+                .is_none_or(|group| self.has_working_peer(group))
+    }
+
+    /// Returns the group, unless the state is missing, forbidden or damaged.
+    fn usable_group(&self) -> Option<&Group> {
+        match self.client.watch() {
+            Watch::Broken(_) => None,
+            _ => self.group(),
+        }
+    }
+}

@@ -1,0 +1,84 @@
+//! Describes the Deployment, StatefulSet or DaemonSet that owns a group's Pods.
+
+use std::fmt;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::{RolloutError, TemplateId};
+
+/// The result of watching the workload that owns a Pod.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub enum Owner {
+    /// The last observed state of the workload.
+    Known(Workload),
+    /// No Deployment, StatefulSet or DaemonSet owns the Pod.
+    None,
+    /// The workload cannot be read.
+    Unreadable(RolloutError),
+}
+
+/// The facts about a workload that a rollout depends on.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub struct Workload {
+    /// The kind and the name.
+    pub reference: WorkloadRef,
+    /// The hash of `spec.template`.
+    pub template: TemplateId,
+    /// The desired number of Pods.
+    pub replicas: usize,
+    /// `spec.minReadySeconds`.
+    pub min_ready: Duration,
+    /// `Some` while the status is outdated, or counts Pods of another template.
+    pub update: Option<Update>,
+}
+
+/// The state of a workload's unfinished update.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum Update {
+    /// The controller is replacing the Pods.
+    Progressing,
+    /// The Deployment is paused.
+    Paused,
+    /// The update strategy is `OnDelete`.
+    OnDelete,
+    /// The StatefulSet has a partition.
+    Partition,
+}
+
+impl fmt::Display for Update {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Update::Progressing => "is in progress",
+            Update::Paused => "is paused",
+            Update::OnDelete => "has the strategy OnDelete",
+            Update::Partition => "has a partition",
+        })
+    }
+}
+
+/// The identity of a workload in the Pod's namespace.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct WorkloadRef {
+    /// The kind.
+    pub kind: WorkloadKind,
+    /// The name.
+    pub name: String,
+}
+
+impl fmt::Display for WorkloadRef {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:?} {}", self.kind, self.name)
+    }
+}
+
+/// The kind of a workload.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum WorkloadKind {
+    /// A Deployment.
+    Deployment,
+    /// A StatefulSet.
+    StatefulSet,
+    /// A DaemonSet.
+    DaemonSet,
+}
