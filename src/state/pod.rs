@@ -344,7 +344,7 @@ fn env_from(container: &ApiContainer) -> impl Iterator<Item = (Part, String)> {
 }
 
 /// Returns the name of the Pod's owner of this kind. Ignores kinds with the same name in other API groups.
-fn owner_name<'a>(pod: &'a Pod, kind: &str) -> Option<&'a str> {
+fn owner_of_kind<'a>(pod: &'a Pod, kind: &str) -> Option<&'a str> {
     let mut owners = pod.metadata.owner_references.iter().flatten();
     let owner = owners.find(|owner| owner.kind == kind && owner.api_version == "apps/v1")?;
     Some(owner.name.as_str()).filter(|name| validate::is_name(name))
@@ -352,7 +352,7 @@ fn owner_name<'a>(pod: &'a Pod, kind: &str) -> Option<&'a str> {
 
 /// Returns the name of the StatefulSet that owns the Pod.
 pub fn stateful_set(pod: &Pod) -> Option<&str> {
-    owner_name(pod, "StatefulSet")
+    owner_of_kind(pod, "StatefulSet")
 }
 
 /// Returns the workload that owns the Pod. A Deployment names each ReplicaSet after itself and the template's hash, so
@@ -360,11 +360,11 @@ pub fn stateful_set(pod: &Pod) -> Option<&str> {
 pub fn owner(pod: &Pod) -> Option<WorkloadRef> {
     let (kind, name) = if let Some(name) = stateful_set(pod) {
         (WorkloadKind::StatefulSet, name)
-    } else if let Some(name) = owner_name(pod, "DaemonSet") {
+    } else if let Some(name) = owner_of_kind(pod, "DaemonSet") {
         (WorkloadKind::DaemonSet, name)
     } else {
         let hash = pod.metadata.labels.as_ref()?.get("pod-template-hash")?;
-        let name = owner_name(pod, "ReplicaSet")?.strip_suffix(hash.as_str())?;
+        let name = owner_of_kind(pod, "ReplicaSet")?.strip_suffix(hash.as_str())?;
         (WorkloadKind::Deployment, name.strip_suffix('-')?)
     };
     Some(WorkloadRef {
