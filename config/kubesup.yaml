@@ -132,11 +132,11 @@ link-replace: false
 # Timeout for the check hook. kubesup kills any hook that exceeds its timeout.
 check-timeout: 60s
 
-# Time that the program must stay healthy after a change before the change becomes the last known good. During this
-# time, the health check runs every 2 seconds.
+# Time that the program must stay healthy after a change before the change becomes stable. During this time, the health
+# check runs every 2 seconds.
 stability-window: 30s
 
-# Return to the last known good ConfigMaps if a change makes the program fail.
+# Return to the stable ConfigMaps if a change makes the program fail.
 rollback: true
 
 # Time that a task waits for its configuration before kubesup exits with an error. A task is a Job, an ordinary init

@@ -46,7 +46,7 @@ const fn scenario(
 const COOLDOWN: Duration = Duration::from_secs(1);
 /// How long to observe idle supervisors. The API server sends one bookmark each minute.
 const IDLE_PERIOD: Duration = Duration::from_secs(60);
-/// How long startup activity lasts. A revision becomes the last known good after 30 s and is written to disk within 5
+/// How long startup activity lasts. A revision becomes stable after 30 s and is written to disk within 5
 /// s.
 const WARMUP: Duration = Duration::from_secs(36);
 const EDITS: u32 = 5;

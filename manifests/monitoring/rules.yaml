@@ -12,7 +12,7 @@ spec:
           for: 5m
           labels: {severity: warning}
           annotations:
-            summary: "{{ $labels.namespace }}/{{ $labels.pod }} rejected its latest configuration"
+            summary: "{{ $labels.namespace }}/{{ $labels.pod }} has a rejected or failed revision"
             description: A running program keeps the previous configuration. See /v1/status for the error.
             runbook_url: docs/how-to/alerts.md#kubesupconfigurationrejected
         - alert: KubesupConfigurationNotApplied
@@ -20,14 +20,14 @@ spec:
           for: 10m
           labels: {severity: warning}
           annotations:
-            summary: "{{ $labels.namespace }}/{{ $labels.pod }} has not applied its current configuration"
+            summary: "{{ $labels.namespace }}/{{ $labels.pod }} has not applied the configuration on its disk"
             description: kubesup wrote the new files, but the reload or restart has not succeeded.
             runbook_url: docs/how-to/alerts.md#kubesupconfigurationnotapplied
         - alert: KubesupRevisionMismatch
           expr: |-
             count by (namespace, service_group, peers) (
               count by (namespace, service_group, peers, revision) (
-                kubesup_revision_info{state="current"}
+                kubesup_revision_info{state=~"applied|signaled"}
                 * on (namespace, pod, container) group_left (service_group, peers) kubesup_service_info
               )
             ) > 1

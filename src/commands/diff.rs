@@ -149,6 +149,10 @@ fn compare(before: Option<&Version>, after: &Version) -> (i32, String) {
         }
     };
     let mut details = Vec::new();
+    let previous = before.and_then(|before| before.observed.as_ref().ok());
+    if previous.is_some_and(|previous| previous.revision() != observed.revision()) {
+        details.push(format!("revision {}", observed.revision()));
+    }
     let action = if let (None, Some(old)) = (pod_action, &old) {
         let pending = old.settings.pending(new.settings);
         if !pending.is_empty() {

@@ -22,6 +22,7 @@ pub struct Change {
     pub cause: String,
     /// The action that the change required.
     pub action: String,
+    revision: Option<String>,
     changed: Vec<Changed>,
     files: Vec<String>,
     hooks: Vec<Hook>,
@@ -69,7 +70,8 @@ impl Change {
     /// Returns a single-line summary.
     pub fn summary(&self) -> String {
         let state = match self.result.state.as_str() {
-            "" | "applied" | "rolled_back" => String::new(),
+            "" | "applied" => String::new(),
+            "failed" if self.action == "roll_back" => String::new(),
             "rejected" if self.action == "reject" => String::new(),
             state => format!(" ({state})"),
         };
@@ -81,7 +83,7 @@ impl Change {
 
     fn tone(&self) -> Tone {
         match self.result.state.as_str() {
-            "failed" | "rejected" | "rolled_back" => Tone::Error,
+            "failed" | "rejected" => Tone::Error,
             "pending" => Tone::Warning,
             "superseded" => Tone::Faint,
             _ => Tone::Plain,
@@ -101,6 +103,9 @@ impl Change {
             // Writing to a String cannot fail.
             let _ = writeln!(text, "    {name:<10}{}", printable::line(value));
         };
+        if let Some(revision) = &self.revision {
+            add("revision", revision);
+        }
         for Changed {
             object,
             key,
@@ -171,7 +176,7 @@ mod tests {
         serde_json::from_value(json!({
             "id": 7, "sequence": 12, "last_seen_at": 1_764_000_000, "cause": "configuration changed",
             "changed": [{"object": "ConfigMap shop/demo", "key": "app.toml", "change": "changed"}],
-            "files": ["config/app.conf"], "leadership": null, "action": "reconfigure", "reason": null,
+            "files": ["config/app.conf"], "revision": "3f9ac0ffee12", "leadership": null, "action": "reconfigure", "reason": null,
             "hooks": [{"hook": "reconfigure", "pid": 42, "started_at": 1, "exit_code": 4, "duration_ms": 31, "output": ["no\u{1b}[2J"]}],
             "result": {"state": "failed", "errors": ["reconfigure hook failed with status 4"]},
         }))
@@ -182,6 +187,7 @@ mod tests {
     fn formats_cause_objects_hooks_and_result() {
         insta::assert_snapshot!(change().lines(Some("demo-0"), ColorMode::None), @r"
         2025-11-24T16:00:00Z  demo-0  reconfigure (failed): configuration changed
+            revision  3f9ac0ffee12
             changed   ConfigMap shop/demo, app.toml
             files     config/app.conf
             hook      reconfigure exited with status 4 after 31 ms

@@ -85,9 +85,47 @@ fn reason(status: &Status) -> Option<String> {
     failing(true).or_else(|| failing(false))
 }
 
-/// Returns the ID of the current revision.
-fn current(status: &Status) -> &str {
-    id(status.revisions.current.as_ref())
+/// Returns the ID of the applied or signaled revision.
+fn running(status: &Status) -> &str {
+    let revisions = &status.revisions;
+    id(revisions.applied.as_ref().or(revisions.signaled.as_ref()))
+}
+
+/// Returns the program's revision with its state. A `!` marks a revision that differs from the most common one, and is
+/// visible without color.
+fn running_cell(status: &Status, most_common: &str) -> Cell {
+    let running = running(status);
+    if running.is_empty() {
+        return plain("");
+    }
+    // A signaled revision stays unconfirmed on this Pod, even if it has passed the stability window.
+    let state = if status.revisions.signaled.is_some() {
+        "signaled"
+    } else if id(status.revisions.stable.as_ref()) == running {
+        "stable"
+    } else {
+        "applied"
+    };
+    if running == most_common {
+        plain(&format!("{running} {state}"))
+    } else {
+        cell(&format!("{running} {state} !"), Tone::Warning)
+    }
+}
+
+/// Returns the latest revision with its state. The cell is empty if the program runs that revision.
+fn latest_cell(status: &Status) -> Cell {
+    let revisions = &status.revisions;
+    let latest = id(revisions.latest.as_ref());
+    if revisions.failed.is_some() {
+        cell(&format!("{latest} failed"), Tone::Error)
+    } else if revisions.rejected.is_some() {
+        cell(&format!("{latest} rejected"), Tone::Error)
+    } else if latest.is_empty() || latest == running(status) {
+        plain("")
+    } else {
+        cell(latest, Tone::Warning)
+    }
 }
 
 fn name(status: &Status) -> &str {
@@ -100,7 +138,6 @@ fn name(status: &Status) -> &str {
 }
 
 fn row(status: &Status, most_common: &str, now: u64, width: Width) -> Vec<Cell> {
-    let (current, applied) = (current(status), id(status.revisions.applied.as_ref()));
     let reason = reason(status).unwrap_or_default();
     let since = |time: Option<u64>| time.map(|time| ago(time, now)).unwrap_or_default();
     let leader = status.leader.as_ref();
@@ -130,21 +167,8 @@ fn row(status: &Status, most_common: &str, now: u64, width: Width) -> Vec<Cell> 
             Some(leader) => plain(&leader.pod),
             None => plain(""),
         },
-        // Mark a differing revision with `!`, which is visible without color.
-        if current == most_common || current.is_empty() {
-            plain(current)
-        } else {
-            cell(&format!("{current} !"), Tone::Warning)
-        },
-        if applied == current && status.configuration.signaled {
-            plain("signaled")
-        } else if applied == current {
-            plain(if current.is_empty() { "" } else { "yes" })
-        } else if applied.is_empty() {
-            cell("no", Tone::Warning)
-        } else {
-            cell(&format!("no: {applied}"), Tone::Warning)
-        },
+        running_cell(status, most_common),
+        latest_cell(status),
         match status.restart_count {
             0 if status.phase == UNKNOWN_PHASE => plain(""),
             count => plain(&count.to_string()),
@@ -231,7 +255,7 @@ pub fn rows(all: &[Status], now: u64, width: Width, color: ColorMode) -> String 
         "HEALTH",
         "LEADER",
         "REVISION",
-        "APPLIED",
+        "LATEST",
         "RESTARTS",
         "AGE",
         "LAST TRANSITION",
@@ -251,11 +275,11 @@ pub fn rows(all: &[Status], now: u64, width: Width, color: ColorMode) -> String 
 /// Returns the most common revision. Ties go to the revision listed first.
 fn most_common(all: &[Status]) -> &str {
     let mut counts: HashMap<&str, usize> = HashMap::new();
-    for id in all.iter().map(current).filter(|id| !id.is_empty()) {
+    for id in all.iter().map(running).filter(|id| !id.is_empty()) {
         *counts.entry(id).or_default() += 1;
     }
     let most = counts.values().copied().max().unwrap_or_default();
-    let ids = all.iter().map(current);
+    let ids = all.iter().map(running);
     let mut most_often = ids.filter(|id| counts.get(id) == Some(&most));
     most_often.next().unwrap_or_default()
 }
@@ -283,13 +307,9 @@ pub fn single(status: &Status, now: u64, width: Width, color: ColorMode) -> Stri
     for warning in &status.warnings {
         labeled_line(&mut text, "warning", warning, Tone::Warning, color);
     }
-    if let Some(good) = &status.revisions.last_known_good {
-        let line = format!(
-            "revision {}, verified {} ago",
-            good.id,
-            ago(good.since, now)
-        );
-        labeled_line(&mut text, "known good", &line, Tone::Plain, color);
+    if let Some(stable) = &status.revisions.stable {
+        let line = format!("revision {}, for {}", stable.id, ago(stable.since, now));
+        labeled_line(&mut text, "stable", &line, Tone::Plain, color);
     }
     if let Some(line) = status.rollout.as_ref().map(rollout_summary) {
         labeled_line(&mut text, "rollout", &line, Tone::Plain, color);
@@ -343,15 +363,19 @@ pub fn restart_preview(status: &Status) -> String {
             status.phase
         )),
     }
-    let (current, applied) = (current(status), id(status.revisions.applied.as_ref()));
-    if current == applied {
-        add(&format!("would keep revision {current}"));
+    let configuration = &status.configuration;
+    let written = configuration.revision.as_deref().unwrap_or_default();
+    if written == id(status.revisions.applied.as_ref()) {
+        add(&format!("would keep revision {written}"));
+    } else if written == id(status.revisions.signaled.as_ref()) {
+        add(&format!(
+            "would apply revision {written}, which was only signaled"
+        ));
     } else {
         add(&format!(
-            "would apply revision {current}, which the program has not loaded yet"
+            "would apply revision {written}, which the program has not loaded yet"
         ));
     }
-    let configuration = &status.configuration;
     for line in &configuration.drifted {
         add(&format!("would restore a modified file: {line}"));
     }
@@ -386,10 +410,36 @@ mod tests {
             "pod": format!("shop/{pod}"), "version": "1", "started_at": 1_000, "service_group": "demo.default",
             "ready": true, "checks": [], "phase": "running", "last_transition_at": 1_040, "health": "OK", "pid": 42,
             "leader": {"pod": "demo-1", "term": 7, "is_self": pod == "demo-1"},
-            "revisions": {"current": {"id": revision, "since": 1, "objects": {}}, "applied": {"id": revision}, "latest": null},
+            "revisions": {"latest": {"id": revision, "since": 1, "objects": {}}, "applied": {"id": revision}, "stable": null},
             "something": "from a newer version",
         }))
         .expect("a status")
+    }
+
+    #[expect(clippy::unnecessary_wraps, reason = "each state is optional")]
+    fn revision(id: &str) -> Option<RevisionBody> {
+        Some(RevisionBody {
+            id: id.into(),
+            ..RevisionBody::default()
+        })
+    }
+
+    #[test]
+    fn table_shows_each_revision_state() {
+        let mut all = ["demo-0", "demo-1", "demo-2"].map(|pod| status(pod, "aaa"));
+        for status in &mut all {
+            status.revisions.stable = revision("aaa");
+            status.revisions.latest = revision("bbb");
+        }
+        all[0].revisions.rejected = revision("bbb");
+        all[1].revisions.failed = revision("bbb");
+        all[2].revisions.signaled = all[2].revisions.applied.take();
+        insta::assert_snapshot!(rows(&all, 1_100, Width::Narrow, ColorMode::None), @r"
+        POD     READY  STATE    HEALTH  LEADER  REVISION      LATEST        RESTARTS  AGE   LAST TRANSITION  REASON
+        demo-0  yes    running  OK      demo-1  aaa stable    bbb rejected  0         100s  60s              -
+        demo-1  yes    running  OK      self    aaa stable    bbb failed    0         100s  60s              -
+        demo-2  yes    running  OK      demo-1  aaa signaled  bbb           0         100s  60s              -
+        ");
     }
 
     #[test]
@@ -398,10 +448,7 @@ mod tests {
         unhealthy.ready = false;
         unhealthy.health = "CRITICAL".into();
         unhealthy.restart_count = 3;
-        unhealthy.revisions.applied = Some(RevisionBody {
-            id: "aaa".into(),
-            ..RevisionBody::default()
-        });
+        unhealthy.revisions.latest = revision("aaa");
         unhealthy.checks = vec![
             CheckBody {
                 name: "config".into(),
@@ -423,11 +470,11 @@ mod tests {
             unreachable,
         ];
         insta::assert_snapshot!(rows(&all, 1_100, Width::Narrow, ColorMode::None), @r"
-        POD     READY  STATE    HEALTH    LEADER  REVISION  APPLIED  RESTARTS  AGE   LAST TRANSITION  REASON
-        demo-0  yes    running  OK        demo-1  aaa       yes      0         100s  60s              -
-        demo-1  yes    running  OK        self    aaa       yes      0         100s  60s              -
-        demo-2  no     running  CRITICAL  demo-1  bbb !     no: aaa  3         100s  60s              healthy: refused\n
-        demo-3  ?      unknown  -         -       -         -        -         -     -                the Pod is Pending
+        POD     READY  STATE    HEALTH    LEADER  REVISION       LATEST  RESTARTS  AGE   LAST TRANSITION  REASON
+        demo-0  yes    running  OK        demo-1  aaa applied    -       0         100s  60s              -
+        demo-1  yes    running  OK        self    aaa applied    -       0         100s  60s              -
+        demo-2  no     running  CRITICAL  demo-1  bbb applied !  aaa     3         100s  60s              healthy: refused\n
+        demo-3  ?      unknown  -         -       -              -       -         -     -                the Pod is Pending
         ");
     }
 
@@ -452,8 +499,8 @@ mod tests {
             },
         ];
         insta::assert_snapshot!(single(&supervisor, 1_100, Width::Narrow, ColorMode::None), @r"
-        POD     READY  STATE    HEALTH  LEADER  REVISION  APPLIED  RESTARTS  AGE   LAST TRANSITION  REASON
-        demo-0  yes    running  OK      demo-1  aaa       yes      0         100s  60s              watches: this Pod: refused
+        POD     READY  STATE    HEALTH  LEADER  REVISION     LATEST  RESTARTS  AGE   LAST TRANSITION  REASON
+        demo-0  yes    running  OK      demo-1  aaa applied  -       0         100s  60s              watches: this Pod: refused
 
         degraded    watches: this Pod: refused
         watches     up to date: oldest contact 50s ago
@@ -492,6 +539,7 @@ mod tests {
         let mut status = status("demo-1", "bbb");
         status.revisions.applied = None;
         status.configuration = Configuration {
+            revision: Some("bbb".into()),
             rejections: vec!["a typo".into()],
             pending_settings: vec!["group".into()],
             drifted: vec!["config/app.conf".into()],

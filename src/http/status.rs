@@ -110,6 +110,8 @@ pub(super) fn body(
     let state = state.or(snapshot.observed.state.as_ref());
     let pod = state.map(|state| &state.pod);
     let omitted_watches = watches.len().saturating_sub(MAX_WATCHES);
+    let written = snapshot.revisions.current.as_ref();
+    let states = snapshot.revision_states();
     StatusBody {
         version: env!("CARGO_PKG_VERSION").to_owned(),
         started_at,
@@ -137,17 +139,19 @@ pub(super) fn body(
         restart_count: status.total_restarts,
         configuration: Configuration {
             generation: service.map_or(0, |service| service.generation),
+            revision: written.map(|written| written.id.to_string()),
             rejections: truncate::lines(&snapshot.rejections),
             pending_settings: truncate::lines(&snapshot.pending),
             drifted: truncate::lines(&snapshot.drifted),
             reconfigure_failure: status.reconfigure_failure.as_deref().map(truncate::line),
-            signaled: status.signaled,
         },
         revisions: RevisionsBody {
-            latest: snapshot.revisions.latest.as_ref().map(revision),
-            current: snapshot.revisions.current.as_ref().map(revision),
-            applied: snapshot.revisions.applied.as_ref().map(revision),
-            last_known_good: snapshot.revisions.last_known_good.as_ref().map(revision),
+            latest: states.latest.map(revision),
+            applied: states.applied.map(revision),
+            signaled: states.signaled.map(revision),
+            stable: states.stable.map(revision),
+            rejected: states.rejected.map(revision),
+            failed: states.failed.map(revision),
         },
         rollout: snapshot.rollout.as_ref().map(|it| it.body.clone()),
         warnings: truncate::lines(&snapshot.observed.warning_lines()),

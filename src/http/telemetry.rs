@@ -12,7 +12,7 @@ use futures::future::{Either, Ready, ready as ready_with};
 use http::Request;
 use kubesup_lifecycle::status::Health;
 use kubesup_os::metrics::{GaugeValues, Metrics, ResourceUsage};
-use kubesup_service::snapshot::{RevisionInfo, RevisionStages, Snapshot};
+use kubesup_service::snapshot::{RevisionInfo, RevisionStages, RevisionStates, Snapshot};
 use tokio::time::Instant;
 use tower::Service;
 
@@ -173,7 +173,7 @@ fn gauge_values<'a>(snapshot: &Snapshot, watches: &Watches) -> GaugeValues<'a> {
             .map(|leader| leader.term),
         term: leader.map(|leader| leader.term),
         generation: service.map_or(0, |service| service.generation),
-        revisions: revision_states(&snapshot.revisions),
+        revisions: revision_states(snapshot.revision_states()),
         rejected: !snapshot.rejections.is_empty(),
         unapplied: is_unapplied(snapshot),
         rollout_phase: (snapshot.rollout.as_ref()).and_then(|it| it.body.phase.clone()),
@@ -191,20 +191,19 @@ fn gauge_values<'a>(snapshot: &Snapshot, watches: &Watches) -> GaugeValues<'a> {
     }
 }
 
-fn revision_states(revisions: &RevisionStages) -> [(&'static str, Option<(String, u64)>); 4] {
-    let of = |info: &Option<RevisionInfo>| {
-        let info = info.as_ref()?;
-        Some((info.id.to_string(), info.since))
-    };
+fn revision_states(states: RevisionStates<'_>) -> [(&'static str, Option<(String, u64)>); 6] {
+    let of = |info: Option<&RevisionInfo>| info.map(|info| (info.id.to_string(), info.since));
     [
-        ("latest", of(&revisions.latest)),
-        ("current", of(&revisions.current)),
-        ("applied", of(&revisions.applied)),
-        ("last_known_good", of(&revisions.last_known_good)),
+        ("latest", of(states.latest)),
+        ("applied", of(states.applied)),
+        ("signaled", of(states.signaled)),
+        ("stable", of(states.stable)),
+        ("rejected", of(states.rejected)),
+        ("failed", of(states.failed)),
     ]
 }
 
-/// Returns whether the current revision differs from the applied revision, or the reconfigure has failed.
+/// Returns whether the program has not received the files on disk, or the reconfigure has failed.
 fn is_unapplied(snapshot: &Snapshot) -> bool {
     let id = |info: &Option<RevisionInfo>| info.as_ref().map(|info| info.id.clone());
     let RevisionStages {

@@ -135,7 +135,7 @@ pub enum DecisionState {
     Degraded,
     /// Completed.
     Done,
-    /// Completed by a reload signal, which the program does not confirm.
+    /// Completed by a reload signal, or by a write for a program that watches its files. Neither is confirmed.
     Signaled,
     /// The last attempt failed.
     Failed,

@@ -38,7 +38,7 @@ pub struct Status {
     pub last_end: Option<Arc<Ended>>,
     /// The message of a failed reload that keeps the program from applying the current files.
     pub reconfigure_failure: Option<String>,
-    /// Whether the program was sent a reload signal since it started, so that its configuration is unconfirmed.
+    /// Whether the program's configuration is unconfirmed, because of a reload by signal or by `none` since it started.
     pub signaled: bool,
 }
 

@@ -107,10 +107,10 @@ pub struct GaugeValues<'a> {
     /// The number of accepted configurations.
     pub generation: u64,
     /// The revision in each state, and when it reached that state, in Unix seconds.
-    pub revisions: [(&'static str, Option<(String, u64)>); 4],
+    pub revisions: [(&'static str, Option<(String, u64)>); 6],
     /// Whether the latest revision was rejected.
     pub rejected: bool,
-    /// Whether the program has not applied the current revision.
+    /// Whether the program has not received the files on disk.
     pub unapplied: bool,
     /// The phase of the group's rollout, if known.
     pub rollout_phase: Option<String>,
@@ -212,10 +212,10 @@ impl Metrics {
             leader_changes: new.add("kubesup_leader_changes_total", "Number of leadership changes observed by this member: acquired, stepped_down, lost (not renewed in \
              time, or acquired by another member) or new_leader (another member became the leader)", &["change"], Family::default()),
             generation: new.add("kubesup_configuration_generation", "Number of configurations accepted since kubesup started", &[], Gauge::default()),
-            revisions: new.add("kubesup_revision_info", "Always 1, with the revision in each state (latest, current, applied or last_known_good) as labels", &["state", "revision"], Family::default()),
+            revisions: new.add("kubesup_revision_info", "Always 1, with the revision in each state (latest, applied, signaled, stable, rejected or failed) as labels", &["state", "revision"], Family::default()),
             revision_since: new.add("kubesup_revision_timestamp_seconds", "Time when the revision reached this state, in Unix seconds", &["state"], Family::default()),
-            rejected: new.add("kubesup_configuration_rejected", "1 if the latest revision was rejected, otherwise 0", &[], Gauge::default()),
-            unapplied: new.add("kubesup_configuration_unapplied", "1 if the program has not applied the current revision, for example after a failed reconfigure hook, \
+            rejected: new.add("kubesup_configuration_rejected", "1 if the latest revision was rejected or has failed, otherwise 0", &[], Gauge::default()),
+            unapplied: new.add("kubesup_configuration_unapplied", "1 if the files on disk are neither applied nor signaled, for example after a failed reconfigure hook, \
              otherwise 0", &[], Gauge::default()),
             rollout_phase: new.add("kubesup_rollout_phase", "1 for the phase of the group's rollout (Progressing, Complete or Failed), otherwise 0. Always 0 \
              unless rollout is canary", &["phase"], Family::default()),

@@ -2,12 +2,15 @@
 //!
 //! An encoded snapshot is the line `kubesup-snapshot 1`, followed by fields. A field is a big-endian 64-bit length and
 //! that many bytes. Each ConfigMap has a field with its name, two fields for each key and its value, and an empty
-//! field. ConfigMaps and keys are sorted by name. The revision is the start of the SHA-256 hash of the fields.
+//! field. ConfigMaps and keys are sorted by name. The revision is the start of the SHA-256 hash of the same fields, with
+//! each value replaced by its own SHA-256 hash.
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
+
+use ring::digest::{SHA256, digest};
 
 use crate::id::{Digest, SnapshotId};
 
@@ -52,11 +55,32 @@ pub enum SnapshotError {
     Damaged,
 }
 
+impl SnapshotId {
+    /// Returns the ID of ConfigMaps whose values are already hashed. Each ConfigMap has a name, and the SHA-256 hash of
+    /// the value of each key. The ConfigMaps and their keys must be sorted by name.
+    pub fn of_hashes<'a, Keys>(config_maps: impl Iterator<Item = (&'a str, Keys)>) -> SnapshotId
+    where
+        Keys: Iterator<Item = (&'a str, &'a [u8])>,
+    {
+        SnapshotId(Digest::of(
+            config_maps.flat_map(|(name, keys)| config_map_fields(name, keys)),
+        ))
+    }
+}
+
 impl ConfigMapSnapshot {
     /// Hashes the contents. The duration depends on their size.
     pub fn new(contents: Contents) -> ConfigMapSnapshot {
+        let hashes: Vec<Vec<_>> = contents
+            .values()
+            .map(|data| data.values().map(|value| digest(&SHA256, value)).collect())
+            .collect();
+        let hashed = contents.iter().zip(&hashes).map(|((name, data), hashes)| {
+            let keys = data.keys().map(String::as_str);
+            (name.as_str(), keys.zip(hashes.iter().map(AsRef::as_ref)))
+        });
         ConfigMapSnapshot {
-            revision: SnapshotId(Digest::of(fields(&contents))),
+            revision: SnapshotId::of_hashes(hashed),
             size: fields(&contents).fold(HEADER.len(), |size, field| size + 8 + field.len()),
             contents: Arc::new(contents),
         }
@@ -100,12 +124,18 @@ impl ConfigMapSnapshot {
 
 fn fields(contents: &Contents) -> impl Iterator<Item = &[u8]> {
     contents.iter().flat_map(|(name, data)| {
-        let pairs = data.iter();
-        let pairs = pairs.flat_map(|(key, value)| [key.as_bytes(), &**value]);
-        std::iter::once(name.as_bytes())
-            .chain(pairs)
-            .chain([b"".as_slice()])
+        let keys = data.iter().map(|(key, value)| (key.as_str(), &**value));
+        config_map_fields(name, keys)
     })
+}
+
+fn config_map_fields<'a>(
+    name: &'a str,
+    keys: impl Iterator<Item = (&'a str, &'a [u8])>,
+) -> impl Iterator<Item = &'a [u8]> {
+    std::iter::once(name.as_bytes())
+        .chain(keys.flat_map(|(key, value)| [key.as_bytes(), value]))
+        .chain([b"".as_slice()])
 }
 
 fn parse(mut bytes: &[u8]) -> Option<Contents> {

@@ -169,8 +169,8 @@ fn leadership_event(leadership: &LeadershipChange) -> Option<PodEvent> {
 
 fn change_event(change: &Change) -> Option<PodEvent> {
     // Put the revision first, because long messages are truncated.
-    let revision = |stage: &str, text: String| match &change.revision {
-        Some(revision) => format!("revision {revision} {stage}: {text}"),
+    let revision = |state: &str, text: String| match &change.revision {
+        Some(revision) => format!("revision {revision} {state}: {text}"),
         None => text,
     };
     let errors = change.result.errors.join("; ");
@@ -208,6 +208,10 @@ fn change_event(change: &Change) -> Option<PodEvent> {
         (Decision::Reconfigure, State::Applied) => {
             reported(false, "Reconfigured", applied(description))
         }
+        (Decision::RenderOnly, State::Signaled) => {
+            let description = revision("signaled", description);
+            reported(false, "ConfigurationAccepted", description)
+        }
         (Decision::Reconfigure, State::Signaled) => {
             reported(false, "Reconfigured", revision("signaled", description))
         }
@@ -216,7 +220,11 @@ fn change_event(change: &Change) -> Option<PodEvent> {
             reported(true, "ReconfigureFailed", errors)
         }
         (Decision::RenderOnly, State::Applied) => {
-            let description = revision("accepted", description);
+            // The program may be down, so the message claims no state.
+            let description = match &change.revision {
+                Some(revision) => format!("wrote the files of revision {revision}: {description}"),
+                None => description,
+            };
             reported(false, "ConfigurationAccepted", description)
         }
         (Decision::Stop, State::Pending) if change.reason.is_none() => {

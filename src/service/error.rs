@@ -176,6 +176,13 @@ impl fmt::Display for Rollback {
                 failed,
                 target,
                 error,
+            } if failed.to_string() == target.to_string() => format!(
+                "the change to the annotations failed: {error}; rolling back to the previous annotations"
+            ),
+            Rollback::Failed {
+                failed,
+                target,
+                error,
             } => {
                 format!("revision {failed} failed: {error}; rolling back to revision {target}")
             }

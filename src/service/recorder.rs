@@ -12,9 +12,9 @@ use kubesup_lifecycle::status::TerminationReason;
 use kubesup_lifecycle::{Command, Event, Files, Now};
 use kubesup_render::package::BasePackage;
 use kubesup_settings::Hook;
-use kubesup_state::{ClusterState, Part};
+use kubesup_state::{ClusterState, Part, RevisionId};
 
-use super::Output;
+use super::{LogRecord, Output};
 use crate::history::difference::{between, of_files, of_packages};
 use crate::history::{Difference, Edited, History, RenderRecord, leadership};
 
@@ -60,6 +60,8 @@ pub(super) struct Recorder {
     base: Option<BasePackage>,
     /// The cluster state of the last accepted render.
     accepted: Option<Arc<ClusterState>>,
+    /// The last revision whose rejection was logged.
+    rejected: Option<RevisionId>,
     /// The start time of each running job.
     running: BTreeMap<Hook, Duration>,
     /// The restarts in progress.
@@ -94,6 +96,7 @@ impl Default for Recorder {
             cluster_state: None,
             base: None,
             accepted: None,
+            rejected: None,
             running: BTreeMap::new(),
             restarts: BTreeMap::new(),
             leadership_end_reason: LeadershipEndReason::Deadline,
@@ -207,8 +210,13 @@ impl Recorder {
             now,
         );
         self.cluster_state = Some(Arc::clone(cluster_state));
+        let revision = &cluster_state.inputs.revision;
         if !rejected {
             self.accepted = Some(Arc::clone(cluster_state));
+        } else if is_new_revision && self.rejected.as_ref() != Some(revision) {
+            self.rejected = Some(revision.clone());
+            let record = LogRecord::info("revision rejected").with("revision", revision);
+            outputs.push(Output::Log(record));
         }
         self.base = Some((*base).clone());
         outputs.push(Output::Metric(MetricUpdate::Rendered {
@@ -219,7 +227,9 @@ impl Recorder {
 
     /// Records a rollback and its reason.
     pub(super) fn record_rollback(&mut self, line: &str, now: Now) {
-        self.history.record_rollback(line, now);
+        let failed = self.accepted.as_ref();
+        let failed = failed.map(|state| state.inputs.revision.to_string());
+        self.history.record_rollback(failed, line, now);
     }
 
     /// Records a lifecycle step.
@@ -231,8 +241,25 @@ impl Recorder {
         outputs: &mut Vec<Output>,
     ) {
         self.history.record_step(event, commands, now);
+        let records = commands.iter().filter_map(|it| self.delivery_record(it));
+        outputs.extend(records.map(Output::Log));
         let updates = self.count(event, commands, now);
         outputs.extend(updates.into_iter().map(Output::Metric));
+    }
+
+    /// Returns the log record for a command that completes the delivery of a new revision.
+    fn delivery_record(&self, command: &Command) -> Option<LogRecord> {
+        let Command::Concluded(concluded) = command else {
+            return None;
+        };
+        let message = match concluded.state {
+            DecisionState::Done => "revision applied",
+            DecisionState::Signaled => "revision signaled",
+            _ => return None,
+        };
+        let mut changes = self.history.changes().rev();
+        let change = changes.find(|change| change.decided == Some(concluded.id))?;
+        Some(LogRecord::info(message).with("revision", change.revision.as_ref()?))
     }
 
     /// Returns the ID of the history entry for the next render event.

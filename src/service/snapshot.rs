@@ -16,7 +16,7 @@ use kubesup_settings::paths::Paths;
 use kubesup_state::{ClusterState, ObservedState, RevisionId};
 
 use crate::RolloutStatus;
-use crate::history::History;
+use crate::history::{Decision, History};
 
 /// The state of the service at one point in time. Cloning is cheap.
 #[derive(Debug, Clone, Default)]
@@ -58,6 +58,42 @@ pub struct Snapshot {
 }
 
 impl Snapshot {
+    /// Returns the revision in each of the states that users see.
+    pub fn revision_states(&self) -> RevisionStates<'_> {
+        let mut states = RevisionStates {
+            latest: self.revisions.latest.as_ref(),
+            stable: self.revisions.last_known_good.as_ref(),
+            ..RevisionStates::default()
+        };
+        if self.status.signaled {
+            states.signaled = self.revisions.applied.as_ref();
+        } else {
+            states.applied = self.revisions.applied.as_ref();
+        }
+        if self.rejections.is_empty() {
+            return states;
+        }
+        if self.has_rolled_back() {
+            states.failed = states.latest;
+        } else {
+            states.rejected = states.latest;
+        }
+        states
+    }
+
+    /// Returns whether [`Snapshot::rejections`] describes a rollback, by the group or by this member.
+    fn has_rolled_back(&self) -> bool {
+        if let Some(rollout) = &self.rollout
+            && rollout.body.failure.is_some()
+            && rollout.body.target == rollout.body.latest
+        {
+            return true;
+        }
+        let mut actions = self.history.changes().rev().map(|change| change.action);
+        let last = actions.find(|action| matches!(action, Decision::Reject | Decision::RollBack));
+        last == Some(Decision::RollBack)
+    }
+
     /// Returns whether both snapshots are the same. Pointer comparison is sufficient, because unchanged parts are
     /// shared.
     pub fn is_same(&self, other: &Snapshot) -> bool {
@@ -84,6 +120,18 @@ impl Snapshot {
             && self.pending == other.pending
             && self.waiting == other.waiting
     }
+}
+
+/// The revision in each state that users see. [`RevisionsBody`](crate::status_body::RevisionsBody) defines the states.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[expect(missing_docs, reason = "RevisionsBody documents the fields")]
+pub struct RevisionStates<'a> {
+    pub latest: Option<&'a RevisionInfo>,
+    pub applied: Option<&'a RevisionInfo>,
+    pub signaled: Option<&'a RevisionInfo>,
+    pub stable: Option<&'a RevisionInfo>,
+    pub rejected: Option<&'a RevisionInfo>,
+    pub failed: Option<&'a RevisionInfo>,
 }
 
 /// The revision at each stage. The stages can differ while a change is in progress or has failed.

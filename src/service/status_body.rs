@@ -44,7 +44,7 @@ pub struct StatusBody<C> {
     pub restart_count: u64,
     /// The state of the configuration.
     pub configuration: Configuration,
-    /// The revision at each stage.
+    /// The revision in each state.
     pub revisions: RevisionsBody,
     /// The rollout. Absent unless `rollout: canary` is in effect.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -88,22 +88,27 @@ pub struct CheckBody {
     pub reasons: Vec<String>,
 }
 
-/// The revision at each stage, or `null` if no revision has reached that stage.
+/// The revision in each state, or `null` if no revision is in that state.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(!default))]
 #[serde(default)]
 pub struct RevisionsBody {
-    /// The latest revision.
+    /// The most recently observed revision.
     pub latest: Option<RevisionBody>,
-    /// The current revision.
-    pub current: Option<RevisionBody>,
-    /// The revision that the program has applied.
+    /// The revision that the program loaded through a start or a reload that reports a result.
     pub applied: Option<RevisionBody>,
-    /// The last revision with which the program stayed healthy for the stability window.
-    pub last_known_good: Option<RevisionBody>,
+    /// The revision that kubesup sent to the program without a confirmation. It replaces `applied`.
+    pub signaled: Option<RevisionBody>,
+    /// The last revision with which the program, or the whole group in a rollout, ran for the stability window.
+    pub stable: Option<RevisionBody>,
+    /// The latest revision, if it failed validation, rendering or the check.
+    pub rejected: Option<RevisionBody>,
+    /// The latest revision, if kubesup rolled it back.
+    pub failed: Option<RevisionBody>,
 }
 
-/// The group's rollout, as this member last observed it. Each revision is a hash of only the named ConfigMaps.
+/// The group's rollout, as this member last observed it. Its revision IDs have no suffix, because a
+/// rollout covers only the named ConfigMaps.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(!default))]
 #[serde(default)]
@@ -116,7 +121,7 @@ pub struct RolloutBody {
     pub latest: Option<String>,
     /// The revision that the group is rolling out, or rolled out last.
     pub target: Option<String>,
-    /// The last revision that the group verified.
+    /// The group's stable revision.
     pub stable: Option<String>,
     /// The Pod on which the target failed, and the reason.
     pub failure: Option<String>,
@@ -151,9 +156,9 @@ pub struct RolloutMemberBody {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(!default))]
 #[serde(default)]
 pub struct RevisionBody {
-    /// The hash of its content.
+    /// The hash of the named ConfigMaps. If there are Secrets or selected ConfigMaps, `-` and their hash follow.
     pub id: String,
-    /// The time at which it reached this stage, in Unix seconds.
+    /// The time at which it reached this state, in Unix seconds. For `rejected` and `failed`, the time of `latest`.
     pub since: u64,
     /// The `resourceVersion` of each ConfigMap and Secret.
     pub objects: Arc<BTreeMap<String, String>>,
@@ -166,7 +171,9 @@ pub struct RevisionBody {
 pub struct Configuration {
     /// The number of accepted configurations.
     pub generation: u64,
-    /// The reasons why the latest configuration was rejected.
+    /// The ID of the revision whose files are on disk.
+    pub revision: Option<String>,
+    /// The reasons why the latest revision was rejected or has failed.
     pub rejections: Vec<String>,
     /// Edited settings that take effect when kubesup next starts.
     pub pending_settings: Vec<String>,
@@ -174,8 +181,6 @@ pub struct Configuration {
     pub drifted: Vec<String>,
     /// The reason why the program has not applied the configuration.
     pub reconfigure_failure: Option<String>,
-    /// Whether the applied revision is unconfirmed, because kubesup reloaded the program with a signal.
-    pub signaled: bool,
 }
 
 /// One watch on the API server.

@@ -142,11 +142,11 @@ macro_rules! table {
                 + "kubesup kills any hook that exceeds its timeout."
                 { check_timeout: Duration = positive() };
             StabilityWindow ["stability-window" "DURATION" Pod Is("30s")]
-                "Time that the program must stay healthy after a change before the change becomes the last known good"
+                "Time that the program must stay healthy after a change before the change becomes stable"
                 + "During this time, the health check runs every 2 seconds."
                 { stability_window: Duration = positive() };
             Rollback ["rollback" "BOOL" Pod Is("true")]
-                "Return to the last known good ConfigMaps if a change makes the program fail"
+                "Return to the stable ConfigMaps if a change makes the program fail"
                 { rollback: bool = boolean() };
             StartTimeout ["start-timeout" "DURATION" Pod Is("60s")]
                 "Time that a task waits for its configuration before kubesup exits with an error"

@@ -6,10 +6,13 @@
 use std::collections::BTreeMap;
 use std::fmt::{self, Write as _};
 
+use kubesup_rollout::SnapshotId;
 use ring::digest::{Context, SHA256};
 use serde::{Deserialize, Serialize, Serializer};
 
-use super::{Blob, Document, OverlayFile, Sensitivity, ServiceFile, Sources, Variable, Warning};
+use super::{
+    Blob, Document, OverlayFile, Part, Sensitivity, ServiceFile, Sources, Variable, Warning,
+};
 
 /// The immutable content of a service's ConfigMaps and Secrets.
 ///
@@ -39,23 +42,83 @@ impl Serialize for Inputs {
     }
 }
 
-/// Identifies inputs by content: the first 12 hex digits of a SHA-256 over the object names, keys and value digests.
+/// Identifies inputs by content. Equal content has the same ID on every member and at any time.
 ///
-/// Equal content has the same ID on every member and at any time. The ID is public, so the hash includes the UIDs of
-/// Secrets to prevent brute-force attacks on short passwords.
+/// Users see the rollout's [`SnapshotId`] of the named ConfigMaps, such as `3f9ac0ffee12`. If there are Secrets or
+/// selected ConfigMaps, a hash of those objects follows, as in `3f9ac0ffee12-a41b07`. The ID is public, so the hashes
+/// include the UIDs of Secrets to prevent brute-force attacks on short passwords.
+///
+/// Two different IDs look the same if the annotations use the same objects in different ways.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
-pub struct RevisionId(String);
+pub struct RevisionId {
+    /// The text that users see.
+    name: String,
+    /// The hash of the assembled inputs.
+    content: String,
+}
 
-impl fmt::Display for RevisionId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
+impl RevisionId {
+    /// Returns the part of the ID that identifies the named ConfigMaps.
+    pub fn config_maps(&self) -> &str {
+        self.name.split('-').next().unwrap_or_default()
+    }
+
+    /// Names the revision after the objects that it was assembled from. Reads only the digests of the values.
+    pub(crate) fn name_after(&mut self, sources: &Sources) {
+        let named = sources.objects.iter().filter_map(|(part, object)| {
+            let Part::ConfigMap(name) = part else {
+                return None;
+            };
+            let keys = object.content.iter();
+            let keys = keys.map(|(key, value)| (key.as_str(), value.digest()));
+            Some((name.as_str(), keys))
+        });
+        let config_maps = SnapshotId::of_hashes(named);
+        self.name = match suffix(sources) {
+            Some(suffix) => format!("{config_maps}-{suffix}"),
+            None => config_maps.to_string(),
+        };
     }
 }
 
-/// The number of hex digits in a revision ID.
+impl fmt::Display for RevisionId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.name)
+    }
+}
+
+/// The number of hex digits in the hash of the assembled inputs.
 ///
 /// Among a million revisions, the probability of a collision is less than 1 in 280.
 const DIGITS: usize = 12;
+
+/// The number of hex digits in the suffix of a revision ID.
+///
+/// The suffix is only displayed, and needs to distinguish only the revisions that have the same named ConfigMaps.
+const SUFFIX_DIGITS: usize = 6;
+
+/// Hashes the Secrets and the selected ConfigMaps. Returns `None` if there are none.
+fn suffix(sources: &Sources) -> Option<String> {
+    let mut digest = None;
+    for (part, object) in &sources.objects {
+        let (Part::Secret(name) | Part::Selected(_, name)) = part else {
+            continue;
+        };
+        let digest = digest.get_or_insert_with(Digest::new);
+        digest.text(name.as_bytes());
+        digest.text(object.uid.as_bytes());
+        match &object.directory {
+            Some(Ok(directory) | Err(directory)) => digest.text(directory.as_bytes()),
+            None => digest.count(0),
+        }
+        digest.count(object.content.len());
+        for (key, value) in &object.content {
+            digest.text(key.as_bytes());
+            digest.text(value.digest());
+        }
+    }
+    digest.map(|digest| digest.hex(SUFFIX_DIGITS))
+}
 
 impl Default for Inputs {
     fn default() -> Self {
@@ -72,7 +135,7 @@ impl Inputs {
         env: BTreeMap<String, Variable>,
         salt: &str,
     ) -> Inputs {
-        let mut digest = Digest(Context::new(&SHA256));
+        let mut digest = Digest::new();
         digest.text(salt.as_bytes());
         digest.count(config.len());
         for document in &config {
@@ -101,12 +164,16 @@ impl Inputs {
             digest.text(variable.origin.to_string().as_bytes());
             digest.text(variable.value.as_ref().map_or(&[], Blob::digest));
         }
+        let content = digest.hex(DIGITS);
         Inputs {
             config,
             overlay,
             files,
             env,
-            revision: digest.name(),
+            revision: RevisionId {
+                name: content.clone(),
+                content,
+            },
             sources: Sources::default(),
             warnings: Vec::new(),
         }
@@ -130,6 +197,10 @@ impl Inputs {
 struct Digest(Context);
 
 impl Digest {
+    fn new() -> Digest {
+        Digest(Context::new(&SHA256))
+    }
+
     fn count(&mut self, count: usize) {
         // The count always fits in a `u64`.
         let count = u64::try_from(count).unwrap_or(u64::MAX);
@@ -141,22 +212,26 @@ impl Digest {
         self.0.update(bytes);
     }
 
-    fn name(self) -> RevisionId {
+    fn hex(self, digits: usize) -> String {
         let digest = self.0.finish();
         let mut name = String::new();
-        for byte in digest.as_ref().iter().take(DIGITS / 2) {
+        for byte in digest.as_ref().iter().take(digits / 2) {
             // Writing to a String cannot fail.
             let _ = write!(name, "{byte:02x}");
         }
-        RevisionId(name)
+        name
     }
 }
 
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;
+    use std::sync::Arc;
+
+    use kubesup_rollout::ConfigMapSnapshot;
 
     use super::*;
+    use crate::Object;
 
     fn document(object: &str, data: &[(&str, &str)]) -> Document {
         let data = data.iter();
@@ -223,12 +298,50 @@ mod tests {
         assert_eq!(revision_of("A", Some("1")), revision_of("A", Some("1")));
     }
 
+    /// Returns the ID of the ConfigMap `app`, and optionally of a Secret with a UID and a value.
+    fn id_of(value: &str, secret: Option<(&str, &str)>) -> String {
+        let object = |uid: &str, value: &str| {
+            Arc::new(Object {
+                content: [("key".to_owned(), value.into())].into(),
+                uid: uid.to_owned(),
+                ..Object::default()
+            })
+        };
+        let mut sources = Sources::default();
+        let objects = &mut sources.objects;
+        objects.insert(Part::ConfigMap("app".into()), object("", value));
+        if let Some((uid, value)) = secret {
+            objects.insert(Part::Secret("login".into()), object(uid, value));
+        }
+        Inputs::from(sources).revision.to_string()
+    }
+
+    #[test]
+    fn revision_id_starts_with_snapshot_id() {
+        let data = [("key".to_owned(), b"1".as_slice().into())].into();
+        let snapshot = ConfigMapSnapshot::new([("app".to_owned(), data)].into());
+        let expected = snapshot.revision().to_string();
+        assert_eq!(id_of("1", None), expected);
+        let with_secret = id_of("1", Some(("uid", "password")));
+        let (config_maps, suffix) = with_secret.split_once('-').expect("a suffix");
+        assert_eq!((config_maps, suffix.len()), (&*expected, SUFFIX_DIGITS));
+    }
+
+    #[test]
+    fn suffix_depends_on_secret_value_and_uid() {
+        let suffix = |value, secret| id_of(value, Some(secret)).split_off(DIGITS);
+        let original = suffix("1", ("uid", "password"));
+        assert_eq!(original, suffix("2", ("uid", "password")));
+        assert_ne!(original, suffix("1", ("uid", "rotated")));
+        assert_ne!(original, suffix("1", ("other", "password")));
+    }
+
     #[test]
     fn finds_secret_that_no_document_uses() {
         assert_eq!(Inputs::default().secret(), None);
         let sources = Sources {
             namespace: "shop".into(),
-            objects: [(crate::Part::Secret("env".into()), std::sync::Arc::default())].into(),
+            objects: [(Part::Secret("env".into()), Arc::default())].into(),
             ..Sources::default()
         };
         let secret = Inputs::from(sources).secret();

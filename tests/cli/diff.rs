@@ -203,6 +203,7 @@ fn prints_unified_diff_without_secret_values() {
     let outcome = diff_pods(&demo_package(), &initial(), &patched(initial(), &edit));
     let expected = "\
 Pod default/demo, container main: restart
+  revision 7ea5f76c3759
 --- before/config/app.conf
 +++ after/config/app.conf
 @@ -1,2 +1,2 @@

@@ -42,7 +42,7 @@ fn status_reports_readiness_without_http_port() {
         || kubesup.run_subcommand(&["status"]),
         |status| status.code == Some(0),
     );
-    assert_outcome(&kubesup.run_subcommand(&["status"]), 0, "APPLIED");
+    assert_outcome(&kubesup.run_subcommand(&["status"]), 0, " applied ");
     let status = json_of(&kubesup.run_subcommand(&["status", "-o", "json"]));
     assert_eq!(status["service_group"], "demo.default");
     assert_outcome(&kubesup.run_subcommand(&["health"]), 0, "health is OK");

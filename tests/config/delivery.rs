@@ -220,7 +220,9 @@ fn nginx_serves_renewed_certificate() {
     let change = wait_state(&kubesup, "signaled");
     assert_eq!(change["files"], json!(["files/tls.crt", "files/tls.key"]));
     let status = get_json(&kubesup, "/v1/status");
-    assert_eq!(status["configuration"]["signaled"], true, "{status}");
+    let revisions = &status["revisions"];
+    assert_eq!(revisions["signaled"]["id"], change["revision"], "{status}");
+    assert!(revisions["applied"].is_null(), "{status}");
     let table = kubesup.run_subcommand(&["status"]).stdout;
     assert!(table.contains(" signaled "), "{table}");
 }
@@ -241,8 +243,11 @@ fn failed_file_updated_is_reported_and_retried() {
     renew(&namespace);
 
     kubesup.wait_readyz("file-updated hook failed with status 7; retrying");
-    let revisions = &get_json(&kubesup, "/v1/status")["revisions"];
-    assert_ne!(revisions["applied"]["id"], revisions["current"]["id"]);
+    let status = get_json(&kubesup, "/v1/status");
+    assert_ne!(
+        status["revisions"]["applied"]["id"],
+        status["configuration"]["revision"]
+    );
     let failed = wait_state(&kubesup, "failed");
     assert_eq!(failed["hooks"][0]["hook"], "file-updated", "{failed}");
     std::fs::write(kubesup.file("var/works"), "").expect("a file");

@@ -276,10 +276,10 @@ fn assert_outage_ends_with_v4(outage: Duration) {
     let mut kubesup = builder().start();
     for version in ["v1", "v2", "v3", "v4"] {
         edit(&namespace, version);
-        wait_stage(&kubesup, version, "last_known_good");
+        wait_stage(&kubesup, version, "stable");
     }
     let status = kubesup.run_subcommand(&["status"]).stdout;
-    assert!(status.contains("known good  revision "), "{status}");
+    assert!(status.contains("stable      revision "), "{status}");
 
     database.write("down", "");
     kill_program(&kubesup);
@@ -302,7 +302,7 @@ fn assert_outage_ends_with_v4(outage: Duration) {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn dependency_outages_end_with_last_verified_revision() {
+fn dependency_outages_end_with_stable_revision() {
     std::thread::scope(|scope| {
         for seconds in [1, 3, 8, 15, 30, 60] {
             scope.spawn(move || assert_outage_ends_with_v4(Duration::from_secs(seconds)));

@@ -50,10 +50,15 @@ fn start(builder: Builder, package: &TestDir) -> Kubesup {
     kubesup
 }
 
-fn revisions(kubesup: &Kubesup) -> Value {
+/// Returns the status, after checking that the latest revision has failed and that the program runs the files on disk.
+fn status_after_rollback(kubesup: &Kubesup) -> Value {
     let (_, text) = kubesup.get("/v1/status");
     let status: Value = serde_json::from_str(&text).expect("JSON");
-    status["revisions"].clone()
+    let (revisions, written) = (&status["revisions"], &status["configuration"]["revision"]);
+    assert_eq!(&revisions["applied"]["id"], written, "{status}");
+    assert_ne!(&revisions["latest"]["id"], written, "{status}");
+    assert_eq!(revisions["failed"], revisions["latest"], "{status}");
+    status
 }
 
 fn wait_for_warning(namespace: &Namespace<'_>, text: &str) {
@@ -84,11 +89,11 @@ fn crash_after_failed_reload_restarts_with_applied_revision() {
     kubesup.wait_ready();
     wait_for_warning(&namespace, "; rolling back to revision ");
     let pid = kubesup.main_pid();
-    let state = revisions(&kubesup);
-    assert_eq!(state["current"]["id"], state["applied"]["id"], "{state}");
-    assert_ne!(state["latest"]["id"], state["applied"]["id"], "{state}");
+    let status = status_after_rollback(&kubesup);
     let history = kubesup.get("/v1/history").1;
-    let applied = state["applied"]["id"].as_str().expect("a revision ID");
+    let applied = status["revisions"]["applied"]["id"]
+        .as_str()
+        .expect("a revision ID");
     let applied = format!("rolling back to revision {applied}");
     assert!(history.contains(&applied), "{history}");
 
@@ -122,8 +127,7 @@ fn revision_rolls_back_after_two_failed_starts() {
         "{report}"
     );
     assert_eq!(kubesup.read("config/app.conf"), "greeting=old\nport=8080\n");
-    let state = revisions(&kubesup);
-    assert_ne!(state["latest"]["id"], state["current"]["id"], "{state}");
+    status_after_rollback(&kubesup);
     let metrics = kubesup.get("/metrics").1;
     assert!(
         metrics.contains("kubesup_configuration_rejected 1"),

@@ -230,7 +230,7 @@ fn check_group_with_leader() {
         "{members}"
     );
     let status: Value = serde_json::from_str(&kubesup.get("/v1/status").1).expect("JSON");
-    let revision = status["revisions"]["current"]["id"].as_str();
+    let revision = status["revisions"]["applied"]["id"].as_str();
     browser.wait_text("#members", revision.expect("a revision"));
     let watches = browser.text("#watches");
     for watch in [

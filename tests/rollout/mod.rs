@@ -139,8 +139,8 @@ fn single_member_rotates_secret_after_failure_and_stays_idle() {
     let secret = json!({"metadata": {"name": "tls"}, "stringData": {"tls.crt": "renewed"}});
     group.namespace.put::<Secret>(secret);
     group.until(
-        "the Secret is verified",
-        |group| group.status(0)["revisions"]["last_known_good"].to_string(),
+        "the Secret is stable",
+        |group| group.status(0)["revisions"]["stable"].to_string(),
         |revision| revision.contains("Secret"),
     );
     assert_eq!(group.kubesup(0).read("files/tls.crt"), "renewed");
@@ -193,7 +193,7 @@ fn invalid_state_holds_edits_and_is_reported() {
     group.until(
         "the member observes the edit",
         |group| group.status(0)["revisions"].clone(),
-        |revisions| revisions["latest"]["id"] != revisions["current"]["id"],
+        |revisions| revisions["latest"]["id"] != revisions["applied"]["id"],
     );
     group.namespace.delete::<ConfigMap>(STATE);
     group.expect_error(0, "cannot find the rollout state");

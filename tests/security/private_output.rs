@@ -197,7 +197,7 @@ fn secrets_in_output_reach_no_event_and_no_neighbor() {
     assert_private("init", "/v1/history", "ProgramFailed");
     let status = || serde_json::from_str::<Value>(&kubesup.get("/v1/status").1).expect("JSON");
     wait_until("a rollback has a target", status, |status| {
-        status["revisions"]["last_known_good"].is_object()
+        status["revisions"]["stable"].is_object()
     });
     namespace.config_map("demo", json!({"greeting": "reject"}));
     assert_private("check", "/v1/history", "ConfigurationRejected");

@@ -127,6 +127,11 @@ impl Observed {
         })
     }
 
+    /// Returns the revision ID without its suffix, which depends on Secrets that kubesup may not have.
+    pub(super) fn revision(&self) -> &str {
+        self.state.inputs.revision.config_maps()
+    }
+
     /// Returns whether a template or a configuration layer has an error that no further input can fix.
     pub(super) fn is_malformed(&self) -> bool {
         self.reach.is_none() || layers::merge(&self.package, &self.state.inputs.config).is_err()

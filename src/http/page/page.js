@@ -138,7 +138,7 @@ const ACTIONS = {
   reject: 'reject', roll_back: 'roll back', stop: 'stop',
 };
 const LEADERSHIP_EVENTS = {acquired: 'Acquired leadership', stepped_down: 'Stepped down', lost: 'Lost leadership', new_leader: 'New leader'};
-const RESULT_STYLES = {applied: 'good', signaled: 'good', failed: 'bad', rejected: 'bad', rolled_back: 'bad', pending: 'warn', superseded: 'muted'};
+const RESULT_STYLES = {applied: 'good', signaled: 'good', failed: 'bad', rejected: 'bad', stable: 'good', latest: 'warn', pending: 'warn', superseded: 'muted'};
 const ROLLOUT_STYLES = {Complete: 'good', Progressing: 'warn', Failed: 'bad', verified: 'good', unverified: 'warn', updating: 'warn', restarting: 'warn'};
 const HEALTH_STYLES = {OK: 'good', WARNING: 'warn', CRITICAL: 'bad', UNKNOWN: 'warn', unchecked: 'muted'};
 
@@ -154,7 +154,7 @@ function render() {
   update('health', [shownHealth, health], healthSection);
   $('rollout-section').hidden = !status.rollout;
   update('rollout', status.rollout, rolloutSection);
-  update('members', [members, status.revisions.current?.id, status.ready, status.watches.map(entry => entry.selector)], membersSection);
+  update('members', [members, (status.revisions.applied ?? status.revisions.signaled)?.id, status.ready, status.watches.map(entry => entry.selector)], membersSection);
   update('watches', [status.watches, status.omitted_watches, status.warnings], watchesSection);
   update('routes', [status.service_group, token !== ''], routesSection);
   updateAges();
@@ -205,11 +205,11 @@ function changesSection(changes) {
   return table('Recent changes', [['Time', 'compact'], ['Change', 'wide'], ['Action', ''], ['Result', 'compact']], changes.map(change => [
     age(change.last_seen_at, ' ago'),
     [!change.leadership && !change.changed.length && el('div', null, change.cause), change.leadership && leadershipChange(change.leadership),
-    changedObjects(change.changed), changedFiles(change),
+    changedObjects(change.changed), change.revision && el('div', {class: 'muted'}, 'Revision ', code(change.revision)), changedFiles(change),
     change.result.errors.length > 0 && el('div', {class: 'problem'}, lineList(`errors-${change.id}`, change.result.errors, 1))],
     [change.hooks.every(run => run.hook !== change.action) && el('div', null, ACTIONS[change.action] ?? change.action), change.hooks.map((run, index) => hookRun(`hook-${change.id}-${index}`, run))],
     change.health ? badge(HEALTH_STYLES[change.health] ?? 'warn', change.health)
-      : badge(RESULT_STYLES[change.result.state] ?? 'muted', change.result.state.replace('_', ' ')),
+      : badge(RESULT_STYLES[change.result.state] ?? 'muted', change.result.state),
   ]));
 }
 
@@ -243,9 +243,22 @@ function hookRun(id, run) {
   return el('details', {id}, el('summary', {id: `${id}-more`, class: 'nowrap'}, line), outputBlock(`Output of ${run.hook}`, run.output));
 }
 
-function configSection([config, {generation, drifted}, {latest, current}]) {
-  const revision = current && el('p', {class: 'spaced muted'}, 'Revision ', code(current.id), ' became current ', age(current.since, ' ago'),
-    latest && latest.id !== current.id && ['. The latest revision, ', code(latest.id), ', is not applied'], '.');
+/** Shows the revision that the program runs, and the latest and stable revisions if they differ from it. */
+function revisionLines({latest, applied, signaled, stable, rejected, failed}) {
+  const running = applied ?? signaled;
+  const line = (state, {id, since}, verb) => el('p', {class: 'spaced muted'}, badge(RESULT_STYLES[state], state), ' Revision ', code(id), `, ${verb} `, age(since, ' ago'));
+  const isStable = stable && stable.id === running?.id;
+  const latestState = failed ? 'failed' : rejected ? 'rejected' : 'latest';
+  return [
+    latest && (latestState !== 'latest' || latest.id !== running?.id) && line(latestState, latest, 'observed'),
+    signaled && line('signaled', signaled, 'sent without confirmation'),
+    applied && !isStable && line('applied', applied, 'loaded'),
+    stable && line('stable', stable, 'passed the stability window'),
+  ];
+}
+
+function configSection([config, {generation, drifted}, revisions]) {
+  const revision = revisionLines(revisions);
   const drift = drifted.length > 0 && el('div', {class: 'problem spaced'}, el('p', {class: 'is-warn'}, el('strong', null, 'Files changed by another process')), el('div', null, lineList('drifted', drifted)));
   if (!config) return [revision, drift, el('p', {class: 'muted'}, 'Redacted because HAB_FEAT_REDACT_HTTP is set.')];
   if (!config.values.length) return [revision, drift, el('p', {class: 'muted'}, generation ? 'The configuration is empty.' : 'No configuration has been accepted yet.')];

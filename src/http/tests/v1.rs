@@ -82,7 +82,7 @@ async fn status_shows_watches_configuration_and_recent_changes() {
     assert_eq!(status["phase"], "running");
     assert_eq!(
         status["configuration"],
-        json!({"generation": 1, "rejections": ["port is no integer"], "pending_settings": [], "drifted": [], "reconfigure_failure": null, "signaled": false})
+        json!({"generation": 1, "revision": null, "rejections": ["port is no integer"], "pending_settings": [], "drifted": [], "reconfigure_failure": null})
     );
     assert_eq!(
         status["watches"],

@@ -63,7 +63,7 @@ impl Lifecycle {
     }
 
     /// Reports the state of a decision.
-    fn conclude(
+    pub(super) fn conclude(
         &mut self,
         id: DecisionId,
         state: DecisionState,
@@ -135,8 +135,13 @@ impl Lifecycle {
         }
     }
 
-    /// Records the action that the latest render, or an unknown program configuration, requires.
-    pub(super) fn decide_action(&mut self, reaction: Action, commands: &mut Vec<Command>) {
+    /// Records the action that the latest render, or an unknown program configuration, requires. Returns the new
+    /// decision, if one was necessary.
+    pub(super) fn decide_action(
+        &mut self,
+        reaction: Action,
+        commands: &mut Vec<Command>,
+    ) -> Option<DecisionId> {
         let (action, reason) = match reaction {
             Action::None => (LifecycleAction::Nothing, None),
             Action::RenderOnly => (LifecycleAction::RenderOnly, None),
@@ -145,7 +150,7 @@ impl Lifecycle {
         };
         let cause = match self.decisions.undecided.take() {
             Some(Undecided { change }) => Cause::Rendered { change },
-            None if action.is_done() || self.decisions.pending.is_some() => return,
+            None if action.is_done() || self.decisions.pending.is_some() => return None,
             None => Cause::UnknownConfig,
         };
         let id = self.decide(cause, action, reason, commands);
@@ -153,6 +158,7 @@ impl Lifecycle {
             self.supersede_pending(commands);
             self.decisions.pending = Some(id);
         }
+        Some(id)
     }
 
     /// Supersedes the pending decision.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use kubesup_settings::OnHealthFailure;
 
-use super::super::decision::Cause;
+use super::super::decision::{Cause, DecisionState};
 use super::super::health::{self, Checked, HealthChecks};
 use super::super::restart::{SPAWN_RETRY_DELAY, hook_backoff};
 use super::super::status::{Health, TerminationReason};
@@ -29,8 +29,20 @@ impl Lifecycle {
             return;
         }
         let reaction = self.action_for(&rendered);
+        // A program that watches its own files confirms a change no more than a program that is signaled.
+        let is_unconfirmed = self.reconfigures_by() == ReconfigureKind::None
+            && !self
+                .applied
+                .changed_for(Hook::Reconfigure, &rendered)
+                .is_empty();
         self.applied.written(&rendered, self.reconfigures_by());
-        self.decide_action(reaction, commands);
+        let decision = self.decide_action(reaction, commands);
+        if is_unconfirmed {
+            self.reconfigure.signaled_at = Some(now.mono);
+            if let (Some(id), Action::RenderOnly) = (decision, reaction) {
+                self.conclude(id, DecisionState::Signaled, None, commands);
+            }
+        }
         if !matches!(reaction, Action::Restart(_)) {
             self.restart_due = None;
         }

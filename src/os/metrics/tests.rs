@@ -2,6 +2,10 @@
 
 use super::*;
 
+const STATES: [&str; 6] = [
+    "latest", "applied", "signaled", "stable", "rejected", "failed",
+];
+
 fn usage() -> ResourceUsage {
     ResourceUsage {
         cpu: Duration::from_millis(5),
@@ -22,7 +26,7 @@ fn initial_values() -> GaugeValues<'static> {
         own_term: None,
         term: None,
         generation: 0,
-        revisions: ["latest", "accepted", "current", "applied"].map(|step| (step, None)),
+        revisions: STATES.map(|step| (step, None)),
         rejected: false,
         unapplied: false,
         rollout_phase: None,
@@ -55,9 +59,11 @@ fn text() -> String {
         generation: 4,
         revisions: [
             ("latest", Some(("bbbb".to_owned(), 1_700_000_100))),
-            ("accepted", Some(("aaaa".to_owned(), 1_700_000_000))),
-            ("current", Some(("aaaa".to_owned(), 1_700_000_001))),
-            ("applied", None),
+            ("applied", Some(("aaaa".to_owned(), 1_700_000_001))),
+            ("signaled", None),
+            ("stable", Some(("aaaa".to_owned(), 1_700_000_031))),
+            ("rejected", None),
+            ("failed", None),
         ],
         rejected: false,
         unapplied: true,
@@ -169,8 +175,8 @@ fn recorded_values_are_exported() {
         "kubesup_stream_clients 1",
         "kubesup_service_info{service_group=\"demo.default\",peers=\"demo-peers\"} 1",
         "kubesup_revision_info{state=\"latest\",revision=\"bbbb\"} 1",
-        "kubesup_revision_info{state=\"current\",revision=\"aaaa\"} 1",
-        "kubesup_revision_timestamp_seconds{state=\"current\"} 1700000001",
+        "kubesup_revision_info{state=\"applied\",revision=\"aaaa\"} 1",
+        "kubesup_revision_timestamp_seconds{state=\"applied\"} 1700000001",
         "kubesup_configuration_unapplied 1",
         "kubesup_rollout_phase{phase=\"Failed\"} 1",
         "kubesup_rollout_phase{phase=\"Complete\"} 0",
@@ -222,13 +228,13 @@ fn old_revisions_are_removed() {
     let scrape = |revision: &str| {
         let of = |step| (step, Some((revision.to_owned(), 1)));
         metrics.text(&GaugeValues {
-            revisions: ["latest", "accepted", "current", "applied"].map(of),
+            revisions: STATES.map(of),
             ..initial_values()
         })
     };
     for number in 0..50 {
         let text = scrape(&format!("revision-{number}"));
         let shown = text.matches("kubesup_revision_info{").count();
-        assert_eq!(shown, 4, "{text}");
+        assert_eq!(shown, STATES.len(), "{text}");
     }
 }

@@ -119,7 +119,7 @@ fn event_names_revision() {
         texts,
         [
             "revision 3f9ac0ffee12 rejected: no TOML",
-            "revision 3f9ac0ffee12 accepted: cluster state changed",
+            "wrote the files of revision 3f9ac0ffee12: cluster state changed",
             "revision 3f9ac0ffee12 applied: cluster state changed",
         ]
     );

@@ -31,7 +31,8 @@ pub struct Change {
     pub cause: String,
     /// The objects and keys that changed. Values are never included.
     pub changed: Vec<Difference>,
-    /// The ID of the new revision, as in `/v1/status`, or null if the revision is unchanged.
+    /// The ID of the new revision, as in `/v1/status`, or null if the revision is unchanged. For a rollback, the
+    /// ID of the failed revision.
     pub revision: Option<String>,
     /// The last write to each changed ConfigMap or Secret, if the API server reports it.
     pub edits: Vec<Edited>,
@@ -81,7 +82,7 @@ pub enum Decision {
     Restart,
     /// Start the program for the first time.
     Start,
-    /// The change was rejected, and the current configuration remains in effect.
+    /// The change was rejected, and the files on disk did not change.
     Reject,
     /// The program failed with a change. The next entry for the older revision shows how the program loaded it.
     RollBack,
@@ -133,14 +134,12 @@ pub enum State {
     Pending,
     /// The action is complete.
     Applied,
-    /// kubesup sent the reload signal. The program does not confirm that it loaded the change.
+    /// kubesup sent the reload signal, or wrote files that the program watches. The program confirms neither.
     Signaled,
-    /// The action failed. A retry may still succeed.
+    /// The action failed, or kubesup rolled the change back. A retry may still succeed.
     Failed,
     /// The change was rejected.
     Rejected,
-    /// kubesup selected an older revision.
-    RolledBack,
     /// A newer change replaced this change before it completed.
     Superseded,
 }

@@ -83,9 +83,10 @@ impl History {
     }
 
     /// Records a rollback. `line` names both revisions and the reason.
-    pub fn record_rollback(&mut self, line: &str, now: Now) {
+    pub fn record_rollback(&mut self, failed: Option<String>, line: &str, now: Now) {
         let change = self.add("the program failed after a change", now.wall);
-        (change.action, change.result.state) = (Decision::RollBack, State::RolledBack);
+        change.revision = failed;
+        (change.action, change.result.state) = (Decision::RollBack, State::Failed);
         change.result.add_error(line);
         self.enforce_limits();
     }

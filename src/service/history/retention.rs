@@ -51,7 +51,7 @@ impl RetentionClass {
         let is_live = !change.changed.is_empty() && !is_user_edit;
         let is_quiet = match (change.action, change.result.state) {
             (Decision::None, State::Applied) => is_live || change.files.is_empty(),
-            (Decision::RenderOnly, State::Applied)
+            (Decision::RenderOnly, State::Applied | State::Signaled)
             | (Decision::None, State::Pending | State::Superseded) => is_live,
             _ => false,
         };
@@ -69,12 +69,13 @@ impl Change {
     /// Returns whether a later entry can be merged into this entry, because neither had an effect.
     fn can_merge(&self, later: &Change) -> bool {
         let has_no_effect = |change: &Change| {
-            change.result.state == State::Applied
+            matches!(change.result.state, State::Applied | State::Signaled)
                 && change.health.is_none()
                 && RetentionClass::of(change) == RetentionClass::NoEffect
         };
         !self.previous_container
             && self.action == later.action
+            && self.result.state == later.result.state
             && has_no_effect(self)
             && has_no_effect(later)
     }

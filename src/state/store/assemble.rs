@@ -21,10 +21,12 @@ impl From<Sources> for Inputs {
         let env = sources.env(&mut warnings);
         // The UIDs of the Secrets prevent a reader of the hash from guessing passwords against it.
         let salt: String = sources.objects.values().map(|one| &*one.uid).collect();
+        let mut inputs = Inputs::new(config, overlay, files, env, &salt);
+        inputs.revision.name_after(&sources);
         Inputs {
             sources,
             warnings,
-            ..Inputs::new(config, overlay, files, env, &salt)
+            ..inputs
         }
     }
 }

@@ -16,14 +16,14 @@ tests:
         values: 1x40
       - series: kubesup_service_info{namespace="shop", pod="web-0", container="web", service_group="web.default", peers="web-peers"}
         values: 1x40
-      - series: kubesup_revision_info{namespace="shop", pod="db-0", container="db", state="current", revision="aaaa"}
+      - series: kubesup_revision_info{namespace="shop", pod="db-0", container="db", state="applied", revision="aaaa"}
         values: 1x40
-      - series: kubesup_revision_info{namespace="shop", pod="db-1", container="db", state="current", revision="aaaa"}
+      - series: kubesup_revision_info{namespace="shop", pod="db-1", container="db", state="applied", revision="aaaa"}
         values: 1x10 _x30
-      - series: kubesup_revision_info{namespace="shop", pod="db-1", container="db", state="current", revision="bbbb"}
+      - series: kubesup_revision_info{namespace="shop", pod="db-1", container="db", state="signaled", revision="bbbb"}
         values: _x11 1x29
       # A different service group can have a different revision.
-      - series: kubesup_revision_info{namespace="shop", pod="web-0", container="web", state="current", revision="cccc"}
+      - series: kubesup_revision_info{namespace="shop", pod="web-0", container="web", state="applied", revision="cccc"}
         values: 1x40
     alert_rule_test:
       - {eval_time: 14m, alertname: KubesupConfigurationRejected}
@@ -32,7 +32,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, namespace: shop, pod: db-0, container: db}
             exp_annotations:
-              summary: shop/db-0 rejected its latest configuration
+              summary: shop/db-0 has a rejected or failed revision
               description: A running program keeps the previous configuration. See /v1/status for the error.
               runbook_url: docs/how-to/alerts.md#kubesupconfigurationrejected
       - {eval_time: 20m, alertname: KubesupRevisionMismatch}
@@ -45,13 +45,13 @@ tests:
               description: At least one member has rejected or not received the latest revision.
               runbook_url: docs/how-to/alerts.md#kubesuprevisionmismatch
     promql_expr_test:
-      - expr: count by (revision) (kubesup_revision_info{state="current"})
+      - expr: count by (revision) (kubesup_revision_info{state=~"applied|signaled"})
         eval_time: 30m
         exp_samples:
           - {labels: '{revision="aaaa"}', value: 1}
           - {labels: '{revision="bbbb"}', value: 1}
           - {labels: '{revision="cccc"}', value: 1}
-  - name: program has not applied the current revision
+  - name: program has not applied the configuration on disk
     interval: 1m
     input_series:
       - series: kubesup_configuration_unapplied{namespace="shop", pod="db-0", container="db"}
@@ -69,7 +69,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, namespace: shop, pod: db-0, container: db}
             exp_annotations:
-              summary: shop/db-0 has not applied its current configuration
+              summary: shop/db-0 has not applied the configuration on its disk
               description: kubesup wrote the new files, but the reload or restart has not succeeded.
               runbook_url: docs/how-to/alerts.md#kubesupconfigurationnotapplied
   - name: blocked and failed rollouts alert but a finished rollout does not

@@ -262,6 +262,16 @@ fn none_restarts_for_promotion_and_demotion() {
 }
 
 #[test]
+fn none_reports_change_as_signaled() {
+    let mut life = started(ReconfigureKind::None, &[RUN, CONFIG_1]);
+    assert!(!life.machine.status().signaled);
+    assert_eq!(life.rendered(&[RUN, CONFIG_2]), NOTHING);
+    assert!(life.machine.status().signaled);
+    let state = life.concluded.last().map(|update| update.state);
+    assert_eq!(state, Some(crate::decision::DecisionState::Signaled));
+}
+
+#[test]
 fn none_does_not_restart_if_role_changes_no_file() {
     let mut life = started(ReconfigureKind::None, &[RUN, CONFIG_1]);
     assert_eq!(life.rendered(&[RUN, CONFIG_2]), NOTHING);
