@@ -331,9 +331,13 @@ pub fn single(status: &Status, now: u64, width: Width, color: ColorMode) -> Stri
 
 /// Describes the rollout's phase, revisions and next step. The `rollout` check reports failures and errors.
 fn rollout_summary(rollout: &RolloutBody) -> String {
+    let target = match rollout.phase.as_deref() {
+        Some("Failed") => "failed",
+        _ => "latest",
+    };
     let revisions = [
         ("stable", &rollout.stable),
-        ("target", &rollout.target),
+        (target, &rollout.target),
         ("this Pod", &rollout.revision),
     ];
     let revisions = revisions

@@ -113,7 +113,7 @@ pub struct RevisionsBody {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(!default))]
 #[serde(default)]
 pub struct RolloutBody {
-    /// `Progressing`, `Complete` or `Failed`, or `null` until a member with this Pod's template has joined.
+    /// `Progressing`, `Complete` or `Failed`, or `null` until a member has joined.
     pub phase: Option<String>,
     /// The revision that this member is applying or running.
     pub revision: Option<String>,
@@ -141,12 +141,14 @@ pub struct RolloutBody {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(!default))]
 #[serde(default)]
 pub struct RolloutMemberBody {
-    /// The name of the Pod, or the start of its UID if the Pod is not in the EndpointSlices.
+    /// The name of the Pod.
     pub pod: String,
-    /// The revision that `state` refers to, or `null` if the member has not joined.
+    /// The revision that the member runs or is applying, or `null` if the member has not joined.
     pub revision: Option<String>,
-    /// `joining`, `verified`, `unverified`, `updating` or `restarting`.
-    pub state: String,
+    /// The state of that revision in the group: `latest`, `stable` or `failed`. `null` for an older edit.
+    pub state: Option<String>,
+    /// `joining`, `updating` or `restarting`, or `null` if the member is idle.
+    pub activity: Option<String>,
     /// Whether the Pod is serving and not terminating.
     pub available: bool,
 }

@@ -350,7 +350,7 @@ macro_rules! table {
                 { rollout: Rollout =
                     one_of(&[("parallel", Rollout::Parallel), ("canary", Rollout::Canary)]).unwrap_or_default() };
             RolloutMaxUnavailable ["rollout-max-unavailable" "N" Pod Is("25%")]
-                "Maximum number or percentage of members that can be updating or unready during a rollout"
+                "Maximum number or percentage of members that can apply an edit or restart together in a rollout"
                 + "A percentage is rounded down, to a minimum of one member. Use the same rollout settings for all \
                  members of a group."
                 { rollout_max_unavailable: MaxUnavailable = parsed(max_unavailable).unwrap_or(MaxUnavailable::Count(1)) };

@@ -8,6 +8,7 @@ use std::path::PathBuf;
 use std::sync::OnceLock;
 use std::thread::ScopedJoinHandle;
 
+use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::{Pod, Secret};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use serde_json::json;
@@ -43,9 +44,20 @@ fn canary_group(namespace: &Namespace<'_>) -> Group {
     let rule = json!({"apiGroups": [""], "resources": ["configmaps"], "verbs": ["list", "watch", "patch"]});
     namespace.role(minimal_rules(&[rule]));
     namespace.config_map("demo-config", json!({"greeting": "hello"}));
-    let pod = namespace.pod(json!({
+    let annotations = json!({
         "kubesup.dev/config": "demo-config", "kubesup.dev/rollout": "canary", "kubesup.dev/stability-window": "1s",
+        "kubesup.dev/service": "demo",
+    });
+    let labels = json!({"app": "demo"});
+    let container = json!({"name": "demo", "image": "demo", "command": ["kubesup", "run"]});
+    namespace.put::<Deployment>(json!({
+        "metadata": {"name": "demo"},
+        "spec": {
+            "replicas": 1, "selector": {"matchLabels": labels},
+            "template": {"metadata": {"labels": labels, "annotations": annotations}, "spec": {"containers": [container]}},
+        },
     }));
+    let pod = namespace.pod(annotations);
     let target = json!({"kind": "Pod", "name": "demo-0", "uid": pod.metadata.uid});
     namespace.put::<EndpointSlice>(json!({
         "metadata": {"name": "demo-1", "labels": {"kubernetes.io/service-name": "demo"}},

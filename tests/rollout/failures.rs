@@ -343,7 +343,7 @@ fn status_names_scale_down_that_delays_edit() {
     let entry = group.entry();
     let [stable, target] = ["stable", "target"].map(|key| entry[key].as_str().expect("a revision"));
     let row = format!(
-        "\nrollout     Progressing, stable {stable}, target {target}, this Pod {stable}; {CAUSE}\n"
+        "\nrollout     Progressing, stable {stable}, latest {target}, this Pod {stable}; {CAUSE}\n"
     );
     group.until(
         &row,

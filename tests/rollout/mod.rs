@@ -263,7 +263,7 @@ fn status_metric_and_events_report_rollout_without_hook_output() {
     group.edit("refused");
     group.settle("Failed", "new");
     let entry = group.entry();
-    let member = json!({"pod": "demo-0", "revision": entry["stable"], "state": "verified", "available": true});
+    let member = json!({"pod": "demo-0", "revision": entry["stable"], "state": "stable", "activity": null, "available": true});
     group.until(
         "the status shows the result",
         |group| group.status(0)["rollout"].clone(),

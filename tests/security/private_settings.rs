@@ -184,7 +184,7 @@ impl Member {
     fn fail_rollout(&self, kubesup: &Kubesup) {
         let status = || serde_json::from_str::<Value>(&kubesup.get("/v1/status").1).expect("JSON");
         wait_until("the member has joined", status, |status| {
-            status["rollout"]["members"][0]["state"] == "verified"
+            status["rollout"]["members"][0]["state"] == "stable"
         });
         self.namespace
             .config_map("demo", json!({"greeting": "new"}));

@@ -139,7 +139,7 @@ const ACTIONS = {
 };
 const LEADERSHIP_EVENTS = {acquired: 'Acquired leadership', stepped_down: 'Stepped down', lost: 'Lost leadership', new_leader: 'New leader'};
 const RESULT_STYLES = {applied: 'good', signaled: 'good', failed: 'bad', rejected: 'bad', stable: 'good', latest: 'warn', pending: 'warn', superseded: 'muted'};
-const ROLLOUT_STYLES = {Complete: 'good', Progressing: 'warn', Failed: 'bad', verified: 'good', unverified: 'warn', updating: 'warn', restarting: 'warn'};
+const ROLLOUT_STYLES = {Complete: 'good', Progressing: 'warn', Failed: 'bad', stable: 'good', latest: 'warn', failed: 'bad'};
 const HEALTH_STYLES = {OK: 'good', WARNING: 'warn', CRITICAL: 'bad', UNKNOWN: 'warn', unchecked: 'muted'};
 
 function render() {
@@ -280,17 +280,15 @@ function healthSection([health, output]) {
 function rolloutSection(rollout) {
   if (!rollout) return null;
   const {phase, stable, target, waiting} = rollout;
-  const goal = phase === 'Failed' ? stable : target;
-  const state = member => member.state === 'verified' && member.revision !== goal ? 'waiting' : member.state;
   const members = [...rollout.members].sort((a, b) => a.pod.localeCompare(b.pod, 'en', {numeric: true}));
   const [rows, footer] = limitRows('rollout', members, rollout.omitted_members, 'kubesup rollout status');
   return [
     phase && el('p', {class: 'spaced'}, badge(ROLLOUT_STYLES[phase] ?? 'muted', phase), ' Stable revision ', code(stable),
-      target !== stable && [', target ', code(target)]),
+      target !== stable && [phase === 'Failed' ? ', failed revision ' : ', latest revision ', code(target)]),
     waiting && el('p', {class: 'spaced muted'}, `The rollout is ${waiting}.`),
-    rows.length > 0 && table('Rollout', [['Name', ''], ['Revision', 'mono'], ['Progress', 'compact']], rows.map(member => [
+    rows.length > 0 && table('Rollout', [['Name', ''], ['Revision', 'mono'], ['State', 'compact']], rows.map(member => [
       [member.pod, !member.available && el('small', null, ' unavailable')], member.revision,
-      badge(ROLLOUT_STYLES[state(member)] ?? 'muted', state(member)),
+      [member.state && badge(ROLLOUT_STYLES[member.state], member.state), member.activity && el('small', null, ` ${member.activity}`)],
     ])), footer];
 }
 

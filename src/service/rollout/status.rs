@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use kubesup_rollout::{Event, Member, MemberSummary, Slot};
+use kubesup_rollout::{Event, Group, Member, MemberSummary, Slot, SnapshotId};
 use kubesup_settings::{printable, truncate};
 
 use super::Rollout;
@@ -50,17 +50,33 @@ impl RolloutStatus {
     }
 }
 
-fn member_body(member: MemberSummary) -> RolloutMemberBody {
-    let state = match member.row.map(|row| row.slot) {
-        None => "joining",
-        Some(None) => "verified",
-        Some(Some(Slot::Reload)) => "updating",
-        Some(Some(Slot::Restart)) => "restarting",
+/// Returns the state of a revision in the group. Only the member itself knows whether it was applied or signaled.
+fn revision_state(revision: SnapshotId, group: &Group) -> Option<&'static str> {
+    if revision == group.stable {
+        Some("stable")
+    } else if revision != group.target {
+        None
+    } else if group.failure().is_some() {
+        Some("failed")
+    } else {
+        Some("latest")
+    }
+}
+
+fn member_body(member: &MemberSummary, group: Option<&Group>) -> RolloutMemberBody {
+    let activity = match member.row.map(|row| row.slot) {
+        None => Some("joining"),
+        Some(None) => None,
+        Some(Some(Slot::Reload)) => Some("updating"),
+        Some(Some(Slot::Restart)) => Some("restarting"),
     };
+    let state = member.row.zip(group);
+    let state = state.and_then(|(row, group)| revision_state(row.revision, group));
     RolloutMemberBody {
         pod: line(&member.name),
         revision: member.row.map(|row| row.revision.to_string()),
-        state: state.to_owned(),
+        state: state.map(str::to_owned),
+        activity: activity.map(str::to_owned),
         available: member.available,
     }
 }
@@ -109,7 +125,7 @@ impl Rollout {
             omitted_members: (summary.members.len()).saturating_sub(kubesup_rollout::MAX_MEMBERS),
             members: (summary.members.into_iter())
                 .take(kubesup_rollout::MAX_MEMBERS)
-                .map(member_body)
+                .map(|member| member_body(&member, summary.group.as_ref()))
                 .collect(),
         };
     }
