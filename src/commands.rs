@@ -18,6 +18,7 @@ pub mod rollout;
 mod run;
 mod settings;
 mod suggest;
+mod workload_argument;
 
 use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};

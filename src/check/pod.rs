@@ -5,7 +5,7 @@ use kubesup_settings::keys::{self, ANNOTATION_PREFIX};
 use kubesup_settings::names::HEALTHY_GATE;
 use kubesup_settings::{Key, Layer, Layers, Origin, PodField, RoleLabel, Settings, Topology};
 use kubesup_state::LocalPod;
-use kubesup_state::pod::gates;
+use kubesup_state::pod::{gates, owner};
 
 use super::source_map::segment;
 use super::{Finding, Rule, Subject};
@@ -14,6 +14,7 @@ use crate::rbac::PodFeatures;
 pub(super) fn features(pod: &Pod) -> PodFeatures {
     PodFeatures {
         readiness_gate: gates(pod).any(|gate| gate == HEALTHY_GATE),
+        owner: owner(pod),
     }
 }
 

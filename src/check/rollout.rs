@@ -57,7 +57,7 @@ pub(super) fn state(
     })
 }
 
-/// Warns if a member could count as verified although the program does not work with the new revision.
+/// Warns if a member could count as healthy although the program does not work with the new revision.
 pub(super) fn verification(
     subject: &Subject,
     package: &Package,
@@ -83,9 +83,10 @@ pub(super) fn verification(
         );
     }
     let is_signal = matches!(settings.reconfigure, Some(Reconfigure::Signal(_)));
-    if is_signal && !package.hooks.contains_key(&Hook::Check) {
-        let text = "reload by signal without a check hook: if the program ignores an invalid configuration, the \
-                    rollout completes and new Pods start with that configuration";
+    // In a larger group, the canary restarts to prove that the program accepts the edit.
+    if is_signal && !subject.is_replicated && !package.hooks.contains_key(&Hook::Check) {
+        let text = "reload by signal without a check hook: the only member of a group does not restart, so if the \
+                    program ignores an invalid configuration, the rollout completes and new Pods start with it";
         findings.push(
             Finding::violation(Rule::RolloutUncheckedReload, text)
                 .with_field("/metadata/annotations/kubesup.dev~1reconfigure")

@@ -78,7 +78,7 @@ rules! {
     RolloutStateMissing "rollout-state-missing" Error "The ConfigMap for the group's rollout state does not exist, and kubesup does not create ConfigMaps";
     RolloutUnset "rollout-unset" Warning "A workload has several replicas but does not set rollout, so a bad edit reaches all replicas together";
     RolloutNoHealthCheck "rollout-no-health-check" Warning "A canary rollout has no health check, so it detects a bad edit only if the program exits or rejects the edit";
-    RolloutUncheckedReload "rollout-unchecked-reload" Warning "A canary rollout reloads by signal without a check hook, so it can complete with an edit that the program ignored";
+    RolloutUncheckedReload "rollout-unchecked-reload" Warning "A group of one reloads by signal without a check hook, so its canary rollout can complete with an edit that the program ignored";
     SharedService "shared-service" Warning "Another group has a Lease for the same Service";
     PermissionMissing "permission-missing" Error "A required permission is not granted";
     PermissionUnknown "permission-unknown" Warning "A permission cannot be verified, because the manifests contain no Role for the service account";

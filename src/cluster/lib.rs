@@ -36,3 +36,4 @@ mod transport;
 pub mod watch;
 mod watch_error;
 mod watch_spec;
+pub mod workload;

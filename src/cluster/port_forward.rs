@@ -17,12 +17,14 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube::api::{AttachParams, AttachedProcess, ListParams};
 use kube::client::UpgradeConnectionError;
 use kube::{Api, Client};
+use kubesup_rollout::WorkloadRef;
 use tokio::io::DuplexStream;
 use tokio::time::timeout;
 
 use super::access::{self, AccessError};
 use super::client::{self, Access, ClientError};
 use super::identity;
+use super::workload::Workloads;
 
 /// Timeout for opening a port-forward connection to a Pod.
 ///
@@ -59,6 +61,8 @@ pub enum PodSelection {
     Labels(String),
     /// Pods that a Service selects.
     Service(String),
+    /// Pods that a Deployment, StatefulSet or DaemonSet selects.
+    Workload(WorkloadRef),
 }
 
 /// A cluster and namespace to connect to.
@@ -99,13 +103,8 @@ pub fn connect(
     options: &KubeconfigOptions,
     environment: &BTreeMap<String, String>,
 ) -> Result<Cluster, ClientError> {
-    let ClusterTarget { access, namespace } =
-        resolve_target(&files(options, environment), options, environment)?;
-    Ok(Cluster {
-        server: access.to_string(),
-        client: access.plain()?,
-        namespace,
-    })
+    let files = files(options, environment);
+    Cluster::new(resolve_target(&files, options, environment)?)
 }
 
 /// Resolves the cluster, preferring in-cluster access. Inside a Pod, uses the service account like `kubesup run` and
@@ -170,14 +169,24 @@ fn files(options: &KubeconfigOptions, environment: &BTreeMap<String, String>) ->
 }
 
 impl Cluster {
+    /// Creates a client that can forward ports and run commands.
+    pub fn new(target: ClusterTarget) -> Result<Cluster, ClientError> {
+        Ok(Cluster {
+            server: target.access.to_string(),
+            client: target.access.plain()?,
+            namespace: target.namespace,
+        })
+    }
+
     /// Returns the selected Pods, or an error message with a suggested fix. Requires permission to list Pods, and to
-    /// list Services when selecting by Service.
+    /// list the Service or workload that selects them.
     pub async fn pods(&self, selection: &PodSelection) -> Result<Vec<SelectedPod>, String> {
         let namespace = &self.namespace;
         let server = &self.server;
         let cannot = |resource: &str, error: AccessError| {
             format!("cannot list {resource} in {namespace}: {error}; API server: {server}")
         };
+        let workloads = Workloads::new(self.client.clone(), namespace);
         let mut pods = match selection {
             PodSelection::Pods(names) => {
                 let mut pods = Vec::new();
@@ -191,12 +200,18 @@ impl Cluster {
                 return Ok(pods);
             }
             PodSelection::Labels(labels) => self.selected(labels).await,
+            PodSelection::Workload(reference) => {
+                let found = workloads.find(reference).await;
+                let object = found.map_err(|error| format!("{error}; API server: {server}"))?;
+                self.selected(&object.selector).await
+            }
             PodSelection::Service(name) => {
                 let service = access::read::<Service>(self.client.clone(), namespace, name).await;
                 let service = service.map_err(|error| cannot("Services", error))?;
-                let service = service.ok_or_else(|| {
-                    format!("cannot find Service {namespace}/{name}; list Services with kubectl get services -n {namespace}")
-                })?;
+                let Some(service) = service else {
+                    let groups = workloads.suggestion().await;
+                    return Err(format!("cannot find Service {namespace}/{name}; {groups}"));
+                };
                 let labels = service.spec.and_then(|spec| spec.selector).unwrap_or_default();
                 if labels.is_empty() {
                     return Err(format!("Service {namespace}/{name} has no selector; specify Pod names, or a label selector with -l"));
@@ -295,7 +310,7 @@ pub fn port(pod: &Pod) -> u16 {
 }
 
 /// Returns whether the container's command or environment shows that it runs kubesup.
-fn runs_kubesup(container: &Container) -> bool {
+pub(super) fn runs_kubesup(container: &Container) -> bool {
     let mut words = container.command.iter().chain(&container.args).flatten();
     let mut variables = container.env.iter().flatten();
     words.any(|word| word.rsplit('/').next() == Some("kubesup"))

@@ -293,7 +293,7 @@ async fn compute<T: Send + 'static>(
 }
 
 /// Sends a request with a timeout. `grant` is the fix for a missing permission.
-async fn call<T>(
+pub(super) async fn call<T>(
     operation: &str,
     grant: String,
     request: impl Future<Output = Result<T, kube::Error>>,

@@ -1,13 +1,15 @@
-//! Runs the task that watches, patches and reads the group's rollout state on behalf of the service.
+//! Runs the task that watches, patches and reads the group's rollout state on behalf of the service. The task also
+//! watches the workload that owns this Pod.
 
 use futures::StreamExt as _;
-use kubesup_rollout::{Request, Response, RolloutWatchUpdate};
+use kubesup_rollout::{Owner, Request, Response, RolloutWatchUpdate};
 use kubesup_service::{RolloutEvent, RolloutRequest};
 use tokio::sync::{mpsc, watch};
 
 use super::client::Connection;
 use super::freshness::Freshness;
 use super::rollout::{ErrorKind, GroupRollout, RolloutError, StateUpdate, StoredState};
+use super::workload::Workloads;
 
 /// Serves rollout requests until the future is dropped. Does nothing unless the service requests the watch.
 pub async fn run(
@@ -17,9 +19,26 @@ pub async fn run(
     events: mpsc::Sender<RolloutEvent>,
     freshness: watch::Sender<Freshness>,
 ) {
-    if let Some(RolloutRequest::Watch { service, group, .. }) = requests.recv().await {
+    if let Some(RolloutRequest::Watch {
+        service,
+        group,
+        owner,
+    }) = requests.recv().await
+    {
         let rollout = GroupRollout::new(connection.client(), &namespace, &service, &group);
-        let mut updates = rollout.watch(connection, freshness).boxed();
+        let mut updates = rollout.watch(connection.clone(), freshness.clone()).boxed();
+        let report = |owner| async {
+            let _service_exited = events.send(RolloutEvent::Workload(owner)).await;
+        };
+        let watching_owner = async {
+            let Some(reference) = &owner else {
+                return report(Owner::None).await;
+            };
+            let workloads = Workloads::new(connection.client(), &namespace);
+            workloads
+                .watch(reference, connection, freshness, report)
+                .await;
+        };
         let watching = async {
             while let Some(update) = updates.next().await {
                 let _service_exited = events.send(event(update)).await;
@@ -37,7 +56,7 @@ pub async fn run(
             }
         };
         // Boxed, so that a Pod without a rollout does not pay for the large futures.
-        Box::pin(futures::future::join(watching, serving)).await;
+        Box::pin(futures::future::join3(watching, watching_owner, serving)).await;
     }
     std::future::pending::<()>().await;
 }

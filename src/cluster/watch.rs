@@ -15,6 +15,7 @@ use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::core::PartialObjectMeta;
+use kubesup_rollout::WorkloadKind;
 use kubesup_state::{Change, Delta, DesiredWatches, Listing, PodIdentity, WatchKey, WatchUpdate};
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
@@ -146,6 +147,12 @@ impl Watches {
     /// The group's rollout state:
     ///
     /// rbac, rollout: "" configmaps list,watch
+    ///
+    /// For a canary rollout, the one workload that owns this Pod:
+    ///
+    /// rbac, rollout: "apps" deployments list,watch
+    /// rbac, rollout: "apps" statefulsets list,watch
+    /// rbac, rollout: "apps" daemonsets list,watch
     fn watch(&self, key: &WatchKey, stop: CancellationToken) -> BoxFuture<'static, ()> {
         let watch = key.clone();
         match key {
@@ -174,6 +181,17 @@ impl Watches {
             WatchKey::RolloutState { .. } => {
                 self.run_watcher(watch, (Listing::push, without_data), stop)
             }
+            WatchKey::Workload(reference) => match reference.kind {
+                WorkloadKind::Deployment => {
+                    self.run_watcher(watch, (Listing::push, Change::Deployments), stop)
+                }
+                WorkloadKind::StatefulSet => {
+                    self.run_watcher(watch, (Listing::push, Change::StatefulSets), stop)
+                }
+                WorkloadKind::DaemonSet => {
+                    self.run_watcher(watch, (Listing::push, Change::DaemonSets), stop)
+                }
+            },
         }
     }
 

@@ -69,6 +69,7 @@ impl Target {
             WatchKey::Lease { .. } => rbac::LEASES,
             WatchKey::BoundLease { .. } => rbac::BOUND_LEASES,
             WatchKey::RolloutState { .. } => rbac::ROLLOUT_STATE,
+            WatchKey::Workload(ref reference) => rbac::workload(reference.kind),
         }
     }
 
@@ -90,12 +91,19 @@ impl Target {
 
 #[cfg(test)]
 mod tests {
+    use kubesup_rollout::{WorkloadKind, WorkloadRef};
     use kubesup_settings::Label;
 
     use super::*;
 
     fn of_each_kind() -> Vec<Target> {
         let service = || "db".to_owned();
+        let workload = |kind| {
+            WatchKey::Workload(WorkloadRef {
+                kind,
+                name: service(),
+            })
+        };
         let keys = [
             WatchKey::Pod,
             WatchKey::EndpointSlices { service: service() },
@@ -119,6 +127,9 @@ mod tests {
             },
             WatchKey::Lease { name: "l".into() },
             WatchKey::RolloutState { name: "r".into() },
+            workload(WorkloadKind::Deployment),
+            workload(WorkloadKind::StatefulSet),
+            workload(WorkloadKind::DaemonSet),
         ];
         let target = |key| Target::new(key, &PodIdentity::default(), "api:443".into());
         keys.into_iter().map(target).collect()

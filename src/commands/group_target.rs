@@ -1,9 +1,15 @@
 //! Connects to the cluster of the service group that `kubesup leader` or `kubesup rollout` acts on.
 
+use k8s_openapi::api::core::v1::Pod;
+use kubesup_check::{CheckInput, EffectiveSetting, Subject};
 use kubesup_cluster::port_forward::{self, ClusterTarget, KubeconfigOptions};
+use kubesup_cluster::workload::Workloads;
 use kubesup_cluster::{client, timeouts::Timeouts};
-use kubesup_settings::{Key, Layer, Origin, Settings};
+use kubesup_rollout::{ErrorKind, RolloutError, WorkloadRef};
+use kubesup_settings::{Key, Layer, Layers, Origin, Settings, load};
+use kubesup_state::PodIdentity;
 
+use super::container;
 use super::inspect::{LivePod, in_cluster};
 use super::live::Failure;
 use crate::app::{self, ProcessEnv, StartError};
@@ -14,6 +20,70 @@ pub(super) struct GroupTarget {
     pub(super) namespace: String,
     /// A description of the API server, for messages.
     pub(super) server: String,
+}
+
+/// The names that identify a group in its namespace.
+pub(super) struct GroupName {
+    pub(super) service: String,
+    pub(super) group: String,
+}
+
+impl GroupTarget {
+    /// Returns the group of a workload's Pods. `group` overrides the name in the Pod template.
+    pub(super) async fn group_of(
+        &self,
+        reference: &WorkloadRef,
+        group: Option<&str>,
+    ) -> Result<GroupName, RolloutError> {
+        let workloads = Workloads::new(self.client.clone(), &self.namespace);
+        let settings = PodSettings::of(workloads.find(reference).await?.pod);
+        let Some(service) = settings.get(Key::Service) else {
+            let message = format!(
+                "cannot determine the group of {reference}: its Pod template sets no Service for kubesup; add the \
+                 annotation kubesup.dev/service, or pass --service instead"
+            );
+            return Err(RolloutError::new(ErrorKind::Rejected, message));
+        };
+        let group = group.or(settings.get(Key::Group)).unwrap_or("default");
+        Ok(GroupName {
+            service: service.to_owned(),
+            group: group.to_owned(),
+        })
+    }
+
+    /// Adds the API server to the message of a failed query.
+    pub(super) fn name_server(&self, failure: Failure) -> Failure {
+        match failure {
+            Failure::Query(reason) => Failure::Query(format!("{reason} (server: {})", self.server)),
+            other => other,
+        }
+    }
+}
+
+/// The unparsed settings in a Pod's manifest. Ignores the image and the caller's environment.
+pub(super) struct PodSettings(Vec<EffectiveSetting>);
+
+impl PodSettings {
+    pub(super) fn of(pod: Pod) -> PodSettings {
+        let subject = Subject::in_cluster(pod, None);
+        let layers = Layers {
+            below_pod: vec![load::defaults()],
+            above_pod: container::read(&subject).layers,
+        };
+        let resolved = kubesup_check::resolve_pod(&CheckInput {
+            subject: &subject,
+            identity: &PodIdentity::default(),
+            layers: &layers,
+            unknown_variables: &[],
+            selecting_services: &[],
+        });
+        PodSettings(resolved.effective)
+    }
+
+    pub(super) fn get(&self, key: Key) -> Option<&str> {
+        let setting = self.0.iter().find(|setting| setting.key == key.name())?;
+        Some(&setting.value)
+    }
 }
 
 /// Connects to the selected cluster, for a group that the flags name.

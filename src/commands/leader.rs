@@ -101,8 +101,7 @@ async fn find(
     arguments: &Arguments,
     process_env: &ProcessEnv,
 ) -> Result<(GroupLease, String), Failure> {
-    const ALTERNATIVE: &str =
-        "or specify the group with --service SERVICE [--group GROUP] or --lease NAME";
+    const ALTERNATIVE: &str = "or specify the group with --service SERVICE [--group GROUP], --lease NAME or a workload such as statefulset/db";
     let name = match (&arguments.lease, &arguments.service) {
         (Some(lease), _) => Some(lease.clone()),
         (None, Some(service)) => {
@@ -111,11 +110,15 @@ async fn find(
         }
         (None, None) => None,
     };
-    let options = &arguments.cluster_options;
+    let (options, group) = (&arguments.cluster_options, arguments.group.as_deref());
     let (target, lease) = if let Some(lease) = name {
         (group_target::connect(options, process_env).await?, lease)
+    } else if let Some(workload) = &arguments.workload {
+        let target = group_target::connect(options, process_env).await?;
+        let found = target.group_of(workload, group).await;
+        let found = found.map_err(|error| target.name_server(error.into()))?;
+        (target, lease_name(&found.service, &found.group))
     } else {
-        let group = arguments.group.as_deref();
         let (target, settings) =
             group_target::this_pod(options, group, process_env, ALTERNATIVE).await?;
         let lease = settings.lease_name().ok_or_else(|| {

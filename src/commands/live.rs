@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use arguments::{Arguments, Output, SocketLocation, Subcommand};
 use client::{RESPONSE_TIMEOUT, RequestError, RequestHeaders, Response, send};
+pub(super) use group::query_pod;
 use http::Method;
 use kubesup_lifecycle::control::ControlRequest;
 use kubesup_os::clock;

@@ -111,7 +111,7 @@ fn rules(
             None => settings.service_group(),
         },
     };
-    let mut rules = rbac::rules(settings, resolved.features);
+    let mut rules = rbac::rules(settings, &resolved.features);
     rules.extend(stateful_set_rule(user, settings, config_maps));
     Ok((subject, rules))
 }
@@ -141,7 +141,7 @@ mod tests {
             };
             rbac::rules(
                 &resolve(&layers, None).expect("settings"),
-                PodFeatures::default(),
+                &PodFeatures::default(),
             )
         };
         let mut granted = Vec::new();

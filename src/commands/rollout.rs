@@ -1,19 +1,20 @@
 //! Implements `kubesup rollout`: shows a group's rollout, waits for its result, and retries or promotes its target.
 
 pub mod arguments;
+mod failure;
 mod report;
+mod selected;
 
+use std::io::Write as _;
 use std::time::Duration;
 
 use arguments::{Action, Arguments};
-use kubesup_cluster::access;
-use kubesup_cluster::rollout::{ErrorKind, GroupRollout, RolloutError};
-use kubesup_rollout::{CommandError, Patch, Phase, Problem, State, Summary};
-use kubesup_settings::Settings;
-use kubesup_state::rbac::{self, PodFeatures, ROLLOUT_WRITES};
-use report::Report;
+use kubesup_cluster::rollout::{ErrorKind, RolloutError};
+use kubesup_rollout::{CommandError, Patch, Phase, State};
+use report::{Owner, Report};
+use selected::SelectedGroup;
+use tokio::time::{Instant, sleep, timeout_at};
 
-use super::group_target::{self, GroupTarget};
 use super::inspect::print;
 use super::live::arguments::Output;
 use super::live::{EXIT_FAILURE, Failure, document, exit_code};
@@ -21,8 +22,13 @@ use crate::app::{ProcessEnv, StartError};
 
 /// The polling interval of `kubesup rollout status --wait`.
 ///
-/// Each step of a rollout lasts for the stability window, which is several seconds or more.
+/// A member needs a health check and a readiness probe for each step, which takes several seconds.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How long `kubesup rollout status --wait` observes a group before it reports a result.
+///
+/// A tool that runs at the same time can apply the workload shortly after its ConfigMaps.
+const MIN_OBSERVATION: Duration = Duration::from_secs(2);
 
 /// Maximum number of attempts of `kubesup rollout retry` or `promote` if a member writes the state at the same time.
 ///
@@ -35,35 +41,15 @@ pub async fn rollout(arguments: Arguments, process_env: ProcessEnv) -> Result<i3
 }
 
 async fn execute(arguments: &Arguments, process_env: &ProcessEnv) -> Result<i32, Failure> {
-    const ALTERNATIVE: &str = "or specify the group with --service SERVICE [--group GROUP]";
-    let (options, group) = (&arguments.cluster_options, arguments.group.as_deref());
-    let mut problems = Vec::new();
-    let (target, service, group) = if let Some(service) = arguments.service.clone() {
-        let target = group_target::connect(options, process_env).await?;
-        (target, service, group.unwrap_or("default").to_owned())
-    } else {
-        let (target, settings) =
-            group_target::this_pod(options, group, process_env, ALTERNATIVE).await?;
-        let (Some(_), Some(service)) = (settings.rollout_state_name(), settings.service.clone())
-        else {
-            return Err(Failure::Query(format!(
-                "this Pod has no rollout state because rollout is parallel; set rollout to canary, {ALTERNATIVE}"
-            )));
-        };
-        problems.extend(missing_write_permission(&target, &settings).await);
-        (target, service, settings.group)
-    };
-    let rollout = GroupRollout::new(target.client, &target.namespace, &service, &group);
+    let started = Instant::now();
+    let group = SelectedGroup::new(arguments, process_env).await?;
     let done = match arguments.action {
-        Action::Status(output) => status(&rollout, problems, output).await,
-        Action::Wait(timeout) => wait(&rollout, &problems, timeout).await,
-        Action::Retry => change(&rollout, State::retry, "retrying").await,
-        Action::Promote => change(&rollout, State::promote, "promoted").await,
+        Action::Status(output) => status(&group, output).await,
+        Action::Wait(timeout) => wait(&group, started, timeout).await,
+        Action::Retry => change(&group, State::retry, "retrying").await,
+        Action::Promote => change(&group, State::promote, "promoted").await,
     };
-    done.map_err(|failure| match failure {
-        Failure::Query(reason) => Failure::Query(format!("{reason} (server: {})", target.server)),
-        other => other,
-    })
+    done.map_err(|failure| group.target.name_server(failure))
 }
 
 impl From<RolloutError> for Failure {
@@ -72,68 +58,11 @@ impl From<RolloutError> for Failure {
     }
 }
 
-/// Checks the write permission, because the state cannot show that the members have lost it.
-async fn missing_write_permission(target: &GroupTarget, settings: &Settings) -> Option<Problem> {
-    let rule = rbac::rules(settings, PodFeatures::default())
-        .into_iter()
-        .find(|rule| rule.permission == ROLLOUT_WRITES)?;
-    let denied = access::denied(&target.client, &target.namespace, &rule)
-        .await
-        .ok()?;
-    let grant = ROLLOUT_WRITES.grant(&rule.names);
-    (!denied.is_empty()).then(|| {
-        Problem::Request(RolloutError::new(
-            kubesup_rollout::ErrorKind::Rejected,
-            format!("cannot update the rollout state: 403 forbidden; {grant}"),
-        ))
-    })
-}
-
-/// Returns the state and its version.
-async fn read(rollout: &GroupRollout) -> Result<(State, String), RolloutError> {
-    let stored = rollout.read().await?;
-    let state = stored.state.map_err(|error| RolloutError {
-        kind: ErrorKind::Rejected,
-        message: format!("{}: {error}", rollout.object()),
-    });
-    Ok((state?, stored.version))
-}
-
-async fn report(rollout: &GroupRollout, problems: &[Problem]) -> Result<Report, RolloutError> {
-    let (state, _) = read(rollout).await?;
-    let mut summary = Summary::new(&state, &rollout.read_peers().await?, None);
-    summary.problems.extend_from_slice(problems);
-    let names = state
-        .group
-        .as_ref()
-        .map(|entry| entry.config_maps.as_slice());
-    let latest = rollout.read_config_maps(names.unwrap_or_default()).await?;
-    Ok(Report { summary, latest })
-}
-
-async fn status(
-    rollout: &GroupRollout,
-    problems: Vec<Problem>,
-    output: Output,
-) -> Result<i32, Failure> {
-    let mut report = report(rollout, &problems).await?;
-    let stored = report
-        .summary
-        .group
-        .as_ref()
-        .filter(|entry| entry.snapshot_size.is_some());
-    if let Some(stable) = stored.map(|entry| entry.stable)
-        && let (_, Err(error)) = rollout.read_snapshot(stable).await?
-        // A rollout that completes between the reads removes the snapshot.
-        && read(rollout).await?.0.group.as_ref().is_some_and(|entry| entry.stable == stable)
-    {
-        report
-            .summary
-            .problems
-            .push(Problem::Snapshot(stable, error));
-    }
+async fn status(group: &SelectedGroup<'_>, output: Output) -> Result<i32, Failure> {
+    let mut report = group.report().await?;
+    group.add_details(&mut report).await;
     match output {
-        Output::Table | Output::Wide => print(&report.text(&rollout.object()))?,
+        Output::Table | Output::Wide => print(&report.text(&group.rollout.object()))?,
         Output::Json | Output::Yaml => document(&report.to_json().to_string(), output)?,
     }
     Ok(if report.phase() == Phase::Failed {
@@ -144,60 +73,90 @@ async fn status(
 }
 
 async fn wait(
-    rollout: &GroupRollout,
-    problems: &[Problem],
+    group: &SelectedGroup<'_>,
+    started: Instant,
     timeout: Option<Duration>,
 ) -> Result<i32, Failure> {
-    let polling = async {
-        let mut printed = Vec::new();
-        loop {
-            let (lines, is_complete) = match report(rollout, problems).await {
-                Ok(report) if report.phase() == Phase::Failed => {
-                    return Err(Failure::Unsuccessful(report.progress()));
-                }
-                Ok(report) => {
-                    let lines = report.warnings().chain([report.progress()]).collect();
-                    (lines, report.is_finished())
-                }
-                Err(error) if error.kind == ErrorKind::Unknown => {
-                    (vec![format!("warning: {error}")], false)
-                }
-                Err(error) => return Err(error.into()),
+    let mut printed = Vec::new();
+    let mut report = match timeout {
+        None => poll(group, started + MIN_OBSERVATION, &mut printed).await?,
+        Some(timeout) => {
+            let earliest = started + MIN_OBSERVATION.min(timeout / 2);
+            let polling = poll(group, earliest, &mut printed);
+            let Ok(report) = timeout_at(started + timeout, polling).await else {
+                let last = printed.last().map_or("no response", String::as_str);
+                return Err(Failure::Unsuccessful(format!(
+                    "the rollout did not finish within {timeout:?}: {last}"
+                )));
             };
-            for line in lines.iter().filter(|line| !printed.contains(*line)) {
-                print(&format!("{line}\n"))?;
-            }
-            if is_complete {
-                return Ok(0);
-            }
-            printed = lines;
-            tokio::time::sleep(POLL_INTERVAL).await;
+            report?
         }
     };
-    let Some(timeout) = timeout else {
-        return polling.await;
-    };
-    tokio::time::timeout(timeout, polling).await.unwrap_or_else(|_elapsed| {
-        Err(Failure::Unsuccessful(format!(
-            "the rollout did not finish within {timeout:?}; run kubesup rollout status to see each member"
-        )))
-    })
+    group.add_details(&mut report).await;
+    if let Some(lines) = failure::lines(&report) {
+        // A closed pipe is not an error.
+        let _ = writeln!(std::io::stderr(), "{}", lines.join("\n"));
+        return Ok(EXIT_FAILURE);
+    }
+    print_new(report.lines(), &mut printed)?;
+    Ok(0)
+}
+
+/// Prints each step, and returns the first report with a result that was read after `earliest`.
+async fn poll(
+    group: &SelectedGroup<'_>,
+    earliest: Instant,
+    printed: &mut Vec<String>,
+) -> Result<Report, Failure> {
+    loop {
+        let is_early = Instant::now() < earliest;
+        match group.report().await {
+            // The result would ignore a rolling update.
+            Ok(Report {
+                owner: Owner::Forbidden(error),
+                ..
+            }) => return Err(error.into()),
+            Ok(report) if report.phase() == Phase::Progressing => {
+                print_new(report.lines(), printed)?;
+            }
+            Ok(_) if is_early => {
+                tokio::time::sleep_until(earliest).await;
+                continue;
+            }
+            Ok(report) => return Ok(report),
+            Err(error) if error.kind == ErrorKind::Unknown => {
+                print_new(vec![format!("warning: {error}")], printed)?;
+            }
+            Err(error) => return Err(error.into()),
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Prints the lines that the previous poll did not have.
+fn print_new(lines: Vec<String>, previous: &mut Vec<String>) -> Result<(), StartError> {
+    for line in lines.iter().filter(|line| !previous.contains(line)) {
+        print(&format!("{line}\n"))?;
+    }
+    *previous = lines;
+    Ok(())
 }
 
 /// Applies a command to the state, and starts again after a conflict.
 async fn change(
-    rollout: &GroupRollout,
+    group: &SelectedGroup<'_>,
     command: fn(&State) -> Result<State, CommandError>,
     done: &str,
 ) -> Result<i32, Failure> {
+    let rollout = &group.rollout;
     let mut attempts = 1;
     let message = loop {
-        let (state, version) = read(rollout).await?;
+        let (state, version) = group.read().await?;
         // Directly after an edit, the recorded target is still the previous revision.
         let mut proposed = state.clone();
-        if let Some(entry) = &mut proposed.group {
-            let latest = rollout.read_config_maps(&entry.config_maps).await?;
-            entry.propose(latest.revision());
+        if let Some(recorded) = &mut proposed.group {
+            let latest = rollout.read_config_maps(&recorded.config_maps).await?;
+            recorded.propose(latest.revision());
         }
         let next = match command(&proposed) {
             Ok(next) => next,
@@ -209,7 +168,7 @@ async fn change(
                 )));
             }
         };
-        let target = next.group.as_ref().map(|entry| entry.target.to_string());
+        let target = next.group.as_ref().map(|next| next.target.to_string());
         match rollout.patch(&Patch::new(&version, &state, next)).await {
             Ok(_) => break format!("{done} revision {}", target.unwrap_or_default()),
             Err(error) if error.kind == ErrorKind::Conflict && attempts < MAX_ATTEMPTS => {

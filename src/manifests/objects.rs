@@ -286,6 +286,7 @@ impl Objects {
             )),
             // Local mode has no rollouts and no leader election.
             WatchKey::RolloutState { .. } => Change::ConfigMaps(Delta::Reset(Vec::new())),
+            WatchKey::Workload(_) => Change::Deployments(Delta::Reset(Vec::new())),
             WatchKey::Lease { .. } => Change::Leases(Delta::Reset(Vec::new())),
             WatchKey::EndpointSlices { service } => {
                 Change::EndpointSlices(Delta::Reset(self.slices_of(service)))

@@ -58,7 +58,7 @@ impl fmt::Display for Update {
 }
 
 /// The identity of a workload in the Pod's namespace.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct WorkloadRef {
     /// The kind.
     pub kind: WorkloadKind,
@@ -73,7 +73,7 @@ impl fmt::Display for WorkloadRef {
 }
 
 /// The kind of a workload.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum WorkloadKind {
     /// A Deployment.
     Deployment,

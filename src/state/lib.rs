@@ -34,10 +34,11 @@ pub use cache::CachedState;
 pub use config_map::MAX_KEYS;
 pub use edit::Edit;
 pub use inputs::{Inputs, RevisionId};
-use k8s_openapi::api::apps::v1::StatefulSet;
+use k8s_openapi::api::apps::v1::{DaemonSet, Deployment, StatefulSet};
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{ConfigMap, Pod, Secret, Service};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
+use kubesup_rollout::WorkloadRef;
 use kubesup_settings::{Label, Settings};
 pub use members::{Member, Members, Names, peers, stable_id};
 pub use pod::Container;
@@ -79,6 +80,10 @@ pub enum Change {
     Leases(Delta<Lease>),
     /// A change to this Pod's StatefulSet.
     StatefulSets(Delta<StatefulSet>),
+    /// A change to this Pod's Deployment.
+    Deployments(Delta<Deployment>),
+    /// A change to this Pod's DaemonSet.
+    DaemonSets(Delta<DaemonSet>),
 }
 
 /// An update from a watch. Watch updates are the only input to the cluster state.
@@ -164,6 +169,8 @@ pub enum WatchKey {
         /// The ConfigMap's name.
         name: String,
     },
+    /// The workload that owns this Pod. Only the rollout protocol receives its changes.
+    Workload(WorkloadRef),
 }
 
 impl WatchKey {

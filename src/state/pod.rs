@@ -362,6 +362,9 @@ pub fn owner(pod: &Pod) -> Option<WorkloadRef> {
         (WorkloadKind::StatefulSet, name)
     } else if let Some(name) = owner_of_kind(pod, "DaemonSet") {
         (WorkloadKind::DaemonSet, name)
+    } else if let Some(name) = owner_name(pod, "Deployment") {
+        // A Pod that is built from manifests has no ReplicaSet.
+        (WorkloadKind::Deployment, name)
     } else {
         let hash = pod.metadata.labels.as_ref()?.get("pod-template-hash")?;
         let name = owner_of_kind(pod, "ReplicaSet")?.strip_suffix(hash.as_str())?;

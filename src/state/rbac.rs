@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use kubesup_rollout::{WorkloadKind, WorkloadRef};
 pub use kubesup_settings::lease_name;
 use kubesup_settings::{Bind, ObjectKind, Settings, Topology};
 
@@ -96,6 +97,16 @@ pub const ROLLOUT_STATE: Permission = permission(Feature::Rollout, "", "configma
 /// Update the group's rollout state.
 pub const ROLLOUT_WRITES: Permission = permission(Feature::Rollout, "", "configmaps", &["patch"]);
 
+/// Returns the permission to watch the workload that owns this Pod.
+pub const fn workload(kind: WorkloadKind) -> Permission {
+    let resource = match kind {
+        WorkloadKind::Deployment => "deployments",
+        WorkloadKind::StatefulSet => "statefulsets",
+        WorkloadKind::DaemonSet => "daemonsets",
+    };
+    permission(Feature::Rollout, "apps", resource, WATCH)
+}
+
 /// All permissions that kubesup can require.
 pub const ALL: &[Permission] = &[
     PODS,
@@ -114,6 +125,9 @@ pub const ALL: &[Permission] = &[
     BOUND_LEASES,
     ROLLOUT_STATE,
     ROLLOUT_WRITES,
+    workload(WorkloadKind::Deployment),
+    workload(WorkloadKind::StatefulSet),
+    workload(WorkloadKind::DaemonSet),
 ];
 
 impl Permission {
@@ -209,14 +223,16 @@ impl Rule {
 }
 
 /// Features that the Pod spec enables in addition to the settings.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct PodFeatures {
     /// Whether the Pod declares the readiness gate `kubesup.dev/healthy`.
     pub readiness_gate: bool,
+    /// The Deployment, StatefulSet or DaemonSet that owns the Pod.
+    pub owner: Option<WorkloadRef>,
 }
 
 /// Returns the minimal rules for these settings.
-pub fn rules(settings: &Settings, features: PodFeatures) -> Vec<Rule> {
+pub fn rules(settings: &Settings, features: &PodFeatures) -> Vec<Rule> {
     let rule = |permission, names, purpose| Rule {
         permission,
         namespace: None,
@@ -270,6 +286,13 @@ pub fn rules(settings: &Settings, features: PodFeatures) -> Vec<Rule> {
             vec![state],
             "coordinating rollouts with the other members",
         ));
+        if let Some(owner) = &features.owner {
+            rules.push(rule(
+                workload(owner.kind),
+                vec![owner.name.clone()],
+                "delaying edits during the workload's own rolling update, and reading its replica count",
+            ));
+        }
     }
     rules.extend(binds(settings));
     if features.readiness_gate {

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use kubesup_rollout::WorkloadKind;
 use kubesup_settings::names::SERVICE_LABEL;
 
 use super::{PodIdentity, WatchKey};
@@ -44,6 +45,7 @@ impl fmt::Display for Selector {
 }
 
 const SLICES: (&str, &str) = ("EndpointSlices", "endpointslices.discovery.k8s.io");
+const STATEFUL_SETS: (&str, &str) = ("StatefulSet", "statefulsets.apps");
 const LEASES: (&str, &str) = ("Lease", "leases.coordination.k8s.io");
 
 fn named(name: &str) -> Selector {
@@ -78,8 +80,14 @@ impl WatchKey {
                 (("ConfigMaps", "configmaps"), None, selector)
             }
             WatchKey::Secret { name } => (("Secret", "secrets"), None, named(name)),
-            WatchKey::StatefulSet { name } => {
-                (("StatefulSet", "statefulsets.apps"), None, named(name))
+            WatchKey::StatefulSet { name } => (STATEFUL_SETS, None, named(name)),
+            WatchKey::Workload(reference) => {
+                let resource = match reference.kind {
+                    WorkloadKind::Deployment => ("Deployment", "deployments.apps"),
+                    WorkloadKind::StatefulSet => STATEFUL_SETS,
+                    WorkloadKind::DaemonSet => ("DaemonSet", "daemonsets.apps"),
+                };
+                (resource, None, named(&reference.name))
             }
             WatchKey::BoundSlices {
                 namespace,
@@ -140,6 +148,7 @@ impl fmt::Display for WatchKey {
             }
             WatchKey::Lease { name } => write!(f, "Lease {name}"),
             WatchKey::RolloutState { name } => write!(f, "rollout state {name}"),
+            WatchKey::Workload(reference) => write!(f, "workload {reference}"),
         }
     }
 }

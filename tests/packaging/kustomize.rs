@@ -118,6 +118,8 @@ fn name_prefix_updates_every_object_reference() {
     find_object(objects, "ConfigMap", state);
     let rule = &find_object(objects, "Role", "shop-kubesup-rollout")["rules"][0];
     assert_eq!(rule["resourceNames"], json!([state]));
+    let rule = &find_object(objects, "Role", "shop-kubesup-rollout")["rules"][1];
+    assert_eq!(rule["resourceNames"], json!(["shop-web"]));
     assert_eq!(annotations["kubesup.dev/rollout"], "canary");
     for object in objects {
         if object["kind"] == "RoleBinding" {

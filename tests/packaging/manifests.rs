@@ -67,6 +67,13 @@ fn granted(dir: &str) -> BTreeSet<String> {
         .collect()
 }
 
+/// Returns the rules of the rollout component that a StatefulSet needs.
+fn stateful_set_rollout() -> BTreeSet<String> {
+    let mut rules = granted("manifests/rollout");
+    rules.retain(|rule| !rule.contains("deployments") && !rule.contains("daemonsets"));
+    rules
+}
+
 #[test]
 fn base_and_demo_grant_exactly_documented_rules() {
     let documented = documented("/// rbac:");
@@ -75,19 +82,26 @@ fn base_and_demo_grant_exactly_documented_rules() {
         "cannot find the documented rules: {documented:?}"
     );
     assert_eq!(granted("manifests/base"), documented);
-    let with_rollout = &documented | &granted("manifests/rollout");
+    let with_rollout = &documented | &stateful_set_rollout();
     assert_eq!(granted("examples/demo"), with_rollout);
 }
 
 #[test]
-fn rollout_component_grants_only_its_state() {
-    let rules = ["\"\" configmaps list,watch", "\"\" configmaps patch"];
+fn rollout_component_grants_only_its_state_and_workload() {
+    let with_workloads = |rules: &[&str]| -> BTreeSet<String> {
+        let workloads = ["deployments", "statefulsets", "daemonsets"]
+            .map(|resource| format!("\"apps\" {resource} list,watch"));
+        let rules = rules.iter().map(|rule| (*rule).to_owned());
+        rules.chain(workloads).collect()
+    };
     assert_eq!(
         documented("/// rbac, rollout:"),
-        rules.map(str::to_owned).into()
+        with_workloads(&["\"\" configmaps list,watch", "\"\" configmaps patch"])
     );
-    let rule = "\"\" configmaps list,watch,patch".to_owned();
-    assert_eq!(granted("manifests/rollout"), [rule].into());
+    assert_eq!(
+        granted("manifests/rollout"),
+        with_workloads(&["\"\" configmaps list,watch,patch"])
+    );
     let objects = documents("manifests/rollout");
     let find = |kind: &str| {
         objects
@@ -99,6 +113,10 @@ fn rollout_component_grants_only_its_state() {
         find("Role")["rules"][0]["resourceNames"],
         serde_json::json!([find("ConfigMap")["metadata"]["name"]]),
         "the patch permission must be restricted by name"
+    );
+    assert!(
+        find("Role")["rules"][1]["resourceNames"].is_array(),
+        "workload access must be restricted by name"
     );
 }
 
@@ -174,7 +192,7 @@ fn each_component_grants_only_its_rules() {
 fn redis_example_grants_base_leader_and_label_rules() {
     let mut used = documented("/// rbac:");
     used.extend(granted("manifests/leader"));
-    used.extend(granted("manifests/rollout"));
+    used.extend(stateful_set_rollout());
     used.extend(granted("manifests/role-label"));
     assert_eq!(granted("examples/redis"), used);
 }

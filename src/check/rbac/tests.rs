@@ -15,7 +15,7 @@ fn settings(values: &[(Key, &str)]) -> Settings {
     resolve(&layers, None).expect("settings")
 }
 
-fn descriptions(settings: &Settings, features: PodFeatures) -> Vec<String> {
+fn descriptions(settings: &Settings, features: &PodFeatures) -> Vec<String> {
     rules(settings, features).iter().map(Rule::text).collect()
 }
 
@@ -27,14 +27,14 @@ const EVENT_RULE: &str = "create, patch on events.k8s.io/events";
 
 #[test]
 fn default_settings_need_pod_peer_and_event_rules() {
-    let descriptions = descriptions(&settings(&[]), PodFeatures::default());
+    let descriptions = descriptions(&settings(&[]), &PodFeatures::default());
     assert_eq!(descriptions, [&BASE_RULES[..], &[EVENT_RULE]].concat());
 }
 
 #[test]
 fn disabled_events_need_no_permission() {
     let settings = settings(&[(Key::Events, "false")]);
-    assert_eq!(descriptions(&settings, PodFeatures::default()), BASE_RULES);
+    assert_eq!(descriptions(&settings, &PodFeatures::default()), BASE_RULES);
 }
 
 #[test]
@@ -47,7 +47,7 @@ fn grants_each_object_once_by_name() {
         (Key::Env, "c, A=d/k, secret/u"),
     ]);
     assert_eq!(
-        descriptions(&settings, PodFeatures::default())[2..4],
+        descriptions(&settings, &PodFeatures::default())[2..4],
         [
             "list, watch on configmaps a, b, c, d",
             "list, watch on secrets s, t, u"
@@ -62,10 +62,10 @@ fn label_selector_requires_all_config_maps() {
         (Key::Files, "label:x=2, label:x=1, secret/s"),
     ]);
     assert_eq!(
-        descriptions(&settings, PodFeatures::default())[2..4],
+        descriptions(&settings, &PodFeatures::default())[2..4],
         ["list, watch on configmaps", "list, watch on secrets s"]
     );
-    let rules = rules(&settings, PodFeatures::default());
+    let rules = rules(&settings, &PodFeatures::default());
     assert!(
         rules[2]
             .purpose
@@ -78,7 +78,7 @@ fn leader_topology_needs_only_group_lease() {
     let mut settings = settings(&[(Key::Service, "db"), (Key::Group, "blue")]);
     settings.topology = Topology::Leader;
     assert_eq!(
-        descriptions(&settings, PodFeatures::default())[2..4],
+        descriptions(&settings, &PodFeatures::default())[2..4],
         [
             "list, watch on coordination.k8s.io/leases kubesup.db.blue",
             "create, update on coordination.k8s.io/leases kubesup.db.blue"
@@ -90,7 +90,7 @@ fn leader_topology_needs_only_group_lease() {
 fn binds_need_named_services_and_remote_slices() {
     let settings = settings(&[(Key::Bind, "db:data/pg,queue:nats,again:data/pg.blue")]);
     assert_eq!(
-        descriptions(&settings, PodFeatures::default())[2..7],
+        descriptions(&settings, &PodFeatures::default())[2..7],
         [
             "list, watch on services nats",
             "list, watch on coordination.k8s.io/leases kubesup.nats.default",
@@ -103,8 +103,9 @@ fn binds_need_named_services_and_remote_slices() {
 
 #[test]
 fn pod_patch_permissions_are_opt_in() {
-    let features = PodFeatures {
+    let features = &PodFeatures {
         readiness_gate: true,
+        owner: None,
     };
     let mut settings = settings(&[(Key::RoleLabel, "true"), (Key::Service, "db")]);
     let label = "patch on pods";
@@ -128,7 +129,7 @@ fn manifest_has_role_and_binding_per_namespace() {
         service_account: "demo".into(),
         service: "demo-peers.default".into(),
     };
-    let text = manifest(&rules(&settings, PodFeatures::default()), &subject);
+    let text = manifest(&rules(&settings, &PodFeatures::default()), &subject);
     insta::assert_snapshot!(text);
 }
 
@@ -141,8 +142,9 @@ fn manifest_includes_policies_and_labeled_account() {
         service_account: "demo".into(),
         service: "demo-peers.default".into(),
     };
-    let features = PodFeatures {
+    let features = &PodFeatures {
         readiness_gate: true,
+        owner: None,
     };
     let text = manifest(&rules(&settings, features), &subject);
     let count = |line: &str| text.lines().filter(|other| *other == line).count();
@@ -151,7 +153,7 @@ fn manifest_includes_policies_and_labeled_account() {
     assert_eq!(count("kind: ServiceAccount"), 1);
     assert_eq!(count("  labels: {kubesup.dev/account: self-only}"), 1);
     let plain = manifest(
-        &rules(&self::settings(&[]), PodFeatures::default()),
+        &rules(&self::settings(&[]), &PodFeatures::default()),
         &subject,
     );
     assert!(

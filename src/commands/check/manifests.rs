@@ -63,7 +63,7 @@ fn check_subject(user: &Inspected, objects: &Objects, grants: &Grants) -> Vec<Fi
     let (subject, namespace) = (&user.subject, user.namespace.as_str());
     let objects = &objects.clone().scoped_to(subject.pod.clone());
     let scan = package::scan(user, settings, objects);
-    let mut rules = scan.rules(settings, user.resolved.features);
+    let mut rules = scan.rules(settings, &user.resolved.features);
     rules.extend(stateful_set_rule(user, settings, &objects.config_maps));
     let account = (namespace, user.resolved.service_account.as_str());
     findings.extend(kubesup_check::granted(subject, &rules, grants, account));

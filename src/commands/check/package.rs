@@ -31,7 +31,7 @@ pub(super) struct PackageScan {
 
 impl PackageScan {
     /// Returns the required RBAC rules. Omits the rules for bound Leases if no template reads their leaders.
-    pub(super) fn rules(&self, settings: &Settings, features: PodFeatures) -> Vec<Rule> {
+    pub(super) fn rules(&self, settings: &Settings, features: &PodFeatures) -> Vec<Rule> {
         let mut rules = rbac::rules(settings, features);
         rules.retain(|rule| rule.permission != BOUND_LEASES || self.reads_leaders != Some(false));
         rules

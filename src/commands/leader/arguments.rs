@@ -4,9 +4,11 @@ use std::time::Duration;
 
 use clap::Args;
 use kubesup_cluster::port_forward::KubeconfigOptions;
+use kubesup_rollout::WorkloadRef;
 
 use crate::commands::live::arguments::{Output, parse_duration};
 use crate::commands::run::ClusterFlags;
+use crate::commands::workload_argument;
 
 /// The arguments of `kubesup leader`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -15,6 +17,8 @@ pub struct Arguments {
     pub action: Action,
     /// The options that select the cluster.
     pub cluster_options: KubeconfigOptions,
+    /// The workload of the group.
+    pub workload: Option<WorkloadRef>,
     /// `--service`: the Service whose members elect the leader.
     pub service: Option<String>,
     /// `--group`: the group name.
@@ -39,11 +43,11 @@ pub enum Action {
 
 const HELP: &str = "\
 Examples:
-  kubesup leader show --service db
-  kubesup leader transfer --service db --to db-1";
+  kubesup leader show statefulset/db
+  kubesup leader transfer statefulset/db --to db-1";
 
 const SHOW: &str = "\
-Without --service or --lease, kubesup uses the group of the Pod in which this command runs.
+Without a workload, --service or --lease, kubesup uses the group of the Pod that runs this command.
 
 Exit status: 0 if there is a leader, 1 if there is none, 2 if the API server cannot be queried.
 
@@ -52,7 +56,7 @@ Examples:
   kubesup leader show -n shop --service db";
 
 const TRANSFER: &str = "\
-Without --service or --lease, kubesup uses the group of the Pod in which this command runs.
+Without a workload, --service or --lease, kubesup uses the group of the Pod that runs this command.
 
 Exit status: 0 if another Pod (with --to, that Pod) is the leader, 1 if the transfer failed,
 2 if the API server cannot be queried.
@@ -93,6 +97,9 @@ pub(in crate::commands) enum LeaderCommand {
 /// The flags that select the Lease of a service group.
 #[derive(Args)]
 pub(in crate::commands) struct GroupFlags {
+    /// Deployment, StatefulSet or DaemonSet of the group, such as statefulset/db
+    #[arg(value_parser = workload_argument::parse, conflicts_with_all = ["service", "lease"])]
+    workload: Option<WorkloadRef>,
     #[command(flatten)]
     cluster: ClusterFlags,
     /// Namespace of the group [default: the namespace of this Pod or of the context]
@@ -101,7 +108,7 @@ pub(in crate::commands) struct GroupFlags {
     /// Service whose members elect the leader
     #[arg(long)]
     service: Option<String>,
-    /// Group name [default: "default" with --service, otherwise the group of this Pod]
+    /// Group name [default: "default" with --service, otherwise the group of the workload or this Pod]
     #[arg(long)]
     group: Option<String>,
     /// Name of the Lease [default: kubesup.SERVICE.GROUP]
@@ -125,6 +132,7 @@ impl LeaderCommand {
         Arguments {
             action,
             cluster_options: flags.cluster.with_namespace(flags.namespace),
+            workload: flags.workload,
             service: flags.service,
             group: flags.group,
             lease: flags.lease,

@@ -12,6 +12,7 @@ use kubesup_settings::duration;
 use kubesup_settings::signal;
 
 use crate::commands::run::ClusterFlags;
+use crate::commands::workload_argument;
 use crate::display::changes::{ACTIONS, ChangeFilter};
 
 /// The arguments of a command for a running supervisor.
@@ -147,7 +148,7 @@ pub(in crate::commands) enum LiveCommand {
     /// Show the service status and any failing readiness checks
     #[command(after_help = help("0 if ready, 1 if not ready or the latest revision is rejected or failed, 2 if the supervisor cannot be queried", &[
         ("Show the status of the local supervisor", "kubesup status"),
-        ("Compare several Pods from outside the cluster", "kubesup status -n shop -l app=web"),
+        ("Compare several Pods from outside the cluster", "kubesup status -n shop deployment/web"),
     ]))]
     Status {
         /// Print the status again after each change
@@ -159,7 +160,7 @@ pub(in crate::commands) enum LiveCommand {
     /// Show recent changes, the actions that they caused, and the results
     #[command(after_help = help(QUERY_STATUS, &[
         ("Show the restarts of the last hour", "kubesup history --since 1h --action restart"),
-        ("Merge the histories of all Pods of a Service", "kubesup history --service web"),
+        ("Merge the histories of all Pods of a Deployment", "kubesup history deployment/web"),
     ]))]
     History {
         /// Stream new entries, for the local supervisor only
@@ -268,8 +269,8 @@ const REMOTE: &str = "Remote Pods (through the API server, instead of the contro
 /// The flags that select Pods, as in kubectl.
 #[derive(Args)]
 pub(in crate::commands) struct RemoteFlags {
-    /// Names of the Pods to query
-    #[arg(value_name = "POD", num_args = 0.., conflicts_with_all = ["selector", "service", "root", "socket"])]
+    /// Names of the Pods to query, or one workload, such as deployment/web
+    #[arg(value_name = "POD|WORKLOAD", num_args = 0.., conflicts_with_all = ["selector", "service", "root", "socket"])]
     pods: Vec<String>,
     /// Label selector for the Pods to query, such as app=demo
     #[arg(short = 'l', long, value_name = "LABELS", conflicts_with_all = ["service", "root", "socket"])]
@@ -285,8 +286,7 @@ pub(in crate::commands) struct RemoteFlags {
 }
 
 /// The error if a cluster is specified without any Pods.
-pub(in crate::commands) const NO_PODS_SELECTED: &str =
-    "no Pods selected: specify Pod names, -l LABELS or --service SERVICE";
+pub(in crate::commands) const NO_PODS_SELECTED: &str = "no Pods selected: specify Pod names, a workload such as deployment/web, -l LABELS or --service SERVICE";
 
 impl RemoteFlags {
     /// Returns the selected Pods, or `None` for the local supervisor.
@@ -295,7 +295,7 @@ impl RemoteFlags {
         let selection = match (self.selector, self.service) {
             (Some(labels), _) => PodSelection::Labels(labels),
             (None, Some(service)) => PodSelection::Service(service),
-            (None, None) if !self.pods.is_empty() => PodSelection::Pods(self.pods),
+            (None, None) if !self.pods.is_empty() => named(self.pods)?,
             (None, None) if cluster_options == KubeconfigOptions::default() && port.is_none() => {
                 return Ok(None);
             }
@@ -307,6 +307,20 @@ impl RemoteFlags {
             port,
         }))
     }
+}
+
+/// Parses the positional arguments: Pod names, or one workload.
+fn named(names: Vec<String>) -> Result<PodSelection, Vec<String>> {
+    let Some(workload) = names.iter().find(|name| name.contains('/')) else {
+        return Ok(PodSelection::Pods(names));
+    };
+    let reference = workload_argument::parse(workload).map_err(|error| vec![error])?;
+    if names.len() > 1 {
+        return Err(vec![format!(
+            "cannot combine {workload} with other names: specify Pod names or one workload"
+        )]);
+    }
+    Ok(PodSelection::Workload(reference))
 }
 
 impl LiveCommand {

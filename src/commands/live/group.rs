@@ -8,7 +8,7 @@ use futures::future::FusedFuture as _;
 use futures::{FutureExt as _, StreamExt as _, stream};
 use http::Method;
 use kubesup_cluster::client::ClientError;
-use kubesup_cluster::port_forward::{self, Cluster, Forwarded, SelectedPod};
+use kubesup_cluster::port_forward::{self, Cluster, Forwarded, PodSelection, SelectedPod};
 use serde_json::{Value, json};
 use tokio::time::{Instant, interval_at, timeout};
 
@@ -178,10 +178,7 @@ async fn gather(
     path: &str,
 ) -> Result<Vec<Reported>, Failure> {
     let (cluster, pods) = select(remote, process_env).await?;
-    let token = process_env
-        .token
-        .as_ref()
-        .map(|token| token.as_encoded_bytes());
+    let token = token(process_env);
     let (count, mut all) = (pods.len(), Vec::new());
     let cluster = &cluster;
     let queries = pods.iter().enumerate().map(|(index, pod)| async move {
@@ -205,6 +202,25 @@ async fn gather(
     drop(progress);
     all.sort_by_key(|(index, _)| *index);
     Ok(all.into_iter().map(|(_, pod_result)| pod_result).collect())
+}
+
+/// Sends a request to one Pod. Returns the response, or the reason why the query failed.
+pub(in crate::commands) async fn query_pod(
+    cluster: &Cluster,
+    name: &str,
+    path: &str,
+    process_env: &ProcessEnv,
+) -> Result<String, String> {
+    let selection = PodSelection::Pods(vec![name.to_owned()]);
+    let pods = cluster.pods(&selection).await?;
+    let pod = pods.first().ok_or("Pod not found")?;
+    let reported = pod_result(cluster, pod, None, path, token(process_env)).await;
+    reported.response
+}
+
+fn token(process_env: &ProcessEnv) -> Option<&[u8]> {
+    let token = process_env.token.as_ref();
+    token.map(|token| token.as_encoded_bytes())
 }
 
 async fn pod_result(

@@ -4,9 +4,11 @@ use std::time::Duration;
 
 use clap::Args;
 use kubesup_cluster::port_forward::KubeconfigOptions;
+use kubesup_rollout::WorkloadRef;
 
 use crate::commands::live::arguments::{Output, parse_duration};
 use crate::commands::run::ClusterFlags;
+use crate::commands::workload_argument;
 
 /// The arguments of `kubesup rollout`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -15,6 +17,8 @@ pub struct Arguments {
     pub action: Action,
     /// The options that select the cluster.
     pub cluster_options: KubeconfigOptions,
+    /// The workload of the group.
+    pub workload: Option<WorkloadRef>,
     /// `--service`: the peer Service of the group.
     pub service: Option<String>,
     /// `--group`: the group name.
@@ -36,19 +40,20 @@ pub enum Action {
 
 const HELP: &str = "\
 Examples:
-  kubesup rollout status --service web --wait
-  kubesup rollout retry --service web";
+  kubesup rollout status deployment/web --wait
+  kubesup rollout retry deployment/web";
 
 const STATUS: &str = "\
 Exit status: 1 if the rollout failed or --timeout expired, 2 if the rollout state cannot be read,
-otherwise 0. With --wait, 0 means that the Pods have verified the current content of the ConfigMaps.
+otherwise 0. With --wait, 0 means that the current content of the ConfigMaps is stable, no rolling
+update is in progress, and the desired number of Pods is available.
 
 Examples:
-  # Show the revision of each Pod of the Service web in the namespace shop
-  kubesup rollout status -n shop --service web
+  # Show the revision of each Pod of the Deployment web in the namespace shop
+  kubesup rollout status -n shop deployment/web
 
-  # Wait in a pipeline until all Pods have verified an edit
-  kubesup rollout status --service web --wait --timeout 15m";
+  # Wait in a pipeline until a release is complete
+  kubesup rollout status deployment/web --wait --timeout 15m";
 
 const RETRY: &str = "\
 Exit status: 0 on success or if the rollout has not failed, 1 if no member has joined,
@@ -56,7 +61,7 @@ Exit status: 0 on success or if the rollout has not failed, 1 if no member has j
 
 Examples:
   # Try the edit again after a database outage
-  kubesup rollout retry --service web";
+  kubesup rollout retry deployment/web";
 
 const PROMOTE: &str = "\
 All Pods can become unavailable together, and kubesup does not roll back the revision.
@@ -65,7 +70,7 @@ Exit status: 0 on success, 1 if no member has joined, 2 if the rollout state can
 
 Examples:
   # Apply an edit that works only when all Pods have it
-  kubesup rollout promote --service web";
+  kubesup rollout promote deployment/web";
 
 #[derive(clap::Subcommand)]
 #[command(after_help = HELP)]
@@ -88,7 +93,7 @@ pub(in crate::commands) enum RolloutCommand {
     /// Try a failed revision on a canary again
     #[command(after_help = RETRY)]
     Retry(GroupFlags),
-    /// Make all members apply the latest revision now, even if it has failed
+    /// Make all members apply the latest revision now, even after a failure or during a rolling update
     #[command(after_help = PROMOTE)]
     Promote(GroupFlags),
 }
@@ -96,6 +101,9 @@ pub(in crate::commands) enum RolloutCommand {
 /// The flags that select a service group.
 #[derive(Args)]
 pub(in crate::commands) struct GroupFlags {
+    /// Deployment, StatefulSet or DaemonSet of the group, such as deployment/web
+    #[arg(value_parser = workload_argument::parse, conflicts_with = "service")]
+    workload: Option<WorkloadRef>,
     #[command(flatten)]
     cluster: ClusterFlags,
     /// Namespace of the group [default: the namespace of this Pod or of the context]
@@ -104,7 +112,7 @@ pub(in crate::commands) struct GroupFlags {
     /// Peer Service of the group [default: the Service of the Pod in which this command runs]
     #[arg(long)]
     service: Option<String>,
-    /// Group name [default: "default" with --service, otherwise the group of this Pod]
+    /// Group name [default: "default" with --service, otherwise the group of the workload or this Pod]
     #[arg(long)]
     group: Option<String>,
 }
@@ -125,6 +133,7 @@ impl RolloutCommand {
         Arguments {
             action,
             cluster_options: flags.cluster.with_namespace(flags.namespace),
+            workload: flags.workload,
             service: flags.service,
             group: flags.group,
         }

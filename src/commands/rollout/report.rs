@@ -1,17 +1,67 @@
 //! Formats the progress of a rollout. Other Pods write the state, so all text from it is escaped.
 
-use kubesup_rollout::{ConfigMapSnapshot, MemberSummary, Phase, Slot, Stage, Summary, Wait};
+use kubesup_cluster::workload::WorkloadObject;
+use kubesup_rollout::{
+    ConfigMapSnapshot, Group, MemberSummary, Phase, Problem, RolloutError, Slot, Stage, Summary,
+    Wait,
+};
 use kubesup_settings::printable;
 use serde_json::{Value, json};
 
+use super::failure;
 use crate::display::table::{ColorMode, plain, table};
 
-/// A group's rollout, compared with the live ConfigMaps.
+/// A group's rollout, compared with the live ConfigMaps and the workload.
 pub(super) struct Report {
     pub(super) summary: Summary,
-    /// The current content of the entry's ConfigMaps.
+    /// The current content of the group's ConfigMaps.
     pub(super) latest: ConfigMapSnapshot,
+    pub(super) owner: Owner,
+    /// The name of the canary's Pod.
+    pub(super) canary: Option<String>,
+    pub(super) details: Details,
 }
+
+/// The result of the command's own read of the workload.
+pub(super) enum Owner {
+    Known(Box<WorkloadObject>),
+    /// Neither the state nor the arguments name a workload.
+    Unknown,
+    Missing(RolloutError),
+    Forbidden(RolloutError),
+}
+
+impl Owner {
+    pub(super) fn object(&self) -> Option<&WorkloadObject> {
+        match self {
+            Owner::Known(object) => Some(object),
+            Owner::Unknown | Owner::Missing(_) | Owner::Forbidden(_) => None,
+        }
+    }
+}
+
+/// The facts that only a final report contains.
+#[derive(Default)]
+pub(super) struct Details {
+    pub(super) reload: Reload,
+    /// The stored copy of the stable revision, if it is usable.
+    pub(super) stable: Option<ConfigMapSnapshot>,
+    /// The error that the program or its hook printed on the failed Pod.
+    pub(super) program_error: Vec<String>,
+}
+
+/// How the members reload their program.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(super) enum Reload {
+    /// The setting `reconfigure` is a signal or `none`.
+    Unconfirmed,
+    /// The reload reports a result, or the method is unknown.
+    #[default]
+    Other,
+}
+
+const NO_WORKLOAD: &str = "the members cannot read a Deployment, StatefulSet or DaemonSet that owns them, so edits do \
+                           not wait for a rolling update; if there is one, apply the output of kubesup rbac";
 
 impl Report {
     /// Returns the phase of the latest revision.
@@ -19,90 +69,122 @@ impl Report {
         self.summary.phase_of(self.latest.revision())
     }
 
-    /// Returns whether the latest revision is stable, and no Pod has yet to verify it.
-    pub(super) fn is_finished(&self) -> bool {
-        self.phase() == Phase::Complete && self.summary.waiting.is_none()
+    /// Returns the warnings and the progress, for `--wait`.
+    pub(super) fn lines(&self) -> Vec<String> {
+        let warnings = self.warnings().into_iter();
+        let warnings = warnings.map(|warning| format!("warning: {warning}"));
+        warnings.chain([self.progress()]).collect()
     }
 
     /// Returns one line with the result of the latest revision, or with the next step.
-    pub(super) fn progress(&self) -> String {
-        let Some(entry) = &self.summary.group else {
+    fn progress(&self) -> String {
+        let Some(group) = &self.summary.group else {
             return Wait::Join.to_string();
         };
-        let (latest, stable) = (self.latest.revision(), entry.stable);
-        let waiting = self
-            .summary
-            .waiting
-            .as_ref()
-            .map(|wait| format!("; {wait}"))
-            .unwrap_or_default();
-        let line = if latest != entry.target {
-            let absent = entry
+        let latest = self.latest.revision();
+        let waiting = self.summary.waiting.as_ref();
+        let next = waiting.map(|wait| format!("; {wait}")).unwrap_or_default();
+        let line = if latest != group.target {
+            let absent = group
                 .config_maps
                 .iter()
                 .filter(|name| !self.latest.contents().contains_key(*name))
                 .map(|name| format!("; ConfigMap {name} does not exist"));
-            let line = format!("revision {latest}: waiting for a member to start the rollout");
+            let line = match waiting {
+                Some(wait @ Wait::Update(..)) => format!("revision {latest}: {wait}"),
+                _ => format!("revision {latest}: waiting for a member to start the rollout"),
+            };
             std::iter::once(line).chain(absent).collect()
-        } else if let Some(failure) = entry.failure() {
-            format!(
-                "revision {latest} failed on {}: {}; the stable revision is {stable}{waiting}; fix or revert the \
-                 edit, or run kubesup rollout retry",
-                failure.pod, failure.reason
-            )
-        } else if self.is_finished() {
-            format!("revision {latest} successfully rolled out")
+        } else if let Some(failure) = group.failure() {
+            let (pod, reason) = (&failure.pod, &failure.reason);
+            format!("revision {latest} failed on {pod}: {reason}{next}")
+        } else if self.phase() == Phase::Complete {
+            format!("revision {latest} successfully rolled out{}", self.caveat())
         } else {
-            let rows = entry.rows.values();
-            let updated = rows.filter(|row| row.revision == latest);
-            let (updated, members) = (updated.count(), entry.rows.len());
-            format!("revision {latest}: {updated} of {members} members updated{waiting}")
+            let members = &self.summary.members;
+            let rows = members.iter().filter_map(|member| member.row);
+            let updated = rows.filter(|row| row.revision == latest && row.slot.is_none());
+            let (updated, members) = (updated.count(), members.len());
+            format!("revision {latest}: {updated} of {members} members updated{next}")
         };
         printable::line(&line).into_owned()
     }
 
+    /// Returns the limit of what a complete rollout proves.
+    fn caveat(&self) -> &'static str {
+        match (self.details.reload, self.summary.members.len()) {
+            (Reload::Other, _) | (Reload::Unconfirmed, 0) => "",
+            (Reload::Unconfirmed, 1) => {
+                "; the reload is not confirmed, because it reports no result and the only member does not restart"
+            }
+            (Reload::Unconfirmed, _) => {
+                "; the reload reports no result, so only the canary and new Pods confirmed the edit"
+            }
+        }
+    }
+
     /// Returns one line for each problem.
-    pub(super) fn warnings(&self) -> impl Iterator<Item = String> {
-        self.summary
-            .problems
-            .iter()
-            .map(|problem| format!("warning: {problem}"))
+    fn warnings(&self) -> Vec<String> {
+        let problems = self.summary.problems.iter();
+        let mut warnings: Vec<String> = problems.map(ToString::to_string).collect();
+        match &self.owner {
+            Owner::Missing(error) => warnings.push(Problem::Workload(error.clone()).to_string()),
+            Owner::Forbidden(error) => {
+                warnings.push(format!("{error}; this status ignores any rolling update"));
+            }
+            Owner::Known(_) | Owner::Unknown => {}
+        }
+        let group = self.summary.group.as_ref();
+        if group.is_some_and(|group| group.workload.is_none()) {
+            warnings.push(NO_WORKLOAD.to_owned());
+        }
+        let escape = |warning: &String| printable::line(warning).into_owned();
+        warnings.iter().map(escape).collect()
     }
 
     /// Returns the revisions, the progress, the problems and a table of the members.
     pub(super) fn text(&self, object: &str) -> String {
-        let entry = self.summary.group.as_ref();
-        let mut lines = vec![
-            format!("state     {object}"),
-            format!("phase     {}", self.phase()),
-        ];
-        if let Some(entry) = entry {
-            let promoted = if entry.stage == Stage::Promoted {
-                " (promoted)"
-            } else {
-                ""
+        let mut lines = Vec::new();
+        if let Some(failure) = failure::lines(self) {
+            lines.extend(failure);
+            lines.push(String::new());
+        }
+        if let Some(WorkloadObject { workload, .. }) = self.owner.object() {
+            let (reference, replicas) = (&workload.reference, workload.replicas);
+            let update = workload.update.map(|update| format!(", update {update}"));
+            let update = update.unwrap_or_default();
+            lines.push(format!("workload  {reference}, {replicas} desired{update}"));
+        }
+        lines.push(format!("state     {object}"));
+        lines.push(format!("phase     {}", self.phase()));
+        if let Some(group) = &self.summary.group {
+            let promoted = match group.stage {
+                Stage::Promoted if group.target == self.latest.revision() => " (promoted)",
+                _ => "",
             };
-            lines.push(format!("stable    {}", entry.stable));
-            lines.push(format!("target    {}{promoted}", entry.target));
+            lines.push(format!("latest    {}{promoted}", self.latest.revision()));
+            lines.push(format!("stable    {}", group.stable));
+            if group.failure().is_some() {
+                lines.push(format!("failed    {}", group.target));
+            }
         }
         lines.push(format!("status    {}", self.progress()));
-        lines.extend(self.warnings());
+        for warning in self.warnings() {
+            lines.push(format!("warning: {warning}"));
+        }
         let row = |member: &MemberSummary| {
             let revision = member.row.map(|row| row.revision.to_string());
-            let older = "";
             vec![
                 plain(&member.name),
                 plain(if member.available { "yes" } else { "no" }),
                 plain(&revision.unwrap_or_default()),
-                plain(&format!(
-                    "{}{older}",
-                    member_state(member).unwrap_or("not joined")
-                )),
+                plain(self.state(member).unwrap_or_default()),
+                plain(&self.activity(member).join(", ")),
             ]
         };
         let rows: Vec<_> = self.summary.members.iter().map(row).collect();
         let table = table(
-            &["POD", "AVAILABLE", "REVISION", "STATE"],
+            &["POD", "AVAILABLE", "REVISION", "STATE", "ACTIVITY"],
             &rows,
             ColorMode::None,
         );
@@ -110,33 +192,74 @@ impl Report {
     }
 
     pub(super) fn to_json(&self) -> Value {
-        let entry = self.summary.group.as_ref();
+        let group = self.summary.group.as_ref();
         let members = self.summary.members.iter().map(|member| {
             json!({
                 "pod": member.name,
                 "available": member.available,
                 "revision": member.row.map(|row| row.revision),
-                "state": member_state(member),
+                "state": self.state(member),
+                "activity": self.activity(member),
             })
+        });
+        let workload = self.owner.object().map(|WorkloadObject { workload, .. }| {
+            json!({
+                "kind": workload.reference.kind,
+                "name": workload.reference.name,
+                "replicas": workload.replicas,
+                "update": workload.update.map(|update| format!("{update:?}")),
+            })
+        });
+        let failure = group.and_then(Group::failure).map(|failure| {
+            json!({"pod": failure.pod, "reason": failure.reason, "output": self.details.program_error})
         });
         json!({
             "phase": self.phase().to_string(),
             "message": self.progress(),
-            "latest": entry.map(|_| self.latest.revision()),
-            "target": entry.map(|entry| entry.target),
-            "stable": entry.map(|entry| entry.stable),
-            "promoted": entry.is_some_and(|entry| entry.stage == Stage::Promoted),
-            "failure": entry.and_then(|entry| entry.failure()),
+            "workload": workload,
+            "latest": group.map(|_| self.latest.revision()),
+            "target": group.map(|group| group.target),
+            "stable": group.map(|group| group.stable),
+            "promoted": group.is_some_and(|group| group.stage == Stage::Promoted),
+            "failure": failure,
             "members": members.collect::<Vec<_>>(),
-            "errors": self.summary.problems.iter().map(ToString::to_string).collect::<Vec<_>>(),
+            "errors": self.warnings(),
         })
     }
-}
 
-fn member_state(member: &MemberSummary) -> Option<&'static str> {
-    member.row.map(|row| match row.slot {
-        None => "verified",
-        Some(Slot::Reload) => "updating",
-        Some(Slot::Restart) => "restarting",
-    })
+    /// Returns the state of a member's revision, or `None` if the member has not joined.
+    fn state(&self, member: &MemberSummary) -> Option<&'static str> {
+        let (group, row) = (self.summary.group.as_ref()?, member.row?);
+        let is_target = row.revision == group.target;
+        // The canary restarts, unless it is the only member.
+        let has_restarted = self.is_canary(member) && self.summary.members.len() > 1;
+        Some(if is_target && group.failure().is_some() {
+            "failed"
+        } else if row.revision == group.stable {
+            "stable"
+        } else if is_target && row.slot.is_some() {
+            "latest"
+        } else if self.details.reload == Reload::Unconfirmed && !has_restarted {
+            "signaled"
+        } else {
+            "applied"
+        })
+    }
+
+    fn activity(&self, member: &MemberSummary) -> Vec<&'static str> {
+        let Some(row) = member.row else {
+            return vec!["joining"];
+        };
+        let slot = row.slot.map(|slot| match slot {
+            Slot::Reload => "updating",
+            Slot::Restart => "restarting",
+        });
+        let is_finished = self.summary.group.as_ref().map(Group::phase) == Some(Phase::Complete);
+        let canary = (self.is_canary(member) && !is_finished).then_some("canary");
+        canary.into_iter().chain(slot).collect()
+    }
+
+    fn is_canary(&self, member: &MemberSummary) -> bool {
+        self.canary.as_ref() == Some(&member.name)
+    }
 }

@@ -53,7 +53,8 @@ impl Store {
                 self.bound.apply_lease(watch, &delta);
             }
             // The elector and the rollout protocol handle these watches.
-            (WatchKey::Lease { .. } | WatchKey::RolloutState { .. }, _) => {}
+            (WatchKey::Lease { .. } | WatchKey::RolloutState { .. } | WatchKey::Workload(_), _) => {
+            }
             (watch, _) => debug_assert!(false, "unexpected change type for watch {watch}"),
         }
     }

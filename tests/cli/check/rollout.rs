@@ -67,6 +67,7 @@ fn canary_needs_state_and_permissions() {
         [
             "permission-missing",
             "permission-missing",
+            "permission-missing",
             "rollout-state-missing"
         ]
     );
@@ -74,9 +75,41 @@ fn canary_needs_state_and_permissions() {
 }
 
 #[test]
+fn canary_needs_access_to_only_its_workload() {
+    let canary = workload(
+        "kubesup.dev/rollout: canary, kubesup.dev/service: demo, kubesup.dev/health-check: 'tcp://:80'",
+    );
+    let deployment = canary
+        .replace("kind: StatefulSet", "kind: Deployment")
+        .replace("  serviceName: demo\n", "");
+    let daemon_set = deployment
+        .replace("kind: Deployment", "kind: DaemonSet")
+        .replace("  replicas: 3\n", "");
+    for (manifests, resource) in [
+        (canary, "statefulsets"),
+        (deployment, "deployments"),
+        (daemon_set, "daemonsets"),
+    ] {
+        let granted = with_rbac(&(manifests + STATE));
+        let rule = format!("resources: [{resource}]\n    resourceNames: [\"demo\"]");
+        assert!(granted.contains(&rule), "{granted}");
+        assert_eq!(granted.matches("apiGroups: [\"apps\"]").count(), 1);
+        let is_missing =
+            |manifests: &str| violated(manifests).contains(&"permission-missing".into());
+        assert!(!is_missing(&granted), "{granted}");
+        assert!(is_missing(
+            &granted.replace(&rule, &rule.replace("demo", "other"))
+        ));
+    }
+}
+
+#[test]
 fn canary_warns_if_bad_edit_is_undetectable() {
     let blind = workload("kubesup.dev/rollout: canary, kubesup.dev/reconfigure: 'signal:HUP'");
     let blind = with_rbac(&(blind + STATE));
+    // The canary of a larger group restarts.
+    assert_eq!(violated(&blind), ["rollout-no-health-check"]);
+    let blind = blind.replace("replicas: 3", "replicas: 1");
     assert_eq!(
         violated(&blind),
         ["rollout-no-health-check", "rollout-unchecked-reload"]
@@ -89,7 +122,8 @@ fn canary_warns_if_bad_edit_is_undetectable() {
     let hooks = "---\napiVersion: v1\nkind: ConfigMap\nmetadata: {name: hooks}\ndata: {check: '#!/bin/sh', health-check: '#!/bin/sh'}\n";
     let hooked = workload(
         "kubesup.dev/rollout: canary, kubesup.dev/reconfigure: 'signal:HUP', kubesup.dev/hooks: hooks",
-    );
+    )
+    .replace("replicas: 3", "replicas: 1");
     assert_eq!(violated(&with_rbac(&(hooked + STATE + hooks))), [""; 0]);
 }
 

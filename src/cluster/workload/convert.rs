@@ -1,0 +1,180 @@
+//! Converts a Deployment, StatefulSet or DaemonSet to the facts that kubesup uses.
+//!
+//! The comments describe the controllers of Kubernetes 1.37.
+
+use std::time::Duration;
+
+use k8s_openapi::api::apps::v1::{DaemonSet, Deployment, StatefulSet, StatefulSetStatus};
+use k8s_openapi::api::core::v1::{Pod, PodTemplateSpec};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
+use kube::core::Selector;
+use kubesup_rollout::{TemplateId, Update, Workload, WorkloadKind, WorkloadRef};
+
+/// The label of a StatefulSet's Pod that contains the name of its `ControllerRevision`.
+const REVISION_LABEL: &str = "controller-revision-hash";
+
+/// A Deployment, StatefulSet or DaemonSet.
+#[derive(Debug, Clone, PartialEq)]
+pub struct WorkloadObject {
+    /// The facts for the rollout protocol.
+    pub workload: Workload,
+    /// The label selector of the Pods, in API syntax.
+    pub selector: String,
+    /// An unnamed Pod with the current template.
+    pub pod: Pod,
+    /// The label selector of the Pods with another template, if the status does not prove that such a Pod exists.
+    pub(super) outdated_pods: Option<String>,
+}
+
+/// The fields that all three kinds have.
+struct Fields {
+    kind: WorkloadKind,
+    metadata: ObjectMeta,
+    selector: LabelSelector,
+    template: PodTemplateSpec,
+    replicas: i32,
+    min_ready_seconds: Option<i32>,
+    observed_generation: Option<i64>,
+    /// The number of Pods that the status counts.
+    pods: i32,
+    /// The number of those Pods that have the current template.
+    updated_pods: Option<i32>,
+    /// The way in which the controller treats Pods with another template.
+    strategy: Update,
+}
+
+impl From<Fields> for WorkloadObject {
+    fn from(fields: Fields) -> WorkloadObject {
+        let update = if fields.observed_generation < fields.metadata.generation {
+            Some(Update::Progressing)
+        } else if fields.updated_pods.unwrap_or_default() < fields.pods {
+            Some(fields.strategy)
+        } else {
+            None
+        };
+        let min_ready = u64::try_from(fields.min_ready_seconds.unwrap_or_default());
+        let workload = Workload {
+            reference: WorkloadRef {
+                kind: fields.kind,
+                name: fields.metadata.name.unwrap_or_default(),
+            },
+            template: TemplateId::of(serde_json::to_vec(&fields.template).unwrap_or_default()),
+            replicas: usize::try_from(fields.replicas).unwrap_or_default(),
+            min_ready: Duration::from_secs(min_ready.unwrap_or_default()),
+            update,
+        };
+        // The API server rejects an invalid selector.
+        let selector = Selector::try_from(fields.selector).unwrap_or_default();
+        let pod = Pod {
+            metadata: ObjectMeta {
+                namespace: fields.metadata.namespace,
+                ..fields.template.metadata.unwrap_or_default()
+            },
+            spec: fields.template.spec,
+            status: None,
+        };
+        WorkloadObject {
+            workload,
+            selector: selector.to_string(),
+            pod,
+            outdated_pods: None,
+        }
+    }
+}
+
+impl From<Deployment> for WorkloadObject {
+    fn from(deployment: Deployment) -> WorkloadObject {
+        let spec = deployment.spec.unwrap_or_default();
+        let status = deployment.status.unwrap_or_default();
+        WorkloadObject::from(Fields {
+            kind: WorkloadKind::Deployment,
+            metadata: deployment.metadata,
+            selector: spec.selector,
+            template: spec.template,
+            replicas: spec.replicas.unwrap_or(1),
+            min_ready_seconds: spec.min_ready_seconds,
+            observed_generation: status.observed_generation,
+            // Neither number includes terminating Pods.
+            pods: status.replicas.unwrap_or_default(),
+            updated_pods: status.updated_replicas,
+            strategy: if spec.paused == Some(true) {
+                Update::Paused
+            } else {
+                Update::Progressing
+            },
+        })
+    }
+}
+
+impl From<DaemonSet> for WorkloadObject {
+    fn from(set: DaemonSet) -> WorkloadObject {
+        let spec = set.spec.unwrap_or_default();
+        let status = set.status.unwrap_or_default();
+        let strategy = spec.update_strategy.unwrap_or_default();
+        WorkloadObject::from(Fields {
+            kind: WorkloadKind::DaemonSet,
+            metadata: set.metadata,
+            selector: spec.selector,
+            template: spec.template,
+            replicas: status.desired_number_scheduled,
+            min_ready_seconds: spec.min_ready_seconds,
+            observed_generation: status.observed_generation,
+            // Both numbers count the oldest Pod of each node. A new node without a Pod is therefore no update, and an
+            // update with `maxSurge` lasts until the last old Pod is gone.
+            pods: status.current_number_scheduled,
+            updated_pods: status.updated_number_scheduled,
+            strategy: if strategy.type_.as_deref() == Some("OnDelete") {
+                Update::OnDelete
+            } else {
+                Update::Progressing
+            },
+        })
+    }
+}
+
+impl From<StatefulSet> for WorkloadObject {
+    fn from(set: StatefulSet) -> WorkloadObject {
+        let spec = set.spec.unwrap_or_default();
+        let status = set.status.unwrap_or_default();
+        let strategy = spec.update_strategy.unwrap_or_default();
+        let partition = strategy.rolling_update.and_then(|update| update.partition);
+        let is_observed = status.observed_generation >= set.metadata.generation;
+        let mut template = spec.template;
+        // The controller sets the subdomain, which is the default of the setting `service`.
+        template.spec.get_or_insert_default().subdomain = spec.service_name;
+        let mut object = WorkloadObject::from(Fields {
+            kind: WorkloadKind::StatefulSet,
+            metadata: set.metadata,
+            selector: spec.selector,
+            template,
+            replicas: spec.replicas.unwrap_or(1),
+            min_ready_seconds: spec.min_ready_seconds,
+            observed_generation: status.observed_generation,
+            // `currentRevision` cannot replace these numbers. With `OnDelete`, older controllers never advance it.
+            pods: status.replicas,
+            updated_pods: status.updated_replicas,
+            strategy: if strategy.type_.as_deref() == Some("OnDelete") {
+                Update::OnDelete
+            } else if partition > Some(0) {
+                Update::Partition
+            } else {
+                Update::Progressing
+            },
+        });
+        // `replicas` includes terminating Pods, but `updatedReplicas` does not. A scale-down or a Pod on a lost node
+        // therefore looks like an update.
+        if is_observed
+            && object.workload.update.is_some()
+            && !counts_previous_template(&status)
+            && let Some(revision) = &status.update_revision
+        {
+            let selector = &object.selector;
+            object.outdated_pods = Some(format!("{selector},{REVISION_LABEL}!={revision}"));
+        }
+        object
+    }
+}
+
+fn counts_previous_template(status: &StatefulSetStatus) -> bool {
+    status.current_revision != status.update_revision && status.current_replicas > Some(0)
+}
