@@ -362,7 +362,7 @@ pub fn owner(pod: &Pod) -> Option<WorkloadRef> {
         (WorkloadKind::StatefulSet, name)
     } else if let Some(name) = owner_of_kind(pod, "DaemonSet") {
         (WorkloadKind::DaemonSet, name)
-    } else if let Some(name) = owner_name(pod, "Deployment") {
+    } else if let Some(name) = owner_of_kind(pod, "Deployment") {
         // A Pod that is built from manifests has no ReplicaSet.
         (WorkloadKind::Deployment, name)
     } else {

@@ -1,11 +1,13 @@
 //! Tests the rollout requests and `kubesup rollout` against a real API server, with prepared states.
 
 mod commands;
+mod workload;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::StreamExt as _;
+use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::ConfigMap;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube::api::PatchParams;
@@ -13,9 +15,10 @@ use kubesup_cluster::client;
 use kubesup_cluster::freshness::Freshness;
 use kubesup_cluster::rollout::{ErrorKind, GroupRollout, StateUpdate};
 use kubesup_cluster::timeouts::Timeouts;
+use kubesup_cluster::workload::Workloads;
 use kubesup_rollout::{
-    ConfigMapSnapshot, Entry, MaxUnavailable, Patch, PodId, Row, RowState, Settings, SnapshotError,
-    SnapshotId, State, Variant, snapshot_key,
+    ConfigMapSnapshot, Group as Record, MaxUnavailable, Patch, PodId, Row, Settings, Slot,
+    SnapshotError, SnapshotId, Stage, State, WorkloadKind, WorkloadRef, snapshot_key,
 };
 use serde_json::{Value, json};
 
@@ -26,7 +29,7 @@ use crate::support::{WAIT_TIMEOUT, block_on, wait_until};
 const STATE: &str = "kubesup.demo.default.rollout";
 const CONFIG: &str = "demo-config";
 
-/// A namespace with a ConfigMap, three members and an empty state.
+/// A namespace with a ConfigMap, a Deployment, three members and an empty state.
 struct Group {
     namespace: Namespace<'static>,
 }
@@ -45,31 +48,51 @@ fn revision(greeting: &str) -> SnapshotId {
     snapshot(greeting).revision()
 }
 
-/// Returns an entry with a row for each member. Revisions are given by their greetings.
-fn entry(stable: &str, target: &str, rows: &[(&str, RowState)]) -> Entry {
+fn deployment() -> WorkloadRef {
+    WorkloadRef {
+        kind: WorkloadKind::Deployment,
+        name: "demo".to_owned(),
+    }
+}
+
+/// Returns the spec of a workload whose Pods have these annotations.
+fn workload_spec(annotations: &Value) -> Value {
+    json!({
+        "selector": {"matchLabels": {"app": "demo"}},
+        "template": {
+            "metadata": {"labels": {"app": "demo"}, "annotations": annotations},
+            "spec": {"containers": [{"name": "demo", "image": "demo"}]},
+        },
+    })
+}
+
+/// Returns a group's record with a row for each member. Revisions are given by their greetings.
+fn record(stable: &str, target: &str, rows: &[(&str, Option<Slot>)]) -> Record {
     let settings = Settings {
         max_unavailable: MaxUnavailable::Count(1),
         stability_window: Duration::from_secs(30),
         timeout: Duration::from_secs(300),
     };
-    let rows = rows.iter().enumerate().map(|(member, (greeting, state))| {
+    let rows = rows.iter().enumerate().map(|(member, (greeting, slot))| {
         let row = Row {
             revision: revision(greeting),
-            state: *state,
+            slot: *slot,
+            is_own_copy: *greeting == stable,
+            exit_fails: false,
+            template: None,
             settings,
         };
         (PodId::of(&uid(member)), row)
     });
-    Entry {
-        variant: Variant::of(["image"]),
+    Record {
+        workload: Some(deployment()),
         template: None,
         config_maps: vec![CONFIG.to_owned()],
         stable: revision(stable),
         snapshot_size: Some(snapshot(stable).size()),
         target: revision(target),
-        failure: None,
-        promoted: false,
-        awaits_replacement: false,
+        stage: Stage::Proven,
+        canary: None,
         rows: rows.collect(),
     }
 }
@@ -83,6 +106,7 @@ impl Group {
             .namespace
             .put::<ConfigMap>(json!({"metadata": {"name": STATE, "labels": {"app": "demo"}}}));
         group.edit("old");
+        group.deploy(3, json!({}));
         group.serving([true; 3]);
         group.grant(&["list", "watch", "patch"]);
         group
@@ -94,6 +118,7 @@ impl Group {
         self.namespace.role(minimal_rules(&[
             rule(CONFIG, &["list", "watch"]),
             rule(STATE, verbs),
+            json!({"apiGroups": ["apps"], "resources": ["deployments"], "resourceNames": ["demo"], "verbs": ["list", "watch"]}),
         ]));
         let (member, stale) = (
             self.member(),
@@ -117,12 +142,51 @@ impl Group {
         GroupRollout::new(client, &self.namespace.name, "demo", "default")
     }
 
+    /// Applies the Deployment with additional Pod annotations, and reports that all of its Pods are up to date.
+    fn deploy(&self, replicas: u32, mut annotations: Value) {
+        annotations["kubesup.dev/service"] = json!("demo");
+        let mut spec = workload_spec(&annotations);
+        spec["replicas"] = json!(replicas);
+        let object = json!({"metadata": {"name": "demo"}, "spec": spec});
+        self.namespace.put::<Deployment>(object);
+        self.updated(replicas, replicas);
+    }
+
+    /// Writes the Deployment's status, as its controller does.
+    fn updated(&self, updated: u32, pods: u32) {
+        let api = self.namespace.api::<Deployment>();
+        let generation = block_on(api.get("demo"))
+            .expect("found")
+            .metadata
+            .generation;
+        let status =
+            json!({"observedGeneration": generation, "replicas": pods, "updatedReplicas": updated});
+        let patch = kube::api::Patch::Merge(json!({"status": status}));
+        block_on(api.patch_status("demo", &PatchParams::default(), &patch)).expect("patched");
+    }
+
+    /// Returns a handle to the workloads with the permissions of this user.
+    fn workloads(&self, user: User) -> Workloads {
+        let client = client_of(&self.namespace.server.kubeconfig(user));
+        Workloads::new(client, &self.namespace.name)
+    }
+
+    /// Removes a member's permission to read the Deployment, and waits until that is in effect.
+    fn forbid_workload(&self) {
+        let rule =
+            json!({"apiGroups": [""], "resources": ["configmaps"], "verbs": ["list", "watch"]});
+        self.namespace.role(minimal_rules(&[rule]));
+        let workloads = self.workloads(User::Kubesup);
+        let read = || block_on(workloads.read(&deployment()));
+        wait_until("the Role is in effect", read, Result::is_err);
+    }
+
     fn edit(&self, greeting: &str) {
         self.namespace
             .config_map(CONFIG, json!({"greeting": greeting}));
     }
 
-    fn serving(&self, serving: [bool; 3]) {
+    fn serving<const N: usize>(&self, serving: [bool; N]) {
         let endpoints = serving.iter().enumerate().map(|(member, serving)| {
             json!({
                 "addresses": [format!("10.1.0.{}", member + 1)], "conditions": {"ready": true, "serving": serving},
@@ -144,13 +208,15 @@ impl Group {
         block_on(api.patch(STATE, &PatchParams::default(), &patch)).expect("patched");
     }
 
-    /// Stores a state with one entry, and the snapshots of both greetings that the tests use.
-    fn store(&self, entry: Entry) {
+    /// Stores a record for the current Pod template, and the snapshots of both greetings that the tests use.
+    fn store(&self, mut record: Record) {
+        let object = block_on(self.workloads(User::Admin).read(&deployment()));
+        record.template = Some(object.expect("the Deployment").workload.template);
         let snapshots = ["old", "new"].map(|greeting| {
             let bytes = k8s_openapi::ByteString(snapshot(greeting).encode());
             (snapshot_key(revision(greeting)), bytes)
         });
-        let annotations = json!({"kubesup.dev/rollout-state": State::new(vec![entry]).to_json()});
+        let annotations = json!({"kubesup.dev/rollout-state": State::new(Some(record)).to_json()});
         self.merge(json!({"metadata": {"annotations": annotations}, "binaryData": BTreeMap::from(snapshots)}));
     }
 
@@ -166,7 +232,7 @@ fn only_one_patch_per_resource_version_succeeds() {
     let member = group.member();
     let empty = block_on(member.read()).expect("the state");
     let patch = |target| {
-        let next = State::new(vec![entry("old", target, &[])]);
+        let next = State::new(Some(record("old", target, &[])));
         (
             Patch::new(&empty.version, &State::default(), next.clone()),
             next,
@@ -210,7 +276,7 @@ fn member_reads_snapshots_config_maps_and_peers() {
             .1
     };
     assert_eq!(read("old"), Err(SnapshotError::Missing));
-    group.store(entry("old", "old", &[]));
+    group.store(record("old", "old", &[]));
     assert_eq!(
         read("old").expect("a snapshot").contents(),
         snapshot("old").contents()
@@ -286,7 +352,7 @@ fn watch_reports_permission_changes_and_deletion() {
     let is_seen = |update: &StateUpdate| matches!(update, StateUpdate::Seen(_));
     let current = || StateUpdate::Seen(block_on(group.member().read()));
     assert_eq!(next(&is_seen), current());
-    group.store(entry("old", "new", &[]));
+    group.store(record("old", "new", &[]));
     assert_eq!(next(&is_seen), current());
     group.namespace.delete::<ConfigMap>(STATE);
     assert!(

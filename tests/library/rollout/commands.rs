@@ -2,13 +2,14 @@
 
 use std::process::{Child, Command, Stdio};
 
+use k8s_openapi::api::apps::v1::{Deployment, StatefulSet};
 use k8s_openapi::api::core::v1::{ConfigMap, Pod};
 use kube::ResourceExt as _;
-use kubesup_rollout::RowState::{Updating, Verified};
-use kubesup_rollout::{Entry, Failure};
+use kube::api::PatchParams;
+use kubesup_rollout::{Canary, Failure, PodId, Slot, Stage};
 use serde_json::{Value, json};
 
-use super::{CONFIG, Group, STATE, entry, revision};
+use super::{CONFIG, Group, Record, STATE, record, revision, uid, workload_spec};
 use crate::support::api_server::User;
 use crate::support::kubesup::{Outcome, binary, command};
 use crate::support::package::TestDir;
@@ -16,39 +17,43 @@ use crate::support::pipe_reader::PipeReader;
 use crate::support::tcp_proxy::TcpProxy;
 use crate::support::{account, block_on, wait_until};
 
-const OLD: (&str, kubesup_rollout::RowState) = ("old", Verified);
-const NEW: (&str, kubesup_rollout::RowState) = ("new", Verified);
+const OLD: (&str, Option<Slot>) = ("old", None);
+const NEW: (&str, Option<Slot>) = ("new", None);
+const UPDATING: (&str, Option<Slot>) = ("new", Some(Slot::Reload));
 
-fn failed() -> Entry {
+fn failed() -> Record {
     let failure = Failure {
         pod: "demo-2".to_owned(),
         reason: "health check failed\u{1b}[2J\nforged".to_owned(),
     };
-    Entry {
-        failure: Some(failure),
-        ..entry("old", "new", &[OLD; 3])
+    Record {
+        stage: Stage::Failed(failure),
+        ..record("old", "new", &[OLD; 3])
     }
 }
 
 impl Group {
-    /// Runs the command as from a workstation, with a member's permissions.
+    /// Runs `kubesup rollout` for the Service as from a workstation, with a member's permissions.
     fn run(&self, arguments: &[&str]) -> Outcome {
-        let kubeconfig = self
-            .namespace
-            .server
-            .kubeconfig(User::Kubesup)
-            .display()
-            .to_string();
-        let group = ["--service", "demo", "-n", &self.namespace.name];
+        let arguments = [&["rollout"], arguments, &["--service", "demo"]].concat();
+        self.run_as(User::Kubesup, &arguments)
+    }
+
+    fn run_as(&self, user: User, arguments: &[&str]) -> Outcome {
+        let kubeconfig = self.namespace.server.kubeconfig(user);
         command(
-            &[&["rollout"], arguments, &group].concat(),
-            &[("KUBECONFIG", &kubeconfig)],
+            &[arguments, &["-n", &self.namespace.name]].concat(),
+            &[("KUBECONFIG", &kubeconfig.display().to_string())],
         )
     }
 
-    fn stored(&self) -> Entry {
+    /// Returns the stored record, without the template that `store` adds.
+    fn stored(&self) -> Record {
         let state = block_on(self.member().read()).expect("the object").state;
-        state.expect("a state").entries.remove(0)
+        Record {
+            template: None,
+            ..state.expect("a state").group.expect("a group")
+        }
     }
 }
 
@@ -89,13 +94,13 @@ fn wait_prints_each_step_and_survives_outage() {
     let group = Group::new();
     let proxy = TcpProxy::to(group.namespace.server);
     group.edit("new");
+    proxy.close();
     let mut child = Command::new(binary())
         .args([
             "rollout",
             "status",
             "--wait",
-            "--service",
-            "demo",
+            "deployment/demo",
             "-n",
             &group.namespace.name,
             "--kubeconfig",
@@ -107,21 +112,33 @@ fn wait_prints_each_step_and_survives_outage() {
     let output = PipeReader::collect(child.stdout.take().expect("a pipe"));
     let mut waiting = Waiting { child, output };
     let new = revision("new");
+    waiting.expect("warning: cannot read Deployment");
+    proxy.open();
     waiting.expect("waiting for a member to become healthy and join\n");
     // The state is complete, but for the previous content of the ConfigMap.
-    group.store(entry("old", "old", &[OLD; 3]));
+    group.store(record("old", "old", &[OLD; 3]));
     waiting.expect(&format!(
         "revision {new}: waiting for a member to start the rollout\n"
     ));
-    group.store(entry("old", "new", &[OLD, OLD, ("new", Updating)]));
+    group.store(record("old", "new", &[OLD, OLD, UPDATING]));
     waiting.expect("0 of 3 members updated; waiting for demo-2 to finish updating");
+    let warnings = |output: &str| output.matches("warning: cannot read ").count();
+    let before = warnings(&waiting.output.text());
     proxy.close();
-    waiting.expect("warning: cannot read ");
+    wait_until(
+        "a warning",
+        || warnings(&waiting.output.text()),
+        |now| *now > before,
+    );
     group.serving([false, true, true]);
-    group.store(entry("old", "new", &[OLD, OLD, NEW]));
+    group.store(record("old", "new", &[OLD, OLD, NEW]));
     proxy.open();
-    waiting.expect("1 of 3 members updated; waiting for demo-0 to become available\n");
-    group.store(entry("new", "new", &[NEW; 3]));
+    waiting.expect("1 of 3 members updated; waiting for demo-0 to become available;");
+    group.updated(2, 3);
+    group.serving([true; 3]);
+    group.store(record("new", "new", &[NEW; 3]));
+    waiting.expect("3 of 3 members updated; waiting for the workload's rolling update\n");
+    group.updated(3, 3);
     waiting.expect(&format!("revision {new} successfully rolled out\n"));
     assert_eq!(waiting.child.wait().expect("a status").code(), Some(0));
     let output = waiting.output.text();
@@ -139,14 +156,29 @@ fn wait_fails_only_for_live_revision_or_timeout() {
     assert_outcome(
         &outcome,
         1,
-        &format!(
-            "revision {} failed on demo-2: health check failed",
-            revision("new")
-        ),
+        "The edit to ConfigMap demo-config failed on demo-2 and was rolled back: health check failed",
     );
     assert!(
         !outcome.log.contains('\u{1b}') && !outcome.log.contains("\nforged"),
         "{outcome:?}"
+    );
+    assert!(outcome.log.starts_with("The edit"), "{outcome:?}");
+    assert_outcome(
+        &outcome,
+        1,
+        "run kubectl logs demo-2.\nAll 3 Pods run the previous configuration, and new Pods start with it.",
+    );
+    group.store(Record {
+        stage: failed().stage,
+        ..record("old", "new", &[NEW, ("old", Some(Slot::Restart)), OLD])
+    });
+    group.merge(json!({"binaryData": null}));
+    let outcome = group.run(&["status", "--wait"]);
+    assert_outcome(&outcome, 1, "and is being rolled back");
+    assert_outcome(
+        &outcome,
+        1,
+        "So far, 1 of 3 Pods runs the previous configuration. New Pods may start with the failed edit.",
     );
     // The failure belongs to an edit that no longer exists.
     group.namespace.delete::<ConfigMap>(CONFIG);
@@ -168,23 +200,24 @@ fn status_shows_each_member() {
     let group = Group::new();
     group.edit("new");
     group.serving([true, true, false]);
-    group.store(entry("old", "new", &[OLD, ("new", Updating)]));
+    group.store(record("old", "new", &[OLD, UPDATING]));
     let (old, new, namespace) = (revision("old"), revision("new"), &group.namespace.name);
     let outcome = group.run(&["status"]);
     assert_eq!(outcome.code, Some(0), "{outcome:?}");
     assert_eq!(
         outcome.stdout,
         format!(
-            "state     ConfigMap {namespace}/{STATE}
+            "workload  Deployment demo, 3 desired
+state     ConfigMap {namespace}/{STATE}
 phase     Progressing
+latest    {new}
 stable    {old}
-target    {new}
-status    revision {new}: 0 of 2 members updated; waiting for demo-1 to finish updating or restarting
+status    revision {new}: 0 of 3 members updated; waiting for demo-1 to finish updating or restarting
 
-POD     AVAILABLE  REVISION      STATE
-demo-0  yes        {old}  verified
-demo-1  yes        {new}  updating
-demo-2  no         -             not joined
+POD     AVAILABLE  REVISION      STATE   ACTIVITY
+demo-0  yes        {old}  stable  -
+demo-1  yes        {new}  latest  updating
+demo-2  no         -             -       joining
 "
         )
     );
@@ -211,8 +244,8 @@ fn retry_and_promote_change_only_their_fields() {
     group.edit("new");
     group.store(failed());
     let snapshots = group.object().binary_data;
-    let retried = Entry {
-        failure: None,
+    let retried = Record {
+        stage: Stage::Canary,
         ..failed()
     };
     assert_outcome(
@@ -233,8 +266,8 @@ fn retry_and_promote_change_only_their_fields() {
     assert_outcome(&group.run(&["promote"]), 0, "promoted revision");
     assert_eq!(
         group.stored(),
-        Entry {
-            promoted: true,
+        Record {
+            stage: Stage::Promoted,
             ..retried
         }
     );
@@ -259,16 +292,16 @@ fn retry_and_promote_use_edit_that_no_member_has_proposed() {
         0,
         &format!("promoted revision {fixed}"),
     );
-    let promoted = Entry {
-        promoted: true,
-        ..entry("old", "fixed", &[OLD; 3])
+    let promoted = Record {
+        stage: Stage::Promoted,
+        ..record("old", "fixed", &[OLD; 3])
     };
     assert_eq!(group.stored(), promoted);
 }
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn wait_does_not_succeed_before_each_pod_has_verified() {
+fn wait_does_not_succeed_before_each_pod_has_revision() {
     let group = Group::new();
     for (rows, reason) in [
         (
@@ -277,7 +310,7 @@ fn wait_does_not_succeed_before_each_pod_has_verified() {
         ),
         (&[OLD, OLD, NEW], "waiting for demo-2 to start updating"),
     ] {
-        group.store(entry("old", "old", rows));
+        group.store(record("old", "old", rows));
         assert_outcome(&group.run(&["status"]), 0, reason);
         let waited = group.run(&["status", "--wait", "--timeout", "3s"]);
         assert_outcome(&waited, 1, "did not finish");
@@ -286,9 +319,154 @@ fn wait_does_not_succeed_before_each_pod_has_verified() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
+fn wait_needs_desired_pods_and_finished_update() {
+    let group = Group::new();
+    group.store(record("old", "old", &[OLD; 3]));
+    let wait = || group.run(&["status", "--wait", "--timeout", "4s"]);
+    assert_outcome(&wait(), 0, "successfully rolled out\n");
+    group.serving([false; 3]);
+    assert_outcome(&wait(), 1, "within 4s: revision");
+    group.serving([true; 3]);
+    group.deploy(4, json!({}));
+    assert_outcome(&wait(), 1, "3 of 4 are available");
+    // A ConfigMap with a hash suffix changes only the template, and the controller has not noticed that yet.
+    group.deploy(3, json!({}));
+    let patch = |spec: Value| {
+        let patch = kube::api::Patch::Merge(json!({"spec": spec}));
+        let api = group.namespace.api::<Deployment>();
+        block_on(api.patch("demo", &PatchParams::default(), &patch)).expect("patched");
+    };
+    patch(
+        json!({"template": {"metadata": {"annotations": {"kubesup.dev/config": "demo-config-2"}}}}),
+    );
+    assert_outcome(&wait(), 1, "waiting for the workload's rolling update");
+    patch(json!({"paused": true}));
+    group.updated(0, 3);
+    let outcome = group.run(&["status"]);
+    assert_outcome(&outcome, 0, "3 desired, update is paused");
+    assert_outcome(&outcome, 0, "kubesup rollout promote");
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn status_does_not_claim_that_signal_was_confirmed() {
+    let group = Group::new();
+    let signal = json!({"kubesup.dev/reconfigure": "signal:HUP"});
+    group.deploy(3, signal.clone());
+    group.edit("new");
+    let canary = Canary {
+        pod: PodId::of(&uid(0)),
+        was_down: false,
+    };
+    group.store(Record {
+        canary: Some(canary),
+        ..record("old", "new", &[NEW, NEW, OLD])
+    });
+    let document: Value =
+        serde_json::from_str(&group.run(&["status", "-o", "json"]).stdout).expect("JSON");
+    let states = [0, 1, 2].map(|member| &document["members"][member]["state"]);
+    assert_eq!(states, ["applied", "signaled", "stable"]);
+    group.store(record("new", "new", &[NEW; 3]));
+    assert_outcome(&group.run(&["status", "--wait"]), 0, "only the canary");
+    group.deploy(1, signal);
+    group.serving([true]);
+    assert_outcome(
+        &group.run(&["status", "--wait"]),
+        0,
+        "the reload is not confirmed",
+    );
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn unreadable_workload_names_fix() {
+    let group = Group::new();
+    group.store(Record {
+        workload: None,
+        ..record("old", "old", &[OLD; 3])
+    });
+    assert_outcome(
+        &group.run(&["status", "--wait"]),
+        0,
+        "warning: the members cannot read a Deployment",
+    );
+    group.store(record("old", "old", &[OLD; 3]));
+    group.forbid_workload();
+    let fix = "403 forbidden; grant {apiGroups: [\"apps\"], resources: [deployments], resourceNames: [\"demo\"]";
+    assert_outcome(&group.run(&["status"]), 0, fix);
+    assert_outcome(&group.run(&["status", "--wait"]), 2, fix);
+    group.namespace.delete::<Deployment>("demo");
+    let outcome = group.run_as(User::Admin, &["rollout", "status", "--service", "demo"]);
+    assert_outcome(&outcome, 0, "warning: cannot find Deployment");
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn workload_selects_group_and_wrong_name_lists_groups() {
+    let group = Group::new();
+    let mut spec = workload_spec(&json!({"kubesup.dev/group": "blue"}));
+    spec["serviceName"] = json!("db-peers");
+    let namespace = &group.namespace;
+    namespace.put::<StatefulSet>(json!({"metadata": {"name": "db"}, "spec": spec}));
+    let plain = json!({"metadata": {"name": "plain"}, "spec": workload_spec(&json!({}))});
+    namespace.put::<Deployment>(plain);
+    group.edit("new");
+    group.store(failed());
+    let run = |arguments: &[&str]| group.run_as(User::Admin, arguments);
+    assert_outcome(&run(&["rollout", "retry", "deploy/demo"]), 0, "retrying");
+    assert_outcome(
+        &run(&["rollout", "status", "sts/db"]),
+        2,
+        "kubesup.db-peers.blue.rollout does not exist",
+    );
+    let leader = run(&["leader", "show", "statefulset.apps/db"]);
+    assert!(
+        format!("{leader:?}").contains("kubesup.db-peers.blue"),
+        "{leader:?}"
+    );
+    assert_outcome(
+        &run(&["rollout", "status", "deploy/plain"]),
+        2,
+        "kubesup.dev/service",
+    );
+    for name in ["demo", "other"] {
+        namespace.put::<Pod>(json!({
+            "metadata": {"name": format!("{name}-0"), "labels": {"app": name}},
+            "spec": {"containers": [{"name": "demo", "image": "demo"}]},
+        }));
+    }
+    let pods = run(&["status", "deployment/demo"]).stdout;
+    assert!(
+        pods.contains("demo-0") && !pods.contains("other-0"),
+        "{pods}"
+    );
+    let groups = format!(
+        "the groups in namespace {} are deployment/demo, statefulset/db",
+        namespace.name
+    );
+    for arguments in [
+        &["rollout", "status", "deployment/typo"][..],
+        &["rollout", "status", "--wait", "--service", "typo"],
+        &["leader", "show", "ds/typo"],
+        &["history", "sts/typo"],
+        &["status", "--service", "typo"],
+    ] {
+        assert_outcome(&run(arguments), 2, &groups);
+    }
+    for arguments in [
+        &["rollout", "status", "job/demo"][..],
+        &["rollout", "status", "deploy/demo", "--service", "demo"],
+        &["status", "deploy/demo", "demo-0"],
+    ] {
+        assert_eq!(run(arguments).code, Some(64), "{arguments:?}");
+    }
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
 fn invalid_state_and_missing_permissions_name_fix() {
     let group = Group::new();
-    group.store(entry("old", "old", &[OLD; 3]));
+    group.store(record("old", "old", &[OLD; 3]));
     group.merge(json!({"binaryData": null}));
     assert_outcome(
         &group.run(&["status"]),
@@ -364,7 +542,7 @@ fn commands_use_service_account_in_member_and_job() {
     );
     assert_outcome(&retried, 0, "retrying revision");
     group.edit("old");
-    group.store(entry("old", "old", &[OLD; 3]));
+    group.store(record("old", "old", &[OLD; 3]));
     assert_outcome(
         &exec("job", &["status", "--service", "demo", "--wait"]),
         0,
