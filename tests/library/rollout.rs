@@ -177,8 +177,8 @@ impl Group {
             json!({"apiGroups": [""], "resources": ["configmaps"], "verbs": ["list", "watch"]});
         self.namespace.role(minimal_rules(&[rule]));
         let workloads = self.workloads(User::Kubesup);
-        let read = || block_on(workloads.read(&deployment()));
-        wait_until("the Role is in effect", read, Result::is_err);
+        let error = || block_on(workloads.read(&deployment())).err();
+        wait_until("the Role is in effect", error, Option::is_some);
     }
 
     fn edit(&self, greeting: &str) {
