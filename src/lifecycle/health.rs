@@ -29,6 +29,8 @@ const VERIFICATION_INTERVAL: Duration = Duration::from_secs(2);
 pub(super) struct HealthChecks {
     /// When the next check is due, or `None` if a check is running or checks are disabled.
     pub(super) next: Option<Duration>,
+    /// When the last check that passed began.
+    pub(super) passed_since: Option<Duration>,
     /// When the next regular check is due. An earlier check is an extra check, which can succeed but never counts as a
     /// failure.
     due: Duration,

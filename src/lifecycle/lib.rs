@@ -463,6 +463,9 @@ pub struct Drain {
     pub linger: Duration,
     /// The timeout for the whole drain, including the delay.
     pub max: Duration,
+    /// How long the kubelet can take to find this Pod unready. Before a planned restart, only that verdict removes the
+    /// endpoints, so the drain can outlast `max`.
+    pub probe_delay: Duration,
 }
 
 /// The lifecycle configuration, resolved from the settings, the package and this Pod.

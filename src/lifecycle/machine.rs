@@ -36,6 +36,8 @@ pub struct Lifecycle {
     /// Whether actions run immediately, even during shutdown. Set from [`Event::Demote`] until
     /// [`Lifecycle::end_urgency`].
     is_urgent: bool,
+    /// See [`Lifecycle::set_needs_proof`].
+    needs_proof: bool,
     stray: Stray,
     awaits: Awaits,
     verification: Verification,
@@ -186,6 +188,7 @@ impl Lifecycle {
             rendered_in: EnvironmentDigest::default(),
             applied: Applied::default(),
             is_urgent: false,
+            needs_proof: false,
             stray: Stray::default(),
             awaits: Awaits::default(),
             verification: Verification::default(),
@@ -225,6 +228,12 @@ impl Lifecycle {
     /// Sets the environment for the next render event.
     pub fn set_environment(&mut self, environment: EnvironmentDigest) {
         self.environment = environment;
+    }
+
+    /// Sets whether the program must prove that it accepts the files of the next render event. A signal proves nothing,
+    /// and neither does a program that watches its own files, so such a program restarts.
+    pub fn set_needs_proof(&mut self, needs_proof: bool) {
+        self.needs_proof = needs_proof;
     }
 
     /// Returns the externally visible status.
@@ -312,6 +321,7 @@ impl Lifecycle {
         }
         self.reconfigure = Reconfigure::default();
         self.restart_due = None;
+        self.needs_proof = false;
         self.cleanup_mode = CleanupMode::Graceful;
         // After a failed write, restoring the files may fail too.
         self.stray.read |= self.stray.is_torn();

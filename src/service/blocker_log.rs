@@ -60,6 +60,30 @@ pub(super) enum Reporting {
     Elsewhere,
 }
 
+/// The log messages about the current rejections and rollbacks.
+#[derive(Debug, Default)]
+pub(super) struct RejectionLog(Vec<String>);
+
+impl RejectionLog {
+    /// Returns a record for each new reason why the latest revision is not current, or one if no reason remains.
+    pub(super) fn update(
+        &mut self,
+        rollbacks: impl Iterator<Item = String>,
+        errors: Vec<String>,
+        is_retrying: bool,
+    ) -> Vec<LogRecord> {
+        let errors = errors.into_iter();
+        let errors = errors.map(|line| format!("configuration rejected: {line}"));
+        let logged = std::mem::replace(&mut self.0, rollbacks.chain(errors).collect());
+        // A failed revision that is retried is not known to work yet.
+        if self.0.is_empty() && !logged.is_empty() && !is_retrying {
+            return vec![LogRecord::info("configuration is valid again")];
+        }
+        let new = self.0.iter().filter(|message| !logged.contains(message));
+        new.cloned().map(LogRecord::warn).collect()
+    }
+}
+
 /// The active blockers.
 #[derive(Debug, Default)]
 pub(super) struct BlockerLog(BTreeMap<String, ActiveBlocker>);

@@ -3,10 +3,10 @@
 use kubesup_lifecycle::control::{ControlOutcome, ControlRequest, ControlResponse, SHUTTING_DOWN};
 use kubesup_lifecycle::decision::{ControlAck, DecisionId, DecisionState, DecisionUpdate};
 use kubesup_lifecycle::status::Health;
-use kubesup_lifecycle::{Command, Event};
+use kubesup_lifecycle::{Command, Event, Lifecycle};
 use kubesup_settings::Hook;
 
-use super::{Clocks, LogRecord, Output, Service};
+use crate::{LogRecord, Output};
 
 /// The maximum number of control requests that can wait for a result.
 ///
@@ -26,12 +26,23 @@ pub(super) struct PendingRequests {
 }
 
 /// A request and its ID.
-type Pending = (u64, ControlRequest);
+pub(super) type Pending = (u64, ControlRequest);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum WaitTarget {
     Decision(DecisionId),
     Check,
+}
+
+/// The first step of a new request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Admission {
+    /// The request has its response.
+    Refused,
+    /// The request waits for a retry of the failed changes, so that the program restarts or reloads only once.
+    Deferred,
+    /// The lifecycle must receive the request.
+    Ready,
 }
 
 impl PendingRequests {
@@ -44,15 +55,15 @@ impl PendingRequests {
         let done: Vec<(Pending, WaitTarget)> = done;
         done.into_iter().map(|(pending, _)| pending).collect()
     }
-}
 
-impl Service {
-    pub(super) fn on_control_request(
+    /// Decides what happens to a new request. `has_failures` means that a change is rolled back.
+    pub(super) fn admit(
         &mut self,
-        number: u64,
-        request: ControlRequest,
-        clocks: Clocks,
-    ) {
+        (number, request): Pending,
+        is_stopping: bool,
+        has_failures: bool,
+        outputs: &mut Vec<Output>,
+    ) -> Admission {
         let action = match request {
             ControlRequest::Restart => "restart the program",
             ControlRequest::Reconfigure => "reload the program",
@@ -60,70 +71,68 @@ impl Service {
             ControlRequest::HealthCheck => "run the health check",
         };
         let line = LogRecord::info(format!("received a request to {action}"));
-        self.log(line.with("command", request.to_string()));
+        outputs.push(Output::Log(line.with("command", request.to_string())));
         let begins = matches!(
             request,
             ControlRequest::Restart | ControlRequest::Reconfigure
         );
-        let rejection = if begins && self.is_stopping() {
+        let rejection = if begins && is_stopping {
             Some(SHUTTING_DOWN)
         } else if !matches!(request, ControlRequest::Signal(_))
-            && self.control.waiting.len() + self.control.deferred.len() >= MAX_PENDING
+            && self.waiting.len() + self.deferred.len() >= MAX_PENDING
         {
             Some("too many pending control requests; retry later")
         } else {
             None
         };
         if let Some(reason) = rejection {
-            return self.answer(
-                number,
-                ControlResponse::new(ControlOutcome::Refused, reason),
-            );
+            outputs.push(refusal(number, reason));
+            return Admission::Refused;
         }
-        if begins && (self.revisions.has_failures() || !self.control.deferred.is_empty()) {
-            // Write the files first, so that the program restarts or reloads only once.
-            self.revisions.retry_all();
-            self.applier.wake();
-            return self.control.deferred.push((number, request));
+        if begins && (has_failures || !self.deferred.is_empty()) {
+            self.deferred.push((number, request));
+            return Admission::Deferred;
         }
-        self.send_request(number, request, clocks);
+        Admission::Ready
     }
 
-    /// Sends the requests that waited for a retry.
-    pub(super) fn resume_control_requests(&mut self, clocks: Clocks) {
-        if self.applier.is_settled(clocks.lifecycle.mono) || self.is_frozen() {
-            for (number, request) in std::mem::take(&mut self.control.deferred) {
-                self.send_request(number, request, clocks);
-            }
-        }
+    /// Removes the requests that waited for a retry and returns them.
+    pub(super) fn take_deferred(&mut self) -> Vec<Pending> {
+        std::mem::take(&mut self.deferred)
     }
 
-    fn send_request(&mut self, number: u64, request: ControlRequest, clocks: Clocks) {
-        self.control.in_flight = Some((number, request));
-        self.feed(Event::Control(request), clocks);
-        // A finished lifecycle ignores events.
-        if let Some((number, _)) = self.control.in_flight.take() {
-            self.answer(
-                number,
-                ControlResponse::new(ControlOutcome::Refused, SHUTTING_DOWN),
-            );
+    /// Records that the lifecycle is about to receive a request.
+    pub(super) fn sending(&mut self, pending: Pending) {
+        self.in_flight = Some(pending);
+    }
+
+    /// Refuses the request if the lifecycle has not acknowledged it. A finished lifecycle ignores events.
+    pub(super) fn sent(&mut self, outputs: &mut Vec<Output>) {
+        if let Some((number, _)) = self.in_flight.take() {
+            outputs.push(refusal(number, SHUTTING_DOWN));
         }
     }
 
     /// Responds to the requests that a lifecycle step completed.
-    pub(super) fn respond_to_requests(&mut self, event: &Event, commands: &[Command]) {
+    pub(super) fn respond(
+        &mut self,
+        event: &Event,
+        commands: &[Command],
+        lifecycle: &Lifecycle,
+        outputs: &mut Vec<Output>,
+    ) {
         for command in commands {
             match command {
-                Command::Ack(taken) => self.taken(*taken),
-                Command::Concluded(concluded) => self.concluded(concluded),
+                Command::Ack(taken) => self.taken(*taken, lifecycle, outputs),
+                Command::Concluded(concluded) => self.concluded(concluded, lifecycle, outputs),
                 Command::Checked => {
-                    let status = self.lifecycle.status();
+                    let status = lifecycle.status();
                     let outcome = match status.health {
                         Health::Ok | Health::Warning => ControlOutcome::Done,
                         Health::Critical | Health::Unknown => ControlOutcome::Failed,
                     };
                     let answer = ControlResponse::new(outcome, status.health_line());
-                    self.respond_all(WaitTarget::Check, &answer);
+                    self.respond_all(WaitTarget::Check, &answer, outputs);
                 }
                 _ => {}
             }
@@ -133,48 +142,48 @@ impl Service {
             self.respond_all(
                 WaitTarget::Check,
                 &ControlResponse::new(ControlOutcome::Failed, gone),
+                outputs,
             );
         }
         // A failed action is retried under the same decision, and the lifecycle does not report when it abandons the
         // retries.
-        let waiting = self.control.waiting.iter().map(|(_, target)| *target);
-        let is_over = |target: &WaitTarget| matches!(target, WaitTarget::Decision(id) if !self.lifecycle.is_open(*id));
+        let waiting = self.waiting.iter().map(|(_, target)| *target);
+        let is_over = |target: &WaitTarget| matches!(target, WaitTarget::Decision(id) if !lifecycle.is_open(*id));
         let over: Vec<WaitTarget> = waiting.filter(is_over).collect();
         for target in over {
             self.respond_all(
                 target,
                 &ControlResponse::new(ControlOutcome::Superseded, SUPERSEDED),
+                outputs,
             );
         }
     }
 
-    fn taken(&mut self, taken: ControlAck) {
-        let Some((number, request)) = self.control.in_flight.take() else {
+    fn taken(&mut self, taken: ControlAck, lifecycle: &Lifecycle, outputs: &mut Vec<Output>) {
+        let Some((number, request)) = self.in_flight.take() else {
             return;
         };
         let target = match taken {
             ControlAck::Decision(id) => WaitTarget::Decision(id),
             ControlAck::Check => WaitTarget::Check,
-            ControlAck::Done => {
-                return self.answer(number, self.done(request));
-            }
-            ControlAck::Rejected(reason) => {
-                return self.answer(
-                    number,
-                    ControlResponse::new(ControlOutcome::Refused, reason),
-                );
-            }
+            ControlAck::Done => return outputs.push(success(number, request, lifecycle)),
+            ControlAck::Rejected(reason) => return outputs.push(refusal(number, reason)),
         };
-        self.control.waiting.push(((number, request), target));
+        self.waiting.push(((number, request), target));
     }
 
-    fn concluded(&mut self, concluded: &DecisionUpdate) {
+    fn concluded(
+        &mut self,
+        concluded: &DecisionUpdate,
+        lifecycle: &Lifecycle,
+        outputs: &mut Vec<Output>,
+    ) {
         let message = || concluded.message.clone().unwrap_or_default();
         let answer = match concluded.state {
             DecisionState::Degraded => return,
             DecisionState::Done => {
-                for (number, request) in self.control.take(WaitTarget::Decision(concluded.id)) {
-                    self.answer(number, self.done(request));
+                for (number, request) in self.take(WaitTarget::Decision(concluded.id)) {
+                    outputs.push(success(number, request, lifecycle));
                 }
                 return;
             }
@@ -186,33 +195,41 @@ impl Service {
                 ControlResponse::new(ControlOutcome::Superseded, SUPERSEDED)
             }
         };
-        self.respond_all(WaitTarget::Decision(concluded.id), &answer);
+        self.respond_all(WaitTarget::Decision(concluded.id), &answer, outputs);
     }
 
-    /// Returns the response to a request that succeeded.
-    fn done(&self, request: ControlRequest) -> ControlResponse {
-        let action = match request {
-            ControlRequest::Restart => "restarted the program",
-            ControlRequest::Reconfigure => "reloaded the program",
-            ControlRequest::Signal(_) => "signaled the program",
-            ControlRequest::HealthCheck => "ran the health check",
-        };
-        let message = match self.lifecycle.status().pid {
-            Some(pid) => format!("{action} (pid {pid})"),
-            None => action.to_owned(),
-        };
-        ControlResponse::new(ControlOutcome::Done, message)
-    }
-
-    fn respond_all(&mut self, target: WaitTarget, answer: &ControlResponse) {
-        for (number, _) in self.control.take(target) {
-            self.answer(number, answer.clone());
+    fn respond_all(
+        &mut self,
+        target: WaitTarget,
+        answer: &ControlResponse,
+        outputs: &mut Vec<Output>,
+    ) {
+        for (number, _) in self.take(target) {
+            outputs.push(Output::ControlResponse(number, answer.clone()));
         }
     }
+}
 
-    fn answer(&mut self, number: u64, answer: ControlResponse) {
-        self.outputs.push(Output::ControlResponse(number, answer));
-    }
+fn refusal(number: u64, reason: &'static str) -> Output {
+    Output::ControlResponse(
+        number,
+        ControlResponse::new(ControlOutcome::Refused, reason),
+    )
+}
+
+/// Returns the response to a request that succeeded.
+fn success(number: u64, request: ControlRequest, lifecycle: &Lifecycle) -> Output {
+    let action = match request {
+        ControlRequest::Restart => "restarted the program",
+        ControlRequest::Reconfigure => "reloaded the program",
+        ControlRequest::Signal(_) => "signaled the program",
+        ControlRequest::HealthCheck => "ran the health check",
+    };
+    let message = match lifecycle.status().pid {
+        Some(pid) => format!("{action} (pid {pid})"),
+        None => action.to_owned(),
+    };
+    Output::ControlResponse(number, ControlResponse::new(ControlOutcome::Done, message))
 }
 
 #[cfg(test)]

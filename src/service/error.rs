@@ -13,8 +13,6 @@ use kubesup_render::error::ConfigErrors;
 use kubesup_settings::{printable, truncate};
 use kubesup_state::RevisionId;
 
-use crate::applier::RENDER_TIMEOUT;
-
 /// A failure to stage or write rendered files. Each `String` is the redacted text of an error from the operating system
 /// layer, which names the path.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -91,7 +89,7 @@ impl fmt::Display for CheckError {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum ApplyError {
     Config(ConfigErrors),
-    RenderTimeout,
+    RenderTimeout(Duration),
     Check(CheckError),
     Disk(Vec<DiskError>),
 }
@@ -106,8 +104,8 @@ impl ApplyError {
     pub(crate) fn lines(&self) -> Vec<String> {
         let lines = match self {
             ApplyError::Config(errors) => errors.lines(),
-            ApplyError::RenderTimeout => vec![format!(
-                "cannot render the configuration: timed out after {RENDER_TIMEOUT:?}; give kubesup more CPU, or \
+            ApplyError::RenderTimeout(timeout) => vec![format!(
+                "cannot render the configuration: timed out after {timeout:?}; give kubesup more CPU, or \
                  shorten the loops in the templates"
             )],
             ApplyError::Check(error) => vec![error.to_string()],
@@ -136,11 +134,21 @@ pub(crate) enum RevisionError {
     },
     #[error("the program did not become healthy within {0:?}")]
     Timeout(Duration),
-    #[error("{0}")]
-    RolledBack(Box<Rollback>),
+    /// The rollout state reports a failure. Another Pod wrote the text.
+    #[error("{reason} (on Pod {pod})")]
+    InRollout { pod: String, reason: String },
 }
 
 impl RevisionError {
+    /// Returns whether health checks, and not the program itself, reported the error.
+    pub(crate) fn concerns_health(&self) -> bool {
+        match self {
+            RevisionError::Exited(notice) => matches!(**notice, Notice::Unhealthy { .. }),
+            RevisionError::Unhealthy { .. } | RevisionError::Timeout(_) => true,
+            _ => false,
+        }
+    }
+
     /// Returns the error for the last health check.
     pub(crate) fn unhealthy(status: &Status) -> RevisionError {
         RevisionError::Unhealthy {

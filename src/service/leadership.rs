@@ -9,7 +9,6 @@ mod status;
 #[cfg(test)]
 mod tests;
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use elector::Elector;
@@ -20,7 +19,7 @@ use kubesup_election::{
 };
 use kubesup_lifecycle::status::{Health, Phase, Status};
 use kubesup_settings::{Settings, Topology};
-use kubesup_state::{ClusterState, LocalPod, WatchError};
+use kubesup_state::{LocalPod, WatchError};
 pub use promotion::PromotionProgress;
 
 use super::{Clocks, LeaseRequest, Output};
@@ -61,8 +60,6 @@ pub enum DemotionAction {
 #[derive(Debug)]
 pub struct Leadership {
     participation: Participation,
-    /// The election state in the most recent render request.
-    shown: kubesup_state::Election,
     /// The term whose demotion is in progress.
     demoting: Option<u64>,
     /// The highest term in which the program was killed.
@@ -84,8 +81,6 @@ pub struct Leadership {
     leaving: Option<Leaving>,
     /// `None` until the hook has exited once. This member is not a candidate before then.
     suitability: Option<Suitability>,
-    /// The observed cluster state, and a copy that includes the election state. Caching avoids a copy for each render.
-    joined: Option<(Arc<ClusterState>, Arc<ClusterState>)>,
 }
 
 /// The source of the observed inputs.
@@ -111,7 +106,6 @@ impl Leadership {
     pub fn new() -> Leadership {
         Leadership {
             participation: Participation::None,
-            shown: kubesup_state::Election::default(),
             demoting: None,
             killed: 0,
             demoted: 0,
@@ -124,7 +118,6 @@ impl Leadership {
             inputs: InputSource::Live,
             leaving: None,
             suitability: None,
-            joined: None,
         }
     }
 
@@ -195,6 +188,19 @@ impl Leadership {
                 until: Duration::MAX,
             },
             Participation::Elects(elector) => elector.election.directive(),
+        }
+    }
+
+    /// Returns the term and acquire version while the program may act as the leader. Returns `None` once a demotion
+    /// begins.
+    pub fn leader_term(&self) -> Option<(u64, String)> {
+        match self.directive() {
+            Directive::Lead {
+                term,
+                acquire_version,
+                ..
+            } if self.demoting.is_none() && term > self.demoted => Some((term, acquire_version)),
+            _ => None,
         }
     }
 
@@ -308,10 +314,10 @@ impl Leadership {
         }
     }
 
-    /// Steps down for a planned restart. Returns whether this member is the leader.
+    /// Steps down for a planned restart. Returns whether this call began the step-down.
     pub fn step_down_for_restart(&mut self) -> bool {
-        self.restarting = self.leader_term().map(|(term, _)| term);
-        self.restarting.is_some()
+        let term = self.leader_term().map(|(term, _)| term);
+        std::mem::replace(&mut self.restarting, term) != term
     }
 
     /// Records that all processes have exited for good.

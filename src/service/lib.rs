@@ -4,50 +4,41 @@
 //!
 //! # Theory of operation
 //!
-//! Each [`Service::step`] checks leadership first, because the Lease may have expired while kubesup was suspended. The
-//! step then handles its input, runs the timers that are due, and checks leadership again. Timers therefore need no
-//! dedicated input, and no order of inputs lets a program remain the leader for too long.
+//! [`Service`] only routes messages between components with private fields:
 //!
 //! ```text
-//! Observed ─▶ store ─▶ deletion delay ─▶ debounce ─▶ Revisions ─▶ Applier ─▶ start gate ─▶ Lifecycle ─▶ Run
-//!                                                       ▲            ▲                         │ ▲
-//!                                                       └─ Verifier ◀│─────────────────────────┘ │
-//!                                           leadership begins or ends┴───────────────────────────┘
+//! Observer ─▶ Configuration ─▶ Lifecycle ─▶ Output::Run
+//!               ▲ │    ▲          ▲
+//!               │ ▼    │          │
+//!             Rollout  Leadership RestartGate
 //! ```
 //!
-//! `Revisions` selects the inputs, `Applier` renders, checks and writes them, and `Verifier` decides whether the
-//! program works with them. Each has private fields, and [`Service`] routes values between them. With
-//! `rollout: canary`, `Rollout` stands before `Revisions` and replaces the ConfigMaps that the group has not permitted.
+//! Each [`Service::step`] checks leadership first, because the Lease may have expired while kubesup was suspended. The
+//! step then handles its input, and runs *rounds* until no component reacts any more. In a round, each component
+//! derives its work from the time and from the state of the others. Timers therefore need no dedicated input, and no
+//! order of inputs lets a program remain the leader for too long.
 
 pub mod announce;
-mod applier;
-mod binds;
 mod blocker_log;
-mod blockers;
+mod cache;
+mod config_maps;
+mod configuration;
 mod control;
-mod current;
-mod deletion_delay;
-mod demotion;
-mod disk_updates;
 mod error;
 pub mod history;
-mod inputs;
 mod leadership;
-mod min_members;
-mod offline;
+mod notice_log;
+mod observer;
 mod paths;
 mod planned_restart;
 mod policy;
 mod recorder;
 mod request;
-mod revisions;
-mod rollback;
 mod rollout;
+mod router;
 mod secrets;
 mod shutdown;
 pub mod snapshot;
-mod start_gate;
-mod startup;
 mod startup_log;
 pub mod status_body;
 mod suitability;
@@ -56,60 +47,32 @@ pub mod termination;
 pub mod test_support;
 #[cfg(test)]
 mod tests;
-mod timers;
-mod verification;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
 
-use applier::{Applier, DiskUpdate};
-use blocker_log::BlockerLog;
-use control::PendingRequests;
-use current::CurrentState;
-use deletion_delay::DeletionDelay;
-use demotion::Demotion;
-use error::ApplyError;
+pub use cache::{CacheUpdate, LoadedCache, UnverifiedRevision};
+pub use configuration::StartGate;
 pub use error::DiskError;
-use kubesup_election::{self as election, ElectionConfig, Moment, Role};
+use kubesup_election::{self as election, ElectionConfig, Moment};
 use kubesup_lifecycle::control::{ControlRequest, ControlResponse};
-use kubesup_lifecycle::debounce::Debouncer;
-use kubesup_lifecycle::suitability::SuitabilityHook;
-use kubesup_lifecycle::{Command, Event, Files, Lifecycle, Now};
-use kubesup_render::package::{BasePackage, LocalLayers, UserToml};
+use kubesup_lifecycle::{Command, Event, Files, Now};
+use kubesup_render::package::{BasePackage, UserToml};
 use kubesup_render::revision::RenderedConfig;
 pub use kubesup_rollout::{ErrorKind as RolloutErrorKind, RolloutError};
 pub use kubesup_settings::log_record::{Level, LogRecord};
 use kubesup_settings::paths::Paths;
-use kubesup_settings::truncate;
 use kubesup_settings::{Settings, SignalTarget, TerminationLog};
-use kubesup_state::{
-    ClusterState, DesiredWatches, ObservedState, PodTermination, Store, WatchUpdate,
-};
-use leadership::Leadership;
+use kubesup_state::{ClusterState, Store, WatchUpdate};
 pub use leadership::{ElectionMode, LeaseEvent, LeaseSnapshot};
-use offline::Offline;
-pub use offline::{CacheUpdate, LoadedCache, UnverifiedRevision};
 pub use paths::{paths, user_toml};
-use planned_restart::RestartGate;
-use policy::policy;
 pub use policy::reconfigure_kind;
 pub use recorder::MetricUpdate;
-use recorder::Recorder;
 pub use request::{RenderResult, Request};
-use revisions::Revisions;
-use rollout::Rollout;
 pub use rollout::{RolloutEvent, RolloutRequest, RolloutStatus};
-use secrets::RecentSecrets;
-use shutdown::ShutdownState;
-pub use start_gate::StartGate;
-use startup::FirstCheck;
-use verification::Verifier;
-
-use crate::history::History;
-use crate::snapshot::Snapshot;
+pub use router::Service;
 
 /// A reading of both clocks at the same instant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -309,296 +272,4 @@ pub enum DrainMode {
     Yes,
     /// kubesup runs without a cluster.
     No,
-}
-
-/// The state machine of one service. See the module documentation.
-#[derive(Debug)]
-pub struct Service {
-    store: Store,
-    observed: Arc<ObservedState>,
-    deletion_delay: DeletionDelay,
-    /// The cluster state warnings that were already logged.
-    warned: BTreeSet<String>,
-    base: BasePackage,
-    local_layers: LocalLayers,
-    /// The digests of the watched files. `None` while the first scan is running.
-    watched: Option<Arc<Files>>,
-    debouncer: Debouncer,
-    /// The observed cluster state at the end of the last debounce period.
-    debounced: Option<Arc<ClusterState>>,
-    gate: StartGate,
-    /// Why `min-members` delays the first start.
-    missing_members: Option<String>,
-    ready_wait: binds::ReadyWait,
-    first_check: FirstCheck,
-    revisions: Revisions,
-    applier: Applier,
-    verifier: Verifier,
-    /// `None` unless the members of the group take turns to apply an edit.
-    rollout: Option<Box<Rollout>>,
-    demotion: Demotion,
-    current: CurrentState,
-    /// When each revision reached its stage, for the status.
-    stages: snapshot::RevisionStages,
-    /// The last update whose files were sent to the lifecycle.
-    last_sent: Option<DiskUpdate>,
-    /// The cluster state that the program last loaded.
-    applied: Option<Arc<ClusterState>>,
-    /// The log messages about the current rejections and rollbacks.
-    logged_rejections: Vec<String>,
-    /// The configuration that the main process started with. The process still knows those values.
-    started_with: Option<Arc<snapshot::CurrentConfig>>,
-    recent_secrets: RecentSecrets,
-    offline: Offline,
-    lifecycle: Lifecycle,
-    restart_gate: RestartGate,
-    leadership: Leadership,
-    election_mode: ElectionMode,
-    suitability: SuitabilityHook,
-    pod_termination: Option<PodTermination>,
-    shutdown_state: ShutdownState,
-    drains: DrainMode,
-    recorder: Recorder,
-    /// Pending control requests.
-    control: PendingRequests,
-    /// The log state of the conditions that block progress.
-    blocker_log: BlockerLog,
-    /// Whether the file watches are still active.
-    watches_files: bool,
-    /// The additional stop signals that were last sent to the supervisor.
-    stop_signals: Vec<i32>,
-    outputs: Vec<Output>,
-    due: Option<Duration>,
-}
-
-impl Service {
-    /// Creates a service that has not received any input.
-    pub fn new(beginning: ServiceParams) -> Service {
-        let ServiceParams {
-            store,
-            settings,
-            base,
-            variables,
-            http,
-            drains,
-            election_mode,
-        } = beginning;
-        let mut debouncer = Debouncer::default();
-        debouncer.changed(Duration::ZERO);
-        Service {
-            store,
-            observed: Arc::default(),
-            deletion_delay: DeletionDelay::default(),
-            warned: BTreeSet::new(),
-            base,
-            local_layers: LocalLayers::new(variables),
-            watched: Some(Arc::default()),
-            debouncer,
-            gate: StartGate::default(),
-            missing_members: None,
-            ready_wait: binds::ReadyWait::default(),
-            debounced: None,
-            first_check: FirstCheck::default(),
-            applier: Applier::default(),
-            verifier: Verifier::default(),
-            rollout: None,
-            demotion: Demotion::default(),
-            stages: snapshot::RevisionStages::default(),
-            applied: None,
-            logged_rejections: Vec::new(),
-            lifecycle: Lifecycle::new(policy(&Arc::new(settings.clone()), None, None)),
-            current: CurrentState::new(settings, http),
-            revisions: Revisions::default(),
-            last_sent: None,
-            started_with: None,
-            recent_secrets: RecentSecrets::default(),
-            offline: Offline::default(),
-            restart_gate: RestartGate::default(),
-            leadership: Leadership::new(),
-            election_mode,
-            suitability: SuitabilityHook::default(),
-            pod_termination: None,
-            shutdown_state: ShutdownState::default(),
-            drains,
-            recorder: Recorder::default(),
-            control: PendingRequests::default(),
-            blocker_log: BlockerLog::default(),
-            watches_files: true,
-            stop_signals: Vec::new(),
-            outputs: Vec::new(),
-            due: Some(Duration::ZERO),
-        }
-    }
-
-    /// Handles one input and returns the actions to execute.
-    pub fn step(&mut self, input: Input, clocks: Clocks) -> Vec<Output> {
-        // Check leadership first: the Lease may have expired while kubesup was suspended.
-        self.apply_election(clocks);
-        self.handle_input(input, clocks);
-        self.run_timers(clocks);
-        self.stop_watching_files();
-        self.recorder.publish();
-        self.due = self.next_deadline(clocks);
-        std::mem::take(&mut self.outputs)
-    }
-
-    fn handle_input(&mut self, input: Input, clocks: Clocks) {
-        match input {
-            Input::Observed(updates) => self.observe(updates, clocks),
-            Input::Lease(lease_event) => self.on_lease_event(lease_event, clocks),
-            Input::Rollout(event) => self.on_rollout_event(event, clocks),
-            Input::CacheLoaded(cache) => self.on_cache_loaded(*cache),
-            Input::Package(base) => {
-                self.base = base;
-                self.debouncer.changed(clocks.lifecycle.mono);
-            }
-            Input::UserToml(text) => {
-                self.local_layers.user = Some(text);
-                self.debouncer.changed(clocks.lifecycle.mono);
-            }
-            Input::WatchedFiles(digests) => {
-                self.watched = Some(digests);
-                self.debouncer.changed(clocks.lifecycle.mono);
-            }
-            Input::Rescanned(text) => {
-                self.local_layers.user = Some(text);
-                self.revisions.retry_all();
-                self.applier.invalidate();
-                self.debouncer.changed(clocks.lifecycle.mono);
-                if self.may_load_changes() {
-                    self.load_changes(clocks);
-                }
-            }
-            Input::HistoryLoaded(record) => self.recorder.restore(&record),
-            Input::Rendered(result) => self.on_render_result(result, clocks),
-            Input::Checked(ended) => self.on_checked(ended, clocks),
-            Input::WriteReport(written) => self.on_written(written, clocks),
-            Input::Lifecycle(event) => self.on_lifecycle_event(event, clocks),
-            Input::SuitabilityResult { ended, stdout } => {
-                self.on_suitability_result(&ended, &stdout, clocks);
-            }
-            Input::Signal(signal) => self.on_signal(signal, clocks),
-            Input::Control { number, request } => self.on_control_request(number, request, clocks),
-            Input::Shutdown => self.shut_down(clocks),
-            Input::Tick => {}
-        }
-    }
-
-    /// Returns when the next [`Input::Tick`] is due on the lifecycle clock, or `None` if no timer is set.
-    pub fn due(&self) -> Option<Duration> {
-        self.due
-    }
-
-    /// Sends an event to the lifecycle and handles the resulting commands.
-    fn feed(&mut self, event: Event, clocks: Clocks) {
-        let mut next = Some(event);
-        while let Some(event) = next.take() {
-            let commands = self.lifecycle.step(event.clone(), clocks.lifecycle);
-            self.recorder
-                .record_step(&event, &commands, clocks.lifecycle, &mut self.outputs);
-            self.respond_to_requests(&event, &commands);
-            for command in commands {
-                self.observe_command(&command);
-                match command {
-                    Command::Notify(notice) => self.log_notice(&notice),
-                    Command::Decided(_)
-                    | Command::Concluded(_)
-                    | Command::Ack(_)
-                    | Command::Checked => {}
-                    Command::Finish { code } => self.finish(code, clocks),
-                    Command::Drain => next = self.begin_drain(),
-                    Command::Restore => {
-                        self.current.restored();
-                        self.outputs.push(Output::Run(command));
-                    }
-                    Command::Cleanup { scope, .. } => {
-                        self.before_cleanup(scope, clocks);
-                        self.outputs.push(Output::Run(command));
-                    }
-                    command => self.outputs.push(Output::Run(command)),
-                }
-            }
-        }
-    }
-
-    /// Returns the reasons why the latest revision is not current, one line each.
-    fn rejections(&self) -> Vec<String> {
-        let rollbacks = self.revisions.rollbacks().map(ToString::to_string);
-        rollbacks.chain(self.error_lines()).collect()
-    }
-
-    /// Returns the distinct errors that keep the latest revision from the disk, one line each.
-    fn error_lines(&self) -> Vec<String> {
-        let errors = self.revisions.errors().chain(self.applier.error());
-        let rollout = self.rollout.as_ref().and_then(|it| it.rejection());
-        let mut lines = Vec::new();
-        for line in errors.flat_map(ApplyError::lines).chain(rollout.cloned()) {
-            if !lines.contains(&line) {
-                lines.push(line);
-            }
-        }
-        lines
-    }
-
-    fn log(&mut self, line: LogRecord) {
-        self.outputs.push(Output::Log(line));
-    }
-
-    /// Returns a snapshot of the service's state.
-    pub fn snapshot(&self) -> Snapshot {
-        Snapshot {
-            observed: Arc::clone(&self.observed),
-            service: self.current.service().cloned(),
-            recent_secrets: Arc::clone(self.recent_secrets.all()),
-            health_output: None,
-            status: self.lifecycle.status(),
-            history: self.recorder.published(),
-            role: self.role(),
-            rollout: self.rollout.as_ref().map(|it| Arc::clone(it.status())),
-            revisions: self.stages.clone(),
-            binds: self.current.binds().to_vec(),
-            waiting_for_binds: self.gate == StartGate::WaitsForBinds,
-            missing_members: self.missing_members.clone(),
-            checking: self.applier.checking().is_some(),
-            rejections: self.rejections(),
-            drifted: truncate::lines(self.current.drifted()),
-            pending: truncate::lines(&self.current.pending(&self.observed)),
-            waiting: self.blocker_log.lasting().map(str::to_owned).collect(),
-        }
-    }
-
-    /// Returns the history.
-    pub fn history(&self) -> &History {
-        self.recorder.history()
-    }
-
-    /// Returns the watches that the service needs.
-    pub fn desired_watches(&self) -> &DesiredWatches {
-        self.store.watches()
-    }
-
-    /// Returns the value for this Pod's role label, or `None` if kubesup does not manage the label.
-    pub fn role(&self) -> Option<Role> {
-        self.leadership.role(self.applied_leader())
-    }
-
-    /// Returns the settings in effect.
-    pub fn settings(&self) -> &Arc<Settings> {
-        self.current.settings()
-    }
-
-    /// Returns the current configuration, which new processes start with.
-    pub fn current(&self) -> Option<&Arc<snapshot::CurrentConfig>> {
-        self.current.service()
-    }
-
-    /// Returns the files that the running reload hook delivers, by path relative to the service directory.
-    pub fn changed_files(&self) -> impl Iterator<Item = &str> {
-        self.lifecycle.changed_files()
-    }
-
-    /// Returns whether shutdown has begun or is waiting for this member to step down.
-    pub fn is_stopping(&self) -> bool {
-        self.lifecycle.is_stopping() || self.shutdown_state != ShutdownState::No
-    }
 }

@@ -5,18 +5,18 @@
 //! from the time at which it first needed the restart. A wave begins when `restart-interval` has passed since the
 //! previous wave and less than a full wave of other members is unavailable. A slow start therefore delays all later
 //! waves and does not merge them.
-//!
-//! An edit that needs a restart is not written until the restart may begin. In the meantime, the program can still
-//! reload the cluster state and renewed Secrets.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use kubesup_lifecycle::status::Health;
-use kubesup_lifecycle::{Event, Files, RestartPermit};
-use kubesup_state::{ClusterState, Leader, Member};
+use kubesup_lifecycle::{Lifecycle, RestartPermit};
+use kubesup_state::{ClusterState, Leader, Member, ObservedState};
 
-use super::{Clocks, DrainMode, LogRecord, Service, Write};
+use crate::configuration::{Configuration, RestartTurn};
+use crate::leadership::Leadership;
+use crate::rollout::Rollout;
+use crate::{DrainMode, LogRecord, Output};
 
 /// The share of the members, in percent, that restart together to apply a change. A wave has at least one member.
 ///
@@ -125,15 +125,39 @@ impl Waves {
     }
 }
 
+/// The components that a decision depends on.
+#[derive(Debug)]
+pub(super) struct Situation<'a> {
+    pub(super) now: Duration,
+    pub(super) is_stopping: bool,
+    pub(super) drains: DrainMode,
+    pub(super) observed: &'a ObservedState,
+    pub(super) configuration: &'a Configuration,
+    pub(super) program: &'a Lifecycle,
+    pub(super) leadership: &'a Leadership,
+    /// The rollout, which grants slots.
+    pub(super) rollout: Option<&'a mut Rollout>,
+    pub(super) outputs: &'a mut Vec<Output>,
+}
+
+/// The next step of a planned restart.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum GateAction {
+    Nothing,
+    /// The restart that asked for a slot is no longer needed.
+    Canceled,
+    /// The edit that is kept off the disk may be written.
+    ReleaseEdit,
+    /// The restart may begin once this member has stepped down.
+    StepDown,
+    Restart(RestartPermit),
+}
+
 /// The state of the decision about a planned restart.
 #[derive(Debug, Default)]
 pub(super) struct RestartGate {
-    /// The leader in the files on disk, and those files.
-    rendered: (Option<Leader>, Arc<Files>),
-    /// Whether the program has yet to apply a promotion or a new leader.
+    /// Whether the program has yet to apply a promotion or a new leader. Such a restart never waits.
     leader_changed: bool,
-    /// Whether an edit has been kept off the disk for this restart.
-    holds_edit: bool,
     /// Whether the restart has asked the rollout for a slot.
     wants_slot: bool,
     waves: Option<Waves>,
@@ -153,20 +177,99 @@ impl RestartGate {
         self.wants_slot
     }
 
-    /// Records the files on disk. A new leader that changes no file does not affect a follower's program.
-    fn observe_files(&mut self, leader: Option<&Leader>, files: &Arc<Files>) {
-        let (known_leader, known_files) = &mut self.rendered;
-        if known_leader.as_ref() != leader {
-            self.leader_changed |=
-                leader.is_some_and(|leader| leader.is_self || known_files != files);
-            *known_leader = leader.cloned();
-        }
-        *known_files = Arc::clone(files);
+    /// Records that the files on disk have a new leader.
+    pub(super) fn leader_changed(&mut self) {
+        self.leader_changed = true;
     }
 
-    fn group(&mut self, state: &Arc<ClusterState>) -> Group {
-        let leader = &self.rendered.0;
-        match &self.group {
+    /// Returns the next step of the restart that the program or a held edit needs.
+    pub(super) fn advance(&mut self, situation: &mut Situation<'_>) -> GateAction {
+        self.due = None;
+        // The waves remain valid while a leader steps down.
+        if situation.leadership.is_demoting() {
+            return GateAction::Nothing;
+        }
+        let holds_edit = situation.configuration.awaits_restart();
+        if !holds_edit && !situation.program.wants_restart() {
+            return self.forget(situation);
+        }
+        if situation.is_stopping || self.turn(situation) == RestartTurn::Wait {
+            return GateAction::Nothing;
+        }
+        if holds_edit {
+            return GateAction::ReleaseEdit;
+        }
+        let group = self.disrupted_group(situation);
+        let permit = if !group.is_some_and(|group| group.has_ready_peer) {
+            RestartPermit::Immediate
+        } else if situation.leadership.leader_term().is_some() {
+            return GateAction::StepDown;
+        } else {
+            RestartPermit::AfterDrain
+        };
+        *self = RestartGate::default();
+        GateAction::Restart(permit)
+    }
+
+    /// Forgets a restart that is no longer needed, unless a running update may need it again.
+    fn forget(&mut self, situation: &Situation<'_>) -> GateAction {
+        let is_active = self.leader_changed || self.wants_slot || self.waves.is_some();
+        if !is_active || !situation.configuration.is_settled(situation.now) {
+            return GateAction::Nothing;
+        }
+        let wanted_slot = std::mem::take(&mut self.wants_slot);
+        if situation.program.has_applied() {
+            *self = RestartGate::default();
+        }
+        if wanted_slot {
+            GateAction::Canceled
+        } else {
+            GateAction::Nothing
+        }
+    }
+
+    /// Returns whether a restart may begin. Otherwise, sets the timer and logs the reason.
+    pub(super) fn turn(&mut self, situation: &mut Situation<'_>) -> RestartTurn {
+        if self.leader_changed || self.may_begin(situation) {
+            RestartTurn::Now
+        } else {
+            RestartTurn::Wait
+        }
+    }
+
+    fn may_begin(&mut self, situation: &mut Situation<'_>) -> bool {
+        // A member that looks unhealthy can still be part of a quorum, so it needs a slot too.
+        if let Some(rollout) = &mut situation.rollout
+            && let Some(has_slot) = rollout.request_slot(situation.now, situation.outputs)
+        {
+            const WAITING: &str = "restart is waiting for a rollout slot";
+            self.wants_slot = true;
+            if !has_slot && self.logged.replace(WAITING) != Some(WAITING) {
+                situation
+                    .outputs
+                    .push(Output::Log(LogRecord::info(WAITING)));
+            }
+            return has_slot;
+        }
+        match self.disrupted_group(situation) {
+            Some(group) => self.has_wave_begun(group, situation),
+            None => true,
+        }
+    }
+
+    /// Returns the group if a restart would take an available member from it.
+    fn disrupted_group(&mut self, situation: &Situation<'_>) -> Option<Group> {
+        let is_healthy = matches!(
+            situation.program.status().health,
+            Health::Ok | Health::Warning
+        );
+        if !is_healthy || self.leader_changed || situation.drains == DrainMode::No {
+            return None;
+        }
+        let rendered = &situation.configuration.current()?.cluster_state;
+        let state = situation.observed.state.as_ref().unwrap_or(rendered);
+        let leader = &rendered.election.leader;
+        let group = match &self.group {
             Some((known, known_leader, group))
                 if Arc::ptr_eq(known, state) && known_leader == leader =>
             {
@@ -177,113 +280,14 @@ impl RestartGate {
                 self.group = Some((Arc::clone(state), leader.clone(), group));
                 group
             }
-        }
-    }
-
-    /// Forgets the restart, because it has begun or is no longer needed.
-    fn reset(&mut self) {
-        *self = RestartGate {
-            rendered: std::mem::take(&mut self.rendered),
-            ..RestartGate::default()
         };
-    }
-}
-
-impl Service {
-    /// Permits the restart that the lifecycle wants, as soon as the group allows it.
-    pub(super) fn gate_restart(&mut self, clocks: Clocks) {
-        let gate = &mut self.restart_gate;
-        gate.due = None;
-        let Some(current) = self.current.service() else {
-            return;
-        };
-        let rendered = &current.cluster_state;
-        gate.observe_files(rendered.election.leader.as_ref(), self.current.on_disk());
-        // The waves remain valid while a leader steps down.
-        if self.leadership.is_demoting() {
-            return;
-        }
-        let now = clocks.lifecycle.mono;
-        let is_settled = self.applier.is_settled(now);
-        gate.holds_edit = gate.holds_edit && (!is_settled || self.revisions.has_held());
-        let wants_restart = self.lifecycle.wants_restart();
-        if !wants_restart && !gate.holds_edit {
-            let is_active = gate.leader_changed || gate.wants_slot || gate.waves.is_some();
-            if is_active && is_settled && self.lifecycle.has_applied() {
-                gate.reset();
-            }
-            return;
-        }
-        if self.is_stopping() || self.must_wait(now) {
-            return;
-        }
-        if std::mem::take(&mut self.restart_gate.holds_edit) {
-            self.revisions.revalidate();
-            self.applier.wake();
-        }
-        if !wants_restart {
-            return;
-        }
-        let permit = if !self
-            .disrupts_group()
-            .is_some_and(|group| group.has_ready_peer)
-        {
-            RestartPermit::Immediate
-        } else if self.leadership.step_down_for_restart() {
-            return;
-        } else {
-            RestartPermit::AfterDrain
-        };
-        self.restart_gate.reset();
-        if let Some(rollout) = &mut self.rollout {
-            rollout.restart_permitted();
-        }
-        self.feed(Event::RestartPermitted(permit), clocks);
+        group.is_serving.then_some(group)
     }
 
-    /// Returns whether to keep an edit off the disk, because it needs a restart that may not begin yet.
-    pub(super) fn holds_edit(&mut self, write: &Write, now: Duration) -> bool {
-        let (files, environment) = (&write.revision.tracked, write.revision.environment.digest());
-        let holds = !self.lifecycle.wants_restart()
-            && self.lifecycle.would_restart(files, environment)
-            && self.must_wait(now);
-        self.restart_gate.holds_edit |= holds;
-        holds
-    }
-
-    /// Returns the group if a restart would take an available member from it.
-    fn disrupts_group(&mut self) -> Option<Group> {
-        let rendered = self.current.service().map(|current| &current.cluster_state);
-        let group = self
-            .restart_gate
-            .group(self.observed.state.as_ref().or(rendered)?);
-        let is_healthy = matches!(self.lifecycle.status().health, Health::Ok | Health::Warning);
-        let is_planned = !self.restart_gate.leader_changed && self.drains == DrainMode::Yes;
-        (is_healthy && group.is_serving && is_planned).then_some(group)
-    }
-
-    /// Returns whether a restart must wait for other members.
-    fn must_wait(&mut self, now: Duration) -> bool {
-        let group = self.disrupts_group();
-        group.is_some_and(|group| !self.is_restart_due(group, now))
-    }
-
-    /// Returns whether this member has a slot or its wave has begun. Otherwise, sets the timer and logs the reason.
-    fn is_restart_due(&mut self, group: Group, now: Duration) -> bool {
-        if let Some(has_slot) = self.request_slot(now) {
-            const WAITING: &str = "restart is waiting for a rollout slot";
-            self.restart_gate.wants_slot = true;
-            if !has_slot && self.restart_gate.logged.replace(WAITING) != Some(WAITING) {
-                self.log(LogRecord::info(WAITING));
-            }
-            return has_slot;
-        }
-        let gate = &mut self.restart_gate;
-        let interval = self.current.settings().restart_interval;
-        let decision = gate
-            .waves
-            .get_or_insert(Waves::new(now))
-            .decide(group, interval, now);
+    fn has_wave_begun(&mut self, group: Group, situation: &mut Situation<'_>) -> bool {
+        let (now, settings) = (situation.now, situation.configuration.settings());
+        let waves = self.waves.get_or_insert(Waves::new(now));
+        let decision = waves.decide(group, settings.restart_interval, now);
         let (line, text): (fn(&'static str) -> LogRecord, _) = match decision {
             WaveDecision::Now => return true,
             WaveDecision::Overdue => (
@@ -297,10 +301,11 @@ impl Service {
             WaveDecision::Wait(_) => (LogRecord::info, "restart is waiting for this member's wave"),
         };
         if let WaveDecision::Wait(until) = decision {
-            gate.due = Some(until);
+            self.due = Some(until);
         }
-        if gate.logged.replace(text) != Some(text) {
-            self.log(line(text).with("wave", group.wave.saturating_add(1)));
+        if self.logged.replace(text) != Some(text) {
+            let line = line(text).with("wave", group.wave.saturating_add(1));
+            situation.outputs.push(Output::Log(line));
         }
         decision == WaveDecision::Overdue
     }

@@ -50,8 +50,17 @@ pub(super) fn policy(
         drain: Some(Drain {
             linger: settings.drain_delay,
             max: settings.drain_timeout,
+            probe_delay: pod.map_or(Duration::ZERO, |pod| probe_delay(settings, pod)),
         }),
         seed: pod.map_or(1, |pod| seed(&pod.uid)),
+    }
+}
+
+/// Returns how long a readiness probe of kubesup takes to notice a drain. A probe of the program never notices it.
+fn probe_delay(settings: &Settings, pod: &LocalPod) -> Duration {
+    match pod.container.readiness_probe {
+        Some(probe) if !probe.tests_program(settings.listen_http) => probe.time_to_fail,
+        _ => Duration::ZERO,
     }
 }
 
@@ -67,7 +76,7 @@ pub fn reconfigure_kind(settings: &Settings) -> ReconfigureKind {
 }
 
 /// Derives the jitter seed from the Pod UID, so that group members choose different delays.
-fn seed(uid: &str) -> u64 {
+pub(super) fn seed(uid: &str) -> u64 {
     uid.bytes()
         .fold(0_u64, |seed, byte| seed.rotate_left(7) ^ u64::from(byte))
 }

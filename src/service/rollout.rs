@@ -1,32 +1,27 @@
 //! Connects the rollout protocol to the service, if `rollout` is `canary`.
 //!
-//! The protocol's [`Member`] permits one version of the named ConfigMaps at a time. This module passes that version to
-//! `Revisions` in place of the latest ConfigMaps, and reports the result to the member. `Revisions` still decides what
-//! reaches the disk.
+//! The protocol's [`Member`] makes every decision about the named ConfigMaps. This module reports the facts to the
+//! member, and passes its permission to the configuration.
 
-mod attempt;
-mod sources;
 mod status;
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use attempt::Attempt;
-use kubesup_lifecycle::ReloadError;
 use kubesup_lifecycle::status::{Condition, Phase};
 use kubesup_rollout::{
-    self as protocol, ConfigMapSnapshot, ErrorKind, Health, Local, Member, MemberConfig, Owner,
-    PodId, Request, Response, RolloutError, RolloutWatchUpdate, WorkloadRef,
+    self as protocol, Cause, ConfigMapSnapshot, ErrorKind, Group, Health, Local, Member,
+    MemberConfig, Owner, PodId, Progress, Request, Response, RolloutError, RolloutWatchUpdate,
+    WorkloadRef,
 };
 use kubesup_settings::Settings;
-use kubesup_state::{ClusterState, Members, WatchError, WatchErrorKind, WatchKey, WatchUpdate};
+use kubesup_settings::private::Audience;
+use kubesup_state::{ClusterState, Inputs, Members, ObservedState, WatchError, WatchErrorKind};
 pub use status::RolloutStatus;
 
-use crate::demotion::Demotion;
+use crate::configuration::{self, Configuration, Facts, Grant, Judgment};
 use crate::error::RevisionError;
-use crate::revisions::Revision;
-use crate::verification::{Cause, ProgramState};
-use crate::{Clocks, ElectionMode, Output, Service, StartGate};
+use crate::{Output, config_maps};
 
 /// An operation on the group's rollout state.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -76,23 +71,14 @@ pub(super) struct Rollout {
     /// The last state from the watch, and the watch's current error.
     seen: Option<RolloutWatchUpdate>,
     watch_error: Option<WatchError>,
+    /// The last report about the workload.
+    owner: Option<Owner>,
     /// The ID of the last request. A new member must not receive the response to its predecessor's request.
     request: u64,
-    owner: Option<Owner>,
-    number: u64,
-    /// The latest revision after the debounce period, and its named ConfigMaps.
-    latest: Option<(Revision, ConfigMapSnapshot)>,
-    /// The member's selection when the service last acted on it.
-    selected: Option<protocol::SnapshotId>,
-    attempt: Option<Attempt>,
-    /// The named ConfigMaps on disk, if known.
-    on_disk: Option<protocol::SnapshotId>,
-    /// Whether the program has passed the stability window, and `Revisions` has not been notified yet.
-    has_verdict: bool,
-    /// Whether a planned restart was permitted, and the program has not stopped yet.
-    is_restarting: bool,
-    /// Whether the program has failed, and has not been healthy since.
-    is_failing: bool,
+    /// The latest inputs after the debounce period, and their named ConfigMaps.
+    latest: Option<(Arc<Inputs>, ConfigMapSnapshot)>,
+    /// The decisions that the configuration last received.
+    grant: Grant,
     /// A failure of the latest revision on this member that the state does not show yet.
     failure: Option<(protocol::SnapshotId, RevisionError)>,
     status: Arc<RolloutStatus>,
@@ -100,6 +86,21 @@ pub(super) struct Rollout {
 }
 
 impl Rollout {
+    /// Starts to watch the rollout state. Returns `None` if this Pod applies edits on its own.
+    pub(super) fn start(
+        settings: &Settings,
+        observed: &ObservedState,
+        outputs: &mut Vec<Output>,
+    ) -> Option<Rollout> {
+        settings.rollout_state_name()?;
+        outputs.push(Output::Rollout(RolloutRequest::Watch {
+            service: settings.service.clone()?,
+            group: settings.group.clone(),
+            owner: observed.pod.as_ref().and_then(|pod| pod.owner.clone()),
+        }));
+        Some(Rollout::default())
+    }
+
     fn member(&self) -> Option<&Member> {
         self.member.as_ref().map(|(_, member)| member)
     }
@@ -108,54 +109,225 @@ impl Rollout {
         self.due
     }
 
-    pub(super) fn attempt_deadline(&self) -> Option<Duration> {
-        self.attempt.as_ref().and_then(Attempt::next_deadline)
+    /// Returns whether health checks must run often.
+    pub(super) fn is_watching(&self) -> bool {
+        self.member().is_some_and(Member::is_watching)
     }
 
-    /// Returns whether `kubesup rollout promote` forbids a rollback.
-    pub(super) fn is_promoted(&self) -> bool {
-        self.member().is_some()
-    }
-
-    /// Returns whether the service may retry a failed revision by its own rules.
-    pub(super) fn allows_retries(&self) -> bool {
-        self.member.is_none() || self.selected.is_some()
-    }
-
-    /// Records an unexpected exit of the program. `is_unhealthy` means that kubesup stopped it after a health check.
-    pub(super) fn exited(&mut self, error: &RevisionError, _is_unhealthy: bool) {
-        if let Some(attempt) = self.attempt.as_mut() {
-            attempt.exited(error);
+    /// Passes an event to the member, and keeps it for a later member.
+    pub(super) fn handle_event(
+        &mut self,
+        event: RolloutEvent,
+        now: Duration,
+        outputs: &mut Vec<Output>,
+    ) {
+        let input = match event {
+            RolloutEvent::Response(number, response) => {
+                (number == self.request).then_some(protocol::Input::Response(response))
+            }
+            RolloutEvent::Workload(owner) => {
+                self.owner = Some(owner.clone());
+                Some(protocol::Input::Workload(owner))
+            }
+            RolloutEvent::Seen(seen) => {
+                self.seen = Some(seen);
+                self.watch_update().map(protocol::Input::Observed)
+            }
+            RolloutEvent::WatchError(error) => {
+                self.watch_error = error;
+                self.watch_update().map(protocol::Input::Observed)
+            }
+        };
+        if let Some(input) = input {
+            self.send(input, now, outputs);
         }
     }
 
-    pub(super) fn reload_failed(&mut self, error: &ReloadError) {
-        if let Some(attempt) = &mut self.attempt {
-            attempt.reload_failed(error);
+    /// Requests a slot for a planned restart. Returns whether the restart may begin, or `None` without a member.
+    pub(super) fn request_slot(
+        &mut self,
+        now: Duration,
+        outputs: &mut Vec<Output>,
+    ) -> Option<bool> {
+        self.member()?;
+        let local = Local {
+            wants_restart: true,
+            ..self.local.clone()
+        };
+        self.report(local, now, outputs);
+        // The restart must not use a slot for a permission that the configuration has yet to receive.
+        let member = self.member()?;
+        Some(member.may_restart() && member.permission() == self.grant.permission.as_ref())
+    }
+
+    /// Reports the facts to the member. Returns the input for the configuration if the member's decisions have changed.
+    pub(super) fn advance(
+        &mut self,
+        configuration: &Configuration,
+        facts: &Facts<'_>,
+        wants_slot: bool,
+        outputs: &mut Vec<Output>,
+    ) -> Option<configuration::Input> {
+        let (now, state) = (facts.now(), facts.observed.state.as_ref()?);
+        if !configuration.is_live() {
+            return None;
+        }
+        let is_new_member = self.follow_latest(configuration, state, facts);
+        let progress = configuration.progress();
+        self.report_peers(state, facts, outputs);
+        let local = self.local_report(configuration, facts, progress.as_ref(), wants_slot);
+        if is_new_member {
+            self.local = local.clone();
+            let inputs = [
+                Some(protocol::Input::Local(local)),
+                self.owner.clone().map(protocol::Input::Workload),
+                self.watch_update().map(protocol::Input::Observed),
+            ];
+            for input in inputs.into_iter().flatten() {
+                self.send(input, now, outputs);
+            }
+        } else {
+            self.report(local, now, outputs);
+        }
+        if self.due.is_some_and(|at| at <= now) {
+            self.send(protocol::Input::Tick, now, outputs);
+        }
+        self.next_grant(progress.map(|(_, judgment)| judgment))
+    }
+
+    /// Records the latest ConfigMaps, and creates a member for their names. Returns whether it created one.
+    fn follow_latest(
+        &mut self,
+        configuration: &Configuration,
+        state: &ClusterState,
+        facts: &Facts<'_>,
+    ) -> bool {
+        let Some(latest) = configuration.latest() else {
+            return false;
+        };
+        let snapshot = match &self.latest {
+            Some((previous, _)) if Arc::ptr_eq(previous, latest) => return false,
+            Some((previous, snapshot))
+                if config_maps::is_same(&previous.sources, &latest.sources) =>
+            {
+                snapshot.clone()
+            }
+            _ => config_maps::snapshot(&latest.sources),
+        };
+        self.latest = Some((Arc::clone(latest), snapshot));
+        let names = config_maps::names(&latest.sources.references);
+        if matches!(&self.member, Some((config, _)) if config.config_maps == names) {
+            return false;
+        }
+        // The member must not adopt the ConfigMaps of other annotations.
+        let snapshot_of = |inputs: &Arc<Inputs>| {
+            let has_same_names = config_maps::names(&inputs.sources.references) == names;
+            has_same_names.then(|| config_maps::snapshot(&inputs.sources))
+        };
+        self.local = Local {
+            running: configuration.selected().and_then(snapshot_of),
+            cached: configuration.target().and_then(snapshot_of),
+            ..Local::default()
+        };
+        let (stability_window, timeout) = configuration.verification_times(facts);
+        let config = MemberConfig {
+            id: PodId::of(&state.pod.member_id()),
+            name: state.pod.name.clone(),
+            config_maps: names,
+            settings: protocol::Settings {
+                max_unavailable: configuration.settings().rollout_max_unavailable,
+                stability_window,
+                timeout,
+            },
+        };
+        self.member = Some((config.clone(), Member::new(config)));
+        (self.peers, self.grant) = (None, Grant::default());
+        self.request += 1;
+        true
+    }
+
+    fn report_peers(&mut self, state: &ClusterState, facts: &Facts<'_>, outputs: &mut Vec<Output>) {
+        let previous = self.peers.replace(Arc::clone(&state.members));
+        if previous.is_some_and(|previous| Arc::ptr_eq(&previous, &state.members)) {
+            return;
+        }
+        // The cluster state always contains this member.
+        let unlisted = (!facts.store.is_listed()).then(|| state.pod.member_id());
+        let members = state.members.values();
+        let listed = members.filter(|member| Some(&*member.member_id) != unlisted.as_deref());
+        let peers = protocol::Input::Peers(listed.map(|member| member.peer()).collect());
+        self.send(peers, facts.now(), outputs);
+    }
+
+    fn local_report(
+        &self,
+        configuration: &Configuration,
+        facts: &Facts<'_>,
+        progress: Option<&(u64, Judgment)>,
+        wants_slot: bool,
+    ) -> Local {
+        let latest = match &self.latest {
+            Some((inputs, snapshot)) if config_maps::exist(&inputs.sources, facts.observed) => {
+                Some(snapshot.clone())
+            }
+            _ => None,
+        };
+        let health = self.health(configuration, facts);
+        // The health of a failing member does not show its restart.
+        let is_restarting = self.local.wants_restart
+            && facts.program.is_restart_permitted()
+            && health != Health::Starting;
+        Local {
+            latest,
+            running: self.local.running.clone(),
+            cached: self.local.cached.clone(),
+            progress: progress.map(|(attempt, judgment)| (*attempt, to_progress(judgment))),
+            health,
+            wants_restart: wants_slot || is_restarting,
+            leader: facts.leadership.leader_term().is_some(),
+            terminating: facts.observed.termination.is_some(),
         }
     }
 
-    /// Records that the program has passed the stability window.
-    pub(super) fn verified(&mut self) {
-        self.has_verdict = true;
-        if let Some(attempt) = &mut self.attempt {
-            attempt.verified();
+    fn health(&self, configuration: &Configuration, facts: &Facts<'_>) -> Health {
+        let is_serving = facts.program.status().phase == Phase::Running
+            && !facts.program.is_restart_permitted()
+            && !facts.is_ending;
+        match configuration.program_condition(facts) {
+            Condition::Healthy if is_serving => Health::Healthy,
+            _ if self.local.health == Health::Failing => Health::Failing,
+            _ if configuration.is_failing(facts) => Health::Failing,
+            // Failures below the threshold change nothing.
+            Condition::Failing(_) if is_serving => self.local.health,
+            _ => Health::Starting,
         }
     }
 
-    /// Returns, once, that the verified revision may become the last known good.
-    pub(super) fn take_stable(&mut self) -> bool {
-        let both = self
-            .member()
-            .and_then(Member::own_copy)
-            .map(ConfigMapSnapshot::revision)
-            .zip(self.on_disk);
-        both.is_none_or(|(stable, on_disk)| stable == on_disk)
-            && std::mem::take(&mut self.has_verdict)
-    }
-
-    pub(super) fn restart_permitted(&mut self) {
-        self.is_restarting = true;
+    /// Returns the member's decisions if they have changed. `judgment` belongs to the previous permission.
+    fn next_grant(&mut self, judgment: Option<Judgment>) -> Option<configuration::Input> {
+        let member = self.member()?;
+        let grant = Grant {
+            permission: member.permission().cloned(),
+            own_copy: member.own_copy().cloned(),
+        };
+        if grant == self.grant {
+            return None;
+        }
+        let recorded = member.group().and_then(Group::failure);
+        let mut failure = recorded.map(|failure| RevisionError::InRollout {
+            pod: failure.pod.clone(),
+            reason: failure.reason.clone(),
+        });
+        let previous = std::mem::replace(&mut self.grant, grant.clone()).permission;
+        if previous != grant.permission {
+            self.failure = None;
+            if let (Some(previous), Some(Judgment::Failed(error))) = (previous, judgment) {
+                self.failure = Some((previous.config_maps.revision(), error.clone()));
+                failure = Some(error);
+            }
+            self.refresh_status();
+        }
+        Some(configuration::Input::Grant { grant, failure })
     }
 
     fn watch_update(&self) -> Option<RolloutWatchUpdate> {
@@ -166,6 +338,13 @@ impl Rollout {
             }
             Some(_) => Some(RolloutWatchUpdate::Disconnected),
             None => self.seen.clone(),
+        }
+    }
+
+    fn report(&mut self, local: Local, now: Duration, outputs: &mut Vec<Output>) {
+        if self.local != local {
+            self.local = local.clone();
+            self.send(protocol::Input::Local(local), now, outputs);
         }
     }
 
@@ -191,349 +370,22 @@ impl Rollout {
         self.due = member.next_deadline(now);
         self.refresh_status();
     }
-
-    fn report(&mut self, local: Local, now: Duration, outputs: &mut Vec<Output>) {
-        if self.local != local {
-            self.local = local.clone();
-            self.send(protocol::Input::Local(local), now, outputs);
-        }
-    }
 }
 
-impl Service {
-    /// Starts to watch the rollout state, unless this Pod applies edits on its own.
-    pub(super) fn start_rollout(&mut self, settings: &Settings) {
-        let has_cluster = matches!(self.election_mode, ElectionMode::Group { .. });
-        if let (Some(_), Some(service)) = (settings.rollout_state_name(), &settings.service)
-            && has_cluster
-            && !self.is_task()
-        {
-            self.rollout = Some(Box::default());
-            self.outputs.push(Output::Rollout(RolloutRequest::Watch {
-                service: service.clone(),
-                group: settings.group.clone(),
-                owner: self.observed.pod.as_ref().and_then(|pod| pod.owner.clone()),
-            }));
-        }
-    }
-
-    pub(super) fn on_rollout_event(&mut self, event: RolloutEvent, clocks: Clocks) {
-        if let RolloutEvent::WatchError(error) = &event
-            && let Some(name) = self.current.settings().rollout_state_name()
-        {
-            self.store.apply(WatchUpdate::Error {
-                watch: WatchKey::RolloutState { name },
-                error: error.clone(),
-            });
-            self.refresh_state(clocks);
-        }
-        let Some(rollout) = &mut self.rollout else {
-            return;
-        };
-        let input = match event {
-            RolloutEvent::Response(number, response) => {
-                (number == rollout.request).then_some(protocol::Input::Response(response))
-            }
-            RolloutEvent::Workload(owner) => {
-                rollout.owner = Some(owner.clone());
-                Some(protocol::Input::Workload(owner))
-            }
-            RolloutEvent::Seen(seen) => {
-                rollout.seen = Some(seen);
-                rollout.watch_update().map(protocol::Input::Observed)
-            }
-            RolloutEvent::WatchError(error) => {
-                rollout.watch_error = error;
-                rollout.watch_update().map(protocol::Input::Observed)
-            }
-        };
-        if let Some(input) = input {
-            rollout.send(input, clocks.lifecycle.mono, &mut self.outputs);
-        }
-        self.follow_selection(clocks);
-    }
-
-    pub(super) fn on_rollout_timer(&mut self, clocks: Clocks) {
-        if let Some(rollout) = &mut self.rollout {
-            let now = clocks.lifecycle.mono;
-            rollout.send(protocol::Input::Tick, now, &mut self.outputs);
-        }
-        self.follow_selection(clocks);
-    }
-
-    /// Records the latest revision, and passes the permitted part of it to `Revisions`.
-    pub(super) fn load_with_rollout(
-        &mut self,
-        latest: Revision,
-        state: &ClusterState,
-        clocks: Clocks,
-    ) {
-        let (window, timeout) = self.verification_times();
-        let Some(rollout) = &mut self.rollout else {
-            return self.observe_revision(latest);
-        };
-        let sources = &latest.inputs.sources;
-        let known = rollout.latest.take();
-        let known = known.filter(|(known, _)| sources::is_same(&known.inputs.sources, sources));
-        let snapshot = known.map_or_else(|| sources::snapshot(sources), |(_, snapshot)| snapshot);
-        let mut has_new_member = false;
-        if self.observed.restored_at.is_some() {
-            // An offline start continues with the cached ConfigMaps.
-            let attempt = || Attempt::new(snapshot.clone());
-            rollout.attempt.get_or_insert_with(attempt);
-        } else {
-            let config = MemberConfig {
-                id: PodId::of(&state.pod.member_id()),
-                name: state.pod.name.clone(),
-                config_maps: sources::names(&sources.references),
-                settings: protocol::Settings {
-                    max_unavailable: self.current.settings().rollout_max_unavailable,
-                    stability_window: window,
-                    timeout,
-                },
-            };
-            has_new_member = rollout.member.as_ref().is_none_or(|it| it.0 != config);
-            if has_new_member {
-                rollout.member = Some((config.clone(), Member::new(config)));
-                (rollout.local, rollout.peers, rollout.selected) = (Local::default(), None, None);
-                rollout.request += 1;
-                // The member must not adopt the ConfigMaps of other annotations.
-                rollout.attempt.take_if(|it| !it.has_references(sources));
-            }
-        }
-        rollout.latest = Some((latest, snapshot));
-        self.report_to_member(clocks);
-        if let Some(rollout) = self.rollout.as_mut().filter(|_| has_new_member)
-            && let Some(owner) = rollout.owner.clone()
-        {
-            rollout.send(
-                protocol::Input::Workload(owner),
-                clocks.lifecycle.mono,
-                &mut self.outputs,
-            );
-        }
-        if let Some(rollout) = self.rollout.as_mut().filter(|_| has_new_member)
-            && let Some(watch_update) = rollout.watch_update()
-        {
-            let input = protocol::Input::Observed(watch_update);
-            rollout.send(input, clocks.lifecycle.mono, &mut self.outputs);
-        }
-        if !self.follow_selection(clocks) {
-            self.observe_permitted();
-        }
-    }
-
-    /// Passes the latest revision to `Revisions`, with the ConfigMaps of the attempt.
-    fn observe_permitted(&mut self) {
-        let Some(rollout) = &mut self.rollout else {
-            return;
-        };
-        let (Some((latest, snapshot)), Some(attempt)) = (&rollout.latest, &mut rollout.attempt)
-        else {
-            return;
-        };
-        let permitted = attempt.permit(latest, snapshot, &self.revisions);
-        self.observe_revision(permitted);
-    }
-
-    /// Reports the service's state to the member, and acts on its selection. Returns whether the selection changed.
-    pub(super) fn advance_rollout(&mut self, clocks: Clocks) -> bool {
-        self.report_to_member(clocks);
-        let has_changed = self.follow_selection(clocks);
-        if has_changed {
-            self.report_to_member(clocks);
-            self.follow_selection(clocks);
-        }
-        has_changed
-    }
-
-    /// Returns whether the service handles a failed verification by its own rules. The member decides first.
-    pub(super) fn handles_failure(&mut self, clocks: Clocks) -> bool {
-        let has_changed = self.advance_rollout(clocks);
-        let attempt = self.rollout.as_ref().and_then(|it| it.attempt.as_ref());
-        !has_changed && attempt.is_none_or(|attempt| attempt.failure().is_some())
-    }
-
-    /// Starts a new attempt if the member has selected another revision. Returns whether it did.
-    fn follow_selection(&mut self, clocks: Clocks) -> bool {
-        let is_frozen = self.is_frozen();
-        let Some(rollout) = self.rollout.as_mut().filter(|_| !is_frozen) else {
-            return false;
-        };
-        let permission = rollout.member().and_then(Member::permission).cloned();
-        rollout.number = permission.as_ref().map_or(0, |it| it.attempt);
-        let selected = permission.map(|it| it.config_maps);
-        let revision = selected.as_ref().map(ConfigMapSnapshot::revision);
-        let before = std::mem::replace(&mut rollout.selected, revision);
-        let Some(selected) = selected.filter(|_| before != revision) else {
-            return false;
-        };
-        let previous = rollout.attempt.as_ref();
-        let failure = previous.and_then(|it| Some((it.revision(), it.failure()?.clone())));
-        if failure.is_none() && previous.map(Attempt::revision) == revision {
-            return false;
-        }
-        let target = self.revisions.target().map(|it| &it.inputs.sources);
-        let is_target = target.is_some_and(|target| sources::contains(target, &selected));
-        rollout.attempt = Some(Attempt::new(selected));
-        rollout.failure = failure.clone().filter(|it| Some(it.0) != revision);
-        rollout.refresh_status();
-        if let Some((_, error)) = failure
-            && is_target
-            && self.may_verify()
-            && self.can_roll_back()
-        {
-            // Unlike a new candidate, a rollback skips the `check` hook and precedes the next start of the program.
-            let cause = Cause {
-                error,
-                is_external: false,
-            };
-            self.roll_back(cause, clocks);
-        } else if self.demotion == Demotion::Settled {
-            self.interrupt(clocks);
-        }
-        // The named ConfigMaps succeed or fail as a whole.
-        self.revisions.retry_config_maps();
-        self.observe_permitted();
-        true
-    }
-
-    fn report_to_member(&mut self, clocks: Clocks) {
-        if self.rollout.is_none() {
-            return;
-        }
-        self.track_attempt(clocks);
-        let health = self.rollout_health();
-        let (now, observed) = (clocks.lifecycle.mono, &self.observed);
-        let (Some(rollout), Some(state)) = (&mut self.rollout, &observed.state) else {
-            return;
-        };
-        let known = rollout.peers.replace(Arc::clone(&state.members));
-        if !known.is_some_and(|known| Arc::ptr_eq(&known, &state.members)) {
-            // The cluster state always contains this member.
-            let unlisted = (!self.store.is_listed()).then(|| state.pod.member_id());
-            let members = state.members.values();
-            let listed = members.filter(|member| Some(&*member.member_id) != unlisted.as_deref());
-            let peers = protocol::Input::Peers(listed.map(|member| member.peer()).collect());
-            rollout.send(peers, now, &mut self.outputs);
-        }
-        let latest = rollout.latest.as_ref();
-        let latest = latest.filter(|(it, _)| sources::exist(&it.inputs.sources, observed));
-        let local = Local {
-            latest: latest.map(|(_, snapshot)| snapshot.clone()),
-            running: rollout.attempt.as_ref().map(|it| it.report().0),
-            cached: None,
-            progress: rollout
-                .attempt
-                .as_ref()
-                .map(|it| (rollout.number, it.report().1)),
-            health,
-            wants_restart: self.restart_gate.wants_slot(),
-            leader: self.leadership.shown().is_self_leader(),
-            terminating: self.pod_termination.is_some(),
-        };
-        rollout.report(local, now, &mut self.outputs);
-    }
-
-    /// Updates the progress of the attempt.
-    fn track_attempt(&mut self, clocks: Clocks) {
-        let (_, timeout) = self.verification_times();
-        let is_running = self.gate == StartGate::Open && !self.is_frozen();
-        let Some(rollout) = &mut self.rollout else {
-            return;
-        };
-        let Some(attempt) = &mut rollout.attempt else {
-            return;
-        };
-        let selected = self.revisions.selected();
-        if let Some(is_written) = attempt.track_disk(selected) {
-            rollout.on_disk = is_written.then_some(attempt.revision());
-            if is_written && self.verifier.is_verified() {
-                // The files are unchanged, but each attempt has its own stability window.
-                self.verifier.begin(false);
-            }
-        }
-        let error = if !attempt.is_written() {
-            self.revisions.config_map_error()
-        } else if self.verifier.has_failed() {
-            Some(match self.lifecycle.condition() {
-                Condition::Failing(_) => RevisionError::unhealthy(&self.lifecycle.status()),
-                _ => RevisionError::Timeout(timeout),
-            })
-        } else {
-            None
-        };
-        let is_healthy = self.verifier.state() == ProgramState::Healthy;
-        let timeout = is_running.then_some(timeout);
-        attempt.update(error, is_healthy, timeout, clocks.lifecycle.mono);
-    }
-
-    fn rollout_health(&mut self) -> Health {
-        let condition = self.program_condition();
-        let is_serving = self.lifecycle.status().phase == Phase::Running && !self.is_frozen();
-        let cannot_start = self.applier.written().is_none()
-            && (self.revisions.has_failures()
-                || self.revisions.errors().next().is_some()
-                || self.applier.error().is_some());
-        let is_failing = cannot_start || self.verifier.state() == ProgramState::Failing;
-        let Some(rollout) = &mut self.rollout else {
-            return Health::Starting;
-        };
-        rollout.is_restarting &= condition != Condition::Starting && !self.lifecycle.has_applied();
-        let is_serving = is_serving && !rollout.is_restarting;
-        let is_healthy = condition == Condition::Healthy && is_serving;
-        rollout.is_failing = is_failing || (rollout.is_failing && !is_healthy);
-        // Until a revision has worked, an edit has nothing to break, and may be the fix that the program needs.
-        let has_nothing_to_lose = self.revisions.target().is_none()
-            && rollout.selected.is_some()
-            && rollout.member().and_then(Member::group).is_none();
-        match condition {
-            _ if rollout.is_failing => Health::Failing,
-            _ if is_healthy => Health::Healthy,
-            _ if has_nothing_to_lose => Health::Failing,
-            Condition::Failing(_) if is_serving => rollout.local.health,
-            _ => Health::Starting,
-        }
-    }
-
-    /// Requests a slot for a planned restart. Returns whether the restart may begin, or `None` without a rollout.
-    pub(super) fn request_slot(&mut self, now: Duration) -> Option<bool> {
-        let rollout = self.rollout.as_mut()?;
-        let local = Local {
-            wants_restart: true,
-            ..rollout.local.clone()
-        };
-        rollout.report(local, now, &mut self.outputs);
-        rollout.member().map(Member::may_restart)
-    }
-
-    /// Returns the time that the readiness probe needs to fail, if the probe tests the program and not kubesup.
-    fn readiness_delay(&self) -> Option<Duration> {
-        self.rollout.as_ref()?;
-        let probe = self.observed.pod.as_ref()?.container.readiness_probe?;
-        let listen = self.current.settings().listen_http;
-        probe.tests_program(listen).then_some(probe.time_to_fail)
-    }
-
-    /// Returns the stability window, and the time that the program can take to become healthy.
-    pub(super) fn verification_times(&self) -> (Duration, Duration) {
-        let settings = self.current.settings();
-        let delay = self.readiness_delay().unwrap_or_default();
-        let timeout = match self.rollout {
-            Some(_) => settings.rollout_timeout,
-            None => crate::verification::STARTUP_TIMEOUT,
-        };
-        (settings.stability_window.max(delay), timeout)
-    }
-
-    /// Returns the health of the program. In a rollout, a program that fails its readiness probe is still starting.
-    pub(super) fn program_condition(&self) -> Condition {
-        let condition = self.lifecycle.condition();
-        let is_unready = self.readiness_delay().is_some() && !self.store.is_container_ready();
-        if condition == Condition::Healthy && is_unready {
-            Condition::Starting
-        } else {
-            condition
-        }
-    }
+fn to_progress(judgment: &Judgment) -> Progress {
+    let error = match judgment {
+        Judgment::Applying => return Progress::Applying,
+        Judgment::Healthy => return Progress::Healthy,
+        Judgment::Verified => return Progress::Verified,
+        Judgment::Failed(error) => error,
+    };
+    let cause = match error {
+        RevisionError::Rejected(_) => Cause::Rejected,
+        RevisionError::Reload(_) => Cause::Reload,
+        _ if error.concerns_health() => Cause::Health,
+        _ => Cause::Exit,
+    };
+    // Other Pods read the reason, so it must not quote the output of a hook.
+    let reason = Audience::Public.view(&error.to_string()).into_owned();
+    Progress::Failed(cause, reason)
 }

@@ -9,7 +9,8 @@ use kubesup_render::package::redaction::Secrets;
 use kubesup_settings::Hook;
 use kubesup_state::RevisionId;
 
-use super::{Service, Write};
+use crate::Write;
+use crate::snapshot::CurrentConfig;
 
 /// The number of Secret versions, including the current version, that kubesup redacts from captured output.
 ///
@@ -17,15 +18,17 @@ use super::{Service, Write};
 /// At the limit, the oldest version is no longer redacted, unless the main process started with it.
 const MAX_VERSIONS: usize = 4;
 
-/// The Secrets of the most recently written configurations.
+/// The Secrets of the most recently written configurations, of the environment and of the main process.
 #[derive(Debug, Default)]
-pub(super) struct RecentSecrets {
+pub(super) struct KnownSecrets {
     /// The revision of the most recent write.
     of: RevisionId,
     each: VecDeque<Secrets>,
     /// The values of the container's `secretKeyRef` variables.
     variables: Secrets,
     all: Arc<Secrets>,
+    /// The configuration that the main process started with. The process still knows those values.
+    started_with: Option<Arc<CurrentConfig>>,
 }
 
 impl Write {
@@ -41,7 +44,7 @@ impl Write {
     }
 }
 
-impl RecentSecrets {
+impl KnownSecrets {
     /// Records the Secrets of a write. A hook can read them even if the write fails.
     pub(super) fn record(&mut self, write: &Write) {
         let revision = &write.cluster_state.inputs.revision;
@@ -64,41 +67,36 @@ impl RecentSecrets {
         self.all = Arc::new(all);
     }
 
-    pub(super) fn all(&self) -> &Arc<Secrets> {
+    /// Returns the Secret values of the recent configurations and of the environment.
+    pub(super) fn recent(&self) -> &Arc<Secrets> {
         &self.all
     }
-}
 
-impl Service {
-    /// Records which variables of kubesup's environment come from Secrets.
-    pub(super) fn record_secret_variables(&mut self) {
-        let restored = self.observed.state.as_ref().map(|state| &state.pod);
-        let Some(pod) = self.observed.pod.as_deref().or(restored) else {
-            return;
-        };
-        if self.local_layers.container != pod.container {
-            self.local_layers.container.clone_from(&pod.container);
-            self.recent_secrets.variables = self.local_layers.secrets();
-            self.recent_secrets.join();
-        }
+    /// Records the values of kubesup's environment that come from Secrets.
+    pub(super) fn set_variables(&mut self, variables: Secrets) {
+        self.variables = variables;
+        self.join();
+    }
+
+    pub(super) fn program_started(&mut self, current: Option<&Arc<CurrentConfig>>) {
+        self.started_with = current.cloned();
     }
 
     /// Returns the Secret values that a process could print: current, recent, and those that the main process started
     /// with.
-    pub(super) fn secrets(&self) -> Secrets {
+    pub(super) fn printable(&self, current: Option<&Arc<CurrentConfig>>) -> Secrets {
         let mut secrets = Secrets::default();
-        let now = self.current.service();
         let before = self.started_with.as_ref();
-        let before = before.filter(|before| now.is_none_or(|now| !Arc::ptr_eq(now, before)));
-        for service in now.into_iter().chain(before) {
-            secrets.join(&service.secrets());
+        let before = before.filter(|before| current.is_none_or(|it| !Arc::ptr_eq(it, before)));
+        for config in current.into_iter().chain(before) {
+            secrets.join(&config.secrets());
         }
-        secrets.join(self.recent_secrets.all());
+        secrets.join(&self.all);
         secrets
     }
 
     /// Sanitizes the output of an exit event, or discards the output if no message shows it.
-    pub(super) fn without_secrets(&self, mut event: Event) -> Event {
+    pub(super) fn sanitize(&self, mut event: Event, current: Option<&Arc<CurrentConfig>>) -> Event {
         let Event::Ended {
             job, code, output, ..
         } = &mut event
@@ -108,7 +106,8 @@ impl Service {
         // The program's last line is shown for any exit status.
         let is_shown = *code != 0 || matches!(job, Hook::Init | Hook::Run);
         *output = if is_shown && !output.is_empty() {
-            self.secrets().sanitize(output.iter().map(String::as_str))
+            self.printable(current)
+                .sanitize(output.iter().map(String::as_str))
         } else {
             Vec::new()
         };

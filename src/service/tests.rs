@@ -34,10 +34,10 @@ const S: Duration = Duration::from_secs(1);
 fn program_starts_immediately_after_sync() {
     let mut shell = Simulator::new(&[]);
     shell.see_pod(json!({}));
-    assert_eq!(shell.service.gate, StartGate::WaitsForState);
+    assert_eq!(shell.service.configuration.gate(), StartGate::WaitsForState);
     assert_eq!(shell.started, []);
     shell.see_config("a");
-    assert_eq!(shell.service.gate, StartGate::Open);
+    assert_eq!(shell.service.configuration.gate(), StartGate::Open);
     assert_eq!(shell.started, [Hook::Run]);
     assert_eq!(shell.disk["config/app.conf"], "a leads=false");
 }
@@ -248,7 +248,10 @@ fn leader() -> Simulator {
 #[test]
 fn leaderless_group_renders_but_does_not_start() {
     let mut shell = group();
-    assert_eq!(shell.service.gate, StartGate::WaitsForLeader);
+    assert_eq!(
+        shell.service.configuration.gate(),
+        StartGate::WaitsForLeader
+    );
     assert_eq!(shell.disk["config/app.conf"], "a leads=false");
     assert_eq!(shell.started, []);
     shell.see_lease(released(3));

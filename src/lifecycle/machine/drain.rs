@@ -14,7 +14,13 @@ impl Lifecycle {
     pub(super) fn drain(&mut self, now: Now, commands: &mut Vec<Command>) {
         let drain = self.policy.drain.filter(|_| self.is_up());
         let timeout = drain.map_or(Duration::ZERO, |drain| {
-            drain.max.min(self.time_before_signal(now))
+            let timeout = drain.max.min(self.time_before_signal(now));
+            // No grace period limits a restart.
+            if self.is_stopping() || drain.probe_delay.is_zero() {
+                timeout
+            } else {
+                timeout.max(drain.probe_delay + drain.linger)
+            }
         });
         if timeout.is_zero() {
             return self.finish_drain(now, commands);

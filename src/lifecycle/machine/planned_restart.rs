@@ -17,17 +17,24 @@ impl Lifecycle {
             && !self.is_terminating()
     }
 
-    /// Returns whether these files and this environment would make the running program restart.
+    /// Returns whether a restart has its permit, and the next process has not started yet.
+    pub fn is_restart_permitted(&self) -> bool {
+        matches!(self.restart_due, Some((Some(_), _)))
+    }
+
+    /// Returns whether these files and this environment would make the running program restart. See
+    /// [`Lifecycle::set_needs_proof`].
     pub fn would_restart(
         &self,
         files: &crate::Files,
         environment: kubesup_settings::EnvironmentDigest,
+        needs_proof: bool,
     ) -> bool {
         let action = crate::action::required_action(
             &self.applied,
             files,
             environment,
-            self.policy.reconfigure,
+            self.method_for(files, needs_proof),
         );
         self.stage == Stage::Running && matches!(action, crate::action::Action::Restart(_))
     }

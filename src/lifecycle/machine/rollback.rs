@@ -32,6 +32,22 @@ impl Lifecycle {
         self.has_check().then(|| self.checks.due())
     }
 
+    /// Returns whether a health check that began at or after this time has passed. A running program without a health
+    /// check always passes.
+    pub fn has_passed_check_since(&self, since: Duration) -> bool {
+        let has_passed = self.checks.passed_since.is_some_and(|at| at >= since);
+        self.is_up() && (has_passed || !self.has_check())
+    }
+
+    /// Runs a health check as soon as possible, unless one has just begun or the program is still starting.
+    pub fn check_health(&mut self, now: Now) {
+        let running = self.jobs.get(&Hook::HealthCheck);
+        let has_just_begun = running.is_some_and(|check| check.since >= now.mono);
+        if self.has_check() && !has_just_begun && self.condition() != Condition::Starting {
+            self.checks.changed(now.mono, running.is_some());
+        }
+    }
+
     /// Sets whether the main process waits for the `check` hook after `init` has run.
     pub fn await_check(&mut self, is_awaited: bool) {
         self.first_check.is_awaited = is_awaited;

@@ -68,11 +68,27 @@ impl Lifecycle {
         action::required_action(&self.applied, rendered, environment, by)
     }
 
-    /// Returns how to notify the program of changed files. A demotion requires confirmation, so it restarts a program
-    /// that is only signaled or that watches its own files.
+    /// Returns how to notify the program of the files on disk.
     pub(super) fn reconfigures_by(&self) -> ReconfigureKind {
+        match &self.rendered {
+            Some(rendered) => self.method_for(rendered, self.needs_proof),
+            None => self.policy.reconfigure,
+        }
+    }
+
+    /// Returns how to notify the program of these files. A demotion and a proof require confirmation, so they restart a
+    /// program that is only signaled or that watches its own files.
+    pub(super) fn method_for(&self, files: &Files, needs_proof: bool) -> ReconfigureKind {
+        // The `file-updated` hook reports a result.
+        let lacks_proof = || {
+            needs_proof
+                && !self
+                    .applied
+                    .changed_for(Hook::Reconfigure, files)
+                    .is_empty()
+        };
         match self.policy.reconfigure {
-            ReconfigureKind::Signal | ReconfigureKind::None if self.is_urgent => {
+            ReconfigureKind::Signal | ReconfigureKind::None if self.is_urgent || lacks_proof() => {
                 ReconfigureKind::Restart
             }
             kind => kind,
@@ -127,6 +143,7 @@ impl Lifecycle {
         let reason = (result != Health::Ok).then(|| end.describe_check(ended, now).into());
         self.set_health(shown, reason, commands);
         if health::is_healthy(result) {
+            self.checks.passed_since = Some(ended.since);
             self.release_signal(now);
         }
         if self.checks.take_request() {

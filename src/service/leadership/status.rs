@@ -1,38 +1,11 @@
 //! Derives the election state for templates and for this Pod's role label.
 
-use std::sync::Arc;
-
-use kubesup_election::{Directive, HolderIdentity, Leaving, Progress, Role};
-use kubesup_state::ClusterState;
+use kubesup_election::{HolderIdentity, Leaving, Progress, Role};
 
 use super::{Leadership, Participation};
 use crate::Clocks;
 
 impl Leadership {
-    /// Returns the election state in the most recent render request.
-    pub fn shown(&self) -> &kubesup_state::Election {
-        &self.shown
-    }
-
-    /// Returns the observed cluster state with the current election state, and records that election state as rendered.
-    pub fn join(&mut self, observed: &Arc<ClusterState>, clocks: Clocks) -> Arc<ClusterState> {
-        if !self.participates() {
-            return Arc::clone(observed);
-        }
-        self.shown = self.election(clocks);
-        if let Some((from, joined)) = &self.joined
-            && Arc::ptr_eq(from, observed)
-            && joined.election == self.shown
-        {
-            return Arc::clone(joined);
-        }
-        let mut joined = ClusterState::clone(observed);
-        joined.election.clone_from(&self.shown);
-        let joined = Arc::new(joined);
-        self.joined = Some((Arc::clone(observed), Arc::clone(&joined)));
-        joined
-    }
-
     /// Returns the election state for templates.
     pub fn election(&self, clocks: Clocks) -> kubesup_state::Election {
         let Some(config) = self.election_config() else {
@@ -93,19 +66,6 @@ impl Leadership {
             Progress::InProgress => kubesup_state::Progress::InProgress,
             Progress::NoQuorum => kubesup_state::Progress::NoQuorum,
             Progress::Finished => kubesup_state::Progress::Finished,
-        }
-    }
-
-    /// Returns the term and acquire version while the program may act as the leader. Returns `None` once a demotion
-    /// begins.
-    pub(super) fn leader_term(&self) -> Option<(u64, String)> {
-        match self.directive() {
-            Directive::Lead {
-                term,
-                acquire_version,
-                ..
-            } if self.demoting.is_none() && term > self.demoted => Some((term, acquire_version)),
-            _ => None,
         }
     }
 

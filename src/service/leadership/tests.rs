@@ -2,7 +2,7 @@ use kubesup_election::{Lease, ObservedBy, Record, Role, WriteOutcome};
 use kubesup_settings::Key;
 
 use super::*;
-use crate::test_support::{at, empty_state, settings};
+use crate::test_support::{at, settings};
 
 const ME: &str = "db-0/db/u-0/now";
 
@@ -197,24 +197,4 @@ fn maximum_term_reports_error_and_prevents_writes() {
              recreate it from manifests/leader/lease.yaml"
         )
     );
-}
-
-#[test]
-fn join_reuses_state_if_election_is_unchanged() {
-    let observed = Arc::new(empty_state());
-    let mut none = Leadership::new();
-    assert!(Arc::ptr_eq(&observed, &none.join(&observed, at(1))));
-    let mut member = Member::new();
-    let first = member.leadership.join(&observed, at(1));
-    assert!(Arc::ptr_eq(
-        &first,
-        &member.leadership.join(&observed, at(1))
-    ));
-    member.observe(Record::default());
-    let second = member.leadership.join(&observed, at(1));
-    assert_ne!(second.election, first.election);
-    assert!(Arc::ptr_eq(
-        &second,
-        &member.leadership.join(&observed, at(1))
-    ));
 }

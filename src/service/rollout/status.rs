@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use kubesup_rollout::{Event, Group, Member, MemberSummary, Slot, SnapshotId};
+use kubesup_rollout::{Event, Group, MemberSummary, Slot, SnapshotId};
 use kubesup_settings::{printable, truncate};
 
 use super::Rollout;
@@ -135,8 +135,10 @@ impl Rollout {
         let blocker = |impact, text| Blocker::new(impact, text, Reporting::Here);
         let errors = self.status.body.errors.iter().cloned();
         let mut blockers: Vec<_> = errors.map(|it| blocker("rollout error", it)).collect();
-        if self.member.is_some() && self.attempt.is_none() {
-            let text = match self.member().and_then(Member::group) {
+        if let Some((_, member)) = &self.member
+            && member.permission().is_none()
+        {
+            let text = match member.group() {
                 Some(entry) => format!("stable revision {} is not available", entry.stable),
                 None => "the rollout state has not been read yet".to_owned(),
             };

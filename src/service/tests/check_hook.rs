@@ -69,7 +69,7 @@ fn rejected_first_configuration_is_retried_until_fixed() {
     let expected =
         "the check hook exited with status 1: starts | config/app.conf:3: no such option";
     assert_eq!(shell.service.snapshot().rejections, [expected]);
-    assert_eq!(shell.service.gate, StartGate::WaitsForState);
+    assert_eq!(shell.service.configuration.gate(), StartGate::WaitsForState);
     shell.advance(5 * S);
     assert_eq!(
         shell.checks.len(),

@@ -100,6 +100,10 @@ pub struct Pod {
     was_killed: bool,
     pub is_api_down: bool,
     pub outage: Option<Outage>,
+    /// A greeting that has become harmful, so that the program exits with it.
+    pub crashes_with: Option<String>,
+    /// Whether the program reloads its files on its own.
+    pub watches_files: bool,
     /// The content that the running program has loaded.
     pub loaded: Option<Content>,
     /// The content of each start of the program.
@@ -138,6 +142,8 @@ impl Pod {
             was_killed: false,
             is_api_down: false,
             outage: None,
+            crashes_with: None,
+            watches_files: false,
             loaded: None,
             starts: Vec::new(),
             containers: 0,
@@ -303,11 +309,15 @@ impl Pod {
         self.run_check();
         let is_running = |pod: &Pod, hook| pod.shell.program.running.contains(&hook);
         self.load_at_start();
+        if self.watches_files && self.loaded.is_some() {
+            self.loaded = self.disk();
+        }
         let is_stopped = std::mem::take(&mut self.shell.signalled).contains(&(Hook::Run, 15));
         let exits = self.loaded.as_ref().is_some_and(|loaded| {
             loaded.is(Edit::Crashing)
                 || loaded.is(Edit::Unloadable)
                 || self.outage == Some(Outage::Exits)
+                || self.crashes_with.as_ref() == Some(&loaded.greeting)
         });
         if is_running(self, Hook::Run) && (is_stopped || exits) {
             self.shell.end(Hook::Run, i32::from(!is_stopped));

@@ -124,7 +124,13 @@ fn cluster_state_and_secrets_do_not_reset_window() {
         pod.peers = peers;
         pod.renew_secret();
     }
-    assert!(!pod.shell.service.revisions.can_roll_back());
+    let service = &pod.shell.service;
+    assert!(
+        !service
+            .configuration
+            .verification(&service.facts())
+            .can_roll_back
+    );
 }
 
 #[test]

@@ -4,12 +4,25 @@ mod group;
 
 use group::Group;
 use kubesup_rollout::Phase::{Complete, Failed, Progressing};
-use kubesup_rollout::State;
+use kubesup_rollout::{State, Update};
 
 use super::pod::{Edit, Outage, Pod};
 use super::*;
+use crate::history::Decision;
 
 const OLD: &str = "Good-0";
+
+/// Returns the number of reloads in this container.
+fn reloads(pod: &Pod) -> usize {
+    let started = pod.shell.started.iter();
+    started.filter(|hook| **hook == Hook::Reconfigure).count()
+}
+
+/// Returns the cause of each history entry.
+fn causes(pod: &Pod) -> Vec<String> {
+    let changes = pod.shell.service.history().changes();
+    changes.map(|change| change.cause.clone()).collect()
+}
 
 #[test]
 fn good_edit_reaches_one_member_at_a_time() {
@@ -20,8 +33,9 @@ fn good_edit_reaches_one_member_at_a_time() {
             group.pods[2].shell.service.snapshot().revisions,
         );
         let new = group.edit(Edit::Good, 1);
-        group.run(18);
-        assert_eq!(group.running()[0], OLD);
+        group.until(|group| group.running()[2] == new);
+        group.run(9);
+        assert_eq!(group.running(), [OLD, OLD, &new]);
         let canary = group.pods[2].shell.service.snapshot().revisions;
         assert_eq!(
             canary.last_known_good, known.last_known_good,
@@ -128,21 +142,12 @@ fn killed_canary_fails_target_at_each_step() {
 }
 
 #[test]
-fn vanished_or_silent_canary_fails_target() {
+fn vanished_canary_frees_slot_and_fails_nothing() {
     let mut group = Group::new(3, true);
-    group.edit(Edit::Good, 1);
+    let new = group.edit(Edit::Good, 1);
     let canary = group.canary();
     group.pods.remove(canary);
-    group.settle(Failed, OLD);
-    assert!(group.reason().contains("disappeared"));
-
-    let mut group = Group::new(3, true);
-    group.edit(Edit::Good, 1);
-    group.suspended = vec![group.canary()];
-    group.run(65);
-    assert_eq!(group.entry().map(|it| it.phase()), Some(Progressing));
-    group.run(10);
-    assert!(group.reason().contains("no result"));
+    group.settle(Complete, &new);
 }
 
 #[test]
@@ -182,20 +187,22 @@ fn promote_applies_target_everywhere_without_rollback() {
     group.run(100);
     assert_eq!(group.running(), [&bad; 3]);
 
-    // The whole group is down, so all members apply the next edit together.
+    // The whole group is down, so the others follow the repaired canary without waiting for the window.
     let new = group.edit(Edit::Good, 2);
-    group.run(3);
+    group.until(|group| group.running().contains(&&*new));
+    group.run(9);
     assert_eq!(group.running(), [&new; 3]);
     group.settle(Complete, &new);
 }
 
 #[test]
-fn unready_member_uses_up_budget() {
-    let mut group = Group::new(3, true);
+fn unready_member_delays_restarts() {
+    let mut group = Group::new(3, false);
     group.add(|pod| pod.outage = Some(Outage::Unhealthy));
+    group.set_update(None);
     group.run(1);
     let new = group.edit(Edit::Good, 1);
-    group.run(100);
+    group.run(40);
     assert_eq!(group.running()[..3], [OLD; 3]);
     let status = group.pods[0].shell.service.snapshot().rollout;
     let waiting = status.and_then(|it| it.body.waiting.clone());
@@ -208,24 +215,156 @@ fn unready_member_uses_up_budget() {
 }
 
 #[test]
-fn broken_stable_revision_stops_rollback_at_budget() {
+fn unhealthy_member_does_not_block_rollback_by_reload() {
     let mut group = Group::new(4, true);
     let new = group.edit(Edit::Good, 1);
     group.until(|group| group.running()[1] == new);
     group.pods[1].outage = Some(Outage::Unhealthy);
     group.run(100);
-    assert_eq!(group.running(), [OLD, OLD, &new, &new]);
+    assert_eq!(group.running(), [OLD; 4]);
 }
 
 #[test]
-fn new_image_starts_with_latest_revision() {
+fn edit_waits_for_rolling_update_but_new_pod_starts_with_it() {
     let mut group = Group::new(3, true);
-    let index = group.add(|pod| (pod.image, pod.greeting) = ("db:2", "Good-1".into()));
-    group.run(15);
+    group.set_update(Some(Update::Progressing));
     let new = group.edit(Edit::Good, 1);
-    group.run(60);
-    assert_eq!(group.reached(&new), [&group.pods[index].name]);
+    group.add(|pod| pod.image = "db:2");
+    group.run(100);
     assert_eq!(group.running(), [OLD, OLD, OLD, &new]);
+    group.set_update(None);
+    group.settle(Complete, &new);
+}
+
+#[test]
+fn revert_ends_crash_loop_with_stable_revision() {
+    for flags in [&[][..], &[(Key::OnExit, "exit")]] {
+        let mut group = Group::with_flags(3, true, flags);
+        let harmful = group.edit(Edit::Good, 1);
+        group.settle(Complete, &harmful);
+        group.each(|pod| pod.crashes_with = Some(harmful.clone()));
+        group.run(60);
+        group.edit(Edit::Good, 0);
+        group.run(45);
+        assert_eq!(group.running(), [OLD; 3], "{flags:?}");
+        group.settle(Complete, OLD);
+    }
+}
+
+#[test]
+fn new_container_starts_with_permission_instead_of_cache() {
+    let mut group = Group::new(3, true);
+    let new = group.edit(Edit::Good, 1);
+    group.pods[0].kill_container();
+    group.run(2);
+    let starts = group.pods[0].starts.iter().map(|it| &*it.greeting);
+    assert_eq!(starts.collect::<Vec<_>>(), [OLD, &new]);
+}
+
+#[test]
+fn unconfirmed_reload_restarts_only_canary() {
+    for method in ["signal:HUP", "none"] {
+        let mut group = Group::with_flags(3, true, &[(Key::Reconfigure, method)]);
+        group.each(|pod| pod.watches_files = method == "none");
+        let before: Vec<_> = group.pods.iter().map(reloads).collect();
+        let new = group.edit(Edit::Good, 1);
+        let canary = group.canary();
+        group.settle(Complete, &new);
+        for (index, pod) in group.pods.iter().enumerate() {
+            let is_canary = index == canary;
+            assert_eq!(pod.starts.len(), 1 + usize::from(is_canary), "{method}");
+            let is_signaled = reloads(pod) > before[index];
+            assert!(is_canary || is_signaled == (method != "none"), "{method}");
+        }
+        assert_eq!(group.pods[canary].shell.logged("draining").len(), 1);
+    }
+}
+
+#[test]
+fn only_member_is_signaled_without_restart() {
+    let mut group = Group::with_flags(1, true, &[(Key::Reconfigure, "signal:HUP")]);
+    let new = group.edit(Edit::Good, 1);
+    group.settle(Complete, &new);
+    assert_eq!(group.pods[0].starts.len(), 1);
+}
+
+#[test]
+fn unhealthy_members_need_slot_to_restart() {
+    let mut group = Group::new(3, false);
+    group.each(|pod| pod.outage = Some(Outage::Unhealthy));
+    group.run(60);
+    group.each(Pod::renew_secret);
+    group.run(5);
+    let restarted = group.pods.iter().filter(|pod| pod.starts.len() > 1);
+    assert_eq!(restarted.count(), 1);
+    group.each(|pod| pod.outage = None);
+    group.until(|group| group.pods.iter().all(|pod| pod.starts.len() == 2));
+}
+
+#[test]
+fn return_to_own_copy_is_rollback_without_check() {
+    let mut group = Group::new(3, true);
+    let bad = group.edit(Edit::Crashing, 1);
+    let canary = group.canary();
+    group.until(|group| !group.reached(&bad).is_empty());
+    let checks = group.pods[canary].shell.checks.len();
+    group.settle(Failed, OLD);
+    let pod = &group.pods[canary];
+    assert_eq!(pod.shell.checks.len(), checks);
+    assert!(pod.starts.iter().all(|it| it.greeting == OLD));
+    let mut changes = pod.shell.service.history().changes();
+    assert!(changes.any(|change| change.action == Decision::RollBack));
+}
+
+#[test]
+fn history_names_stored_copy_only_in_new_pod() {
+    let mut group = Group::new(2, true);
+    group.edit(Edit::Crashing, 1);
+    group.settle(Failed, OLD);
+    let new_pod = group.add(|_| {});
+    group.settle(Failed, OLD);
+    for (index, pod) in group.pods.iter().enumerate() {
+        let causes = causes(pod);
+        let mentions = causes.iter().filter(|it| it.contains("stored copy"));
+        assert_eq!(
+            mentions.count(),
+            usize::from(index == new_pod),
+            "{causes:?}"
+        );
+    }
+}
+
+#[test]
+fn cache_keeps_own_copy_until_rollout_is_complete() {
+    let mut group = Group::new(3, true);
+    let new = group.edit(Edit::Good, 1);
+    let canary = group.canary();
+    let has_target = |group: &Group| {
+        let update = group.pods[canary].shell.service.cache_update();
+        update.expect("a cache").last_known_good.is_some()
+    };
+    group.until(|group| group.running() == [&new; 3]);
+    assert!(has_target(&group));
+    group.settle(Complete, &new);
+    assert!(!has_target(&group));
+}
+
+#[test]
+fn local_rollback_keeps_permitted_config_maps() {
+    let mut group = Group::new(1, true);
+    let new = group.edit(Edit::Good, 1);
+    group.until(|group| group.running() == [&new]);
+    let user_toml = kubesup_render::package::Source {
+        origin: "user.toml".into(),
+        text: "unused = 1".into(),
+    };
+    let pod = &mut group.pods[0];
+    pod.shell.send(Input::UserToml(Ok(Some(user_toml))));
+    pod.outage = Some(Outage::Unhealthy);
+    let is_rolled_back = |pod: &Pod| !pod.shell.logged("the change to the package").is_empty();
+    group.until(|group| is_rolled_back(&group.pods[0]));
+    group.pods[0].outage = None;
+    group.settle(Complete, &new);
 }
 
 #[test]
@@ -273,15 +412,15 @@ fn reset_tries_failed_target_on_one_canary_again() {
 }
 
 #[test]
-fn new_pod_waits_without_snapshot_if_latest_has_failed() {
+fn new_pod_starts_with_latest_if_stored_copy_is_missing() {
     let mut group = Group::new(2, true);
-    group.edit(Edit::Crashing, 1);
+    let bad = group.edit(Edit::Crashing, 1);
     group.settle(Failed, OLD);
     group.snapshots.clear();
     let index = group.add(|_| {});
     group.run(30);
     let pod = &group.pods[index];
-    assert_eq!(pod.starts, []);
+    assert_eq!(pod.starts[0].greeting, bad);
     assert!(
         !pod.shell
             .logged("rollout error: cannot use the snapshot")

@@ -130,6 +130,7 @@ fn restart_request_during_drain_stops_program() {
         drain: Some(Drain {
             linger: 3 * S,
             max: 10 * S,
+            probe_delay: Duration::ZERO,
         }),
         ..policy()
     };

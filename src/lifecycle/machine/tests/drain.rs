@@ -7,6 +7,7 @@ fn draining() -> Policy {
         drain: Some(Drain {
             linger: 3 * S,
             max: 10 * S,
+            probe_delay: Duration::ZERO,
         }),
         ..policy()
     }

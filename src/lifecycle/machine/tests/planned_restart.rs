@@ -11,6 +11,7 @@ fn with_drain() -> Harness {
         drain: Some(Drain {
             linger: 3 * S,
             max: 10 * S,
+            probe_delay: Duration::ZERO,
         }),
         ..policy()
     })

@@ -86,6 +86,7 @@ fn a_policy() -> impl Strategy<Value = Policy> {
                 drain: drains.then_some(Drain {
                     linger: 3 * S,
                     max: 10 * S,
+                    probe_delay: Duration::ZERO,
                 }),
                 check: if checks {
                     CheckKind::Setting

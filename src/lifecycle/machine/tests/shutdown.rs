@@ -65,6 +65,7 @@ fn different_signal_during_drain_sends_both() {
         drain: Some(Drain {
             linger: 3 * S,
             max: 10 * S,
+            probe_delay: Duration::ZERO,
         }),
         ..policy()
     });
@@ -121,6 +122,7 @@ fn shutdown_without_deletion_uses_probe_grace_period() {
     let drain = Drain {
         linger: 3 * S,
         max: 10 * S,
+        probe_delay: Duration::ZERO,
     };
     let mut drains = probed(Some(drain));
     assert_eq!(drains.stop(), ["drain"]);
@@ -146,6 +148,7 @@ fn late_deletion_overrides_probe_grace_period() {
         Some(Drain {
             linger: 3 * S,
             max: 10 * S,
+            probe_delay: Duration::ZERO,
         }),
     ] {
         let mut life = Harness::new(Policy {

@@ -2,8 +2,9 @@
 
 use k8s_openapi::ByteString;
 use kubesup_rollout::{
-    ConfigMapSnapshot, Entry, Phase, PodId, Request, Response, RolloutWatchUpdate, RowState,
-    STATE_ANNOTATION, SnapshotError, State, snapshot_key,
+    ConfigMapSnapshot, Owner, Phase, PodId, Request, Response, RolloutWatchUpdate,
+    STATE_ANNOTATION, SnapshotError, State, Update, Workload, WorkloadKind, WorkloadRef,
+    snapshot_key,
 };
 
 use super::super::pod::{Content, Edit, Pod};
@@ -19,6 +20,9 @@ const FLAGS: [(Key, &str); 4] = [
 pub struct Group {
     pub pods: Vec<Pod>,
     reloads: bool,
+    flags: Vec<(Key, &'static str)>,
+    /// The state of the workload's own update.
+    update: Option<Update>,
     created: u32,
     pub annotation: Option<String>,
     pub snapshots: BTreeMap<String, Vec<u8>>,
@@ -39,6 +43,8 @@ impl Group {
         Group {
             pods: Vec::new(),
             reloads,
+            flags: FLAGS.to_vec(),
+            update: None,
             created: 0,
             annotation: None,
             snapshots: BTreeMap::new(),
@@ -52,7 +58,12 @@ impl Group {
 
     /// Returns a group whose members have all joined.
     pub fn new(members: usize, reloads: bool) -> Group {
+        Group::with_flags(members, reloads, &[])
+    }
+
+    pub fn with_flags(members: usize, reloads: bool, flags: &[(Key, &'static str)]) -> Group {
         let mut group = Group::empty(reloads);
+        group.flags.extend(flags);
         for _ in 0..members {
             group.add(|_| {});
         }
@@ -63,7 +74,7 @@ impl Group {
 
     /// Creates a Pod, and returns its index.
     pub fn add(&mut self, prepare: impl FnOnce(&mut Pod)) -> usize {
-        let mut pod = Pod::new(self.reloads, &FLAGS);
+        let mut pod = Pod::new(self.reloads, &self.flags);
         pod.name = format!("db-{}", self.created);
         (pod.uid, pod.endpoints) = (format!("u{}", self.created), Some(Vec::new()));
         self.created += 1;
@@ -90,9 +101,9 @@ impl Group {
         greeting
     }
 
-    pub fn entry(&self) -> Option<Entry> {
+    pub fn state(&self) -> Option<kubesup_rollout::Group> {
         let state = State::parse(self.annotation.as_deref()).ok()?;
-        state.newest().cloned()
+        state.group
     }
 
     /// Replaces the state annotation, and notifies the watches.
@@ -114,6 +125,27 @@ impl Group {
             });
             self.pods[index].shell.send(Input::Rollout(seen));
         }
+    }
+
+    /// Sets the state of the workload's own update, and notifies the watches.
+    pub fn set_update(&mut self, update: Option<Update>) {
+        self.update = update;
+        (0..self.pods.len()).for_each(|index| self.notify_workload(index));
+    }
+
+    fn notify_workload(&mut self, index: usize) {
+        let owner = Owner::Known(Workload {
+            reference: WorkloadRef {
+                kind: WorkloadKind::StatefulSet,
+                name: "db".into(),
+            },
+            template: kubesup_rollout::TemplateId::of(b"template"),
+            replicas: self.pods.len(),
+            min_ready: Duration::ZERO,
+            update: self.update,
+        });
+        let event = RolloutEvent::Workload(owner);
+        self.pods[index].shell.send(Input::Rollout(event));
     }
 
     pub fn set_api_down(&mut self, is_down: bool) {
@@ -221,6 +253,7 @@ impl Group {
                     number, request, ..
                 } = request
                 else {
+                    self.notify_workload(index);
                     self.notify(index);
                     continue;
                 };
@@ -243,31 +276,37 @@ impl Group {
             self.tick();
         }
         let logs: Vec<_> = self.pods.iter().map(|it| it.shell.logged("")).collect();
-        panic!("{logs:#?} {:?} {:?}", self.running(), self.entry());
+        panic!("{:?} {:?} {logs:#?}", self.running(), self.state());
     }
 
-    /// Runs until the rollout has this phase, and all members have verified this greeting.
+    /// Runs until the rollout has this phase, and all members run this greeting.
     #[track_caller]
     pub fn settle(&mut self, phase: Phase, greeting: &str) {
         self.until(|group| {
-            let is_done = |entry: Entry| {
-                let mut rows = entry.rows.values();
-                entry.phase() == phase
-                    && entry.rows.len() == group.pods.len()
-                    && rows.all(|row| !row.holds_slot() && row.revision == entry.goal())
+            let is_done = |state: kubesup_rollout::Group| {
+                let goal = if phase == Phase::Failed {
+                    state.stable
+                } else {
+                    state.target
+                };
+                let mut rows = state.rows.values();
+                state.phase() == phase
+                    && state.rows.len() == group.pods.len()
+                    && rows.all(|row| row.slot.is_none() && row.revision == goal)
             };
-            group.running().iter().all(|it| *it == greeting) && group.entry().is_some_and(is_done)
+            group.running().iter().all(|it| *it == greeting) && group.state().is_some_and(is_done)
         });
     }
 
-    /// Runs until a member holds a slot for an update, and returns its index.
+    /// Runs until a member is the canary, and returns its index.
     #[track_caller]
     pub fn canary(&mut self) -> usize {
         let find = |group: &Group| {
-            let rows = group.entry()?.rows;
-            let state = |pod: &Pod| Some(rows.get(&PodId::of(&pod.uid))?.state);
-            let mut pods = group.pods.iter();
-            pods.position(|pod| state(pod) == Some(RowState::Updating))
+            let canary = group.state()?.canary?.pod;
+            group
+                .pods
+                .iter()
+                .position(|pod| PodId::of(&pod.uid) == canary)
         };
         self.until(|group| find(group).is_some());
         find(self).expect("a canary")
@@ -284,7 +323,7 @@ impl Group {
     }
 
     pub fn reason(&self) -> String {
-        let failure = self.entry().and_then(|entry| entry.failure);
-        failure.expect("a failure").reason
+        let state = self.state().expect("a state");
+        state.failure().expect("a failure").reason.clone()
     }
 }

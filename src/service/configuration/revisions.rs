@@ -1,25 +1,37 @@
-//! Selects the inputs that kubesup renders. No other module chooses between versions of a ConfigMap or Secret.
+//! Selects the version of every input that kubesup renders.
 //!
-//! Three revisions exist: the latest, the selected and the rollback target. Each difference between the latest and the
-//! selected revision is waiting for validation, is rejected, or has failed.
+//! The *latest* revision is the observed one, except that a deletion takes effect after a delay. The *wanted* revision
+//! is the latest one with the named ConfigMaps that the rollout permits. Each difference between the wanted and the
+//! *selected* revision is waiting for validation, is rejected, or has failed. A new container also receives the
+//! selected revision and the rollback *target* of the previous container.
 //!
 //! ```text
-//! latest ──(validate, write)──▶ selected ──(stability window)──▶ last known good
-//!    ▲            │                │
-//!    └── retry ── Rejection        Failure: selects the last known good revision again
+//! latest ──(permission)──▶ wanted ──(validate, write)──▶ selected ──(stability window)──▶ target
+//!                             ▲            │                │
+//!                             └── retry ── Rejection        Failure: selects the target again
 //! ```
+//!
+//! In a rollout, the named ConfigMaps never have a `Failure`, and those of the target are the member's own copy.
+
+mod deletion_delay;
+mod revision;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kubesup_render::package::{BasePackage, Package};
+use deletion_delay::DeletionDelay;
+use kubesup_rollout::Permission;
 use kubesup_settings::Label;
 use kubesup_settings::backoff::exponential;
 use kubesup_state::{Inputs, Part, Parts, RevisionId};
+pub(crate) use revision::Revision;
 
+use super::message::Grant;
+use super::verifier::ProgramState;
+use crate::cache::{FailureCounts, PreviousContainer};
+use crate::config_maps;
 use crate::error::{ApplyError, RevisionError, Rollback};
-use crate::verification::ProgramState;
 
 /// The delay before kubesup first retries a failed revision while the older revision works.
 ///
@@ -42,63 +54,6 @@ const INITIAL_BACKOFF: Duration = Duration::from_secs(1);
 /// The program is not serving, so a retry loses nothing.
 const MAX_BACKOFF: Duration = Duration::from_secs(60);
 
-/// The content of the ConfigMaps and Secrets, together with the local files.
-#[derive(Debug, Clone)]
-pub(crate) struct Revision {
-    pub(crate) inputs: Arc<Inputs>,
-    pub(crate) base: BasePackage,
-}
-
-impl Revision {
-    pub(crate) fn id(&self) -> &RevisionId {
-        &self.inputs.revision
-    }
-
-    /// Returns whether both revisions render the same files.
-    pub(crate) fn has_same_content(&self, other: &Revision) -> bool {
-        self.id() == other.id() && self.base == other.base
-    }
-
-    /// Returns the package without `user.toml`.
-    fn package(&self) -> Option<Package> {
-        let package = self.base.as_deref().ok()?;
-        Some(Package {
-            user_toml: None,
-            ..package.clone()
-        })
-    }
-
-    fn changes(&self, newer: &Revision) -> Parts {
-        let mut parts = Parts::new();
-        if !Arc::ptr_eq(&self.inputs, &newer.inputs) {
-            parts = self.inputs.sources.changes(&newer.inputs.sources);
-        }
-        parts.extend((self.base != newer.base).then_some(Part::Local));
-        parts
-    }
-
-    /// Returns a copy in which these parts come from `other`.
-    fn with(&self, other: &Revision, parts: &Parts) -> Revision {
-        if self.changes(other).is_subset(parts) {
-            return other.clone();
-        }
-        let sources = self.inputs.sources.with(&other.inputs.sources, parts);
-        let local = if parts.contains(&Part::Local) {
-            other
-        } else {
-            self
-        };
-        Revision {
-            inputs: if sources == self.inputs.sources {
-                Arc::clone(&self.inputs)
-            } else {
-                Arc::new(sources.into())
-            },
-            base: local.base.clone(),
-        }
-    }
-}
-
 /// Parts that are validated and selected together.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Source<'a> {
@@ -109,7 +64,7 @@ enum Source<'a> {
     Local,
 }
 
-/// Some parts of the latest revision, which are waiting for validation.
+/// Some parts of the wanted revision, which are waiting for validation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Candidate {
     parts: Parts,
@@ -123,6 +78,11 @@ impl Candidate {
     pub(crate) fn has_only_secrets(&self) -> bool {
         self.parts.iter().all(Part::is_secret)
     }
+}
+
+/// Returns whether the parts include named ConfigMaps, or the annotations that name them.
+fn has_config_maps(parts: &Parts) -> bool {
+    parts.contains(&Part::References) || parts.iter().any(Part::is_named_config_map)
 }
 
 /// A candidate that did not reach the disk.
@@ -152,25 +112,24 @@ struct Failure {
     retry: Option<ProgramState>,
 }
 
-/// The failure counts of a change, which outlive the container.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct FailureCounts {
-    pub(crate) count: u32,
-    /// Whether the change is rolled back at the moment.
-    pub(crate) is_failed: bool,
-}
-
 /// The state of each revision. See the module documentation.
 #[derive(Debug, Default)]
 pub(crate) struct Revisions {
+    deletion_delay: DeletionDelay,
     latest: Option<Revision>,
+    /// `None` unless a rollout controls the named ConfigMaps.
+    grant: Option<Grant>,
+    /// The revisions of the previous container, until the wanted revision is known.
+    previous: Option<PreviousContainer>,
+    wanted: Option<Revision>,
     selected: Option<Revision>,
     /// The rollback target. It always contains the selected Secrets.
     target: Option<Revision>,
     /// Whether the target has passed the stability window.
     is_target_verified: bool,
-    /// Whether the selected revision differs from the target. Cached, because the comparison visits every object.
-    can_roll_back: bool,
+    /// The revision that a rollback selects, if it differs from the selected revision. Cached, because the comparison
+    /// visits every object.
+    fallback: Option<Revision>,
     rejections: Vec<Rejection>,
     failures: Vec<Failure>,
     /// Lengthens retry delays by this many thousandths, so that members do not retry together.
@@ -188,22 +147,74 @@ impl Revisions {
         self.selected.as_ref()
     }
 
-    /// Returns the revision that a rollback selects.
+    /// Returns the rollback target.
     pub(crate) fn target(&self) -> Option<&Revision> {
         self.target.as_ref()
     }
 
-    /// Returns the rollback target if it has passed the stability window.
-    pub(crate) fn last_known_good(&self) -> Option<&Revision> {
-        self.target.as_ref().filter(|_| self.is_target_verified)
+    /// Returns the inputs of the rollback target, or of the previous container's target until that is restored.
+    pub(crate) fn target_inputs(&self) -> Option<&Arc<Inputs>> {
+        let previous = self.previous.as_ref().map(|previous| &previous.target);
+        self.target().map(|target| &target.inputs).or(previous)
+    }
+
+    /// Returns the latest revision, whether or not it is valid or permitted.
+    pub(crate) fn latest(&self) -> Option<&Revision> {
+        self.latest.as_ref()
+    }
+
+    /// Returns the selected revision if it is the rollback target, and the target has passed the stability window.
+    pub(crate) fn selected_if_stable(&self) -> Option<&Revision> {
+        let (selected, target) = (self.selected.as_ref()?, self.target.as_ref()?);
+        (self.is_target_verified && selected.has_same_content(target)).then_some(selected)
+    }
+
+    /// Returns whether a rollout controls the named ConfigMaps.
+    pub(crate) fn has_rollout(&self) -> bool {
+        self.grant.is_some()
+    }
+
+    pub(crate) fn permission(&self) -> Option<&Permission> {
+        self.grant.as_ref()?.permission.as_ref()
+    }
+
+    /// Returns whether a revision has the named ConfigMaps that the rollout permits.
+    pub(crate) fn is_permitted(&self, revision: &Revision) -> bool {
+        let (Some(_), Some(wanted)) = (self.permission(), &self.wanted) else {
+            return false;
+        };
+        config_maps::is_same(&wanted.inputs.sources, &revision.inputs.sources)
+    }
+
+    /// Returns whether the rollout permits other ConfigMaps than those that this member returns to.
+    pub(crate) fn has_left_own_copy(&self) -> bool {
+        let own_copy = self.grant.as_ref().and_then(|it| it.own_copy.as_ref());
+        let both = own_copy.zip(self.permission());
+        both.is_some_and(|(own_copy, permission)| *own_copy != permission.config_maps)
+    }
+
+    /// Returns whether this is the ID of the wanted revision.
+    pub(crate) fn is_wanted(&self, id: &RevisionId) -> bool {
+        self.wanted.as_ref().is_some_and(|wanted| wanted.id() == id)
+    }
+
+    /// Returns whether the selected revision is not the latest one.
+    pub(crate) fn is_behind(&self) -> bool {
+        let latest = self.latest.as_ref();
+        self.has_changes() || latest.is_some_and(|latest| !self.is_wanted(latest.id()))
+    }
+
+    /// Returns when the next deletion takes effect. The latest revision must then be observed again.
+    pub(crate) fn next_deletion_at(&self) -> Option<Duration> {
+        self.deletion_delay.next_deadline()
     }
 
     /// Returns whether a rollback would select a different revision.
     pub(crate) fn can_roll_back(&self) -> bool {
-        self.can_roll_back
+        self.fallback.is_some()
     }
 
-    /// Returns whether part of the latest revision is not selected.
+    /// Returns whether part of the wanted revision is not selected.
     pub(crate) fn has_changes(&self) -> bool {
         !self.changes().is_empty()
     }
@@ -231,20 +242,74 @@ impl Revisions {
         self.failures.iter().any(|failure| failure.retry.is_some())
     }
 
-    /// Returns why parts of the latest revision were rejected. Errors can repeat.
+    /// Returns why parts of the wanted revision were rejected. Errors can repeat.
     pub(crate) fn errors(&self) -> impl Iterator<Item = &ApplyError> {
         self.rejections.iter().filter_map(|it| it.error.as_ref())
     }
 
-    /// Records the latest revision.
-    pub(crate) fn observe(&mut self, latest: Revision) {
-        let before = self.latest.replace(latest.clone());
+    /// Records the latest revision. `is_offline` means that it comes from the cache.
+    pub(crate) fn observe(&mut self, mut latest: Revision, is_offline: bool, now: Duration) {
+        latest.inputs = self.deletion_delay.apply(latest.inputs, now);
+        let before = self.latest.as_ref();
+        if let Some(grant) = &mut self.grant
+            && before.is_some_and(|before| !before.has_same_names(&latest))
+        {
+            // The rollout has decided about other ConfigMaps.
+            *grant = Grant::default();
+        }
+        self.latest = Some(latest);
+        self.update_wanted(is_offline);
+    }
+
+    /// Records the rollout's decisions.
+    pub(crate) fn grant(&mut self, grant: Grant, is_offline: bool) {
+        let attempt = grant.permission.as_ref().map(|it| it.attempt);
+        let is_new_attempt = attempt != self.permission().map(|it| it.attempt);
+        self.grant = Some(grant);
+        if is_new_attempt {
+            for rejection in &mut self.rejections {
+                // An earlier result says nothing about this attempt.
+                if has_config_maps(&rejection.candidate.parts) {
+                    rejection.is_outdated = true;
+                }
+            }
+            self.update_wanted(is_offline);
+        }
+        let target = self.target.clone();
+        self.set_target(target);
+    }
+
+    /// Combines the latest revision with the permitted ConfigMaps.
+    fn update_wanted(&mut self, is_offline: bool) {
+        let Some(latest) = &self.latest else { return };
+        let wanted = match (self.permission(), &self.selected) {
+            _ if !self.has_rollout() => latest.clone(),
+            (Some(permission), _) => latest.with_snapshot(&permission.config_maps, self.known()),
+            // Until the member decides, the ConfigMaps on disk stay, and only an offline start may begin.
+            (None, Some(selected)) if selected.has_same_names(latest) => {
+                latest.with_config_maps_of(selected)
+            }
+            (None, None) if is_offline => latest.clone(),
+            (None, _) => return,
+        };
+        self.set_wanted(wanted);
+        self.revalidate();
+    }
+
+    /// Returns the revisions whose objects can be shared.
+    fn known(&self) -> [Option<&Revision>; 4] {
+        [&self.wanted, &self.selected, &self.target, &self.latest].map(Option::as_ref)
+    }
+
+    /// Replaces the wanted revision, and forgets the results that it makes obsolete.
+    fn set_wanted(&mut self, wanted: Revision) {
+        let before = self.wanted.replace(wanted.clone());
         let Some(before) = before else { return };
-        let edited = before.changes(&latest);
+        let edited = before.changes(&wanted);
         if edited.is_empty() {
             return;
         }
-        let is_new_package = edited.contains(&Part::Local) && before.package() != latest.package();
+        let is_new_package = edited.contains(&Part::Local) && before.package() != wanted.package();
         // An edit to another object does not retry a failed change. A new package does.
         self.failures
             .retain(|failure| failure.parts.is_disjoint(&edited) && !is_new_package);
@@ -256,36 +321,21 @@ impl Revisions {
         });
     }
 
-    /// Returns the parts of the latest revision that are not selected.
+    /// Returns the parts of the wanted revision that are not selected.
     fn changes(&self) -> Parts {
-        match (&self.selected, &self.latest) {
-            (Some(selected), Some(latest)) => selected.changes(latest),
+        match (&self.selected, &self.wanted) {
+            (Some(selected), Some(wanted)) => selected.changes(wanted),
             (None, Some(_)) => Parts::from([Part::References]),
             (_, None) => Parts::new(),
         }
     }
 
-    /// Returns why the named ConfigMaps are not selected, if they have failed or were rejected on their own.
-    pub(crate) fn config_map_error(&self) -> Option<RevisionError> {
-        let is_named = |parts: &Parts| {
-            parts.contains(&Part::References) || parts.iter().any(Part::is_named_config_map)
-        };
-        let mut failures = self.failures.iter();
-        if let Some(failure) = failures.find(|it| it.retry.is_none() && is_named(&it.parts)) {
-            return Some(RevisionError::RolledBack(Box::new(
-                failure.rollback.clone(),
-            )));
-        }
-        let group = self.groups().into_iter().find(is_named)?;
+    /// Returns why the named ConfigMaps are not selected, if they were rejected on their own.
+    pub(crate) fn config_map_error(&self) -> Option<&ApplyError> {
+        let group = self.groups().into_iter().find(has_config_maps)?;
         let mut current = self.rejections.iter().filter(|it| !it.is_outdated);
         let rejection = current.find(|it| it.candidate.parts == group)?;
-        rejection.error.clone().map(RevisionError::Rejected)
-    }
-
-    /// Forgets the failures of the named ConfigMaps, because a rollout has started a new attempt.
-    pub(crate) fn retry_config_maps(&mut self) {
-        self.failures
-            .retain(|failure| !failure.parts.iter().any(Part::is_named_config_map));
+        rejection.error.as_ref()
     }
 
     /// Returns the changes that have not failed, grouped by source. Secrets come first.
@@ -351,10 +401,10 @@ impl Revisions {
             let (at, rejection) = Self::next_retry(&plan)?;
             (at <= now).then(|| rejection.candidate.clone())?
         };
-        let latest = self.latest.as_ref()?;
+        let wanted = self.wanted.as_ref()?;
         let revision = match &self.selected {
-            Some(selected) => selected.with(latest, &candidate.parts),
-            None => latest.clone(),
+            Some(selected) => selected.with(wanted, &candidate.parts),
+            None => wanted.clone(),
         };
         Some((candidate, revision))
     }
@@ -382,16 +432,16 @@ impl Revisions {
         self.plan().iter().any(|(_, rejection)| rejection.is_none())
     }
 
-    /// Returns whether the latest revision still has the content that this candidate was rendered with.
-    pub(crate) fn is_latest(&self, candidate: &Candidate, revision: &Revision) -> bool {
-        let edited = self.latest.as_ref().map(|latest| revision.changes(latest));
+    /// Returns whether the wanted revision still has the content that this candidate was rendered with.
+    pub(crate) fn is_current(&self, candidate: &Candidate, revision: &Revision) -> bool {
+        let edited = self.wanted.as_ref().map(|wanted| revision.changes(wanted));
         edited.is_some_and(|edited| match self.selected {
             Some(_) => edited.is_disjoint(&candidate.parts),
             None => edited.is_empty(),
         })
     }
 
-    /// Returns whether the latest revision still differs from the selected revision in this candidate's parts.
+    /// Returns whether the wanted revision still differs from the selected revision in this candidate's parts.
     pub(crate) fn is_pending(&self, candidate: &Candidate) -> bool {
         !self.changes().is_disjoint(&candidate.parts)
     }
@@ -408,7 +458,7 @@ impl Revisions {
             candidate.rejections += 1;
             candidate.checked_for = Duration::ZERO;
         }
-        let is_latest = self.is_latest(&candidate, revision);
+        let is_current = self.is_current(&candidate, revision);
         let is_replaced = |known: &mut Rejection| {
             let parts = &known.candidate.parts;
             *parts == candidate.parts || (known.is_outdated && parts.is_subset(&candidate.parts))
@@ -420,7 +470,7 @@ impl Revisions {
         }
         if self.is_pending(&candidate) {
             self.rejections.push(Rejection {
-                is_outdated: !is_latest,
+                is_outdated: !is_current,
                 is_held: retry_at.is_none() && error.is_none(),
                 candidate,
                 error,
@@ -482,59 +532,101 @@ impl Revisions {
 
     fn select(&mut self, revision: Revision) {
         // An edit that changes no content needs no verification.
-        self.target = self.target.take().map(|target| {
-            if target.has_same_content(&revision) {
-                revision.clone()
-            } else {
-                target
-            }
-        });
-        let target = self.target.as_ref();
-        self.can_roll_back = target.is_some_and(|target| !target.has_same_content(&revision));
+        if let Some(target) = &mut self.target
+            && target.has_same_content(&revision)
+        {
+            target.clone_from(&revision);
+        }
         self.selected = Some(revision);
+        self.update_fallback();
         let changes = self.changes();
         self.rejections
             .retain(|rejection| !rejection.candidate.parts.is_disjoint(&changes));
         self.revalidate();
     }
 
+    /// Replaces the target. In a rollout, it receives the member's own copy of the named ConfigMaps.
+    fn set_target(&mut self, target: Option<Revision>) {
+        let own_copy = self.grant.as_ref().and_then(|it| it.own_copy.as_ref());
+        self.target = match (target, own_copy) {
+            (Some(target), Some(own_copy)) => Some(target.with_snapshot(own_copy, self.known())),
+            (target, _) => target,
+        };
+        self.update_fallback();
+    }
+
+    fn update_fallback(&mut self) {
+        self.fallback = None;
+        let (Some(target), Some(selected)) = (&self.target, &self.selected) else {
+            return;
+        };
+        let fallback = if self.has_rollout() {
+            target.with_config_maps_of(selected)
+        } else {
+            target.clone()
+        };
+        if !fallback.has_same_content(selected) {
+            self.fallback = Some(fallback);
+        }
+    }
+
     /// Records that the program is healthy with the selected revision, which becomes the target if none exists.
     pub(crate) fn became_healthy(&mut self) {
         if self.target.is_none() {
-            self.target.clone_from(&self.selected);
+            self.set_target(self.selected.clone());
         }
     }
 
     /// Records that the program exited. A target that was never verified is dropped if the program ran with it.
     pub(crate) fn exited(&mut self) {
-        if !self.is_target_verified && !self.can_roll_back && self.failures.is_empty() {
-            self.target = None;
+        if !self.is_target_verified && !self.can_roll_back() && self.failures.is_empty() {
+            self.set_target(None);
         }
     }
 
-    /// Makes the selected revision the last known good, and drops the older revision.
+    /// Makes the selected revision the target, and drops the older revision.
     pub(crate) fn verified(&mut self) {
-        self.target.clone_from(&self.selected);
-        (self.is_target_verified, self.can_roll_back) = (true, false);
+        self.set_target(self.selected.clone());
+        self.is_target_verified = true;
         let changes = self.changes();
         self.failures
             .retain(|failure| !failure.parts.is_disjoint(&changes));
     }
 
+    /// Selects the permitted ConfigMaps without validating them, because the rollout has returned to them.
+    pub(crate) fn select_permitted(&mut self, error: RevisionError) -> Option<Rollback> {
+        let failed = self.selected.as_ref()?;
+        let target = failed.with_config_maps_of(self.wanted.as_ref()?);
+        let rollback = Rollback::Failed {
+            failed: failed.id().clone(),
+            target: target.id().clone(),
+            error,
+        };
+        self.select(target);
+        Some(rollback)
+    }
+
     /// Selects the target and records the failure. `counts` is false if the cause was outside the program.
-    pub(crate) fn roll_back(&mut self, rollback: Rollback, counts: bool, now: Duration) {
-        let (Some(target), Some(failed)) = (self.target.clone(), &self.selected) else {
-            return;
+    pub(crate) fn roll_back(
+        &mut self,
+        error: RevisionError,
+        mut counts: bool,
+        now: Duration,
+    ) -> Option<Rollback> {
+        let (target, failed) = (self.fallback.clone()?, self.selected.as_ref()?);
+        let rollback = Rollback::Failed {
+            failed: failed.id().clone(),
+            target: target.id().clone(),
+            error,
         };
         let mut failure = Failure {
             parts: target.changes(failed),
-            rollback,
+            rollback: rollback.clone(),
             at: now,
             attempts: 0,
             backoffs: 0,
             retry: None,
         };
-        let mut counts = counts;
         let is_retry = |known: &mut Failure| !known.parts.is_disjoint(&failure.parts);
         for known in self.failures.extract_if(.., is_retry).collect::<Vec<_>>() {
             (failure.attempts, failure.backoffs) = (known.attempts, known.backoffs);
@@ -546,6 +638,7 @@ impl Revisions {
             self.failures.push(failure);
         }
         self.select(target);
+        Some(rollback)
     }
 
     /// Returns when a failed change is retried, given the state of the program with the older revision.
@@ -565,7 +658,7 @@ impl Revisions {
     /// Returns when [`Revisions::retry_due`] next has an effect.
     pub(crate) fn next_retry_at(&self, program: ProgramState) -> Option<Duration> {
         // A retry must not interrupt the verification of another change.
-        let failures = self.failures.iter().filter(|_| !self.can_roll_back);
+        let failures = self.failures.iter().filter(|_| !self.can_roll_back());
         let retries = failures.filter_map(|it| Self::retry_at(it, program, self.jitter));
         retries.min()
     }
@@ -590,9 +683,9 @@ impl Revisions {
 
     /// Returns the revision whose failures the next container must know about.
     pub(crate) fn attempts(&self) -> Option<(&Revision, FailureCounts)> {
-        let is_failed = !self.can_roll_back && self.has_failures();
+        let is_failed = !self.can_roll_back() && self.has_failures();
         let revision = if is_failed {
-            &self.latest
+            &self.wanted
         } else {
             &self.selected
         };
@@ -603,27 +696,44 @@ impl Revisions {
         };
         let revision = revision
             .as_ref()
-            .filter(|_| is_failed || self.can_roll_back)?;
+            .filter(|_| is_failed || self.can_roll_back())?;
         Some((revision, attempts))
     }
 
-    /// Continues with the revisions of a previous container. `record` is the last result of [`Revisions::attempts`].
+    /// Records the revisions of the previous container.
+    pub(crate) fn continue_after(&mut self, previous: PreviousContainer) {
+        self.previous = Some(previous);
+    }
+
+    /// Returns the revisions of the previous container once, when [`Revisions::restore`] can use them.
+    pub(crate) fn take_previous(&mut self) -> Option<PreviousContainer> {
+        self.wanted.as_ref()?;
+        self.previous.take()
+    }
+
+    /// Continues with the revisions of the previous container, which the program starts with only if the wanted
+    /// revision is rejected or has failed. `record` is the last result of [`Revisions::attempts`].
     pub(crate) fn restore(
         &mut self,
-        latest: Revision,
-        selected: &Revision,
-        target: &Revision,
+        previous: &PreviousContainer,
         record: Option<(&RevisionId, FailureCounts)>,
     ) {
+        let Some(wanted) = self.wanted.clone() else {
+            return;
+        };
+        let [selected, target] = &[&previous.selected, &previous.target].map(|inputs| Revision {
+            inputs: Arc::clone(inputs),
+            base: wanted.base.clone(),
+        });
         let of = |revision: &Revision| Some(record.filter(|(id, _)| *id == revision.id())?.1);
         let is_failed = of(selected).is_some_and(|attempts| attempts.is_failed);
         // A Secret that was deleted in the meantime must not return.
         let without_deleted = |revision: &Revision| {
-            let mut parts = revision.changes(&latest);
+            let mut parts = revision.changes(&wanted);
             parts.retain(|part| {
-                part.is_secret() && !latest.inputs.sources.objects.contains_key(part)
+                part.is_secret() && !wanted.inputs.sources.objects.contains_key(part)
             });
-            revision.with(&latest, &parts)
+            revision.with(&wanted, &parts)
         };
         let target = without_deleted(target);
         let selected = if is_failed {
@@ -631,23 +741,27 @@ impl Revisions {
         } else {
             without_deleted(selected)
         };
-        if let Some(attempts) = of(&latest) {
-            let pinned = Self::with_secrets(&target, &target, &latest);
-            let parts = if attempts.is_failed {
-                Self::with_secrets(&selected, &selected, &latest).changes(&latest)
+        if let Some(attempts) = of(&wanted) {
+            let pinned = Self::with_secrets(&target, &target, &wanted);
+            let mut parts = if attempts.is_failed {
+                Self::with_secrets(&selected, &selected, &wanted).changes(&wanted)
             } else {
-                pinned.changes(&latest)
+                pinned.changes(&wanted)
             };
+            if self.has_rollout() {
+                parts.retain(|part| !part.is_named_config_map());
+            }
             self.failures.extend((!parts.is_empty()).then(|| Failure {
                 parts,
-                rollback: Rollback::InPreviousContainer(latest.id().clone()),
+                rollback: Rollback::InPreviousContainer(wanted.id().clone()),
                 at: Duration::ZERO,
                 attempts: attempts.count,
                 backoffs: 0,
                 retry: (!attempts.is_failed).then_some(ProgramState::Healthy),
             }));
         }
-        (self.latest, self.target, self.is_target_verified) = (Some(latest), Some(target), true);
+        self.set_target(Some(target));
+        self.is_target_verified = true;
         self.select(selected);
     }
 }

@@ -8,18 +8,18 @@ mod check_hook;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kubesup_lifecycle::{Command, Event};
+use kubesup_lifecycle::{Event, Files};
 use kubesup_render::package::redaction::Secrets;
 use kubesup_render::revision::RenderedConfig;
-use kubesup_settings::Hook;
 use kubesup_settings::backoff::exponential;
-use kubesup_state::ClusterState;
+use kubesup_state::{ClusterState, Leader};
 
+use super::message::Output;
+use super::revisions::{Candidate, Revision};
+use crate::Write;
 use crate::error::{ApplyError, DiskError};
 use crate::request::{Purpose, Request};
-use crate::revisions::{Candidate, Revision};
 use crate::snapshot::RevisionInfo;
-use crate::{Output, Write};
 
 /// The timeout for rendering one revision.
 ///
@@ -66,6 +66,25 @@ pub(crate) struct DiskUpdate {
 }
 
 impl DiskUpdate {
+    /// Returns the leader in the files.
+    pub(crate) fn leader(&self) -> Option<&Leader> {
+        self.cluster_state.election.leader.as_ref()
+    }
+
+    /// Returns whether the files make the program the leader.
+    pub(crate) fn is_leader(&self) -> bool {
+        self.cluster_state.election.is_self_leader()
+    }
+
+    /// Returns the update with the time at which its revision reached the stage that `previous` was in.
+    pub(crate) fn succeeding(mut self, previous: Option<&DiskUpdate>, wall: u64) -> DiskUpdate {
+        self.info.since = match previous {
+            Some(previous) if previous.info.id == self.info.id => previous.info.since,
+            _ => wall,
+        };
+        self
+    }
+
     /// Returns whether both updates render the same files.
     fn is_same(&self, revision: &Revision, cluster_state: &ClusterState) -> bool {
         self.revision.has_same_content(revision)
@@ -81,7 +100,16 @@ enum Work {
     Rendering(Option<DiskUpdate>),
     /// The time is `None` until a previous, killed hook has exited.
     Checking(DiskUpdate, Write, Option<Duration>),
+    /// The update is valid, and waits for the response to [`Output::RestartRequired`].
+    Postponed(DiskUpdate, Write),
     Writing(DiskUpdate, Arc<RenderedConfig>),
+}
+
+/// The record of the revision on disk. No other type stores it.
+#[derive(Debug)]
+struct OnDisk {
+    update: DiskUpdate,
+    files: Arc<Files>,
 }
 
 /// The last update for the selected revision, which did not reach the disk.
@@ -97,8 +125,7 @@ struct FailedRefresh {
 #[derive(Debug, Default)]
 pub(crate) struct Applier {
     work: Work,
-    /// The last update that reached the disk.
-    written: Option<DiskUpdate>,
+    on_disk: Option<OnDisk>,
     failed: Option<FailedRefresh>,
     /// Whether the selected revision must be rendered again, even if nothing has changed.
     is_invalidated: bool,
@@ -108,8 +135,6 @@ pub(crate) struct Applier {
     has_killed_hook: bool,
     /// How long a `check` hook is expected to run, once known.
     check_duration: Option<Duration>,
-    /// When to look for the next update.
-    due: Option<Duration>,
 }
 
 /// Returns the backoff after this many earlier failures.
@@ -120,7 +145,13 @@ pub(crate) fn backoff(failures: u32) -> Duration {
 impl Applier {
     /// Returns the update whose files are on disk.
     pub(crate) fn written(&self) -> Option<&DiskUpdate> {
-        self.written.as_ref()
+        self.on_disk.as_ref().map(|on_disk| &on_disk.update)
+    }
+
+    /// Returns the files on disk.
+    pub(crate) fn files(&self) -> Arc<Files> {
+        let files = self.on_disk.as_ref().map(|on_disk| &on_disk.files);
+        files.cloned().unwrap_or_default()
     }
 
     /// Returns the update whose files are being written.
@@ -144,9 +175,9 @@ impl Applier {
         matches!(self.work, Work::Rendering(_) | Work::Writing(..))
     }
 
-    /// Returns whether no update is running or due.
-    pub(crate) fn is_settled(&self, now: Duration) -> bool {
-        matches!(self.work, Work::Idle) && self.due.is_none_or(|due| due > now)
+    /// Returns whether no update is running.
+    pub(crate) fn is_idle(&self) -> bool {
+        matches!(self.work, Work::Idle)
     }
 
     /// Returns why the selected revision and the cluster state are not on disk.
@@ -186,14 +217,14 @@ impl Applier {
                 Some(failed) => {
                     !is_same(&failed.update) || failed.retry_at.is_some_and(|at| at <= now)
                 }
-                None => !self.written.as_ref().is_some_and(is_same),
+                None => !self.written().is_some_and(is_same),
             }
     }
 
     /// Returns whether the last attempt to write this revision has ended, whether or not it succeeded.
     pub(crate) fn has_attempted(&self, revision: &Revision) -> bool {
         let failed = self.failed.as_ref().map(|failed| &failed.update);
-        let mut updates = self.written.iter().chain(failed);
+        let mut updates = self.written().into_iter().chain(failed);
         updates.any(|update| update.revision.has_same_content(revision))
     }
 
@@ -204,23 +235,14 @@ impl Applier {
 
     /// Records that a candidate's write failed after it had replaced some files, which the selected revision must repair.
     pub(crate) fn torn(&mut self, update: &DiskUpdate) {
-        self.is_invalidated |= update.candidate.is_some();
+        if update.candidate.is_some() {
+            self.is_invalidated = true;
+        }
     }
 
-    /// Looks for the next update as soon as possible.
-    pub(crate) fn wake(&mut self) {
-        self.due = Some(Duration::ZERO);
-    }
-
-    /// Records that no update is due before `at`, except for a retry of the selected revision.
-    pub(crate) fn sleep(&mut self, at: Option<Duration>, now: Duration) {
-        let retry_at = self.failed.as_ref().and_then(|failed| failed.retry_at);
-        self.due = at.into_iter().chain(retry_at.filter(|at| *at > now)).min();
-    }
-
-    /// Returns when to look for the next update.
-    pub(crate) fn due(&self) -> Option<Duration> {
-        self.due.filter(|_| !self.is_busy())
+    /// Returns when the selected revision is tried again after a temporary error.
+    pub(crate) fn retry_at(&self) -> Option<Duration> {
+        self.failed.as_ref()?.retry_at
     }
 
     /// Starts an update. The applier must be idle.
@@ -231,9 +253,10 @@ impl Applier {
         outputs: &mut Vec<Output>,
     ) {
         outputs.push(Output::Render(Box::new(request)));
-        self.is_invalidated &= update.candidate.is_some();
+        if update.candidate.is_none() {
+            self.is_invalidated = false;
+        }
         self.work = Work::Rendering(Some(update));
-        self.wake();
     }
 
     /// Ends the render, and returns its update unless the update was canceled.
@@ -266,15 +289,14 @@ impl Applier {
             return update.take();
         }
         let (mut update, _, since) = self.take_check()?;
-        self.wake();
         if let Some(since) = since {
             self.has_killed_hook = true;
-            outputs.push(Output::Run(Command::Kill(Hook::Check)));
+            outputs.push(Output::KillCheck);
             let duration = now.saturating_sub(since);
             if let Some(candidate) = &mut update.candidate {
                 candidate.checked_for += duration;
             }
-            if update.candidate.is_none() || self.written.is_none() {
+            if update.candidate.is_none() || self.on_disk.is_none() {
                 // No other files can serve the program, so the next check must get more time.
                 self.check_duration = self.check_duration.max(Some(duration));
             }
@@ -297,14 +319,13 @@ impl Applier {
         self.work = Work::Checking(update, write, None);
     }
 
-    /// Returns the files to check if the hook can start now.
-    pub(crate) fn start_check(&mut self, now: Duration) -> Option<Write> {
-        match &mut self.work {
-            Work::Checking(_, write, since @ None) if !self.has_killed_hook => {
-                *since = Some(now);
-                Some(write.clone())
-            }
-            _ => None,
+    /// Starts the queued check, unless a killed hook has not exited yet.
+    pub(crate) fn start_check(&mut self, now: Duration, outputs: &mut Vec<Output>) {
+        if let Work::Checking(_, write, since @ None) = &mut self.work
+            && !self.has_killed_hook
+        {
+            *since = Some(now);
+            outputs.push(Output::Check(write.clone()));
         }
     }
 
@@ -340,7 +361,7 @@ impl Applier {
     /// Kills the hook after its timeout. The update fails when the exit is reported.
     pub(crate) fn time_out_check(&mut self, outputs: &mut Vec<Output>) {
         self.has_killed_hook = true;
-        outputs.push(Output::Run(Command::Kill(Hook::Check)));
+        outputs.push(Output::KillCheck);
     }
 
     /// Ends the check, and returns its update and its error. Returns `None` if the update was canceled. `secrets`
@@ -365,8 +386,22 @@ impl Applier {
         if error.is_none() {
             self.check_duration = Some(now.saturating_sub(since));
         }
-        self.wake();
         Some((update, write, error))
+    }
+
+    /// Keeps a valid update until [`Applier::take_postponed`] is called.
+    pub(crate) fn postpone(&mut self, update: DiskUpdate, write: Write) {
+        self.work = Work::Postponed(update, write);
+    }
+
+    pub(crate) fn take_postponed(&mut self) -> Option<(DiskUpdate, Write)> {
+        match std::mem::take(&mut self.work) {
+            Work::Postponed(update, write) => Some((update, write)),
+            other => {
+                self.work = other;
+                None
+            }
+        }
     }
 
     /// Starts writing an update's files.
@@ -385,8 +420,10 @@ impl Applier {
     }
 
     /// Records that an update's files are on disk.
-    pub(crate) fn succeeded(&mut self, update: DiskUpdate) {
-        (self.written, self.failed) = (Some(update), None);
+    pub(crate) fn succeeded(&mut self, update: DiskUpdate, files: Arc<Files>, wall: u64) {
+        let update = update.succeeding(self.written(), wall);
+        self.on_disk = Some(OnDisk { update, files });
+        self.failed = None;
         self.has_candidate_failed = false;
     }
 

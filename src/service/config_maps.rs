@@ -16,7 +16,7 @@ fn config_maps(sources: &Sources) -> impl Iterator<Item = (&String, &Arc<Object>
 }
 
 /// Returns the names of the ConfigMaps, including optional ones.
-pub(super) fn names(references: &References) -> Vec<String> {
+pub(crate) fn names(references: &References) -> Vec<String> {
     let named = references.iter();
     let named = named.filter(|(_, kind, _)| *kind == ObjectKind::ConfigMap);
     let sorted: BTreeSet<_> = named.filter_map(|(.., object)| object.name()).collect();
@@ -24,7 +24,7 @@ pub(super) fn names(references: &References) -> Vec<String> {
 }
 
 /// Copies and hashes the ConfigMaps, as a consistent read does.
-pub(super) fn snapshot(sources: &Sources) -> ConfigMapSnapshot {
+pub(crate) fn snapshot(sources: &Sources) -> ConfigMapSnapshot {
     let contents = config_maps(sources).map(|(name, object)| {
         let data = object.content.iter();
         let data = data.map(|(key, value)| (key.clone(), Arc::from(&**value)));
@@ -34,7 +34,7 @@ pub(super) fn snapshot(sources: &Sources) -> ConfigMapSnapshot {
 }
 
 /// Returns whether the ConfigMaps have the same content.
-pub(super) fn is_same(left: &Sources, right: &Sources) -> bool {
+pub(crate) fn is_same(left: &Sources, right: &Sources) -> bool {
     config_maps(left).count() == config_maps(right).count()
         && config_maps(left)
             .zip(config_maps(right))
@@ -42,7 +42,7 @@ pub(super) fn is_same(left: &Sources, right: &Sources) -> bool {
 }
 
 /// Returns whether all ConfigMaps exist. A required ConfigMap keeps its content after its deletion.
-pub(super) fn exist(sources: &Sources, observed: &ObservedState) -> bool {
+pub(crate) fn exist(sources: &Sources, observed: &ObservedState) -> bool {
     config_maps(sources).all(|(name, _)| {
         let name = sources.name(&Part::ConfigMap(name.clone()));
         observed.versions.contains_key(&name)
@@ -55,7 +55,7 @@ fn has_data(object: &Object, data: &BTreeMap<String, Arc<[u8]>>) -> bool {
 }
 
 /// Returns whether the ConfigMaps are those of the snapshot.
-pub(super) fn contains(sources: &Sources, snapshot: &ConfigMapSnapshot) -> bool {
+pub(crate) fn contains(sources: &Sources, snapshot: &ConfigMapSnapshot) -> bool {
     let contents = snapshot.contents();
     config_maps(sources).count() == contents.len()
         && config_maps(sources)
@@ -63,7 +63,7 @@ pub(super) fn contains(sources: &Sources, snapshot: &ConfigMapSnapshot) -> bool 
 }
 
 /// Replaces the ConfigMaps with those of the snapshot. Reuses `known` objects, because a snapshot has no metadata.
-pub(super) fn replace(
+pub(crate) fn replace(
     sources: &mut Sources,
     snapshot: &ConfigMapSnapshot,
     known: &[Option<&Sources>],

@@ -4,14 +4,15 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use kubesup_lifecycle::Files;
-use kubesup_render::package::{binds, service_files};
+use kubesup_render::package::service_files;
 use kubesup_render::revision::RenderedConfig;
 use kubesup_settings::Settings;
 use kubesup_settings::paths::Paths;
 use kubesup_state::{ClusterState, ObservedState};
 
-use super::{LogRecord, Output, paths};
+use super::message::Output;
+use crate::LogRecord;
+use crate::paths::paths;
 use crate::snapshot::CurrentConfig;
 
 /// The current settings and configuration.
@@ -22,13 +23,10 @@ pub(super) struct CurrentState {
     pinned: bool,
     http: Option<SocketAddr>,
     service: Option<Arc<CurrentConfig>>,
-    /// The most recently written files.
-    on_disk: Arc<Files>,
     /// The files that another process changed or removed.
     drifted: Vec<String>,
     /// The warnings from the last accepted render.
     warned: Vec<String>,
-    binds: Vec<binds::Status>,
 }
 
 impl CurrentState {
@@ -38,10 +36,8 @@ impl CurrentState {
             pinned: false,
             http,
             service: None,
-            on_disk: Arc::default(),
             drifted: Vec::new(),
             warned: Vec::new(),
-            binds: Vec::new(),
         }
     }
 
@@ -57,20 +53,8 @@ impl CurrentState {
         self.service.as_ref()
     }
 
-    pub(super) fn on_disk(&self) -> &Arc<Files> {
-        &self.on_disk
-    }
-
     pub(super) fn drifted(&self) -> &[String] {
         &self.drifted
-    }
-
-    pub(super) fn binds(&self) -> &[binds::Status] {
-        &self.binds
-    }
-
-    pub(super) fn set_binds(&mut self, binds: Vec<binds::Status>) {
-        self.binds = binds;
     }
 
     pub(super) fn paths(&self) -> Paths {
@@ -99,15 +83,8 @@ impl CurrentState {
         true
     }
 
-    /// Records the files on disk and the files that have drifted.
-    pub(super) fn written(&mut self, files: &Arc<Files>, drifted: Vec<String>) {
-        self.on_disk = Arc::clone(files);
+    pub(super) fn set_drifted(&mut self, drifted: Vec<String>) {
         self.drifted = drifted;
-    }
-
-    /// Records that all drifted files were restored.
-    pub(super) fn restored(&mut self) {
-        self.drifted.clear();
     }
 
     /// Makes the rendered configuration current.

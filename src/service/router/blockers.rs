@@ -5,28 +5,34 @@ use kubesup_render::package::binds;
 use kubesup_settings::truncate;
 use kubesup_state::{Problem, WatchKey};
 
-use super::blocker_log::{Blocker, BlockerLog, Reporting};
-use super::{Clocks, Output, Service, StartGate};
+use super::Service;
+use crate::blocker_log::{Blocker, BlockerLog, Reporting};
+use crate::{Output, StartGate};
 
 const START: &str = "cannot start yet";
 const NO_STATE: &str = "no cluster state received yet";
 
 impl Service {
     /// Logs changes to the blockers. Shutdown clears all blockers.
-    pub(super) fn log_blockers(&mut self, clocks: Clocks) {
+    pub(super) fn log_blockers(&mut self) {
         // If the Pod is missing before the first start, the Pod name or namespace is misconfigured, so keep logging.
-        let is_terminating = self.pod_termination.is_some() && self.current.service().is_some();
+        let is_terminating = self.observer.termination().is_some() && self.current().is_some();
         if self.is_stopping() || is_terminating {
             self.blocker_log = BlockerLog::default();
             return;
         }
-        self.log_rejections();
-        let reasons = self.reasons();
-        let lines = self.blocker_log.update(reasons, clocks.lifecycle.mono);
+        let rollbacks = self.configuration.rollbacks().map(ToString::to_string);
+        let (errors, is_retrying) = (self.error_lines(), self.configuration.is_retrying());
+        let lines = self.rejection_log.update(rollbacks, errors, is_retrying);
+        self.outputs.extend(lines.into_iter().map(Output::Log));
+        let blockers = self.blockers();
+        let lines = self
+            .blocker_log
+            .update(blockers, self.clocks.lifecycle.mono);
         self.outputs.extend(lines.into_iter().map(Output::Log));
     }
 
-    pub(super) fn reasons(&self) -> Vec<Blocker> {
+    pub(super) fn blockers(&self) -> Vec<Blocker> {
         let mut reasons = self.missing_inputs();
         for text in self.rejections() {
             reasons.push(Blocker::new(
@@ -35,10 +41,10 @@ impl Service {
                 Reporting::Elsewhere,
             ));
         }
-        match self.gate {
+        match self.configuration.gate() {
             StartGate::WaitsForBinds => {
                 let errors = self
-                    .current
+                    .configuration
                     .binds()
                     .iter()
                     .flat_map(binds::Status::problems);
@@ -55,7 +61,7 @@ impl Service {
             StartGate::WaitsForState | StartGate::Open => {}
         }
         reasons.extend(self.rollout.iter().flat_map(|it| it.blockers(START)));
-        reasons.extend(self.missing_members.iter().map(|text| Blocker {
+        reasons.extend(self.configuration.missing_members().map(|text| Blocker {
             name: "min-members".to_owned(),
             ..Blocker::new(START, text.clone(), Reporting::Here)
         }));
@@ -66,20 +72,20 @@ impl Service {
 
     /// Returns the objects that are missing or unreadable. Watches log their own errors.
     fn missing_inputs(&self) -> Vec<Blocker> {
-        let impact = if self.current.service().is_some() {
+        let impact = if self.current().is_some() {
             "keeping the current configuration"
         } else {
             START
         };
-        let problems = &self.observed.problems;
-        if problems.is_empty() && self.observed.state.is_none() {
+        let problems = &self.observer.observed().problems;
+        if problems.is_empty() && self.observer.observed().state.is_none() {
             return vec![Blocker::new(
                 impact,
                 NO_STATE.to_owned(),
                 Reporting::Elsewhere,
             )];
         }
-        let lines = truncate::lines(&self.observed.problem_lines());
+        let lines = truncate::lines(&self.observer.observed().problem_lines());
         let blocker = |(text, problem): (String, &Problem)| {
             let reporting = match problem.watch_error() {
                 Some(_) => Reporting::InLog,
@@ -100,8 +106,13 @@ impl Service {
     /// Returns the blocker for a missing leader, including any Lease error.
     fn missing_leader(&self) -> Blocker {
         const NO_LEADER: &str = "the group has no leader yet";
-        let name = self.current.settings().lease_name();
-        let error = name.and_then(|name| self.observed.watch_errors.get(&WatchKey::Lease { name }));
+        let name = self.configuration.settings().lease_name();
+        let error = name.and_then(|name| {
+            self.observer
+                .observed()
+                .watch_errors
+                .get(&WatchKey::Lease { name })
+        });
         let (text, reporting) = match error {
             Some(error) => (
                 format!("{NO_LEADER}: {}", truncate::line(&error.message)),
@@ -117,14 +128,14 @@ impl Service {
 
     /// Returns a blocker if a write to disk is in progress.
     fn pending_write(&self) -> Option<Blocker> {
-        let writes = self.applier.writing().is_some();
-        let is_up = self.current.service().is_some() && !self.lifecycle.is_down();
+        let writes = self.configuration.is_writing();
+        let is_up = self.current().is_some() && !self.lifecycle.is_down();
         let impact = match (writes, self.lifecycle.is_spawning()) {
             (false, false) => return None,
             (true, false) if is_up => "keeping the current configuration",
             _ => START,
         };
-        let svc = self.current.paths().svc;
+        let svc = self.configuration.paths().svc;
         let summary = format!("still writing files to {}", svc.display());
         Some(Blocker {
             name: "write".to_owned(),

@@ -3,19 +3,8 @@
 use kubesup_settings::MinMembers;
 use kubesup_state::ClusterState;
 
-use crate::Service;
-
-impl Service {
-    /// Records whether missing members block the first start. A restored state shows that the program has run before.
-    pub(super) fn update_missing_members(&mut self, state: &ClusterState) {
-        let applies = self.gate.is_first() && self.observed.restored_at.is_none();
-        let min_members = self.current.settings().min_members;
-        self.missing_members = applies.then(|| missing(min_members, state)).flatten();
-    }
-}
-
 /// Returns what the first start is waiting for, if anything.
-fn missing(min_members: MinMembers, state: &ClusterState) -> Option<String> {
+pub(super) fn missing(min_members: MinMembers, state: &ClusterState) -> Option<String> {
     if min_members == MinMembers::Count(1) {
         return None;
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kubesup_state::{ClusterState, Inputs, ObservedState, Part, Parts};
+use kubesup_state::{Inputs, Part, Parts};
 
 /// How long the deletion of an optional or label-selected object takes to have an effect.
 ///
@@ -15,45 +15,24 @@ const DELAY: Duration = Duration::from_secs(5);
 /// The objects that were deleted recently.
 #[derive(Debug, Default)]
 pub(super) struct DeletionDelay {
-    /// The inputs that the service last received. They contain the deleted objects.
+    /// The last result. They contain the deleted objects.
     published: Option<Arc<Inputs>>,
     /// When the deletion of each object takes effect.
     deadlines: BTreeMap<Part, Duration>,
-    cached: Option<Substitution>,
-}
-
-/// A cluster state and its replacement. The service compares states by pointer, so each state is replaced only once.
-#[derive(Debug)]
-struct Substitution {
-    original: Arc<ClusterState>,
-    replacement: Arc<ClusterState>,
 }
 
 impl DeletionDelay {
-    /// Adds the last version of each recently deleted object to the observed state.
-    pub(super) fn apply(&mut self, observed: &mut ObservedState, now: Duration) {
-        let Some(state) = observed.state.clone() else {
-            return;
+    /// Returns the observed inputs with the last version of each recently deleted object.
+    pub(super) fn apply(&mut self, observed: Arc<Inputs>, now: Duration) -> Arc<Inputs> {
+        let inputs = match self.published.take() {
+            Some(previous) => {
+                self.update_deadlines(&previous, &observed, now);
+                self.with_deleted(observed, previous)
+            }
+            None => observed,
         };
-        let previous = self.published.replace(Arc::clone(&state.inputs));
-        let Some(previous) = previous else {
-            return;
-        };
-        self.update_deadlines(&previous, &state.inputs, now);
-        if self.deadlines.is_empty() {
-            self.cached = None;
-            return;
-        }
-        let deleted: Parts = self.deadlines.keys().cloned().collect();
-        let sources = state.inputs.sources.with(&previous.sources, &deleted);
-        let inputs = if sources == previous.sources {
-            previous
-        } else {
-            Arc::new(sources.into())
-        };
-        observed.versions = inputs.sources.versions();
-        observed.state = Some(self.with_inputs(state, &inputs));
-        self.published = Some(inputs);
+        self.published = Some(Arc::clone(&inputs));
+        inputs
     }
 
     /// Returns when the next deletion takes effect, or `None` if no deletion is delayed.
@@ -78,27 +57,17 @@ impl DeletionDelay {
         }
     }
 
-    /// Returns a copy of the cluster state with these inputs.
-    fn with_inputs(
-        &mut self,
-        original: Arc<ClusterState>,
-        inputs: &Arc<Inputs>,
-    ) -> Arc<ClusterState> {
-        if let Some(cached) = &self.cached
-            && Arc::ptr_eq(&cached.original, &original)
-            && Arc::ptr_eq(&cached.replacement.inputs, inputs)
-        {
-            return Arc::clone(&cached.replacement);
+    fn with_deleted(&self, observed: Arc<Inputs>, previous: Arc<Inputs>) -> Arc<Inputs> {
+        if self.deadlines.is_empty() {
+            return observed;
         }
-        let replacement = Arc::new(ClusterState {
-            inputs: Arc::clone(inputs),
-            ..ClusterState::clone(&original)
-        });
-        self.cached = Some(Substitution {
-            original,
-            replacement: Arc::clone(&replacement),
-        });
-        replacement
+        let deleted: Parts = self.deadlines.keys().cloned().collect();
+        let sources = observed.sources.with(&previous.sources, &deleted);
+        if sources == previous.sources {
+            previous
+        } else {
+            Arc::new(sources.into())
+        }
     }
 }
 
@@ -108,10 +77,9 @@ mod tests {
     use kubesup_state::{Object, References, Sources};
 
     use super::*;
-    use crate::test_support::empty_state;
 
-    /// Returns a state whose optional references are `names`. `objects` has the name and content of each ConfigMap.
-    fn observed(names: &[&str], objects: &[(&str, &str)]) -> ObservedState {
+    /// Returns inputs whose optional references are `names`. `objects` has the name and content of each ConfigMap.
+    fn observed(names: &[&str], objects: &[(&str, &str)]) -> Arc<Inputs> {
         let references = names.iter().map(|name| ObjectRef {
             selector: ObjectSelector::Name((*name).into()),
             optional: true,
@@ -132,26 +100,15 @@ mod tests {
             }),
             objects: objects.collect(),
         };
-        ObservedState {
-            state: Some(Arc::new(ClusterState {
-                inputs: Arc::new(sources.into()),
-                ..empty_state()
-            })),
-            ..ObservedState::default()
-        }
+        Arc::new(sources.into())
     }
 
-    fn apply(
-        delay: &mut DeletionDelay,
-        mut observed: ObservedState,
-        second: u64,
-    ) -> Arc<ClusterState> {
-        delay.apply(&mut observed, Duration::from_secs(second));
-        observed.state.expect("a cluster state")
+    fn apply(delay: &mut DeletionDelay, observed: Arc<Inputs>, second: u64) -> Arc<Inputs> {
+        delay.apply(observed, Duration::from_secs(second))
     }
 
-    fn contents(state: &ClusterState) -> String {
-        let documents = state.inputs.config.iter();
+    fn contents(inputs: &Inputs) -> String {
+        let documents = inputs.config.iter();
         documents
             .map(|document| String::from_utf8_lossy(&document.data["k"]))
             .collect()
@@ -188,17 +145,11 @@ mod tests {
     }
 
     #[test]
-    fn other_state_updates_while_deletion_waits() {
+    fn unchanged_inputs_are_shared_while_deletion_waits() {
         let mut delay = DeletionDelay::default();
         apply(&mut delay, observed(&["a"], &[("a", "1")]), 1);
-        let mut deleted = observed(&["a"], &[]);
-        let first = apply(&mut delay, deleted.clone(), 1);
-        assert!(Arc::ptr_eq(&first, &apply(&mut delay, deleted.clone(), 1)));
-
-        let state = deleted.state.as_mut().expect("a cluster state");
-        Arc::make_mut(state).pod.ip = "10.0.0.9".to_owned();
-        let second = apply(&mut delay, deleted, 1);
-        assert_eq!(second.pod.ip, "10.0.0.9");
-        assert!(Arc::ptr_eq(&second.inputs, &first.inputs));
+        let first = apply(&mut delay, observed(&["a"], &[]), 1);
+        let second = apply(&mut delay, observed(&["a"], &[]), 2);
+        assert!(Arc::ptr_eq(&first, &second));
     }
 }

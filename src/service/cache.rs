@@ -1,0 +1,75 @@
+//! Defines the state that one container passes to the next.
+
+use std::sync::Arc;
+
+use k8s_openapi::api::core::v1::Pod;
+use kubesup_state::{CachedState, ClusterState, Inputs, RevisionId};
+use serde::{Deserialize, Serialize};
+
+/// The cache that a previous start wrote.
+#[derive(Debug, Default)]
+pub struct LoadedCache {
+    /// The cached cluster state, including the selected revision.
+    pub cached: Option<CachedState>,
+    /// The revision that was unverified when kubesup exited.
+    pub unverified: Option<UnverifiedRevision>,
+}
+
+/// The state to cache for the next start.
+#[derive(Debug, Clone)]
+pub struct CacheUpdate {
+    /// This Pod.
+    pub pod: Arc<Pod>,
+    /// The cluster state that the program runs with.
+    pub cluster_state: Arc<ClusterState>,
+    /// The last known good inputs, if they differ from the inputs of `cluster_state`.
+    pub last_known_good: Option<Arc<Inputs>>,
+}
+
+impl CacheUpdate {
+    /// Returns whether both values are the same. Pointer comparison is sufficient, because unchanged parts are shared.
+    pub fn is_same(&self, other: &CacheUpdate) -> bool {
+        let last_known_good = match (&self.last_known_good, &other.last_known_good) {
+            (Some(mine), Some(theirs)) => Arc::ptr_eq(mine, theirs),
+            (None, None) => true,
+            _ => false,
+        };
+        last_known_good
+            && Arc::ptr_eq(&self.pod, &other.pod)
+            && Arc::ptr_eq(&self.cluster_state, &other.cluster_state)
+    }
+}
+
+/// The failure counts of a revision that has not passed the stability window, or was rolled back.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct UnverifiedRevision {
+    /// The UID of this Pod.
+    pub pod: String,
+    /// The container's image. Another image gets a new attempt.
+    pub image: String,
+    /// The revision ID.
+    pub revision: RevisionId,
+    /// The number of exits with the revision, including the exit of this container unless it shuts down in order.
+    pub exits: u32,
+    /// The number of failed attempts that count toward the limit on retries.
+    pub attempts: u32,
+    /// Whether kubesup rolled the revision back.
+    pub is_failed: bool,
+}
+
+/// The failure counts of a change, which outlive the container.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct FailureCounts {
+    pub(crate) count: u32,
+    /// Whether the change is rolled back at the moment.
+    pub(crate) is_failed: bool,
+}
+
+/// The revisions of the previous container.
+#[derive(Debug)]
+pub(crate) struct PreviousContainer {
+    pub(crate) selected: Arc<Inputs>,
+    /// The rollback target.
+    pub(crate) target: Arc<Inputs>,
+    pub(crate) unverified: Option<UnverifiedRevision>,
+}

@@ -1,0 +1,346 @@
+//! Implements the configuration lifecycle as one state machine, from an observed edit to a stable revision.
+//!
+//! ```text
+//! Intake ─▶ Revisions ─▶ Applier ─▶ Startup ─▶ Output::Deliver ─▶ (program)
+//!            ▲     ▲                                                  │
+//!  Input::Grant    └───────────── Verifier ◀── Input::Command ◀───────┘
+//!                                    └─▶ progress (for the rollout)
+//! ```
+//!
+//! `Intake` debounces changes, `Revisions` selects the inputs, `Applier` renders, checks and writes them, `Startup`
+//! delays the first start, and `Verifier` decides whether the program works with them.
+//!
+//! Most inputs only record an event. Each [`Input::Tick`] then derives the next job from the state and the [`Facts`],
+//! so no caller needs to know which work an event makes due.
+
+mod applier;
+mod binds;
+mod current;
+mod intake;
+mod message;
+mod min_members;
+mod revisions;
+mod schedule;
+mod start_gate;
+mod startup;
+mod status;
+mod updates;
+mod verdicts;
+mod verifier;
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use applier::{Applier, DiskUpdate};
+use current::CurrentState;
+use intake::Intake;
+use kubesup_render::package::BasePackage;
+use kubesup_settings::Settings;
+pub(crate) use message::{
+    Conclusion, Delivery, DeliveryKind, Facts, Grant, Input, Output, RestartTurn,
+};
+use revisions::{Revision, Revisions};
+use schedule::NextJob;
+pub use start_gate::StartGate;
+pub(crate) use startup::EX_CONFIG;
+use startup::{EX_USAGE, Startup};
+pub(crate) use verifier::Judgment;
+use verifier::Verifier;
+
+use crate::error::{ApplyError, RevisionError};
+use crate::request::Purpose;
+use crate::snapshot::RevisionInfo;
+
+/// The progress of the render for a demotion.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Demotion {
+    /// No demotion is in progress, or the demoted files are on disk.
+    Settled,
+    /// The render for this term starts as soon as the applier is free.
+    Due(u64),
+    /// The render or the write is in progress.
+    Rendering,
+}
+
+/// The state machine of the configuration. See the module documentation.
+#[derive(Debug)]
+pub(crate) struct Configuration {
+    intake: Intake,
+    revisions: Revisions,
+    applier: Applier,
+    startup: Startup,
+    verifier: Verifier,
+    current: CurrentState,
+    demotion: Demotion,
+    /// The last update that the program received.
+    delivered: Option<DiskUpdate>,
+    /// The last update that the program loaded.
+    loaded: Option<DiskUpdate>,
+    /// The rollback target when it last passed the stability window, for the status.
+    last_known_good: Option<RevisionInfo>,
+    /// The failure after which the rollout has returned to this member's own copy, until the rollback begins.
+    rollout_failure: Option<RevisionError>,
+    /// Whether a valid edit is kept off the disk until a planned restart may begin.
+    awaits_restart: bool,
+    /// Whether [`Output::Frozen`] was sent.
+    has_frozen: bool,
+    /// When the next tick is due.
+    due: Option<Duration>,
+    outputs: Vec<Output>,
+}
+
+impl Configuration {
+    /// Creates a configuration that has not received any input. `variables` is the environment of kubesup.
+    pub(crate) fn new(
+        settings: Settings,
+        base: BasePackage,
+        variables: BTreeMap<String, String>,
+        http: Option<SocketAddr>,
+    ) -> Configuration {
+        Configuration {
+            intake: Intake::new(base, variables),
+            revisions: Revisions::default(),
+            applier: Applier::default(),
+            startup: Startup::default(),
+            verifier: Verifier::default(),
+            current: CurrentState::new(settings, http),
+            demotion: Demotion::Settled,
+            delivered: None,
+            loaded: None,
+            last_known_good: None,
+            rollout_failure: None,
+            awaits_restart: false,
+            has_frozen: false,
+            due: Some(Duration::ZERO),
+            outputs: Vec::new(),
+        }
+    }
+
+    /// Handles one input and returns the resulting outputs.
+    pub(crate) fn step(&mut self, input: Input, facts: &Facts<'_>) -> Vec<Output> {
+        let now = facts.now();
+        self.due = Some(Duration::ZERO);
+        match input {
+            Input::Tick => self.tick(facts),
+            Input::Cache(previous) => self.revisions.continue_after(*previous),
+            Input::Package(base) => self.intake.set_package(base, now),
+            Input::UserToml(text) => self.intake.set_user_toml(text, now),
+            Input::WatchedFiles(digests) => self.intake.set_watched(digests, now),
+            Input::Rescanned(text) => {
+                self.intake.set_user_toml(text, now);
+                self.revisions.retry_all();
+                self.applier.invalidate();
+                if self.may_load_changes(facts) {
+                    self.load_changes(facts);
+                }
+            }
+            Input::Retry => self.revisions.retry_all(),
+            Input::Grant { grant, failure } => self.on_grant(grant, failure, facts),
+            Input::Rendered(result) => self.on_rendered(result, facts),
+            Input::Checked(ended, secrets) => self.on_checked(ended, &secrets, facts),
+            Input::Written(result) => self.on_written(result, facts),
+            Input::Restart(turn) => self.on_restart_turn(turn),
+            Input::Command(command) => self.on_command(&command, facts),
+            Input::Demote(term) => {
+                self.interrupt_change(now);
+                self.demotion = Demotion::Due(term);
+            }
+            Input::CancelPromotion => self.interrupt_change(now),
+            Input::StopCheck => {
+                if self.applier.checking().is_some() {
+                    self.interrupt(now);
+                }
+            }
+        }
+        std::mem::take(&mut self.outputs)
+    }
+
+    /// Does all work that is due, and computes the next deadline.
+    fn tick(&mut self, facts: &Facts<'_>) {
+        let now = facts.now();
+        let is_due = |at: Option<Duration>| at.is_some_and(|at| at <= now);
+        self.intake.observe(facts, &mut self.outputs);
+        if !self.is_frozen(facts) && self.intake.follow_election(self.startup.gate(), facts) {
+            self.revisions.revalidate();
+        }
+        if is_due(self.startup.ready_wait_deadline()) {
+            self.startup.end_ready_wait();
+            self.intake.changed(now);
+        }
+        if is_due(self.load_deadline(facts)) {
+            self.load_changes(facts);
+        }
+        if self.revisions.next_deletion_at().is_none() {
+            self.intake.detect_live_state(facts, &mut self.outputs);
+        }
+        if is_due(self.applier.render_deadline())
+            && let Some(update) = self.applier.cancel(now, &mut self.outputs)
+        {
+            self.reject(
+                update,
+                ApplyError::RenderTimeout(applier::RENDER_TIMEOUT),
+                facts,
+            );
+        }
+        if is_due(self.applier.check_deadline()) {
+            self.applier.time_out_check(&mut self.outputs);
+        }
+        self.verify(facts);
+        if !self.applier.is_busy() && self.startup.resume_check(facts.program) {
+            self.applier.invalidate();
+        }
+        let next_job_at = self.start_next_job(facts);
+        if self.applier.is_idle() && !self.revisions.has_held() {
+            self.awaits_restart = false;
+        }
+        let start_deadline = self.start_deadline(facts);
+        if let Some(timeout) = start_deadline.filter(|at| *at <= now) {
+            self.outputs.push(Output::StartTimedOut(timeout));
+        }
+        if self.is_frozen(facts) && !self.has_frozen {
+            self.has_frozen = true;
+            self.outputs.push(Output::Frozen);
+        }
+        let deadlines = [
+            self.startup.ready_wait_deadline(),
+            self.load_deadline(facts),
+            self.applier.render_deadline(),
+            self.applier.check_deadline(),
+            self.verification_deadline(facts),
+            next_job_at,
+            start_deadline,
+        ];
+        self.due = deadlines.into_iter().flatten().min();
+    }
+
+    /// Returns when the debounce period or the delay of a deletion ends.
+    fn load_deadline(&self, facts: &Facts<'_>) -> Option<Duration> {
+        if !self.may_load_changes(facts) {
+            return None;
+        }
+        let debounced = self
+            .intake
+            .deadline(self.startup.gate(), self.current.settings());
+        let deleted = self.revisions.next_deletion_at();
+        debounced.into_iter().chain(deleted).min()
+    }
+
+    fn may_load_changes(&self, facts: &Facts<'_>) -> bool {
+        let awaits_files = facts.is_loading || self.intake.awaits_files();
+        !awaits_files && !self.is_frozen(facts) && !self.applier.is_busy()
+    }
+
+    /// Passes the observed changes to the revisions.
+    fn load_changes(&mut self, facts: &Facts<'_>) {
+        if self.current.pin(facts.observed) {
+            // Read `user.toml` and the history before the first render.
+            self.intake.await_files(self.current.settings());
+            self.startup.record_image(facts);
+            return self.outputs.push(Output::Pinned);
+        }
+        let settings = Arc::clone(self.current.settings());
+        let base = self.intake.load(&settings, facts);
+        if !self.current.is_pinned() {
+            return;
+        }
+        if self.startup.gate().is_first()
+            && let Err(errors) = binds::validate(&settings, &base)
+        {
+            let code = EX_USAGE;
+            return self.outputs.push(Output::CannotStart { errors, code });
+        }
+        let Some(state) = &facts.observed.state else {
+            return;
+        };
+        let inputs = Arc::clone(&state.inputs);
+        self.revisions
+            .observe(Revision { inputs, base }, facts.is_offline(), facts.now());
+        self.restore_revisions(facts);
+        if !self.revisions.has_changes() {
+            // The history records a reverted edit through this render.
+            self.applier.invalidate();
+        }
+    }
+
+    /// Continues with the revisions and the failure counts of the previous container, as soon as that is possible.
+    fn restore_revisions(&mut self, facts: &Facts<'_>) {
+        let Some(previous) = self.revisions.take_previous() else {
+            return;
+        };
+        // A task would finish without ever loading the latest revision.
+        if self.is_task(facts.observed) {
+            return;
+        }
+        let record = previous.unverified.as_ref().filter(|record| {
+            record.image == self.startup.image() && self.current.settings().rollback
+        });
+        let counts = record.map(|record| {
+            let counts = verifier::recall(record, startup::was_killed(facts));
+            if !counts.is_failed && self.revisions.is_wanted(&record.revision) {
+                self.verifier = Verifier::after_exits(record.exits);
+            }
+            (&record.revision, counts)
+        });
+        self.revisions.restore(&previous, counts);
+    }
+
+    /// Passes the rollout's decisions to the revisions.
+    fn on_grant(&mut self, grant: Grant, failure: Option<RevisionError>, facts: &Facts<'_>) {
+        let attempt = grant.permission.as_ref().map(|it| it.attempt);
+        if attempt != self.revisions.permission().map(|it| it.attempt) {
+            self.interrupt_change(facts.now());
+            let permitted = grant.permission.as_ref().map(|it| &it.config_maps);
+            self.rollout_failure = failure.filter(|_| permitted == grant.own_copy.as_ref());
+        }
+        self.revisions.grant(grant, facts.is_offline());
+        self.restore_revisions(facts);
+        self.track_attempt();
+    }
+
+    /// Starts the most urgent update. Returns when an update is next due without another event.
+    fn start_next_job(&mut self, facts: &Facts<'_>) -> Option<Duration> {
+        let now = facts.now();
+        if self.applier.is_busy() {
+            return None;
+        }
+        if let Demotion::Due(term) = self.demotion {
+            self.render_demotion(term, facts);
+            return None;
+        }
+        if self.is_frozen(facts) {
+            self.interrupt(now);
+            return None;
+        }
+        if facts.leadership.is_demoting() {
+            return None;
+        }
+        let state = Arc::clone(self.intake.state()?);
+        // An interruption leaves the applier idle, so the loop runs at most twice.
+        loop {
+            match schedule::next_job(&self.revisions, &self.applier, &state, now) {
+                NextJob::InterruptCheck => self.interrupt(now),
+                NextJob::Validate(candidate, revision) => {
+                    self.render(Purpose::Change, Some(candidate), revision, &state, now);
+                    return None;
+                }
+                NextJob::Refresh(purpose, revision) => {
+                    self.render(purpose, None, revision, &state, now);
+                    return None;
+                }
+                NextJob::Wait(until) => return until,
+            }
+        }
+    }
+
+    /// Returns when a task stops waiting for its configuration.
+    fn start_deadline(&self, facts: &Facts<'_>) -> Option<Duration> {
+        let waits = self.startup.gate().is_first()
+            && self.applier.is_idle()
+            && !self.is_frozen(facts)
+            && self.is_task(facts.observed);
+        let settings = facts.observed.settings.as_ref();
+        waits.then(|| settings.unwrap_or(self.current.settings()).start_timeout)
+    }
+}

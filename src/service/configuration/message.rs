@@ -1,0 +1,192 @@
+//! Defines the inputs and outputs of the configuration lifecycle.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use kubesup_lifecycle::{Command, Event, Files, Lifecycle};
+use kubesup_render::package::redaction::Secrets;
+use kubesup_render::package::{BasePackage, UserToml};
+use kubesup_rollout::{ConfigMapSnapshot, Permission};
+use kubesup_settings::EnvironmentDigest;
+use kubesup_state::{ClusterState, ObservedState, Store};
+
+use crate::cache::PreviousContainer;
+use crate::error::{DiskError, RevisionError};
+use crate::leadership::Leadership;
+use crate::request::{RenderResult, Request};
+use crate::snapshot::RevisionInfo;
+use crate::{Clocks, LogRecord, Write, WriteError, WriteReport};
+
+/// A read-only view of the other components, as of one step.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Facts<'a> {
+    pub(crate) clocks: Clocks,
+    pub(crate) observed: &'a Arc<ObservedState>,
+    pub(crate) store: &'a Store,
+    pub(crate) program: &'a Lifecycle,
+    pub(crate) leadership: &'a Leadership,
+    /// Whether this Pod is terminating or shutdown has begun.
+    pub(crate) is_ending: bool,
+    /// Whether the cache or the history of a previous container is still loading.
+    pub(crate) is_loading: bool,
+}
+
+impl Facts<'_> {
+    /// Returns the time since kubesup started.
+    pub(crate) fn now(&self) -> Duration {
+        self.clocks.lifecycle.mono
+    }
+
+    /// Returns whether the cluster state comes from the cache.
+    pub(crate) fn is_offline(&self) -> bool {
+        self.observed.restored_at.is_some()
+    }
+}
+
+/// The rollout's decisions about the named ConfigMaps.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub(crate) struct Grant {
+    /// The ConfigMaps that must be on disk. `None` until the member has decided.
+    pub(crate) permission: Option<Permission>,
+    /// The ConfigMaps that this member returns to after a failure.
+    pub(crate) own_copy: Option<ConfigMapSnapshot>,
+}
+
+/// An event that the configuration lifecycle handles.
+#[derive(Debug)]
+pub(crate) enum Input {
+    /// The facts or the time may have changed. Only this input starts new work.
+    Tick,
+    /// The cache of a previous container was loaded.
+    Cache(Box<PreviousContainer>),
+    /// The package directory changed.
+    Package(BasePackage),
+    /// `user.toml` changed.
+    UserToml(UserToml),
+    /// The digests of the watched files changed.
+    WatchedFiles(Arc<Files>),
+    /// A user asked for a new render, and `user.toml` was read again.
+    Rescanned(UserToml),
+    /// A user asked to try all failed and rejected changes again.
+    Retry,
+    /// The rollout's decisions changed. The first grant puts the named ConfigMaps under the rollout's control.
+    /// `failure` is the failure that the rollout knows about, on this member or another.
+    Grant {
+        grant: Grant,
+        failure: Option<RevisionError>,
+    },
+    /// The response to [`Output::Render`].
+    Rendered(RenderResult),
+    /// The response to [`Output::Check`], with the Secret values that the hook could read.
+    Checked(Result<Event, Vec<DiskError>>, Secrets),
+    /// The response to [`Output::Write`].
+    Written(Result<WriteReport, WriteError>),
+    /// The response to [`Output::RestartRequired`]. After `Wait`, the response `Now` follows when the restart may begin.
+    Restart(RestartTurn),
+    /// The lifecycle issued this command.
+    Command(Command),
+    /// Leadership ends in this term. The files must be rendered without it, ahead of any other change.
+    Demote(u64),
+    /// Leadership ends before any leader files have reached the disk.
+    CancelPromotion,
+    /// The `check` hook must not delay a shutdown.
+    StopCheck,
+}
+
+/// Whether a planned restart may begin.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum RestartTurn {
+    Now,
+    Wait,
+}
+
+/// An action or an event for the other components, which must handle the outputs in order.
+#[derive(Debug)]
+pub(crate) enum Output {
+    /// The startup settings are fixed.
+    Pinned,
+    /// From now on, the latest revision comes from the API server, without any cached object.
+    Live,
+    /// These values of kubesup's environment come from Secrets.
+    SecretVariables(Secrets),
+    Render(Box<Request>),
+    CancelRender,
+    Check(Write),
+    KillCheck,
+    /// An edit is valid, but needs a planned restart. Respond with [`Input::Restart`] immediately.
+    RestartRequired,
+    Write(Write),
+    /// The write succeeded or failed.
+    WriteEnded,
+    /// These leader files reached the disk, although the program will not receive them.
+    StrayPromotion(Arc<Files>),
+    /// The write of these files failed after it had replaced some of them.
+    TornWrite(Arc<Files>),
+    /// Whether the templates need the leaders of the bound groups.
+    ReadLeaders(bool),
+    /// Whether the package needs the replica count.
+    ReadReplicas(bool),
+    /// An update was accepted or rejected.
+    Concluded(Box<Conclusion>),
+    /// A rollback has begun, for this reason.
+    RolledBack(String),
+    /// The `install` hook has already succeeded for this package.
+    Installed,
+    /// The files on disk have a new leader, which affects the program.
+    LeaderChanged,
+    /// The current configuration changed, other than for a demotion.
+    Accepted,
+    /// The program must apply the files on disk.
+    Deliver(Delivery),
+    /// Whether the main process must wait for the `check` hook after `init` has run.
+    AwaitCheck(bool),
+    /// The program has loaded the permitted ConfigMaps, so a health check is due.
+    CheckHealth,
+    /// The files for the demotion in this term cannot be written, and the program may be running.
+    DemotionFailed(u64),
+    /// kubesup must exit with this status before the first start.
+    CannotStart {
+        errors: Vec<String>,
+        code: i32,
+    },
+    /// The configuration of a task is still incomplete after this time.
+    StartTimedOut(Duration),
+    /// The files no longer change.
+    Frozen,
+    Log(LogRecord),
+}
+
+/// Files for the program.
+#[derive(Debug)]
+pub(crate) struct Delivery {
+    pub(crate) kind: DeliveryKind,
+    pub(crate) files: Arc<Files>,
+    pub(crate) environment: EnvironmentDigest,
+    /// Whether a reload without a result is not enough.
+    pub(crate) needs_proof: bool,
+}
+
+/// The effect of a delivery on the program's role.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum DeliveryKind {
+    Change,
+    Promotion,
+    Demotion,
+}
+
+/// An accepted or rejected update, for the history.
+#[derive(Debug)]
+pub(crate) struct Conclusion {
+    /// The cause, if the update was not triggered by an edit or by the cluster state.
+    pub(crate) cause: Option<String>,
+    pub(crate) info: RevisionInfo,
+    pub(crate) cluster_state: Arc<ClusterState>,
+    pub(crate) base: BasePackage,
+    /// The files on disk before the update.
+    pub(crate) before: Arc<Files>,
+    pub(crate) on_disk: Arc<Files>,
+    pub(crate) rejections: Vec<String>,
+    /// Whether the update reused the selected revision, although the latest revision differs.
+    pub(crate) keeps_inputs: bool,
+    pub(crate) duration: Duration,
+}

@@ -1,0 +1,201 @@
+//! Handles the rules that apply only before the first start: binds, `min-members`, the leader and the first check.
+
+use std::time::Duration;
+
+use kubesup_lifecycle::Lifecycle;
+use kubesup_render::package::{BasePackage, binds};
+use kubesup_settings::{BindingMode, Hook, Settings};
+use kubesup_state::ClusterState;
+
+use super::binds::BindTracker;
+use super::message::{Facts, Output};
+use super::min_members;
+use super::start_gate::{Binds, Leader, StartGate};
+use crate::{LogRecord, Write};
+
+/// The exit status for usage errors, from `sysexits.h`.
+pub(super) const EX_USAGE: i32 = 64;
+
+/// The exit status of a task whose configuration is rejected or incomplete, from `sysexits.h`.
+pub(crate) const EX_CONFIG: i32 = 78;
+
+/// When the `check` hook runs. Before the first start, the hook can need links and files that `init` creates.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(super) enum FirstCheck {
+    /// The hook runs before changed files are written.
+    #[default]
+    Normal,
+    /// The hook failed. It runs again after the files are written and `init` has run.
+    Deferred,
+    /// `init` has run, and the program starts when the hook succeeds.
+    Required,
+}
+
+/// The conditions of the first start.
+#[derive(Debug, Default)]
+pub(super) struct Startup {
+    gate: StartGate,
+    binds: BindTracker,
+    /// Why `min-members` delays the first start.
+    missing_members: Option<String>,
+    first_check: FirstCheck,
+    /// The image that this container started with.
+    image: String,
+}
+
+impl Startup {
+    pub(super) fn gate(&self) -> StartGate {
+        self.gate
+    }
+
+    pub(super) fn binds(&self) -> &[binds::Status] {
+        self.binds.statuses()
+    }
+
+    pub(super) fn missing_members(&self) -> Option<&String> {
+        self.missing_members.as_ref()
+    }
+
+    pub(super) fn first_check(&self) -> FirstCheck {
+        self.first_check
+    }
+
+    pub(super) fn image(&self) -> &str {
+        &self.image
+    }
+
+    /// Returns whether nothing delays the main process any more.
+    pub(super) fn is_over(&self) -> bool {
+        self.gate == StartGate::Open && self.first_check == FirstCheck::Normal
+    }
+
+    /// Returns whether binds or missing members keep the first files off the disk.
+    pub(super) fn blocks_writes(&self) -> bool {
+        self.gate == StartGate::WaitsForBinds || self.missing_members.is_some()
+    }
+
+    /// Records the image at startup. The Pod shows a new image before the kubelet replaces the container.
+    pub(super) fn record_image(&mut self, facts: &Facts<'_>) {
+        let (Some(pod), Some(state)) = (facts.store.source(), &facts.observed.state) else {
+            return;
+        };
+        let mut containers = pod.spec.iter().flat_map(|spec| {
+            spec.containers
+                .iter()
+                .chain(spec.init_containers.iter().flatten())
+        });
+        let own = containers.find(|own| own.name == state.pod.container.name);
+        self.image = own.and_then(|own| own.image.clone()).unwrap_or_default();
+    }
+
+    /// Evaluates the binds and `min-members` in a rendered cluster state.
+    pub(super) fn evaluate(
+        &mut self,
+        state: &ClusterState,
+        base: &BasePackage,
+        settings: &Settings,
+        is_task: bool,
+        facts: &Facts<'_>,
+        outputs: &mut Vec<Output>,
+    ) {
+        // A restored state shows that the program has run before, and does not change until the API server returns.
+        let may_wait = self.gate.is_first() && !facts.is_offline();
+        self.missing_members = if may_wait {
+            min_members::missing(settings.min_members, state)
+        } else {
+            None
+        };
+        let Ok(base) = base else { return };
+        let is_strict = settings.binding_mode == BindingMode::Strict;
+        let mut statuses = binds::statuses(state, &base.metadata);
+        if is_strict && may_wait {
+            // A task must start before its `start-timeout`.
+            let limit = is_task.then(|| settings.start_timeout / 2);
+            let unready =
+                self.binds
+                    .await_ready_endpoints(state, &mut statuses, limit, facts.now());
+            if self.gate == StartGate::WaitsForBinds {
+                outputs.extend(unready.into_iter().map(Output::Log));
+            }
+        }
+        let is_unsatisfied = statuses.iter().any(|status| status.unsatisfied.is_some());
+        self.gate = self.gate.after_binds(if is_unsatisfied && is_strict {
+            Binds::Awaited
+        } else {
+            Binds::Satisfied
+        });
+        let mut lines = self.binds.update(statuses);
+        if self.gate == StartGate::WaitsForBinds && !lines.is_empty() {
+            lines.push(LogRecord::info("Waiting for service binds..."));
+        }
+        outputs.extend(lines.into_iter().map(Output::Log));
+    }
+
+    /// Returns when the wait for ready endpoints times out.
+    pub(super) fn ready_wait_deadline(&self) -> Option<Duration> {
+        let is_waiting = self.gate == StartGate::WaitsForBinds;
+        self.binds.ready_wait_deadline().filter(|_| is_waiting)
+    }
+
+    pub(super) fn end_ready_wait(&mut self) {
+        self.binds.end_ready_wait();
+    }
+
+    /// Records that files are on disk.
+    pub(super) fn written(&mut self, leader: Leader) {
+        self.gate = self.gate.after_writing(leader);
+    }
+
+    /// Returns whether to write files although their check failed, and to repeat the check before the start.
+    pub(super) fn defer_check(&mut self, write: &Write, outputs: &mut Vec<Output>) -> bool {
+        let has_hook = |hook: Hook| write.revision.files.contains_key(hook.path());
+        let can_help =
+            has_hook(Hook::Init) || has_hook(Hook::Install) || !write.settings.links.is_empty();
+        if !can_help || self.is_over() {
+            return false;
+        }
+        outputs.push(Output::Log(LogRecord::info(
+            "the check hook failed, running it again after the files, the links and init are ready",
+        )));
+        self.first_check = FirstCheck::Deferred;
+        outputs.push(Output::AwaitCheck(true));
+        true
+    }
+
+    /// Requires a deferred check once `init` has run. Returns whether this call required it.
+    pub(super) fn resume_check(&mut self, program: &Lifecycle) -> bool {
+        let resumes = self.first_check == FirstCheck::Deferred && program.is_ready_for_check();
+        if resumes {
+            self.first_check = FirstCheck::Required;
+        }
+        resumes
+    }
+
+    /// Lets the program start if the repeated check was required, because an update has passed it.
+    pub(super) fn check_passed(&mut self, outputs: &mut Vec<Output>) {
+        if self.first_check == FirstCheck::Required {
+            self.first_check = FirstCheck::Normal;
+            outputs.push(Output::AwaitCheck(false));
+        }
+    }
+}
+
+/// Returns whether the kubelet reports that a SIGKILL other than an OOM kill ended the previous container.
+pub(super) fn was_killed(facts: &Facts<'_>) -> bool {
+    let (Some(pod), Some(state)) = (facts.store.source(), &facts.observed.state) else {
+        return false;
+    };
+    let statuses = pod
+        .status
+        .iter()
+        .flat_map(|status| [&status.container_statuses, &status.init_container_statuses]);
+    let own = statuses
+        .flatten()
+        .flatten()
+        .find(|own| own.name == state.pod.container.name);
+    let last = own.and_then(|own| own.last_state.as_ref()?.terminated.as_ref());
+    last.is_some_and(|last| {
+        last.exit_code == 128 + kubesup_settings::signal::KILL
+            && last.reason.as_deref() != Some("OOMKilled")
+    })
+}

@@ -1,0 +1,315 @@
+//! Answers questions about the configuration lifecycle, without changing it.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use kubesup_lifecycle::status::{Condition, Phase};
+use kubesup_lifecycle::{Files, Verification};
+use kubesup_render::package::{BasePackage, binds};
+use kubesup_settings::paths::Paths;
+use kubesup_settings::{OnExit, Settings};
+use kubesup_state::{ClusterState, Inputs, Leader, ObservedState};
+
+use super::applier::DiskUpdate;
+use super::message::Facts;
+use super::revisions::Revision;
+use super::start_gate::StartGate;
+use super::verifier::{Judgment, ProgramState, STARTUP_TIMEOUT};
+use super::{Configuration, Demotion, schedule};
+use crate::cache::UnverifiedRevision;
+use crate::error::{ApplyError, RevisionError, Rollback};
+use crate::snapshot::{CurrentConfig, RevisionInfo, RevisionStages};
+
+impl Configuration {
+    /// Returns when the next tick is due.
+    pub(crate) fn next_deadline(&self) -> Option<Duration> {
+        self.due
+    }
+
+    /// Returns whether no update is running or due.
+    pub(crate) fn is_settled(&self, now: Duration) -> bool {
+        self.applier.is_idle() && self.due.is_none_or(|due| due > now)
+    }
+
+    /// Returns the settings in effect.
+    pub(crate) fn settings(&self) -> &Arc<Settings> {
+        self.current.settings()
+    }
+
+    /// Returns the settings that changed on this Pod after startup and require a container restart.
+    pub(crate) fn pending_settings(&self, observed: &ObservedState) -> Vec<String> {
+        self.current.pending(observed)
+    }
+
+    pub(crate) fn paths(&self) -> Paths {
+        self.current.paths()
+    }
+
+    /// Returns the package directory.
+    pub(crate) fn package(&self) -> &BasePackage {
+        self.intake.base()
+    }
+
+    /// Returns the current configuration.
+    pub(crate) fn current(&self) -> Option<&Arc<CurrentConfig>> {
+        self.current.service()
+    }
+
+    /// Returns the files on disk.
+    pub(crate) fn files(&self) -> Arc<Files> {
+        self.applier.files()
+    }
+
+    /// Returns the files that another process changed or removed.
+    pub(crate) fn drifted(&self) -> &[String] {
+        self.current.drifted()
+    }
+
+    pub(crate) fn gate(&self) -> StartGate {
+        self.startup.gate()
+    }
+
+    pub(crate) fn binds(&self) -> &[binds::Status] {
+        self.startup.binds()
+    }
+
+    /// Returns why `min-members` delays the first start.
+    pub(crate) fn missing_members(&self) -> Option<&String> {
+        self.startup.missing_members()
+    }
+
+    pub(crate) fn is_checking(&self) -> bool {
+        self.applier.checking().is_some()
+    }
+
+    pub(crate) fn is_writing(&self) -> bool {
+        self.applier.writing().is_some()
+    }
+
+    /// Returns whether a valid edit is kept off the disk until a planned restart may begin.
+    pub(crate) fn awaits_restart(&self) -> bool {
+        self.awaits_restart
+    }
+
+    /// Returns whether the latest revision comes from the API server, without any cached object.
+    pub(crate) fn is_live(&self) -> bool {
+        self.intake.is_live()
+    }
+
+    /// Returns whether the program runs to completion, as in a Job or an init container.
+    pub(crate) fn is_task(&self, observed: &ObservedState) -> bool {
+        let settings = match &observed.settings {
+            Some(settings) if !self.current.is_pinned() => settings,
+            _ => self.current.settings(),
+        };
+        let pod = observed.state.as_ref().map(|state| &state.pod);
+        let pod = pod.or(observed.pod.as_deref());
+        settings.once
+            || (settings.on_exit == OnExit::Exit && pod.is_some_and(|pod| pod.container.is_task))
+    }
+
+    /// Returns whether the files no longer change, because kubesup is shutting down or a task has started.
+    pub(crate) fn is_frozen(&self, facts: &Facts<'_>) -> bool {
+        facts.is_ending || (self.startup.is_over() && self.is_task(facts.observed))
+    }
+
+    /// Returns the revision at each stage.
+    pub(crate) fn stages(&self) -> RevisionStages {
+        RevisionStages {
+            latest: self.intake.latest().cloned(),
+            current: self.applier.written().map(|update| update.info.clone()),
+            applied: self.loaded.as_ref().map(|update| update.info.clone()),
+            last_known_good: self.last_known_good.clone(),
+        }
+    }
+
+    /// Returns the ID and the object versions of a revision.
+    pub(super) fn info(&self, revision: &Revision) -> RevisionInfo {
+        let written = self.applier.written().map(|update| &update.info);
+        let mut known = self.intake.latest().into_iter().chain(written);
+        let known = known.find(|known| known.id == *revision.id());
+        known.cloned().unwrap_or_else(|| RevisionInfo {
+            id: revision.id().clone(),
+            since: 0,
+            objects: Arc::new(revision.inputs.sources.versions()),
+        })
+    }
+
+    /// Returns the changes that are rolled back.
+    pub(crate) fn rollbacks(&self) -> impl Iterator<Item = &Rollback> {
+        self.revisions.rollbacks()
+    }
+
+    /// Returns whether a failed change is being tried again.
+    pub(crate) fn is_retrying(&self) -> bool {
+        self.revisions.is_retrying()
+    }
+
+    /// Returns the errors that keep a revision from the disk. Errors can repeat.
+    pub(crate) fn errors(&self) -> impl Iterator<Item = &ApplyError> {
+        self.revisions.errors().chain(self.applier.error())
+    }
+
+    /// Returns whether the files on disk, or the files being written, make the program the leader.
+    pub(crate) fn has_leader_files(&self) -> bool {
+        let mut updates = self
+            .applier
+            .written()
+            .into_iter()
+            .chain(self.applier.writing());
+        updates.any(DiskUpdate::is_leader)
+    }
+
+    /// Returns whether the files for a demotion have yet to reach the disk.
+    pub(crate) fn is_demoting(&self) -> bool {
+        self.demotion != Demotion::Settled
+    }
+
+    /// Returns the leader in the files that the `check` hook is validating for the first time.
+    pub(crate) fn leader_in_check(&self) -> Option<&Leader> {
+        let update = self.applier.checking()?;
+        update
+            .leader()
+            .filter(|_| self.applier.failures(update) == 0)
+    }
+
+    /// Returns the latest inputs after the debounce period, whether or not they are valid or permitted.
+    pub(crate) fn latest(&self) -> Option<&Arc<Inputs>> {
+        self.revisions.latest().map(|latest| &latest.inputs)
+    }
+
+    /// Returns the inputs that must be on disk.
+    pub(crate) fn selected(&self) -> Option<&Arc<Inputs>> {
+        self.revisions.selected().map(|selected| &selected.inputs)
+    }
+
+    /// Returns the rollback target, which comes from the cache until this container has its own.
+    pub(crate) fn target(&self) -> Option<&Arc<Inputs>> {
+        self.revisions.target_inputs()
+    }
+
+    /// Returns whether the ConfigMaps that the rollout permits are on disk.
+    pub(super) fn has_permitted_files(&self) -> bool {
+        let written = self.applier.written();
+        written.is_some_and(|update| self.revisions.is_permitted(&update.revision))
+    }
+
+    /// Returns the number of the rollout's current attempt, and its result so far.
+    pub(crate) fn progress(&self) -> Option<(u64, Judgment)> {
+        let attempt = self.revisions.permission()?.attempt;
+        let selected = self.revisions.selected();
+        let rejection = if self.has_permitted_files() {
+            None
+        } else if selected.is_some_and(|selected| self.revisions.is_permitted(selected)) {
+            self.applier.error()
+        } else {
+            self.revisions.config_map_error()
+        };
+        let judgment = match rejection {
+            Some(error) => Judgment::Failed(RevisionError::Rejected(error.clone())),
+            None => self.verifier.judgment(),
+        };
+        Some((attempt, judgment))
+    }
+
+    /// Returns whether the program is unhealthy, keeps exiting, or has no valid configuration to start with.
+    pub(crate) fn is_failing(&self, facts: &Facts<'_>) -> bool {
+        let threshold = self.current.settings().health_check_threshold;
+        let is_unhealthy =
+            matches!(facts.program.condition(), Condition::Failing(count) if count >= threshold);
+        let cannot_start = self.applier.written().is_none()
+            && (self.revisions.has_failures() || self.errors().next().is_some());
+        is_unhealthy || cannot_start || self.verifier.state() == ProgramState::Failing
+    }
+
+    /// Returns the state of the program for retries. A revision that cannot be rendered does not work either.
+    pub(super) fn program_state(&self) -> ProgramState {
+        let both = self.applier.written().zip(self.revisions.selected());
+        if both.is_some_and(|(written, selected)| written.revision.has_same_content(selected)) {
+            self.verifier.state()
+        } else if self.applier.cannot_render()
+            && !schedule::is_rolling_back(&self.revisions, &self.applier)
+        {
+            ProgramState::Failing
+        } else {
+            ProgramState::Undecided
+        }
+    }
+
+    /// Returns whether a failure makes `Revisions` select another revision.
+    pub(super) fn can_roll_back(&self) -> bool {
+        self.revisions.can_roll_back() && self.current.settings().rollback
+    }
+
+    /// Returns how the verification affects the lifecycle.
+    pub(crate) fn verification(&self, facts: &Facts<'_>) -> Verification {
+        let is_frozen = self.is_frozen(facts);
+        let is_decided =
+            self.verifier.is_verified() || self.program_state() == ProgramState::Failing;
+        // If the rollout keeps the ConfigMaps after the first exit, no rollback follows the next one either.
+        let rollout_may_return = self.revisions.has_left_own_copy() && !self.verifier.has_exited();
+        Verification {
+            checks_often: !is_decided && !is_frozen,
+            can_roll_back: self.can_roll_back() || rollout_may_return,
+            is_rolling_back: !is_frozen
+                && (self.rollout_failure.is_some()
+                    || schedule::is_rolling_back(&self.revisions, &self.applier)),
+        }
+    }
+
+    /// Returns the time that the readiness probe needs to fail in a rollout, if the probe tests the program.
+    fn readiness_delay(&self, facts: &Facts<'_>) -> Option<Duration> {
+        if !self.revisions.has_rollout() {
+            return None;
+        }
+        let probe = facts.observed.pod.as_ref()?.container.readiness_probe?;
+        let listen = self.current.settings().listen_http;
+        probe.tests_program(listen).then_some(probe.time_to_fail)
+    }
+
+    /// Returns the stability window, and the time that the program can take to become healthy.
+    pub(crate) fn verification_times(&self, facts: &Facts<'_>) -> (Duration, Duration) {
+        let settings = self.current.settings();
+        let delay = self.readiness_delay(facts).unwrap_or_default();
+        let timeout = if self.revisions.has_rollout() {
+            settings.rollout_timeout
+        } else {
+            STARTUP_TIMEOUT
+        };
+        (settings.stability_window.max(delay), timeout)
+    }
+
+    /// Returns the health of the program. In a rollout, a program that fails its readiness probe is still starting.
+    pub(crate) fn program_condition(&self, facts: &Facts<'_>) -> Condition {
+        let condition = facts.program.condition();
+        let is_unready = self.readiness_delay(facts).is_some() && !facts.store.is_container_ready();
+        if condition == Condition::Healthy && is_unready {
+            Condition::Starting
+        } else {
+            condition
+        }
+    }
+
+    /// Returns the cluster state on disk, and the rollback target if it differs, once the program has been healthy.
+    pub(crate) fn cacheable(&self) -> Option<(&Arc<ClusterState>, Option<&Arc<Inputs>>)> {
+        let (written, target) = (self.applier.written()?, self.revisions.target()?);
+        let differs = target.id() != written.revision.id();
+        Some((&written.cluster_state, differs.then_some(&target.inputs)))
+    }
+
+    /// Returns the failure counts that the next container needs if this container ends now.
+    pub(crate) fn unverified(&self, facts: &Facts<'_>) -> Option<UnverifiedRevision> {
+        let (revision, attempts) = self.revisions.attempts()?;
+        let phase = facts.program.status().phase;
+        let is_running =
+            matches!(phase, Phase::Initializing | Phase::Running) && !self.is_frozen(facts);
+        Some(UnverifiedRevision {
+            pod: facts.observed.pod.as_ref()?.uid.clone(),
+            image: self.startup.image().to_owned(),
+            revision: revision.id().clone(),
+            exits: self.verifier.exits(is_running),
+            attempts: attempts.count,
+            is_failed: attempts.is_failed,
+        })
+    }
+}

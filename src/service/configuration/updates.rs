@@ -1,0 +1,466 @@
+//! Takes one disk update from its render to the program, and reports each result to the revisions.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use kubesup_lifecycle::{Event, Files};
+use kubesup_render::package::redaction::Secrets;
+use kubesup_render::revision::RenderedConfig;
+use kubesup_state::ClusterState;
+
+use super::applier::{self, DiskUpdate};
+use super::message::{Conclusion, Delivery, DeliveryKind, Facts, Output, RestartTurn};
+use super::revisions::{Candidate, Revision};
+use super::start_gate::{Leader, StartGate};
+use super::startup::{EX_CONFIG, FirstCheck};
+use super::{Configuration, Demotion};
+use crate::error::{ApplyError, DiskError};
+use crate::request::{Purpose, RenderResult, Request};
+use crate::{LogRecord, Write, WriteError, WriteReport, policy, startup_log};
+
+impl Configuration {
+    /// Cancels the running render or check. Its update is repeated later.
+    pub(super) fn interrupt(&mut self, now: Duration) {
+        let Some(update) = self.applier.cancel(now, &mut self.outputs) else {
+            return;
+        };
+        let Some(candidate) = update.candidate.clone() else {
+            return self.applier.invalidate();
+        };
+        self.applier.failed(&update, None, None);
+        self.revisions
+            .reject(candidate, &update.revision, None, Some(now));
+    }
+
+    /// Cancels the running render or check, unless it belongs to a demotion.
+    pub(super) fn interrupt_change(&mut self, now: Duration) {
+        if self.demotion == Demotion::Settled {
+            self.interrupt(now);
+        }
+    }
+
+    /// Starts an update for this revision and this cluster state.
+    pub(super) fn render(
+        &mut self,
+        purpose: Purpose,
+        candidate: Option<Candidate>,
+        revision: Revision,
+        state: &Arc<ClusterState>,
+        now: Duration,
+    ) {
+        let mut cluster_state = Arc::clone(state);
+        if !Arc::ptr_eq(&state.inputs, &revision.inputs) {
+            Arc::make_mut(&mut cluster_state).inputs = Arc::clone(&revision.inputs);
+        }
+        let request = Request {
+            cluster_state: Arc::clone(&cluster_state),
+            base: revision.base.clone(),
+            settings: Arc::clone(self.current.settings()),
+            paths: self.current.paths(),
+            purpose,
+        };
+        let update = DiskUpdate {
+            purpose,
+            candidate,
+            info: self.info(&revision),
+            revision,
+            cluster_state,
+            reads_leaders: None,
+            reads_replicas: None,
+            since: now,
+        };
+        self.applier.render(update, request, &mut self.outputs);
+    }
+
+    /// Renders the files on disk again, with the current election state.
+    pub(super) fn render_demotion(&mut self, term: u64, facts: &Facts<'_>) {
+        let Some(written) = self.applier.written().cloned() else {
+            // No write has succeeded, so the program has never started.
+            self.demotion = Demotion::Settled;
+            return;
+        };
+        let mut state = written.cluster_state;
+        Arc::make_mut(&mut state).election = facts.leadership.election(facts.clocks);
+        self.demotion = Demotion::Rendering;
+        let purpose = Purpose::Demotion(term);
+        self.render(purpose, None, written.revision, &state, facts.now());
+    }
+
+    /// Checks and writes the rendered files, unless the render failed or binds or missing members block the start.
+    pub(super) fn on_rendered(&mut self, result: RenderResult, facts: &Facts<'_>) {
+        if result.reads_leaders == Some(true) {
+            self.outputs.push(Output::ReadLeaders(true));
+        }
+        if result.reads_replicas == Some(true) {
+            self.outputs.push(Output::ReadReplicas(true));
+        }
+        let Some(mut update) = self.applier.rendered() else {
+            return;
+        };
+        if self.is_frozen(facts) && !matches!(update.purpose, Purpose::Demotion(_)) {
+            return;
+        }
+        update.reads_leaders = result.reads_leaders;
+        update.reads_replicas = result.reads_replicas;
+        let Some(result) = result.revision else {
+            return self.hold(update);
+        };
+        let is_task = self.is_task(facts.observed);
+        self.startup.evaluate(
+            &update.cluster_state,
+            &update.revision.base,
+            self.current.settings(),
+            is_task,
+            facts,
+            &mut self.outputs,
+        );
+        if self.startup.blocks_writes() {
+            // Publish the configuration without writing files or starting the program. Ignore render errors, because
+            // the bind data or some members are missing.
+            if let Ok(rendered) = result {
+                self.current
+                    .publish(&update.cluster_state, rendered, &mut self.outputs);
+            }
+            self.conclude(&update, None, Vec::new(), facts.now());
+            return self.hold(update);
+        }
+        let write = match result {
+            Ok(rendered) => Write {
+                revision: Arc::new(rendered),
+                cluster_state: Arc::clone(&update.cluster_state),
+                settings: Arc::clone(self.current.settings()),
+                paths: self.current.paths(),
+            },
+            Err(errors) => return self.reject(update, ApplyError::Config(errors), facts),
+        };
+        if self.needs_check(&write) {
+            self.applier.check(update, write);
+            self.applier.start_check(facts.now(), &mut self.outputs);
+        } else {
+            self.start_write(update, write, facts);
+        }
+    }
+
+    /// Returns whether a render needs a check. Demotions, rollbacks and unchanged files skip the check.
+    fn needs_check(&self, write: &Write) -> bool {
+        // A check cannot prevent a change to a watched file, whose path is absolute.
+        let is_written = |(path, _): &(&String, &String)| !path.starts_with('/');
+        let (old, new) = (self.applier.files(), &write.revision.tracked);
+        let is_unchanged = || {
+            let written = old.iter().filter(is_written);
+            (old == *new || written.eq(new.iter().filter(is_written)))
+                && self.current.service().is_some_and(|known| {
+                    known.cluster_state.inputs.files == write.cluster_state.inputs.files
+                        && known.environment == write.revision.environment
+                })
+        };
+        write.revision.staged.is_some()
+            && match self.startup.first_check() {
+                FirstCheck::Normal => !is_unchanged(),
+                FirstCheck::Deferred => false,
+                FirstCheck::Required => true,
+            }
+    }
+
+    /// Handles the exit of the `check` hook or a staging error.
+    pub(super) fn on_checked(
+        &mut self,
+        ended: Result<Event, Vec<DiskError>>,
+        secrets: &Secrets,
+        facts: &Facts<'_>,
+    ) {
+        let Some((update, write, error)) = self.applier.checked(ended, secrets, facts.now()) else {
+            return self.applier.start_check(facts.now(), &mut self.outputs);
+        };
+        let is_reverted = update
+            .candidate
+            .as_ref()
+            .is_some_and(|it| !self.revisions.is_pending(it));
+        if is_reverted || self.is_frozen(facts) {
+            return self.applier.invalidate();
+        }
+        if let Some(error) = error
+            && !self.defer_first_check(&update, &write)
+        {
+            return self.reject(update, error, facts);
+        }
+        // A newer edit or cluster state follows. Otherwise, frequent changes would never reach the disk.
+        self.start_write(update, write, facts);
+    }
+
+    /// Returns whether to write an update's files although its check failed, and to repeat the check before the start.
+    fn defer_first_check(&mut self, update: &DiskUpdate, write: &Write) -> bool {
+        let is_last_resort = match update.candidate {
+            // A revision from the cache can start the program instead.
+            Some(_) => self.revisions.target().is_none(),
+            None => self.startup.first_check() == FirstCheck::Normal,
+        };
+        is_last_resort
+            && self.applier.failures(update) == 0
+            && self.startup.defer_check(write, &mut self.outputs)
+    }
+
+    /// Writes an update, unless it is an edit that needs a restart.
+    ///
+    /// Such an edit stays off the disk until the restart may begin. In the meantime, the program can still reload the
+    /// cluster state and renewed Secrets.
+    fn start_write(&mut self, update: DiskUpdate, write: Write, facts: &Facts<'_>) {
+        let (files, environment) = (&write.revision.tracked, write.revision.environment.digest());
+        let program = facts.program;
+        let needs_restart = update.candidate.is_some()
+            && !program.wants_restart()
+            && program.would_restart(files, environment, self.needs_proof(&update));
+        if needs_restart {
+            self.applier.postpone(update, write);
+            self.outputs.push(Output::RestartRequired);
+        } else {
+            self.applier.write(update, write, &mut self.outputs);
+        }
+    }
+
+    /// Writes or holds the edit that needs a restart, or validates the held edits again.
+    pub(super) fn on_restart_turn(&mut self, turn: RestartTurn) {
+        match (self.applier.take_postponed(), turn) {
+            (Some((update, write)), RestartTurn::Now) => {
+                self.applier.write(update, write, &mut self.outputs);
+            }
+            (Some((update, _)), RestartTurn::Wait) => {
+                self.awaits_restart = true;
+                self.hold(update);
+            }
+            (None, RestartTurn::Now) => {
+                self.awaits_restart = false;
+                self.revisions.revalidate();
+            }
+            (None, RestartTurn::Wait) => {}
+        }
+    }
+
+    /// Returns whether the rollout requires a proof for an update, because the program has yet to load its ConfigMaps.
+    fn needs_proof(&self, update: &DiskUpdate) -> bool {
+        let is_permitted = |update: &DiskUpdate| self.revisions.is_permitted(&update.revision);
+        self.revisions.permission().is_some_and(|it| it.needs_proof)
+            && is_permitted(update)
+            && !self.loaded.as_ref().is_some_and(is_permitted)
+    }
+
+    /// Handles the result of a write.
+    pub(super) fn on_written(
+        &mut self,
+        written: Result<WriteReport, WriteError>,
+        facts: &Facts<'_>,
+    ) {
+        let Some((update, rendered)) = self.applier.wrote() else {
+            return;
+        };
+        self.outputs.push(Output::WriteEnded);
+        let files = Arc::clone(&rendered.tracked);
+        let is_stray = match &written {
+            Ok(_) => self.demotion != Demotion::Settled,
+            Err(error) => error.partial,
+        };
+        if is_stray && update.is_leader() {
+            self.outputs
+                .push(Output::StrayPromotion(Arc::clone(&files)));
+        }
+        match written {
+            Ok(written) => self.accept(update, rendered, written, facts),
+            Err(error) => {
+                if error.partial {
+                    self.outputs.push(Output::TornWrite(files));
+                    self.applier.torn(&update);
+                }
+                self.reject(update, ApplyError::Disk(error.errors), facts);
+            }
+        }
+    }
+
+    /// Makes the files of an update current, and passes them to the program.
+    fn accept(
+        &mut self,
+        update: DiskUpdate,
+        rendered: Arc<RenderedConfig>,
+        report: WriteReport,
+        facts: &Facts<'_>,
+    ) {
+        let files = Arc::clone(&rendered.tracked);
+        let previous = self.applier.written();
+        let is_promotion = update.is_leader() && !previous.is_some_and(DiskUpdate::is_leader);
+        // A new leader that changes no file does not affect a follower's program.
+        let has_new_leader = update.leader().is_some_and(|leader| {
+            previous.and_then(DiskUpdate::leader) != Some(leader)
+                && (leader.is_self || self.applier.files() != files)
+        });
+        if let Some(candidate) = &update.candidate {
+            self.select(candidate, &update.revision);
+        }
+        self.current.set_drifted(report.drifted);
+        let rendered = Arc::unwrap_or_clone(rendered);
+        self.current
+            .publish(&update.cluster_state, rendered, &mut self.outputs);
+        self.conclude(&update, Some(&files), Vec::new(), facts.now());
+        self.applier
+            .succeeded(update.clone(), files, facts.clocks.lifecycle.wall);
+        self.track_attempt();
+        if has_new_leader {
+            self.outputs.push(Output::LeaderChanged);
+        }
+        // The templates of a pending change can still need the Leases.
+        if update.reads_leaders == Some(false) && !self.revisions.has_changes() {
+            self.outputs.push(Output::ReadLeaders(false));
+        }
+        if update.reads_replicas == Some(false) && !self.revisions.has_changes() {
+            self.outputs.push(Output::ReadReplicas(false));
+        }
+        if self.startup.gate() != StartGate::Open && report.installed {
+            self.outputs.push(Output::Installed);
+        }
+        if matches!(update.purpose, Purpose::Demotion(_)) {
+            return self.demoted(update);
+        }
+        // The demoted files follow immediately, so do not start anything with these files.
+        if self.demotion != Demotion::Settled || !self.open_gate(&update, facts) {
+            return;
+        }
+        if update.purpose == Purpose::Change {
+            self.startup.check_passed(&mut self.outputs);
+        }
+        let kind = if is_promotion {
+            DeliveryKind::Promotion
+        } else {
+            DeliveryKind::Change
+        };
+        self.deliver(update, kind);
+    }
+
+    /// Selects a candidate whose files are on disk, and begins to verify it.
+    fn select(&mut self, candidate: &Candidate, revision: &Revision) {
+        let before = self.revisions.selected();
+        let is_new = before.is_none_or(|before| !before.has_same_content(revision));
+        let is_retry = self.revisions.accept(candidate, revision.clone());
+        // Frequent Secret renewals must not keep an edit unverified.
+        let continues = candidate.has_only_secrets() && !self.verifier.is_verified();
+        if is_new && !continues && self.startup.gate() == StartGate::Open {
+            self.verifier.begin(is_retry);
+        }
+    }
+
+    /// Tells the verifier which attempt the rollout permits, and whether its ConfigMaps are on disk.
+    pub(super) fn track_attempt(&mut self) {
+        let attempt = self.revisions.permission().map(|it| it.attempt);
+        self.verifier.follow(attempt, self.has_permitted_files());
+    }
+
+    /// Passes the demoted files to the program.
+    fn demoted(&mut self, update: DiskUpdate) {
+        if self.demotion == Demotion::Rendering {
+            self.demotion = Demotion::Settled;
+        }
+        self.applier.invalidate();
+        if self.startup.gate() == StartGate::Open {
+            self.deliver(update, DeliveryKind::Demotion);
+        }
+    }
+
+    /// Updates the start gate after a write. Returns whether the program can have the files.
+    fn open_gate(&mut self, update: &DiskUpdate, facts: &Facts<'_>) -> bool {
+        self.outputs.push(Output::Accepted);
+        self.revisions
+            .seed(policy::seed(&update.cluster_state.pod.uid));
+        // The leader is unknown during an offline start, so the program runs without a leader.
+        let has_leader =
+            facts.is_offline() || !facts.leadership.participates() || update.leader().is_some();
+        self.startup.written(if has_leader {
+            Leader::Satisfied
+        } else {
+            Leader::Awaited
+        });
+        // Rollbacks and edits after the first start do not wait for a leader, because they may be required to elect
+        // one.
+        let delivered = self.delivered.as_ref();
+        has_leader || delivered.is_some_and(|it| !it.revision.has_same_content(&update.revision))
+    }
+
+    /// Passes the files on disk to the program, with the matching environment.
+    fn deliver(&mut self, update: DiskUpdate, kind: DeliveryKind) {
+        let Some(service) = self.current.service() else {
+            return;
+        };
+        if self.delivered.is_none() {
+            let overridden = startup_log::overridden_hooks(&service.settings, &service.package);
+            let lines = overridden.into_iter().map(LogRecord::info);
+            self.outputs.extend(lines.map(Output::Log));
+        }
+        let delivery = Delivery {
+            kind,
+            files: self.applier.files(),
+            environment: service.environment.digest(),
+            needs_proof: self.needs_proof(&update),
+        };
+        self.outputs.push(Output::Deliver(delivery));
+        self.delivered = Some(update);
+    }
+
+    /// Records an update that must wait for a bind, for the leader of a bound group, or for a restart.
+    fn hold(&mut self, update: DiskUpdate) {
+        self.applier.failed(&update, None, None);
+        if let Some(candidate) = update.candidate {
+            self.revisions.hold(candidate, &update.revision);
+        }
+    }
+
+    /// Records an update that failed.
+    pub(super) fn reject(&mut self, update: DiskUpdate, error: ApplyError, facts: &Facts<'_>) {
+        let errors = error.lines();
+        self.conclude(&update, None, errors.clone(), facts.now());
+        let backoff = applier::backoff(self.applier.failures(&update));
+        let retry_at = error.is_temporary().then(|| facts.now() + backoff);
+        self.applier.failed(&update, Some(&error), retry_at);
+        if let Purpose::Demotion(term) = update.purpose {
+            self.demotion = Demotion::Settled;
+            if self.startup.gate() == StartGate::Open {
+                self.outputs.push(Output::DemotionFailed(term));
+            }
+        } else if self.is_task(facts.observed) {
+            let code = EX_CONFIG;
+            self.outputs.push(Output::CannotStart { errors, code });
+        } else if let Some(candidate) = update.candidate {
+            self.revisions
+                .reject(candidate, &update.revision, Some(error), retry_at);
+        }
+    }
+
+    /// Reports an update for the history, before the applier records it. `written` contains any new files.
+    fn conclude(
+        &mut self,
+        update: &DiskUpdate,
+        written: Option<&Arc<Files>>,
+        rejections: Vec<String>,
+        now: Duration,
+    ) {
+        let is_rollback = update.purpose == Purpose::Rollback;
+        let loads_stored_copy = self.revisions.permission().is_some_and(|it| it.is_stored)
+            && self.revisions.is_permitted(&update.revision)
+            && !self.has_permitted_files();
+        let id = &update.info.id;
+        let cause = if loads_stored_copy {
+            Some(format!(
+                "loading revision {id} from the stored copy in the rollout state"
+            ))
+        } else {
+            is_rollback.then(|| format!("rolling back to revision {id}"))
+        };
+        let before = self.applier.files();
+        self.outputs.push(Output::Concluded(Box::new(Conclusion {
+            cause,
+            info: update.info.clone(),
+            cluster_state: Arc::clone(&update.cluster_state),
+            base: update.revision.base.clone(),
+            on_disk: Arc::clone(written.unwrap_or(&before)),
+            before,
+            rejections,
+            keeps_inputs: update.candidate.is_none() && !is_rollback && self.revisions.is_behind(),
+            duration: now.saturating_sub(update.since),
+        })));
+    }
+}

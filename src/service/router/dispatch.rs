@@ -1,0 +1,347 @@
+//! Sends messages to the configuration and the lifecycle, and routes their outputs.
+
+use std::sync::Arc;
+
+use kubesup_lifecycle::{Command, Drained, Event, Notice, Scope};
+use kubesup_settings::Hook;
+use kubesup_state::Part;
+
+use super::Service;
+use crate::configuration::{self, Conclusion, Delivery, DeliveryKind, EX_CONFIG, Facts, Grant};
+use crate::history::Edited;
+use crate::leadership::InputSource;
+use crate::paths::user_toml;
+use crate::planned_restart::{RestartGate, Situation};
+use crate::recorder::RenderOutcome;
+use crate::rollout::Rollout;
+use crate::shutdown::{ShutdownState, ShutdownStep};
+use crate::{
+    DrainMode, ElectionMode, LogRecord, Output, notice_log, policy, startup_log, suitability,
+    termination,
+};
+
+impl Service {
+    pub(super) fn log(&mut self, line: LogRecord) {
+        self.outputs.push(Output::Log(line));
+    }
+
+    /// Sends an input to the configuration, and routes its outputs. Returns whether it had any output.
+    pub(super) fn configure(&mut self, input: configuration::Input) -> bool {
+        // `Service::facts` would also borrow the configuration.
+        let facts = Facts {
+            clocks: self.clocks,
+            observed: self.observer.observed(),
+            store: self.observer.store(),
+            program: &self.lifecycle,
+            leadership: &self.leadership,
+            is_ending: self.is_ending(),
+            is_loading: self.is_loading(),
+        };
+        let outputs = self.configuration.step(input, &facts);
+        let has_outputs = !outputs.is_empty();
+        for output in outputs {
+            self.route(output);
+        }
+        has_outputs
+    }
+
+    fn route(&mut self, output: configuration::Output) {
+        use configuration::Output as From;
+        let now = self.clocks.lifecycle;
+        match output {
+            From::Pinned => self.start_components(),
+            From::Live => self.leadership.set_input_source(InputSource::Live),
+            From::SecretVariables(secrets) => self.secrets.set_variables(secrets),
+            From::Render(request) => self.outputs.push(Output::Render(request)),
+            From::CancelRender => self.outputs.push(Output::CancelRender),
+            From::Check(write) => {
+                self.record_start(Hook::Check);
+                self.outputs.push(Output::Check(write));
+            }
+            From::KillCheck => self.outputs.push(Output::Run(Command::Kill(Hook::Check))),
+            From::RestartRequired => {
+                let turn = self.ask_gate(RestartGate::turn);
+                self.configure(configuration::Input::Restart(turn));
+            }
+            From::Write(write) => {
+                self.secrets.record(&write);
+                self.lifecycle.await_write();
+                self.outputs.push(Output::Write(write));
+            }
+            From::WriteEnded => self.lifecycle.write_ended(),
+            From::StrayPromotion(files) => self.lifecycle.record_stray_promotion(&files),
+            From::TornWrite(files) => self.lifecycle.record_torn_write(&files, now),
+            From::ReadLeaders(reads) => self.observer.read_leaders(reads, &mut self.outputs),
+            From::ReadReplicas(reads) => self.observer.read_replicas(reads, &mut self.outputs),
+            From::Concluded(conclusion) => self.record_update(*conclusion),
+            From::RolledBack(reason) => self.recorder.record_rollback(&reason, now),
+            From::Installed => self.lifecycle.set_installed(),
+            From::LeaderChanged => self.restart_gate.leader_changed(),
+            From::Accepted => self.follow_current_configuration(),
+            From::Deliver(delivery) => self.deliver(delivery),
+            From::AwaitCheck(is_awaited) => self.lifecycle.await_check(is_awaited),
+            From::CheckHealth => self.lifecycle.check_health(now),
+            From::DemotionFailed(term) => self.demotion_failed(term),
+            From::CannotStart { errors, code } => self.cannot_start(&errors, code),
+            From::StartTimedOut(timeout) => {
+                let mut errors = vec![format!(
+                    "the configuration is still incomplete after start-timeout ({timeout:?})"
+                )];
+                errors.extend(self.blockers().into_iter().map(|blocker| blocker.text));
+                self.cannot_start(&errors, EX_CONFIG);
+            }
+            // Stopping early lets the kernel release the watches before kubesup exits.
+            From::Frozen => self.outputs.push(Output::StopWatchingFiles),
+            From::Log(line) => self.log(line),
+        }
+    }
+
+    /// Starts the watches, the rollout and the election, which depend on the startup settings.
+    fn start_components(&mut self) {
+        let settings = Arc::clone(self.configuration.settings());
+        let observed = Arc::clone(self.observer.observed());
+        self.recorder.await_record();
+        if matches!(self.election_mode, ElectionMode::Group { .. })
+            && !self.configuration.is_task(&observed)
+            && let Some(rollout) = Rollout::start(&settings, &observed, &mut self.outputs)
+        {
+            self.rollout = Some(Box::new(rollout));
+            self.configure(configuration::Input::Grant {
+                grant: Grant::default(),
+                failure: None,
+            });
+        }
+        let outputs = &mut self.outputs;
+        outputs.push(Output::WatchUserToml(user_toml(&settings)));
+        if !settings.watch.is_empty() {
+            outputs.push(Output::WatchFiles(settings.watch.clone()));
+        }
+        outputs.push(Output::PersistHistory(self.configuration.paths().svc));
+        if let Some(state) = &observed.state {
+            let line = startup_log::line(&settings, self.configuration.package(), &state.pod);
+            outputs.push(Output::Log(LogRecord::info(line)));
+            self.leadership
+                .stand(&settings, &state.pod, &self.election_mode, outputs);
+        }
+    }
+
+    /// Asks the restart gate a question about the current situation.
+    pub(super) fn ask_gate<T>(&mut self, ask: fn(&mut RestartGate, &mut Situation<'_>) -> T) -> T {
+        let mut situation = Situation {
+            now: self.now(),
+            is_stopping: self.is_stopping(),
+            drains: self.drains,
+            observed: self.observer.observed(),
+            configuration: &self.configuration,
+            program: &self.lifecycle,
+            leadership: &self.leadership,
+            rollout: self.rollout.as_deref_mut(),
+            outputs: &mut self.outputs,
+        };
+        ask(&mut self.restart_gate, &mut situation)
+    }
+
+    /// Records an accepted or rejected update in the history.
+    fn record_update(&mut self, conclusion: Conclusion) {
+        let store = self.observer.store();
+        let edited = |part: &Part, object: &str| {
+            // The object may have changed again since the render.
+            let edit = store.edit(part, conclusion.info.objects.get(object)?)?;
+            Some(Edited {
+                object: object.to_owned(),
+                manager: edit.manager.clone(),
+                time: edit.time.0.to_string(),
+            })
+        };
+        let outcome = RenderOutcome {
+            cause: conclusion.cause,
+            cluster_state: &conclusion.cluster_state,
+            base: &conclusion.base,
+            before: &conclusion.before,
+            on_disk: &conclusion.on_disk,
+            rejections: &conclusion.rejections,
+            keeps_inputs: conclusion.keeps_inputs,
+            edited: &edited,
+            duration: conclusion.duration,
+        };
+        self.recorder
+            .rendered(&outcome, self.clocks.lifecycle, &mut self.outputs);
+    }
+
+    /// Records the start of a hook that the lifecycle does not manage.
+    fn record_start(&mut self, job: Hook) {
+        let decision = None;
+        self.record(&Event::Tick, &[Command::Start { job, decision }]);
+    }
+
+    /// Records an event and its commands in the history and the metrics.
+    pub(super) fn record(&mut self, event: &Event, commands: &[Command]) {
+        self.recorder
+            .record_step(event, commands, self.clocks.lifecycle, &mut self.outputs);
+    }
+
+    /// Updates the lifecycle policy, the election and the `suitability` hook after new files were written.
+    fn follow_current_configuration(&mut self) {
+        let Some(current) = self.configuration.current() else {
+            return;
+        };
+        let pod = &current.cluster_state.pod;
+        let mut policy = policy::policy(&current.settings, Some(pod), Some(&current.package));
+        if self.drains == DrainMode::No {
+            policy.drain = None;
+        }
+        self.lifecycle.set_policy(policy);
+        let stop_signals = policy::stop_signals(&current.settings, pod);
+        if self.stop_signals != stop_signals {
+            self.stop_signals.clone_from(&stop_signals);
+            self.outputs.push(Output::SetStopSignals(stop_signals));
+        }
+        self.leadership.record_render();
+        let files = self.configuration.files();
+        let has_hook = files.contains_key(Hook::Suitability.path());
+        self.suitability
+            .rendered(has_hook && self.leadership.participates());
+        self.leadership
+            .set_suitability(self.suitability.suitability());
+        self.run_suitability_hook();
+    }
+
+    /// Passes the files on disk to the lifecycle.
+    fn deliver(&mut self, delivery: Delivery) {
+        self.lifecycle.set_environment(delivery.environment);
+        self.lifecycle.set_needs_proof(delivery.needs_proof);
+        let (files, change) = (delivery.files, self.recorder.pending_change());
+        if delivery.kind == DeliveryKind::Promotion {
+            self.lifecycle.record_promotion(&files);
+        }
+        self.feed(match delivery.kind {
+            DeliveryKind::Change | DeliveryKind::Promotion => Event::Rendered { files, change },
+            DeliveryKind::Demotion => Event::Demote { files, change },
+        });
+    }
+
+    /// Exits after a failed demotion render, because the files on disk would make the program the leader again.
+    fn demotion_failed(&mut self, term: u64) {
+        let line = LogRecord::error(
+            "cannot render the configuration for demotion, killing the program and exiting",
+        );
+        self.log(line.with("term", term));
+        self.feed(Event::KillProgram);
+        let signal = self.lifecycle.initiating_signal();
+        self.feed(Event::Stop { signal });
+    }
+
+    /// Sends an event to the lifecycle, and routes its commands.
+    pub(super) fn feed(&mut self, event: Event) {
+        let mut next = Some(event);
+        while let Some(event) = next.take() {
+            let commands = self.lifecycle.step(event.clone(), self.clocks.lifecycle);
+            self.record(&event, &commands);
+            self.control
+                .respond(&event, &commands, &self.lifecycle, &mut self.outputs);
+            for command in commands {
+                self.configure(configuration::Input::Command(command.clone()));
+                match command {
+                    Command::Notify(notice) => self.on_notice(&notice),
+                    Command::Decided(_)
+                    | Command::Concluded(_)
+                    | Command::Ack(_)
+                    | Command::Checked => {}
+                    Command::Finish { code } => self.finish(code),
+                    Command::Drain => next = self.begin_drain(),
+                    Command::Cleanup {
+                        scope: Scope::All, ..
+                    } => {
+                        self.stop_background_hooks();
+                        self.outputs.push(Output::Run(command));
+                    }
+                    command => self.outputs.push(Output::Run(command)),
+                }
+            }
+        }
+    }
+
+    fn on_notice(&mut self, notice: &Notice) {
+        if matches!(
+            notice,
+            Notice::Failed { .. } | Notice::FailedToStart { .. } | Notice::NotStarted { .. }
+        ) {
+            self.leadership.record_failure();
+        }
+        let ended = self.lifecycle.status().last_end;
+        self.log(notice_log::line(notice, ended.as_deref()));
+    }
+
+    /// Starts watching this Pod's endpoints. Returns `Drained` immediately if kubesup cannot watch them.
+    fn begin_drain(&mut self) -> Option<Event> {
+        match (self.drains, self.configuration.current()) {
+            (DrainMode::Yes, Some(current)) => {
+                let uid = current.cluster_state.pod.uid.clone();
+                self.outputs.push(Output::Drain(uid));
+                None
+            }
+            _ => Some(Event::Drained(Drained::InNoService)),
+        }
+    }
+
+    /// Starts or kills the `suitability` hook if that is due.
+    pub(super) fn run_suitability_hook(&mut self) {
+        let (now, settings) = (self.now(), self.configuration.settings());
+        let Some(command) = suitability::next_command(&mut self.suitability, settings, now) else {
+            return;
+        };
+        if let Command::Start { job, .. } = command {
+            self.record_start(job);
+        }
+        self.outputs.push(Output::Run(command));
+    }
+
+    /// Stops the `suitability` hook for good, and the running `check` hook, so that they do not delay shutdown.
+    pub(super) fn stop_background_hooks(&mut self) {
+        if self.suitability.end().is_some() {
+            let kill = Command::Kill(Hook::Suitability);
+            self.outputs.push(Output::Run(kill));
+        }
+        self.configure(configuration::Input::StopCheck);
+    }
+
+    /// Resumes shutdown once the Lease is released or the deadline passes.
+    pub(super) fn advance_shutdown(&mut self) {
+        let (role, now) = (self.shutdown_role(), self.now());
+        match self.shutdown.advance(role, now) {
+            Some(ShutdownStep::Stop(signal)) => self.feed(Event::Stop { signal }),
+            Some(ShutdownStep::Exit(code)) => self.outputs.push(Output::Exit(code)),
+            None => {}
+        }
+    }
+
+    /// Exits before the first start.
+    fn cannot_start(&mut self, errors: &[String], code: i32) {
+        for error in errors {
+            self.log(LogRecord::error(format!("cannot start: {error}")));
+        }
+        let text = format!("{}\n", errors.join("\n"));
+        let log = self.settings().termination_log.clone();
+        self.outputs.push(Output::TerminationMessage(log, text));
+        self.exit(code);
+    }
+
+    /// Writes the termination message after all processes have exited.
+    fn finish(&mut self, own_code: i32) {
+        let settings = self.configuration.settings();
+        let code = settings.remap_exit.apply(own_code);
+        if let Some(text) = termination::report(&self.lifecycle.status(), own_code, code) {
+            let log = settings.termination_log.clone();
+            self.outputs.push(Output::TerminationMessage(log, text));
+        }
+        self.exit(code);
+    }
+
+    /// Exits as soon as the Lease is released.
+    fn exit(&mut self, code: i32) {
+        self.leadership.end();
+        let longest = self.leadership.longest_release();
+        let until = self.now() + longest.min(self.time_left(self.clocks));
+        self.shutdown = ShutdownState::Releasing { code, until };
+    }
+}

@@ -1,0 +1,192 @@
+//! Answers questions about the service, without changing it.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use kubesup_election::Role;
+use kubesup_lifecycle::status::Phase;
+use kubesup_settings::{Settings, truncate};
+use kubesup_state::{DesiredWatches, Leader, LocalPod};
+
+use super::Service;
+use crate::Clocks;
+use crate::cache::{CacheUpdate, UnverifiedRevision};
+use crate::configuration::{Facts, StartGate};
+use crate::error::ApplyError;
+use crate::history::History;
+use crate::shutdown::{ShutdownRole, ShutdownState};
+use crate::snapshot::{CurrentConfig, Snapshot};
+
+/// The time reserved for kubesup's own exit at the end of the grace period.
+///
+/// Cleanup takes a few milliseconds, and a SIGKILL from the kubelet would hide the exit status.
+const EXIT_RESERVE: Duration = Duration::from_millis(50);
+
+impl Service {
+    /// Returns the time since kubesup started.
+    pub(super) fn now(&self) -> Duration {
+        self.clocks.lifecycle.mono
+    }
+
+    /// Returns the view of the other components that the configuration needs.
+    pub(crate) fn facts(&self) -> Facts<'_> {
+        Facts {
+            clocks: self.clocks,
+            observed: self.observer.observed(),
+            store: self.observer.store(),
+            program: &self.lifecycle,
+            leadership: &self.leadership,
+            is_ending: self.is_ending(),
+            is_loading: self.is_loading(),
+        }
+    }
+
+    pub(super) fn is_ending(&self) -> bool {
+        self.lifecycle.is_terminating() || self.shutdown != ShutdownState::No
+    }
+
+    pub(super) fn is_loading(&self) -> bool {
+        self.observer.is_loading() || self.recorder.awaits_record()
+    }
+
+    pub(super) fn shutdown_role(&self) -> ShutdownRole {
+        if self.leadership.is_involved() {
+            ShutdownRole::Involved
+        } else {
+            ShutdownRole::Free
+        }
+    }
+
+    /// Returns the reasons why the latest revision is not current, one line each.
+    pub(crate) fn rejections(&self) -> Vec<String> {
+        let rollbacks = self.configuration.rollbacks().map(ToString::to_string);
+        rollbacks.chain(self.error_lines()).collect()
+    }
+
+    /// Returns the distinct errors that keep the latest revision from the disk, one line each.
+    pub(super) fn error_lines(&self) -> Vec<String> {
+        let errors = self.configuration.errors().flat_map(ApplyError::lines);
+        let rollout = self.rollout.as_ref().and_then(|it| it.rejection());
+        let mut lines = Vec::new();
+        for line in errors.chain(rollout.cloned()) {
+            if !lines.contains(&line) {
+                lines.push(line);
+            }
+        }
+        lines
+    }
+
+    /// Returns the leader in the configuration that the running program has applied, or `None` if the program has not
+    /// applied it.
+    pub(super) fn applied_leader(&self) -> Option<&Leader> {
+        let program = &self.lifecycle;
+        let leader = self.current()?.cluster_state.election.leader.as_ref()?;
+        let runs = matches!(program.status().phase, Phase::Running | Phase::Draining);
+        // A restart for a leadership change never waits, so a waiting restart has another cause.
+        let has_applied = program.wants_restart() || program.has_applied();
+        (runs && !program.is_spawning() && has_applied).then_some(leader)
+    }
+
+    /// Returns a snapshot of the service's state.
+    pub fn snapshot(&self) -> Snapshot {
+        let (configuration, observed) = (&self.configuration, self.observer.observed());
+        Snapshot {
+            observed: Arc::clone(observed),
+            service: configuration.current().cloned(),
+            recent_secrets: Arc::clone(self.secrets.recent()),
+            health_output: None,
+            status: self.lifecycle.status(),
+            history: self.recorder.published(),
+            role: self.role(),
+            rollout: self.rollout.as_ref().map(|it| Arc::clone(it.status())),
+            revisions: configuration.stages(),
+            binds: configuration.binds().to_vec(),
+            waiting_for_binds: configuration.gate() == StartGate::WaitsForBinds,
+            missing_members: configuration.missing_members().cloned(),
+            checking: configuration.is_checking(),
+            rejections: self.rejections(),
+            drifted: truncate::lines(configuration.drifted()),
+            pending: truncate::lines(&configuration.pending_settings(observed)),
+            waiting: self.blocker_log.lasting().map(str::to_owned).collect(),
+        }
+    }
+
+    /// Returns the history.
+    pub fn history(&self) -> &History {
+        self.recorder.history()
+    }
+
+    /// Returns the watches that the service needs.
+    pub fn desired_watches(&self) -> &DesiredWatches {
+        self.observer.store().watches()
+    }
+
+    /// Returns the value for this Pod's role label, or `None` if kubesup does not manage the label.
+    pub fn role(&self) -> Option<Role> {
+        self.leadership.role(self.applied_leader())
+    }
+
+    /// Returns the settings in effect.
+    pub fn settings(&self) -> &Arc<Settings> {
+        self.configuration.settings()
+    }
+
+    /// Returns the current configuration, which new processes start with.
+    pub fn current(&self) -> Option<&Arc<CurrentConfig>> {
+        self.configuration.current()
+    }
+
+    /// Returns the files that the running reload hook delivers, by path relative to the service directory.
+    pub fn changed_files(&self) -> impl Iterator<Item = &str> {
+        self.lifecycle.changed_files()
+    }
+
+    /// Returns whether shutdown has begun or is waiting for this member to step down.
+    pub fn is_stopping(&self) -> bool {
+        self.lifecycle.is_stopping() || self.shutdown != ShutdownState::No
+    }
+
+    /// Returns why the program is being stopped, for the `pre-stop` hook.
+    pub fn stop_reason(&self) -> &'static str {
+        let pod = self.observer.observed().state.as_ref().map(|it| &it.pod);
+        match self.observer.termination() {
+            Some(_) if pod.is_some_and(LocalPod::is_scaled_away) => "scale-down",
+            Some(_) => "deletion",
+            None => "restart",
+        }
+    }
+
+    /// Returns whether another container may start after an exit with this status. No container follows a successful
+    /// `once` run.
+    pub fn may_have_successor(&self, code: i32) -> bool {
+        !self.settings().once || code != 0 || self.lifecycle.is_stopping()
+    }
+
+    /// Returns how long flushing output and releasing the Lease may delay the exit.
+    pub fn time_left(&self, clocks: Clocks) -> Duration {
+        let now = clocks.lifecycle.mono;
+        // The minimum is enough for an active reader to consume the remaining output.
+        let left = |exit: Duration| exit.saturating_sub(now + EXIT_RESERVE).max(EXIT_RESERVE);
+        self.lifecycle.final_deadline().map_or(Duration::MAX, left)
+    }
+
+    /// Returns the state to cache, once the program has been healthy.
+    pub fn cache_update(&self) -> Option<CacheUpdate> {
+        let observed = self.observer.observed();
+        let is_whole = observed.restored_at.is_none() && self.observer.termination().is_none();
+        if !is_whole || self.configuration.is_task(observed) {
+            return None;
+        }
+        let (cluster_state, target) = self.configuration.cacheable()?;
+        Some(CacheUpdate {
+            pod: Arc::clone(self.observer.store().source()?),
+            cluster_state: Arc::clone(cluster_state),
+            last_known_good: target.cloned(),
+        })
+    }
+
+    /// Returns the failure counts that the next container needs if this container ends now.
+    pub fn unverified(&self) -> Option<UnverifiedRevision> {
+        self.configuration.unverified(&self.facts())
+    }
+}
