@@ -1,14 +1,16 @@
 //! Provides the values that the tests share.
 
+mod faults;
 mod formats;
-mod group;
 mod model;
-mod scenarios;
+mod rules;
+mod world;
 
 use std::time::Duration;
 
 use crate::{ConfigMapSnapshot, MaxUnavailable, Settings};
 
+/// The default settings.
 const SETTINGS: Settings = Settings {
     max_unavailable: MaxUnavailable::Percent(25),
     stability_window: Duration::from_secs(30),
@@ -16,7 +18,11 @@ const SETTINGS: Settings = Settings {
 };
 
 /// Returns a revision with one ConfigMap and one key.
-fn snapshot(value: &str) -> ConfigMapSnapshot {
+fn snapshot(name: &str, value: &str) -> ConfigMapSnapshot {
     let data = [("a.toml".to_owned(), value.as_bytes().into())];
-    ConfigMapSnapshot::new([("web".to_owned(), data.into())].into())
+    ConfigMapSnapshot::new([(name.to_owned(), data.into())].into())
+}
+
+const fn secs(seconds: u64) -> Duration {
+    Duration::from_secs(seconds)
 }

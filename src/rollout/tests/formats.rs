@@ -2,34 +2,47 @@
 
 use serde_json::json;
 
-use super::{SETTINGS, snapshot};
+use super::SETTINGS;
 use crate::*;
 
-/// Returns a state in which Pod `a` is the canary for a new revision.
-fn state() -> State {
+fn snapshot(value: &str) -> ConfigMapSnapshot {
+    super::snapshot("web", value)
+}
+
+/// Returns a group in which Pod `a` is the canary for a new revision.
+fn group() -> Group {
     let (stable, target) = (snapshot("old").revision(), snapshot("new").revision());
-    let row = |revision, state| Row {
+    let row = |revision, slot| Row {
         revision,
-        state,
+        slot,
+        is_own_copy: revision == stable,
+        exit_fails: revision == target,
+        template: Some(TemplateId::of("template")),
         settings: SETTINGS,
     };
-    State::new(vec![Entry {
-        variant: Variant::of(["image"]),
-        template: None,
+    Group {
+        workload: None,
+        template: Some(TemplateId::of("template")),
         config_maps: vec!["web".into()],
         stable,
         snapshot_size: Some(10),
         target,
-        failure: None,
-        promoted: false,
-        awaits_replacement: false,
+        stage: Stage::Canary,
+        canary: Some(Canary {
+            pod: PodId::of("a"),
+            was_down: false,
+        }),
         rows: [
-            (PodId::of("a"), row(target, RowState::Updating)),
-            (PodId::of("b"), row(stable, RowState::Verified)),
-            (PodId::of("c"), row(stable, RowState::Verified)),
+            (PodId::of("a"), row(target, Some(Slot::Reload))),
+            (PodId::of("b"), row(stable, None)),
+            (PodId::of("c"), row(stable, None)),
         ]
         .into(),
-    }])
+    }
+}
+
+fn state() -> State {
+    State::new(Some(group()))
 }
 
 #[test]
@@ -68,7 +81,8 @@ fn state_round_trips_and_rejects_invalid_input() {
         parse(&text.replace("false", "true")),
         Err(StateError::Edited)
     );
-    assert_eq!(parse(r#"{"version":2}"#), Err(StateError::Newer(2)));
+    assert_eq!(parse(r#"{"version":1}"#), Ok(State::default()));
+    assert_eq!(parse(r#"{"version":3}"#), Err(StateError::Newer(3)));
     for text in ["{", "[]", "{}", r#"{"version":"1"}"#] {
         assert!(matches!(parse(text), Err(StateError::Unreadable(_))));
     }
@@ -76,19 +90,21 @@ fn state_round_trips_and_rejects_invalid_input() {
 
 #[test]
 fn retry_and_promote_clear_failure() {
-    let mut failed = state();
-    let target = failed.entries[0].target;
-    assert_eq!(failed.retry(), Err(CommandError::NotFailed(target)));
+    let mut group = group();
+    assert_eq!(state().retry(), Err(CommandError::NotFailed(group.target)));
     assert_eq!(State::default().promote(), Err(CommandError::NoMembers));
-    failed.entries[0].failure = Some(Failure {
+    group.stage = Stage::Failed(Failure {
         pod: "web-a".into(),
         reason: "exited".into(),
     });
-    assert_eq!(failed.entries[0].phase_of(target), Phase::Failed);
-    assert_eq!(failed.retry(), Ok(state()));
-    let promoted = failed.promote().unwrap();
-    assert!(promoted.entries[0].promoted);
-    assert_eq!(promoted.entries[0].goal(), target);
+    assert_eq!(group.phase(), Phase::Failed);
+    let failed = State::new(Some(group));
+    let stage = |state: State| state.group.map(|group| (group.stage, group.canary));
+    assert_eq!(stage(failed.retry().unwrap()), Some((Stage::Canary, None)));
+    assert_eq!(
+        stage(failed.promote().unwrap()),
+        Some((Stage::Promoted, None))
+    );
 }
 
 #[test]
@@ -99,7 +115,7 @@ fn patch_has_precondition_and_replaces_snapshot() {
         Patch::new("7", &previous, next.clone()).to_json(),
         json!({"metadata": {"resourceVersion": "7", "annotations": annotations}})
     );
-    next.entries[0].stable = next.entries[0].target;
+    next.group.as_mut().unwrap().stable = group().target;
     let mut patch = Patch::new("7", &previous, next);
     patch.store = Some(snapshot("new"));
     let data = patch.to_json()["binaryData"].take();
@@ -116,13 +132,23 @@ fn summary_names_blocking_pods() {
         serving: id != "c",
         terminating: false,
     });
-    let waiting = |state: &State| Summary::new(state, &peers).waiting.unwrap().to_string();
-    let mut state = state();
+    let waiting = |group: &Group| {
+        let summary = Summary::new(&State::new(Some(group.clone())), &peers, None);
+        summary.waiting.unwrap().to_string()
+    };
+    let mut group = group();
     assert_eq!(
-        waiting(&state),
+        waiting(&group),
         "waiting for web-a to finish updating or restarting"
     );
-    let canary = state.entries[0].rows.get_mut(&PodId::of("a")).unwrap();
-    canary.state = RowState::Verified;
-    assert_eq!(waiting(&state), "waiting for web-c to become available");
+    group.rows.get_mut(&PodId::of("a")).unwrap().slot = None;
+    assert_eq!(
+        waiting(&group),
+        "waiting for the canary web-a to pass the stability window"
+    );
+    (group.stage, group.canary) = (Stage::Proven, None);
+    assert_eq!(
+        waiting(&group),
+        "waiting for web-c to become available; if this lasts, check the log, and fix or delete the Pod"
+    );
 }

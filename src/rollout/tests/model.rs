@@ -1,302 +1,315 @@
-//! Checks the guarantees over every order of events in small groups, and over random orders in larger groups.
+//! Checks the guarantees over every order of events in small groups, and over random schedules in larger groups.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::time::Duration;
 
 use stateright::{Checker, HasDiscoveries, Model, Property};
 
-use super::group::Edit::{Good, Initial, KillsContainer, KillsPod, Other, Rejected, Unhealthy};
-use super::group::Fault::*;
-use super::group::{Action, Edit, Fault, Flaw, Group, Guarantee, SETUP, Setup};
+use super::secs;
+use super::world::Edit::{
+    NeedsV2, New, Newer, Old, OutOfMemory, Rejected, SlowlyHarmful, Typo, Unhealthy,
+};
+use super::world::{
+    Access, CHANNELS, Change, Channel, Guarantee, Image, Reload, SETUP, Setup, Strategy, Task,
+    World,
+};
 use crate::MaxUnavailable::Count;
-use crate::member::Safeguard;
 
-struct RolloutModel(Group);
+/// A world in which each change happens once, in this order, at any time and to any Pod.
+struct Exploration(World, Vec<Change>);
 
-impl Model for RolloutModel {
-    type State = Group;
+#[derive(Debug, Clone, Copy, PartialEq)]
+enum Action {
+    Task(Duration, Task),
+    Change(Change),
+}
+
+impl Model for Exploration {
+    /// The world, and the number of changes that have happened.
+    type State = (World, usize);
     type Action = Action;
 
-    fn init_states(&self) -> Vec<Group> {
-        vec![self.0.clone()]
+    fn init_states(&self) -> Vec<Self::State> {
+        vec![(self.0.clone(), 0)]
     }
 
-    fn actions(&self, group: &Group, actions: &mut Vec<Action>) {
-        actions.extend(group.work());
-        actions.extend(group.disturbances());
+    fn actions(&self, (world, changes): &Self::State, actions: &mut Vec<Action>) {
+        if !world.has_ended() {
+            // The members interact through the state object, so the order of the other tasks is fixed.
+            let (at, mut tasks) = world.next_tasks();
+            let is_shared = |task: &Task| {
+                matches!(
+                    task,
+                    Task::Deliver(_, Channel::State | Channel::Call) | Task::Land(_)
+                )
+            };
+            if let Some(local) = tasks.iter().find(|task| !is_shared(task)) {
+                tasks = vec![*local];
+            }
+            actions.extend(tasks.into_iter().map(|task| Action::Task(at, task)));
+        }
+        let Some(mut change) = self.1.get(*changes).copied() else {
+            return;
+        };
+        let pods = change.pod().map_or(1, |_| world.pods.len());
+        for index in 0..pods {
+            if let Some(pod) = change.pod() {
+                *pod = index;
+            }
+            actions.extend(world.is_possible(change).then_some(Action::Change(change)));
+        }
     }
 
-    fn next_state(&self, last: &Group, action: Action) -> Option<Group> {
-        let mut next = last.clone();
-        next.apply(action);
-        Some(next)
+    fn next_state(&self, last: &Self::State, action: Action) -> Option<Self::State> {
+        let (mut world, mut changes) = last.clone();
+        changes += usize::from(matches!(action, Action::Change(_)));
+        perform(&mut world, action);
+        Some((world, changes))
     }
 
     fn properties(&self) -> Vec<Property<Self>> {
-        vec![Property::always("guarantees", |_, group: &Group| {
-            group.verdict().is_none()
+        vec![Property::always("guarantees", |_, state: &(World, _)| {
+            state.0.verdict().is_none()
         })]
     }
 }
 
-/// Returns a violation and the actions that lead to it, if any order has one.
-fn explore(group: Group) -> Option<(Guarantee, Vec<Action>)> {
-    let checker = RolloutModel(group)
-        .checker()
-        .finish_when(HasDiscoveries::AnyFailures);
-    let checker = checker.spawn_bfs().join();
-    let states = checker.unique_state_count();
-    let Some(path) = checker.discovery("guarantees") else {
-        assert!(checker.is_done() && states > 50, "{states} states");
-        return None;
-    };
-    Some((path.last_state().verdict()?, path.into_actions()))
+fn perform(world: &mut World, action: Action) {
+    match action {
+        Action::Task(at, task) => world.perform(at, task),
+        Action::Change(change) => world.change(change),
+    }
 }
 
-fn assert_holds(setup: Setup) {
-    assert_eq!(explore(Group::warm(setup)), None, "{setup:?}");
-}
-
-/// Asserts that the guarantees hold, and that `guarantee` is violated with the flaw.
-fn assert_needed(flaw: Flaw, guarantee: Guarantee, setup: Setup) {
-    assert_holds(setup);
-    let found = explore(Group::warm(Setup {
-        flaw: Some(flaw),
+/// Asserts the guarantees for every order of messages, and for every time of each change.
+fn explore(setup: Setup, changes: &[Change]) {
+    let mut world = World::warm(Setup {
+        latency: Duration::ZERO,
         ..setup
-    }));
-    assert_eq!(
-        found.as_ref().map(|found| found.0),
-        Some(guarantee),
-        "{found:?}"
-    );
-}
-
-fn two(edits: &'static [Edit], faults: &'static [Fault]) -> Setup {
-    Setup {
-        edits,
-        faults,
-        ..SETUP
+    });
+    let checker = Exploration(world.clone(), changes.to_vec()).checker();
+    let checker = checker.finish_when(HasDiscoveries::AnyFailures);
+    let checker = checker.spawn_dfs().join();
+    if let Some(path) = checker.discovery("guarantees") {
+        world.log.enable();
+        for action in path.into_actions() {
+            perform(&mut world, action);
+        }
+        panic!("{:?} after {changes:?} in {setup:?}", world.verdict());
     }
+    let states = checker.unique_state_count();
+    assert!(checker.is_done() && states > 20, "{states} states");
 }
 
-fn one(edits: &'static [Edit], faults: &'static [Fault]) -> Setup {
-    Setup {
-        members: 1,
-        ..two(edits, faults)
-    }
-}
+const PAIR: Setup = Setup {
+    replicas: 2,
+    ..SETUP
+};
 
-fn three(edits: &'static [Edit], faults: &'static [Fault]) -> Setup {
-    Setup {
-        members: 3,
-        budget: Count(2),
-        ..two(edits, faults)
-    }
-}
-
-#[test]
-fn write_precondition_is_needed() {
-    assert_needed(Flaw::NoPrecondition, Guarantee::Budget, two(&[Good], &[]));
-}
-
-#[test]
-fn consistent_read_is_needed() {
-    assert_needed(
-        Flaw::CachedRead,
-        Guarantee::EditOrder,
-        two(&[Good, Other], &[]),
-    );
-}
-
-#[test]
-fn single_canary_slot_is_needed() {
-    assert_needed(
-        Flaw::Without(Safeguard::SingleCanary),
-        Guarantee::OneCanary,
-        three(&[Unhealthy], &[]),
-    );
-}
-
-#[test]
-fn starting_with_stable_revision_is_needed() {
-    assert_needed(
-        Flaw::Without(Safeguard::StartWithStable),
-        Guarantee::OneCanary,
-        one(&[Rejected], &[ScaleUp]),
-    );
-}
-
-#[test]
-fn own_slot_check_is_needed() {
-    assert_needed(
-        Flaw::Without(Safeguard::OwnSlotCheck),
-        Guarantee::OneCanary,
-        two(&[KillsContainer], &[Lose]),
-    );
-}
-
-#[test]
-fn failure_on_vanished_pod_is_needed() {
-    assert_needed(
-        Flaw::Without(Safeguard::FailOnVanishedPod),
-        Guarantee::OneCanary,
-        three(&[KillsPod], &[]),
-    );
-}
-
-#[test]
-fn failing_members_must_go_first() {
-    assert_needed(
-        Flaw::Without(Safeguard::FailingFirst),
-        Guarantee::ReachesGoal,
-        two(&[Good], &[Outage]),
-    );
-}
-
-#[test]
-fn released_slot_must_not_be_reused() {
-    assert_needed(
-        Flaw::Without(Safeguard::SingleUseSlot),
-        Guarantee::Budget,
-        two(&[Good], &[Secret]),
-    );
-}
-
-const FAULTS: &[Fault] = &[
-    Crash, Lose, Delete, Vanish, Timeout, Exit, ScaleUp, NewVariant, Secret, Outage, Retry,
-    Promote, Reset,
+/// The faults and operations that can interrupt a rollout. The index of the Pod is a placeholder.
+const INTERRUPTIONS: &[Change] = &[
+    Change::Crash(0),
+    Change::Exit(0),
+    Change::Break(0),
+    Change::Delete(0),
+    Change::ForceDelete(0),
+    Change::LoseNode(0),
+    Change::LoseCall(0),
+    Change::Stall(0, Channel::State),
+    Change::Stall(0, Channel::Call),
+    Change::Stall(0, Channel::Peers),
+    Change::Outage(45),
+    Change::Obsolete(Old),
+    Change::Access(Access::Unreachable, 60),
+    Change::Access(Access::Missing, 60),
+    Change::Access(Access::ReadOnly, 60),
+    Change::Scale(1),
+    Change::Scale(3),
+    Change::Image(Image::V2),
+    Change::Secret,
+    Change::Retry,
+    Change::Promote,
+    Change::Reset,
+    Change::Forge,
+    Change::Edit(Old),
+    Change::Edit(Newer),
+    Change::Edit(Typo),
 ];
 
 #[test]
-fn guarantees_hold_with_any_single_fault() {
-    for fault in FAULTS.chunks(1) {
-        let adds_member = matches!(fault, [ScaleUp | NewVariant]);
-        let group = if adds_member { one } else { two };
-        assert_holds(group(&[Good], fault));
-        assert_holds(group(&[Unhealthy], fault));
+fn good_reload_survives_any_interruption() {
+    for change in INTERRUPTIONS {
+        explore(PAIR, &[Change::Edit(New), *change]);
     }
 }
 
 #[test]
-fn guarantees_hold_with_overlapping_edits() {
-    assert_holds(two(&[Unhealthy, Good], &[]));
-    assert_holds(two(&[Good, Rejected], &[]));
-    assert_holds(two(&[Good, Initial], &[]));
-}
-
-#[test]
-fn guarantees_hold_with_stale_peers_and_restarts() {
-    assert_holds(Setup {
-        stale_peers: true,
-        restarts: true,
-        ..two(&[Good], &[])
-    });
-    assert_holds(Setup {
-        stale_peers: true,
-        ..two(&[Rejected], &[Vanish])
-    });
-}
-
-#[test]
-fn guarantees_hold_with_edit_during_first_start() {
-    for edits in [&[Good], &[Unhealthy]] {
-        assert_eq!(explore(Group::cold(two(edits, &[]))), None);
+fn bad_reload_survives_any_interruption() {
+    for change in INTERRUPTIONS {
+        explore(PAIR, &[Change::Edit(Unhealthy), *change]);
     }
+}
+
+#[test]
+fn stale_member_cannot_propose_earlier_edit() {
+    let stall = Change::Stall(0, Channel::ConfigMaps);
+    explore(PAIR, &[stall, Change::Edit(New), Change::Edit(Newer)]);
 }
 
 #[test]
 #[ignore = "needs minutes of CPU time: run make soak"]
-fn soak_guarantees_hold_in_larger_models() {
-    assert_holds(two(&[Unhealthy], &[ScaleUp]));
-    assert_holds(two(&[Good], &[NewVariant]));
-    assert_holds(two(&[Unhealthy], &[Crash, Lose]));
-    assert_holds(three(&[Good], &[]));
-    assert_holds(Setup {
-        members: 4,
-        ..two(&[Rejected], &[])
-    });
-}
-
-/// Runs a random schedule for each seed, with two to four initial members, up to four edits and up to five faults.
-fn simulate(seeds: std::ops::Range<u64>) {
-    let all_edits = [
-        Initial,
-        Good,
-        Other,
-        Rejected,
-        Unhealthy,
-        KillsContainer,
-        KillsPod,
-    ];
-    let mut failures = Vec::new();
-    for seed in seeds {
-        let mut rng = fastrand::Rng::with_seed(seed);
-        let edits: Vec<_> = (0..rng.usize(1..=4))
-            .map(|_| rng.choice(all_edits).unwrap())
-            .collect();
-        let faults: Vec<_> = (0..rng.usize(0..=5))
-            .map(|_| *rng.choice(FAULTS).unwrap())
-            .collect();
-        let setup = Setup {
-            members: rng.usize(2..=4),
-            budget: Count(rng.u16(1..=2)),
-            restarts: rng.bool(),
-            stale_peers: rng.bool(),
-            ..two(edits.leak(), faults.leak())
-        };
-        let is_cold = rng.u8(..8) == 0;
-        let mut group = if is_cold {
-            Group::cold(setup)
-        } else {
-            Group::warm(setup)
-        };
-        let (mut actions, calm) = (Vec::new(), rng.u8(2..20));
-        loop {
-            let (work, disturbances) = (group.work(), group.disturbances());
-            let is_disturbed = work.is_empty() || (!disturbances.is_empty() && rng.u8(..calm) == 0);
-            let Some(action) = rng.choice(if is_disturbed { disturbances } else { work }) else {
-                break;
-            };
-            group.apply(action);
-            actions.push(action);
-            let verdict = group.verdict();
-            if verdict.is_some() || actions.len() > 2_000 {
-                let pods: Vec<_> = group
-                    .live()
-                    .map(|(index, pod)| (index, pod.edit(), pod.progress(), pod.local.health))
-                    .collect();
-                let start = if is_cold { "cold" } else { "warm" };
-                failures.push((
-                    actions.len(),
-                    format!(
-                        "seed {seed}: {verdict:?} in {start} {setup:?} after {actions:?}
-{:?}
-{pods:?}",
-                        group.state
-                    ),
-                ));
-                break;
+fn soak_every_edit_survives_any_interruption() {
+    for reload in [Reload::Confirming, Reload::Signal, Reload::Restart] {
+        for edit in [New, Rejected, Typo, Unhealthy, OutOfMemory] {
+            for change in INTERRUPTIONS {
+                explore(Setup { reload, ..PAIR }, &[Change::Edit(edit), *change]);
             }
         }
     }
-    failures.sort();
-    let shortest: Vec<_> = failures
-        .iter()
-        .take(5)
-        .map(|failure| failure.1.as_str())
-        .collect();
-    assert!(
-        failures.is_empty(),
-        "{} schedules failed:\n{}",
-        failures.len(),
-        shortest.join("\n\n")
+}
+
+fn random_setup(rng: &mut fastrand::Rng) -> Setup {
+    use Strategy::{OnDelete, Recreate, Replace, Surge};
+    let reloads = [Reload::Confirming, Reload::Signal, Reload::Restart];
+    let strategies = [Surge, Surge, Surge, Replace, Replace, Recreate, OnDelete];
+    Setup {
+        replicas: rng.usize(1..=5),
+        budget: Count(rng.choice([1, 1, 2]).unwrap()),
+        reload: rng.choice(reloads).unwrap(),
+        strategy: rng.choice(strategies).unwrap(),
+        min_ready_seconds: rng.choice([0, 0, 10]).unwrap(),
+        leader: rng.bool().then_some(0),
+        has_tcp_probe: rng.u8(..5) == 0,
+        has_cache: rng.u8(..4) != 0,
+        has_quorum: false,
+        probe: secs(rng.choice([1, 1, 5]).unwrap()),
+        latency: Duration::from_millis(rng.choice([0, 5, 50, 300]).unwrap()),
+    }
+}
+
+fn random_change(rng: &mut fastrand::Rng, world: &World) -> Change {
+    let bad = [SlowlyHarmful, Rejected, Typo, Unhealthy, OutOfMemory];
+    let edit = if rng.bool() {
+        rng.choice([Old, New, New, Newer, NeedsV2])
+    } else {
+        rng.choice(bad)
+    };
+    let edit = edit.unwrap();
+    let images = [Image::V1, Image::V2, Image::V2, Image::StrictV2];
+    let image = rng.choice(
+        images
+            .into_iter()
+            .chain([Image::Broken, Image::Missing])
+            .collect::<Vec<_>>(),
     );
+    let access = [
+        Access::Unreachable,
+        Access::Missing,
+        Access::ReadOnly,
+        Access::Damaged,
+    ];
+    let duration = rng.choice([10, 45, 400]).unwrap();
+    let mut change = match rng.u8(..24) {
+        0..7 => Change::Edit(edit),
+        7 => Change::Image(image.unwrap()),
+        8 => Change::Release(edit, image.unwrap()),
+        9 => Change::Scale(rng.u8(0..=5)),
+        10 => Change::Outage(duration),
+        11 => Change::Access(rng.choice(access).unwrap(), duration),
+        12 => Change::Stall(0, rng.choice(CHANNELS).unwrap()),
+        13 => {
+            let rare = [
+                Change::Rename(edit),
+                Change::RestartPods,
+                Change::Overload(New),
+                Change::Obsolete(New),
+                Change::HideWorkload,
+            ];
+            rng.choice(rare).unwrap()
+        }
+        _ => *rng.choice(INTERRUPTIONS).unwrap(),
+    };
+    if let Some(pod) = change.pod() {
+        let active: Vec<_> = world.active().map(|(index, _)| index).collect();
+        *pod = rng.choice(active).unwrap_or(0);
+    }
+    change
+}
+
+/// Runs the schedule of a seed, which has up to seven changes. Returns the world and the number of changes.
+fn simulate(seed: u64, has_timeline: bool) -> (World, usize) {
+    let mut rng = fastrand::Rng::with_seed(seed);
+    let mut world = World::warm(random_setup(&mut rng));
+    if has_timeline {
+        world.log.enable();
+    }
+    let changes = rng.usize(1..=7);
+    let mut next_change = (0, world.now);
+    while next_change.0 < changes || !world.has_ended() {
+        let (at, tasks) = world.next_tasks();
+        if world.violation().is_some() {
+            break;
+        } else if next_change.0 < changes && next_change.1 <= at {
+            world.now = next_change.1;
+            world.change(random_change(&mut rng, &world));
+            let longest = rng
+                .choice([2_000, 15_000, 50_000, 100_000, 700_000])
+                .unwrap();
+            let pause = Duration::from_millis(rng.u64(..longest));
+            next_change = (next_change.0 + 1, world.now + pause);
+        } else {
+            world.perform(at, rng.choice(tasks).unwrap());
+        }
+    }
+    (world, next_change.0)
+}
+
+/// Asserts the guarantees for each seed. A failure shows the timeline of the shortest schedule.
+fn assert_schedules(seeds: Range<u64>) {
+    let mut failures = BTreeMap::<Guarantee, Vec<_>>::new();
+    for seed in seeds {
+        let (world, changes) = simulate(seed, false);
+        if let Some(guarantee) = world.verdict() {
+            let size = (changes, world.pods.len(), seed);
+            failures.entry(guarantee).or_default().push(size);
+        }
+    }
+    failures.values_mut().for_each(|it| it.sort_unstable());
+    if let Some((.., seed)) = failures.values().flatten().min() {
+        let (world, _) = simulate(*seed, true);
+        let shortest = failures.iter().map(|(guarantee, all)| {
+            let seeds: Vec<_> = all.iter().take(8).map(|it| it.2).collect();
+            (guarantee, all.len(), seeds)
+        });
+        panic!(
+            "seed {seed} violates {:?} in {:?}\nfailures and their shortest seeds: {:?}",
+            world.verdict(),
+            world.setup,
+            shortest.collect::<Vec<_>>()
+        );
+    }
 }
 
 #[test]
 fn guarantees_hold_in_random_schedules() {
-    simulate(0..20_000);
+    assert_schedules(0..5_000);
 }
 
 #[test]
 #[ignore = "needs minutes of CPU time: run make soak"]
 fn soak_guarantees_hold_in_many_random_schedules() {
-    simulate(20_000..300_000);
+    assert_schedules(5_000..100_000);
+}
+
+#[test]
+#[ignore = "TEMP"]
+#[allow(clippy::all)]
+fn temp_seed() {
+    let s = std::env::var("SEED").unwrap();
+    if let Some((a, b)) = s.split_once("..") {
+        return assert_schedules(a.parse().unwrap()..b.parse().unwrap());
+    }
+    let s: u64 = s.parse().unwrap();
+    assert_schedules(s..s + 1);
 }

@@ -1,0 +1,326 @@
+//! Runs the operations in which the first design did worse than a rolling update.
+
+use super::world::Edit::{Forged, NeedsV2, New, Newer, Old, SlowlyHarmful, Typo, Unhealthy};
+use super::world::{Change, Image, Reload, SETUP, Setup, World};
+use crate::Phase::{Complete, Failed, Progressing};
+use crate::Wait;
+
+pub(super) fn group(replicas: usize, reload: Reload) -> World {
+    World::new(Setup {
+        replicas,
+        reload,
+        ..SETUP
+    })
+}
+
+/// Returns a group of three with a confirming reload, after this change.
+pub(super) fn after(change: Change) -> World {
+    let mut world = World::new(SETUP);
+    world.change(change);
+    world
+}
+
+#[test]
+fn refused_signal_fails_on_restarted_canary() {
+    let mut world = group(3, Reload::Signal);
+    world.change(Change::Edit(Typo));
+    world.within(20, |it| it.gate() == Failed);
+    world.change(Change::Scale(4));
+    world.within(15, |it| it.all_run(Old));
+    world.assert_settles(Failed, Old);
+    assert_eq!(world.log.selectors(Typo), [2]);
+    assert_eq!(world.log.restarts, [2]);
+}
+
+#[test]
+fn revert_ends_crash_loop_of_stable_edit() {
+    let mut world = after(Change::Edit(New));
+    world.assert_settles(Complete, New);
+    world.change(Change::Overload(New));
+    world.run(60);
+    world.change(Change::Edit(Old));
+    // The kubelet's backoff has reached 40 s.
+    world.within(45, |it| it.all_run(Old));
+    world.assert_settles(Complete, Old);
+}
+
+#[test]
+fn pods_that_never_worked_follow_fix_immediately() {
+    let mut world = after(Change::Obsolete(Old));
+    world.run(20);
+    (0..3).for_each(|pod| world.change(Change::Delete(pod)));
+    world.run(30);
+    world.change(Change::Edit(New));
+    world.within(5, |it| it.all_run(New));
+    world.assert_settles(Complete, New);
+}
+
+#[test]
+fn edit_at_zero_replicas_replaces_stored_copy() {
+    let mut world = after(Change::Scale(0));
+    world.run(60);
+    world.change(Change::Edit(New));
+    world.change(Change::Scale(3));
+    world.assert_settles(Complete, New);
+    assert!(world.log.selectors(Old).is_empty());
+}
+
+#[test]
+fn release_with_template_reaches_only_new_pods() {
+    for image in [Image::V2, Image::StrictV2] {
+        let mut world = after(Change::Release(NeedsV2, image));
+        world.within(25, |it| it.all_run(NeedsV2));
+        world.assert_settles(Complete, NeedsV2);
+        assert_eq!(world.log.selectors(NeedsV2), [3, 4, 5]);
+        world.change(Change::Release(Old, Image::V1));
+        world.within(25, |it| it.all_run(Old));
+        world.assert_settles(Complete, Old);
+        assert_eq!(world.log.selectors(Old), [6, 7, 8]);
+        assert_eq!(world.log.fewest_working, Some(3));
+        assert!(!world.log.reasons().contains(&"RolloutFailed"));
+    }
+}
+
+#[test]
+fn failed_edit_stays_away_from_next_image() {
+    let mut world = World::new(Setup {
+        has_tcp_probe: true,
+        ..SETUP
+    });
+    world.change(Change::Edit(Unhealthy));
+    world.run(45);
+    world.change(Change::Image(Image::V2));
+    world.run(120);
+    assert!(world.all_run(Old));
+    world.assert_settles(Failed, Old);
+    assert_eq!(world.log.selectors(Unhealthy).len(), 2);
+    assert_eq!(world.log.fewest_working, Some(2));
+}
+
+#[test]
+fn outage_does_not_spread_bad_edit() {
+    for reload in [Reload::Restart, Reload::Confirming] {
+        let mut world = group(5, reload);
+        world.change(Change::Edit(Unhealthy));
+        world.run(10);
+        world.change(Change::Outage(45));
+        world.run(45);
+        world.within(5, |it| it.working().count() >= 4);
+        world.assert_settles(Failed, Old);
+        assert!(world.log.selectors(Unhealthy).iter().all(|pod| *pod == 4));
+    }
+}
+
+#[test]
+fn pending_release_leaves_old_pods_alone() {
+    let mut world = after(Change::Release(NeedsV2, Image::Missing));
+    world.settle();
+    assert_eq!(world.log.selections, []);
+    assert_eq!(world.gate(), Progressing);
+    assert!(matches!(world.summary().waiting, Some(Wait::Update(..))));
+}
+
+#[test]
+fn quorum_loss_causes_no_restart_without_slot() {
+    for change in [Change::Secret, Change::Edit(New)] {
+        let mut world = World::new(Setup {
+            reload: Reload::Restart,
+            has_quorum: true,
+            ..SETUP
+        });
+        world.change(change);
+        world.within(20, |it| it.working().count() == 0);
+        world.run(0);
+        world.within(120, |it| it.log.restarts.len() == 3);
+        world.assert_settles(Complete, world.latest());
+        assert_eq!(world.log.restarts, [2, 1, 0]);
+    }
+}
+
+#[test]
+fn slowly_harmful_edit_never_completes() {
+    for reload in [Reload::Restart, Reload::Confirming] {
+        let mut world = group(3, reload);
+        world.change(Change::Edit(SlowlyHarmful));
+        world.within(90, |it| it.gate() == Failed);
+        world.within(60, |it| it.all_run(Old));
+        world.assert_settles(Failed, Old);
+        assert_eq!(world.log.reasons(), ["RolloutStarted", "RolloutFailed"]);
+    }
+}
+
+#[test]
+fn terminating_pod_on_dead_node_blocks_nothing() {
+    let mut world = group(5, Reload::Restart);
+    world.change(Change::LoseNode(0));
+    world.change(Change::Delete(0));
+    world.run(40);
+    world.change(Change::Edit(New));
+    world.within(90, |it| it.all_run(New));
+    world.assert_settles(Complete, New);
+}
+
+#[test]
+fn scale_down_delays_no_edit() {
+    let mut world = group(4, Reload::Restart);
+    world.change(Change::Scale(3));
+    world.run(10);
+    world.change(Change::Edit(New));
+    world.within(70, |it| it.all_run(New));
+    world.assert_settles(Complete, New);
+}
+
+#[test]
+fn lost_node_does_not_fail_good_edit() {
+    for (selections, is_deleted) in [(1, true), (3, true), (1, false), (3, false)] {
+        let mut world = group(5, Reload::Confirming);
+        world.change(Change::Edit(New));
+        world.within(60, |it| it.log.selections.len() == selections);
+        let pod = world.log.selections[selections - 1].0;
+        world.change(Change::LoseNode(pod));
+        if is_deleted {
+            world.change(Change::ForceDelete(pod));
+            world.within(60, |it| it.all_run(New));
+        }
+        world.assert_settles(Complete, New);
+    }
+}
+
+#[test]
+fn gate_waits_for_renamed_config_map() {
+    let mut world = after(Change::Rename(Unhealthy));
+    world.settle();
+    assert_eq!(
+        (world.gate(), world.log.fewest_working),
+        (Progressing, Some(3))
+    );
+    world.change(Change::Edit(New));
+    world.within(30, |it| it.all_run(New));
+    world.assert_settles(Complete, New);
+}
+
+#[test]
+fn gate_waits_while_no_pod_is_available() {
+    let mut world = after(Change::Outage(60));
+    world.run(30);
+    assert_eq!(world.gate(), Progressing);
+    world.assert_settles(Complete, Old);
+}
+
+#[test]
+fn good_edit_reaches_members_quickly() {
+    for (replicas, seconds) in [(1, 10), (5, 60), (50, 75)] {
+        let mut world = group(replicas, Reload::Confirming);
+        world.change(Change::Edit(New));
+        world.within(seconds, |it| it.all_run(New));
+        world.within(35, |it| it.gate() == Complete);
+        world.assert_settles(Complete, New);
+        assert_eq!(world.log.fewest_working, Some(replicas));
+        assert!(world.log.writes <= 3 * replicas + 4, "{}", world.log.writes);
+    }
+}
+
+#[test]
+fn forged_state_reaches_only_new_pods() {
+    let mut world = after(Change::Forge);
+    world.run(600);
+    world.change(Change::Outage(400));
+    world.run(600);
+    assert_eq!(world.log.selections, []);
+
+    let mut world = after(Change::Edit(Unhealthy));
+    world.run(8);
+    world.change(Change::Forge);
+    world.settle();
+    assert!(world.log.selectors(Forged).is_empty());
+}
+
+#[test]
+fn typo_in_last_window_keeps_good_edit() {
+    let mut world = after(Change::Edit(New));
+    world.within(60, |it| it.all_run(New));
+    world.change(Change::Obsolete(Old));
+    world.run(10);
+    world.change(Change::Edit(Typo));
+    world.run(60);
+    world.change(Change::Scale(4));
+    world.assert_settles(Failed, New);
+    assert_eq!(world.log.fewest_working, Some(3));
+}
+
+#[test]
+fn deleted_bad_canary_costs_no_second_pod() {
+    for reload in [Reload::Restart, Reload::Signal] {
+        let mut world = group(3, reload);
+        world.change(Change::Edit(Unhealthy));
+        world.run(18);
+        world.change(Change::Delete(2));
+        world.within(350, |it| it.gate() == Failed && it.all_run(Old));
+        world.assert_settles(Failed, Old);
+        assert_eq!(world.log.fewest_working, Some(2));
+    }
+}
+
+#[test]
+fn edit_before_its_image_completes_with_image() {
+    for image in [Image::V2, Image::StrictV2] {
+        let mut world = after(Change::Edit(NeedsV2));
+        world.assert_settles(Failed, Old);
+        world.change(Change::Image(image));
+        world.within(90, |it| it.all_run(NeedsV2));
+        world.assert_settles(Complete, NeedsV2);
+    }
+}
+
+#[test]
+fn typo_after_two_quick_releases_keeps_second() {
+    let mut world = after(Change::Release(New, Image::V2));
+    world.within(30, |it| it.all_run(New));
+    world.change(Change::Release(NeedsV2, Image::StrictV2));
+    world.within(30, |it| it.all_run(NeedsV2));
+    world.change(Change::Edit(Typo));
+    world.within(20, |it| it.gate() == Failed);
+    world.change(Change::Scale(4));
+    world.within(15, |it| it.all_run(NeedsV2));
+    world.assert_settles(Failed, NeedsV2);
+    assert_eq!(world.log.fewest_working, Some(3));
+}
+
+#[test]
+fn reverting_only_config_map_of_release_has_canary() {
+    for pause in [0, 10, 40] {
+        let mut world = after(Change::Release(NeedsV2, Image::StrictV2));
+        world.within(30, |it| it.all_run(NeedsV2));
+        world.run(pause);
+        world.change(Change::Edit(Old));
+        world.assert_settles(Failed, NeedsV2);
+        assert_eq!(world.log.selectors(Old).len(), 1);
+    }
+}
+
+#[test]
+fn fix_ends_total_outage_quickly() {
+    for reload in [Reload::Confirming, Reload::Signal, Reload::Restart] {
+        let mut world = group(5, reload);
+        world.change(Change::Obsolete(Old));
+        world.run(60);
+        world.change(Change::Edit(New));
+        world.within(12, |it| it.working().count() > 0);
+        world.within(20, |it| it.all_run(New));
+        world.assert_settles(Complete, New);
+    }
+}
+
+#[test]
+fn second_fix_ends_outage_after_wrong_fix() {
+    for reload in [Reload::Confirming, Reload::Signal, Reload::Restart] {
+        let mut world = group(3, reload);
+        world.change(Change::Obsolete(Old));
+        world.run(60);
+        world.change(Change::Edit(Unhealthy));
+        world.run(60);
+        world.change(Change::Edit(Newer));
+        world.within(25, |it| it.all_run(Newer));
+        world.assert_settles(Complete, Newer);
+    }
+}

@@ -1,0 +1,447 @@
+//! Runs a scenario for each rule in the crate documentation, and for unusable state.
+
+use super::faults::{after, group};
+use super::world::Edit::{Huge, NeedsV2, New, Newer, Old, OutOfMemory, Rejected, Typo, Unhealthy};
+use super::world::{Access, Change, Image, Reload, SETUP, Setup, Strategy, World, pod_name};
+use crate::MaxUnavailable::Count;
+use crate::Phase::{Complete, Failed, Progressing};
+use crate::{
+    Event, Input, Local, MAX_MEMBERS, Peer, PodId, Problem, SnapshotError, StateError, Update, Wait,
+};
+
+fn problems(world: &mut World, pod: usize) -> Vec<Problem> {
+    world.container(pod).member.problems()
+}
+
+#[test]
+fn new_container_starts_with_latest_revision() {
+    let mut world = after(Change::Edit(New));
+    world.run(10);
+    world.change(Change::Scale(4));
+    world.change(Change::Crash(0));
+    world.change(Change::Exit(1));
+    world.run(15);
+    assert_eq!(world.log.selectors(New), [2, 3, 0]);
+    world.assert_settles(Complete, New);
+}
+
+#[test]
+fn offline_start_uses_cache_and_catches_up() {
+    let mut world = after(Change::Access(Access::Unreachable, 100));
+    world.change(Change::Edit(New));
+    world.change(Change::Crash(0));
+    world.run(90);
+    assert!(world.all_run(Old));
+    world.assert_settles(Complete, New);
+}
+
+#[test]
+fn deleted_config_map_changes_nothing() {
+    let mut world = group(1, Reload::Confirming);
+    let container = world.container(0);
+    container.local.latest = None;
+    let local: Local = container.local.clone();
+    world.step(0, Input::Local(local));
+    world.run(3600);
+    assert_eq!((world.log.writes, world.log.selections.len()), (0, 0));
+}
+
+#[test]
+fn on_delete_holds_edit_until_pods_are_deleted() {
+    let mut world = World::new(Setup {
+        strategy: Strategy::OnDelete,
+        ..SETUP
+    });
+    world.change(Change::Release(NeedsV2, Image::V2));
+    world.settle();
+    let waiting = world.summary().waiting.unwrap();
+    assert_eq!(waiting, Wait::Update(Update::OnDelete, vec![]));
+    assert!(waiting.to_string().contains("kubesup rollout promote"));
+    for pod in 0..3 {
+        world.change(Change::Delete(pod));
+        world.run(60);
+    }
+    world.assert_settles(Complete, NeedsV2);
+    assert_eq!(world.log.selectors(NeedsV2), [3, 4, 5]);
+}
+
+#[test]
+fn promote_applies_edit_during_update() {
+    let mut world = World::new(Setup {
+        strategy: Strategy::OnDelete,
+        ..SETUP
+    });
+    world.change(Change::Release(New, Image::V2));
+    world.run(600);
+    world.change(Change::Promote);
+    world.within(1, |it| it.all_run(New));
+    world.within(35, |it| it.group().phase() == Complete);
+    world.assert_settles(Progressing, New);
+}
+
+#[test]
+fn failure_of_new_pods_only_stalls_update() {
+    for edit in [Rejected, Typo, Unhealthy] {
+        let mut world = after(Change::Release(edit, Image::V2));
+        world.settle();
+        assert_eq!(world.log.selections, [(3, edit)]);
+        assert_eq!(world.gate(), Progressing);
+        world.change(Change::Release(Old, Image::V1));
+        world.assert_settles(Complete, Old);
+        assert_eq!(world.log.fewest_working, Some(3));
+    }
+}
+
+#[test]
+fn undone_template_leaves_edit_to_canary() {
+    let mut world = after(Change::Release(NeedsV2, Image::Broken));
+    world.run(100);
+    world.change(Change::Image(Image::V1));
+    world.assert_settles(Failed, Old);
+    assert_eq!(world.log.selectors(NeedsV2), [3, 2]);
+}
+
+#[test]
+fn revert_does_not_wait_for_stalled_update() {
+    let mut world = after(Change::Edit(New));
+    world.run(10);
+    world.change(Change::Image(Image::Missing));
+    world.run(60);
+    world.change(Change::Edit(Old));
+    world.within(3, |it| it.working().all(|pod| pod.loaded() == Some(Old)));
+    world.settle();
+}
+
+#[test]
+fn replaced_pods_complete_running_edit() {
+    for strategy in [Strategy::Surge, Strategy::Replace, Strategy::Recreate] {
+        let mut world = World::new(Setup { strategy, ..SETUP });
+        world.change(Change::Edit(New));
+        world.run(11);
+        world.change(Change::RestartPods);
+        world.within(40, |it| it.all_run(New));
+        world.assert_settles(Complete, New);
+    }
+}
+
+#[test]
+fn unreadable_workload_is_reported_and_blocks_nothing() {
+    let mut world = after(Change::HideWorkload);
+    world.change(Change::Edit(New));
+    world.within(45, |it| it.all_run(New));
+    world.assert_settles(Complete, New);
+    assert!(matches!(
+        problems(&mut world, 0)[..],
+        [Problem::Workload(_)]
+    ));
+}
+
+#[test]
+fn canary_goes_first_and_leader_last() {
+    let mut world = World::new(Setup {
+        replicas: 10,
+        leader: Some(9),
+        ..SETUP
+    });
+    world.change(Change::Edit(New));
+    world.run(35);
+    assert_eq!(world.log.selectors(New), [8]);
+    assert_eq!(world.summary().waiting, Some(Wait::Canary(pod_name(8))));
+    world.assert_settles(Complete, New);
+    assert_eq!(world.log.selectors(New), [8, 7, 6, 5, 4, 3, 2, 1, 0, 9]);
+    assert_eq!(world.log.reasons(), ["RolloutStarted", "RolloutComplete"]);
+}
+
+#[test]
+fn unready_pod_neither_blocks_nor_fails_reload() {
+    for pod in 0..3 {
+        let mut world = after(Change::Break(pod));
+        world.run(20);
+        world.change(Change::Edit(New));
+        world.within(60, |it| {
+            it.working().filter(|it| it.loaded() == Some(New)).count() == 2
+        });
+        world.settle();
+        assert_eq!(
+            (world.group().phase(), world.gate()),
+            (Complete, Progressing)
+        );
+        let unavailable = Wait::Unavailable(vec![pod_name(pod)]);
+        assert_eq!(world.summary().waiting, Some(unavailable));
+    }
+}
+
+#[test]
+fn restart_edit_waits_for_unready_pod() {
+    for reload in [Reload::Restart, Reload::Signal] {
+        let mut world = group(3, reload);
+        world.change(Change::Break(0));
+        world.run(20);
+        world.change(Change::Edit(New));
+        world.run(200);
+        assert_eq!(
+            (world.gate(), world.log.fewest_working),
+            (Progressing, Some(2))
+        );
+        world.change(Change::Delete(0));
+        world.assert_settles(Complete, New);
+    }
+}
+
+#[test]
+fn only_canary_restarts_for_signal() {
+    for (replicas, restarts) in [(1, &[][..]), (3, &[2])] {
+        let mut world = group(replicas, Reload::Signal);
+        world.change(Change::Edit(New));
+        world.within(60, |it| it.all_run(New));
+        world.assert_settles(Complete, New);
+        assert_eq!(world.log.restarts, restarts);
+    }
+}
+
+#[test]
+fn slot_lasts_for_min_ready_seconds() {
+    let mut world = World::new(Setup {
+        min_ready_seconds: 20,
+        ..SETUP
+    });
+    world.change(Change::Edit(New));
+    world.within(45, |it| it.log.selections.len() == 2);
+    world.run(20);
+    assert_eq!(world.log.selections.len(), 2);
+    world.within(3, |it| it.all_run(New));
+    world.assert_settles(Complete, New);
+}
+
+#[test]
+fn secret_restarts_members_in_turn() {
+    let mut world = after(Change::Secret);
+    world.within(30, |it| it.log.restarts == [2, 1, 0]);
+    world.assert_settles(Complete, Old);
+    assert_eq!(world.log.fewest_working, Some(2));
+}
+
+#[test]
+fn secret_restart_waits_at_most_timeout() {
+    let mut world = after(Change::Break(0));
+    world.run(20);
+    world.change(Change::Secret);
+    world.run(299);
+    assert!(world.log.restarts.is_empty());
+    world.within(30, |it| it.log.restarts.len() == 2);
+    world.settle();
+    assert_eq!(world.log.fewest_working, Some(1));
+}
+
+#[test]
+fn restarts_time_out_in_waves_without_state() {
+    let mut world = after(Change::Access(Access::ReadOnly, 3600));
+    world.change(Change::Secret);
+    world.run(299);
+    for restarts in 0..=3 {
+        assert_eq!(world.log.restarts.len(), restarts);
+        world.run(30);
+    }
+    assert_eq!(world.log.reasons(), ["RolloutSlotTimeout"; 3]);
+    world.assert_settles(Complete, Old);
+}
+
+#[test]
+fn bad_edit_stops_at_canary_until_retry() {
+    for edit in [Rejected, Typo, Unhealthy, OutOfMemory] {
+        for reload in [Reload::Confirming, Reload::Signal, Reload::Restart] {
+            let mut world = group(10, reload);
+            world.change(Change::Edit(edit));
+            world.assert_settles(Failed, Old);
+            assert_eq!(world.group().failure().unwrap().pod, pod_name(9));
+            assert_eq!(world.log.selectors(edit), [9]);
+            assert_eq!(world.log.reasons(), ["RolloutStarted", "RolloutFailed"]);
+            world.change(Change::Retry);
+            world.assert_settles(Failed, Old);
+            assert_eq!(world.log.selectors(edit).len(), 2);
+        }
+    }
+}
+
+#[test]
+fn late_failure_rolls_back_all_members() {
+    for fault in [Change::Exit(2), Change::Crash(2), Change::Break(2)] {
+        let mut world = after(Change::Edit(New));
+        world.within(60, |it| it.all_run(New));
+        world.run(15);
+        world.change(fault);
+        world.within(10, |it| it.gate() == Failed);
+        world.within(45, |it| {
+            it.active().all(|(_, pod)| pod.loaded() == Some(Old))
+        });
+        world.settle();
+    }
+}
+
+#[test]
+fn retry_completes_edit_that_outage_failed() {
+    let mut world = after(Change::Edit(New));
+    world.run(10);
+    world.change(Change::Outage(8));
+    world.assert_settles(Failed, Old);
+    world.change(Change::Retry);
+    world.assert_settles(Complete, New);
+}
+
+#[test]
+fn failed_edit_is_retried_if_stable_stops_working() {
+    let mut world = after(Change::Edit(New));
+    world.run(10);
+    world.change(Change::Exit(2));
+    world.assert_settles(Failed, Old);
+    world.change(Change::Obsolete(Old));
+    world.within(30, |it| it.all_run(New));
+    world.assert_settles(Complete, New);
+}
+
+#[test]
+fn one_member_retries_with_backoff() {
+    let mut world = after(Change::Edit(Unhealthy));
+    world.assert_settles(Failed, Old);
+    world.log.selections.clear();
+    world.change(Change::Outage(3600));
+    world.run(3600);
+    let retries = world.log.selectors(Unhealthy);
+    assert!((5..20).contains(&retries.len()), "{retries:?}");
+    assert!(retries.iter().all(|pod| *pod == retries[0]), "{retries:?}");
+    world.within(10, |it| it.all_run(Old));
+    world.assert_settles(Failed, Old);
+}
+
+#[test]
+fn only_new_pod_loads_stored_copy() {
+    let mut world = after(Change::Edit(Unhealthy));
+    world.assert_settles(Failed, Old);
+    world.log.events.clear();
+    world.change(Change::Crash(0));
+    world.assert_settles(Failed, Old);
+    assert_eq!(world.log.events, []);
+    world.change(Change::Scale(4));
+    world.assert_settles(Failed, Old);
+    assert_eq!(world.log.events, [Event::StoredCopy(world.group().stable)]);
+}
+
+#[test]
+fn new_pod_starts_latest_without_stored_copy() {
+    for (stable, error) in [
+        (New, SnapshotError::Missing),
+        (Huge, SnapshotError::TooLarge),
+    ] {
+        let mut world = after(Change::Edit(stable));
+        world.assert_settles(Complete, stable);
+        world.snapshots.clear();
+        world.change(Change::Edit(Unhealthy));
+        world.assert_settles(Failed, stable);
+        world.change(Change::Scale(4));
+        world.run(10);
+        assert_eq!(world.pods[3].loaded(), Some(Unhealthy));
+        let problem = Problem::Snapshot(world.group().stable, error);
+        assert_eq!(problems(&mut world, 3), [problem]);
+        world.change(Change::Edit(Newer));
+        world.assert_settles(Complete, Newer);
+        assert_eq!(problems(&mut world, 3), []);
+    }
+}
+
+#[test]
+fn unusable_state_holds_members_and_starts_new_pods() {
+    for access in [Access::Missing, Access::Damaged, Access::ReadOnly] {
+        let mut world = after(Change::Access(access, 3600));
+        world.change(Change::Edit(New));
+        world.run(600);
+        assert_eq!(world.log.selections, []);
+        assert!(world.log.writes < 100, "{} writes", world.log.writes);
+        match (access, &problems(&mut world, 0)[..]) {
+            (Access::Damaged, [Problem::State(StateError::Edited)])
+            | (Access::Missing | Access::ReadOnly, [Problem::Request(_)]) => {}
+            other => panic!("{other:?}"),
+        }
+        world.change(Change::Scale(4));
+        world.within(6, |it| it.working().count() == 4);
+        assert_eq!(world.log.selections, [(3, New)]);
+        world.assert_settles(Complete, New);
+        assert_eq!(problems(&mut world, 0), []);
+    }
+}
+
+#[test]
+fn failing_members_take_fix_without_state() {
+    let mut world = group(3, Reload::Restart);
+    world.change(Change::Access(Access::Missing, 3600));
+    world.change(Change::Obsolete(Old));
+    world.run(60);
+    world.change(Change::Edit(New));
+    world.within(10, |it| it.all_run(New));
+    world.assert_settles(Complete, New);
+}
+
+#[test]
+fn canary_rolls_back_without_state() {
+    for access in [Access::Unreachable, Access::Missing, Access::ReadOnly] {
+        let mut world = after(Change::Edit(Unhealthy));
+        world.run(7);
+        world.change(Change::Access(access, 600));
+        world.within(10, |it| it.all_run(Old));
+        world.assert_settles(Failed, Old);
+        assert_eq!(world.log.selections, [(2, Unhealthy), (2, Old)]);
+    }
+}
+
+#[test]
+fn reset_tries_failed_edit_on_one_canary() {
+    let mut world = after(Change::Edit(Unhealthy));
+    world.assert_settles(Failed, Old);
+    world.change(Change::Reset);
+    world.assert_settles(Failed, Old);
+    assert_eq!(world.log.selectors(Unhealthy).len(), 2);
+    assert!(world.snapshots.keys().eq([&world.group().stable]));
+}
+
+#[test]
+fn different_settings_warn_and_use_lowest_budget() {
+    let mut world = World::new(Setup {
+        replicas: 4,
+        budget: Count(3),
+        ..SETUP
+    });
+    // The budget check now uses this value too.
+    world.setup.budget = Count(1);
+    world.change(Change::Scale(5));
+    world.run(60);
+    assert!(matches!(
+        problems(&mut world, 0)[..],
+        [Problem::Settings(..)]
+    ));
+    world.change(Change::Edit(New));
+    world.assert_settles(Complete, New);
+}
+
+#[test]
+fn oversized_group_holds_edits() {
+    let mut world = group(1, Reload::Confirming);
+    let mut peers = world.peers();
+    let first = peers[0].clone();
+    peers.extend((0..MAX_MEMBERS).map(|n| Peer {
+        id: PodId::of(&format!("x{n}")),
+        ..first.clone()
+    }));
+    world.step(0, Input::Peers(peers));
+    world.change(Change::Edit(New));
+    world.run(3600);
+    assert_eq!(world.log.selections, []);
+    assert_eq!(problems(&mut world, 0), [Problem::TooManyMembers(201)]);
+}
+
+#[test]
+#[ignore = "needs a minute of CPU time: run make soak"]
+fn soak_largest_group_completes() {
+    let mut world = group(MAX_MEMBERS, Reload::Confirming);
+    world.change(Change::Edit(New));
+    world.within(120, |it| it.all_run(New));
+    world.assert_settles(Complete, New);
+}

@@ -1,0 +1,437 @@
+//! Simulates a cluster with one clock: real [`Member`](crate::Member)s, their services and programs, the API server,
+//! the kubelet and the workload's controller. It checks the guarantees after every event.
+
+mod api;
+mod change;
+mod controller;
+mod guarantees;
+mod log;
+mod pod;
+mod program;
+mod service;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+pub use api::Access;
+pub use change::Change;
+pub use controller::Strategy;
+pub use guarantees::Guarantee;
+pub use pod::{CHANNELS, Channel, pod_name};
+pub use program::{Edit, Image, Reload};
+
+use self::controller::{Spec, Step};
+use self::guarantees::Monitor;
+use self::log::Log;
+use self::pod::{Pod, Status};
+use self::program::{NAMES, Template};
+use super::{SETTINGS, secs};
+use crate::{
+    ConfigMapSnapshot, Group, Health, Input, MaxUnavailable, Patch, Peer, Phase, SnapshotId, State,
+    Summary,
+};
+
+/// The fixed properties of a world.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub struct Setup {
+    pub replicas: usize,
+    pub budget: MaxUnavailable,
+    pub reload: Reload,
+    pub strategy: Strategy,
+    pub min_ready_seconds: u64,
+    pub leader: Option<usize>,
+    /// Whether a Pod is ready as soon as its program runs.
+    pub has_tcp_probe: bool,
+    /// Whether the cache survives a container restart.
+    pub has_cache: bool,
+    /// Whether all programs are unhealthy while one program starts.
+    pub has_quorum: bool,
+    /// The delay of the readiness probe.
+    pub probe: Duration,
+    /// The shortest delay of a message to or from the API server.
+    pub latency: Duration,
+}
+
+pub const SETUP: Setup = Setup {
+    replicas: 3,
+    budget: SETTINGS.max_unavailable,
+    reload: Reload::Confirming,
+    strategy: Strategy::Surge,
+    min_ready_seconds: 0,
+    leader: None,
+    has_tcp_probe: false,
+    has_cache: true,
+    has_quorum: false,
+    probe: secs(1),
+    latency: Duration::from_millis(5),
+};
+
+/// Something that happens by itself. The numbers are indexes of Pods, unless they are documented otherwise.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum Task {
+    Deliver(usize, Channel),
+    Tick(usize),
+    Service(usize),
+    /// A harmful edit takes effect.
+    Harm(usize),
+    Probe(usize),
+    Start(usize),
+    Stop(usize),
+    Controller,
+    /// The write with this index takes effect, although its sender has stopped waiting.
+    Land(usize),
+    /// The scheduled change with this index happens.
+    Scheduled(usize),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub struct World {
+    pub setup: Setup,
+    pub now: Duration,
+    /// The Pods that have existed, in order of creation.
+    pub pods: Vec<Pod>,
+    spec: Spec,
+    /// The content of each ConfigMap in [`NAMES`].
+    edits: [Edit; NAMES.len()],
+    pub state: Arc<State>,
+    /// The number of writes, which is also the `resourceVersion`.
+    pub version: u32,
+    pub snapshots: BTreeMap<SnapshotId, ConfigMapSnapshot>,
+    access: Access,
+    late_writes: Vec<(Duration, Patch)>,
+    scheduled: Vec<(Duration, Change)>,
+    /// Whether a dependency of all programs is down.
+    has_outage: bool,
+    /// The edits with which programs have become unhealthy, and those with which they run out of memory.
+    obsolete: BTreeSet<Edit>,
+    overloaded: BTreeSet<Edit>,
+    /// The endpoints and the workload's status that the watches were last notified of.
+    published: (Vec<(usize, bool, bool)>, Option<(Spec, bool)>),
+    controller_at: Option<Duration>,
+    monitor: Monitor,
+    pub log: Log,
+}
+
+impl World {
+    /// Returns a world in which the workload has just been created.
+    pub fn cold(setup: Setup) -> World {
+        let template = Template {
+            image: Image::V1,
+            name: 0,
+            restarts: 0,
+        };
+        let mut world = World {
+            setup,
+            now: Duration::ZERO,
+            pods: Vec::new(),
+            spec: Spec {
+                template,
+                replicas: setup.replicas,
+                is_outdated: true,
+                is_readable: true,
+            },
+            edits: [Edit::Old; NAMES.len()],
+            state: Arc::default(),
+            version: 0,
+            snapshots: BTreeMap::new(),
+            access: Access::Full,
+            late_writes: Vec::new(),
+            scheduled: Vec::new(),
+            has_outage: false,
+            obsolete: BTreeSet::new(),
+            overloaded: BTreeSet::new(),
+            published: (Vec::new(), None),
+            controller_at: None,
+            monitor: Monitor::new(setup),
+            log: Log::default(),
+        };
+        world.propagate();
+        world
+    }
+
+    /// Returns a world in which all members have joined with [`Edit::Old`]. The clock shows 1000 s.
+    pub fn warm(setup: Setup) -> World {
+        let mut world = World::cold(setup);
+        world.run(1000);
+        assert_eq!(world.group().rows.len(), setup.replicas);
+        world.log = Log::default();
+        world
+    }
+
+    /// Returns a warm world that records a timeline, and prints it if the test fails.
+    pub fn new(setup: Setup) -> World {
+        let mut world = World::warm(setup);
+        world.log.enable();
+        world
+    }
+
+    /// Returns the Pods that are not terminating.
+    pub fn active(&self) -> impl DoubleEndedIterator<Item = (usize, &Pod)> {
+        let pods = self.pods.iter().enumerate();
+        pods.filter(|(_, pod)| pod.status == Status::Active)
+    }
+
+    fn endpoints(&self) -> impl Iterator<Item = (usize, bool, bool)> {
+        let pods = self.pods.iter().enumerate();
+        pods.filter(|(_, pod)| pod.status != Status::Gone)
+            .filter_map(|(index, pod)| Some((index, pod.serving?, pod.status != Status::Active)))
+    }
+
+    pub fn peers(&self) -> Vec<Peer> {
+        self.endpoints()
+            .map(|(index, serving, terminating)| pod::peer(index, serving, terminating))
+            .collect()
+    }
+
+    /// Returns the content of the ConfigMap that the Pod template names.
+    pub fn latest(&self) -> Edit {
+        self.edits[self.spec.template.name]
+    }
+
+    pub fn group(&self) -> &Group {
+        self.state.group.as_ref().unwrap()
+    }
+
+    pub fn summary(&self) -> Summary {
+        let workload = self.spec.is_readable.then(|| self.workload());
+        Summary::new(&self.state, &self.peers(), workload.as_ref())
+    }
+
+    /// Returns the outcome that `kubesup rollout status --wait` sees.
+    pub fn gate(&self) -> Phase {
+        let live = self.latest().snapshot(self.spec.template.name);
+        self.summary().phase_of(live.revision())
+    }
+
+    /// Returns whether the Pod's program can serve requests now.
+    fn works(&self, pod: &Pod) -> bool {
+        let Some((edit, since)) = pod.service().and_then(service::Service::loaded) else {
+            return false;
+        };
+        let is_harmed = edit == Edit::SlowlyHarmful && since + secs(55) <= self.now;
+        let is_restarting = |(_, other): (_, &Pod)| {
+            let container = other.container.as_ref();
+            container.is_some_and(|it| it.is_disrupted && it.service.health == Health::Starting)
+        };
+        let has_quorum = !self.setup.has_quorum
+            || pod.service().is_some_and(|it| it.health != Health::Healthy)
+            || !self.active().any(is_restarting);
+        pod.template.image.accepts(edit)
+            && !self.obsolete.contains(&edit)
+            && !(pod.is_broken || is_harmed || self.has_outage)
+            && has_quorum
+    }
+
+    /// Returns the Pods that are available and can serve requests.
+    pub fn working(&self) -> impl Iterator<Item = &Pod> {
+        let pods = self.pods.iter();
+        pods.filter(|pod| pod.is_available() && self.works(pod))
+    }
+
+    /// Returns whether the desired number of Pods exists, and all of them work with the edit.
+    pub fn all_run(&self, edit: Edit) -> bool {
+        let running = self.working().filter(|pod| pod.loaded() == Some(edit));
+        running.count() == self.spec.replicas && self.active().count() == self.spec.replicas
+    }
+
+    fn harm_at(&self, pod: &Pod) -> Option<Duration> {
+        let (edit, since) = pod.service()?.loaded()?;
+        if edit == Edit::OutOfMemory || self.overloaded.contains(&edit) {
+            return Some(since + secs(8));
+        }
+        let at = since + secs(55);
+        (edit == Edit::SlowlyHarmful && self.now < at).then_some(at)
+    }
+
+    fn for_each_task(&self, mut visit: impl FnMut(Duration, Task)) {
+        let mut add = |at: Option<Duration>, task| {
+            if let Some(at) = at {
+                visit(at.max(self.now), task);
+            }
+        };
+        for (index, (at, _)) in self.scheduled.iter().enumerate() {
+            add(Some(*at), Task::Scheduled(index));
+        }
+        for (index, (at, _)) in self.late_writes.iter().enumerate() {
+            add(Some(*at), Task::Land(index));
+        }
+        add(self.controller_at, Task::Controller);
+        for (index, pod) in self.pods.iter().enumerate() {
+            add(pod.stops_at, Task::Stop(index));
+            add(pod.starts_at, Task::Start(index));
+            add(pod.probe_at, Task::Probe(index));
+            let Some(container) = &pod.container else {
+                continue;
+            };
+            add(self.harm_at(pod), Task::Harm(index));
+            add(container.service.next_deadline(), Task::Service(index));
+            for channel in CHANNELS {
+                let due = container.due[channel as usize];
+                let due = due.map(|at| at.max(pod.stalled_until[channel as usize]));
+                add(due, Task::Deliver(index, channel));
+            }
+            add(container.tick_at, Task::Tick(index));
+        }
+    }
+
+    /// Returns the time of the next tasks, and those tasks. They can happen in any order.
+    pub fn next_tasks(&self) -> (Duration, Vec<Task>) {
+        let (mut first, mut tasks) = (Duration::MAX, Vec::new());
+        self.for_each_task(|at, task| {
+            if at < first {
+                first = at;
+                tasks.clear();
+            }
+            if at == first {
+                tasks.push(task);
+            }
+        });
+        (first, tasks)
+    }
+
+    /// Advances the clock to `at`, and performs the task.
+    pub fn perform(&mut self, at: Duration, task: Task) {
+        self.now = at;
+        match task {
+            Task::Deliver(index, channel) => self.deliver(index, channel),
+            Task::Tick(index) => self.step(index, Input::Tick),
+            Task::Service(index) => {
+                self.container(index).service.tick(at);
+                self.run_service(index);
+            }
+            Task::Harm(index) if self.pods[index].loaded() == Some(Edit::SlowlyHarmful) => {}
+            Task::Harm(index) => {
+                self.log.record(at, index, format_args!("OOM-killed"));
+                self.crash(index);
+            }
+            Task::Probe(index) => {
+                let pod = &mut self.pods[index];
+                (pod.serving, pod.probe_at) = (pod.serving.map(|it| !it), None);
+            }
+            Task::Start(index) => self.start_container(index),
+            Task::Stop(index) => self.remove_pod(index),
+            Task::Controller => {
+                self.controller_at = None;
+                match self.controller_step() {
+                    Some(Step::Observe) => self.spec.is_outdated = false,
+                    Some(Step::Create) => self.create_pod(),
+                    Some(Step::Delete(index)) => self.delete_pod(index),
+                    None => {}
+                }
+            }
+            Task::Land(index) => {
+                let (_, patch) = self.late_writes.remove(index);
+                self.write(&patch);
+            }
+            Task::Scheduled(index) => {
+                let (_, change) = self.scheduled.remove(index);
+                self.change(change);
+            }
+        }
+        self.propagate();
+    }
+
+    fn delete_pod(&mut self, index: usize) {
+        self.log.record(self.now, index, format_args!("deleted"));
+        self.allow_replacement_canary(index);
+        let pod = &mut self.pods[index];
+        (pod.status, pod.starts_at) = (Status::Terminating, None);
+        if !pod.is_lost {
+            pod.stops_at = Some(self.now + secs(5));
+        }
+        if pod.container.is_some() {
+            self.run_service(index);
+        }
+    }
+
+    fn remove_pod(&mut self, index: usize) {
+        self.stop_container(index);
+        let pod = &mut self.pods[index];
+        pod.status = Status::Gone;
+        (pod.starts_at, pod.stops_at, pod.probe_at) = (None, None, None);
+    }
+
+    /// Schedules the effects of a change: health checks, probes, watch updates and the controller's next step.
+    fn propagate(&mut self) {
+        let now = self.now;
+        for index in 0..self.pods.len() {
+            let works = self.works(&self.pods[index]);
+            let pod = &mut self.pods[index];
+            let Some(container) = &mut pod.container else {
+                continue;
+            };
+            let service = &mut container.service;
+            service.observe(works, now);
+            let is_ready = if self.setup.has_tcp_probe {
+                service.loaded().is_some()
+            } else {
+                service.health == Health::Healthy && !service.is_draining()
+            };
+            let at = pod.probe_at.unwrap_or(now + self.setup.probe);
+            pod.probe_at = (pod.serving != Some(is_ready)).then_some(at);
+        }
+        if !self.endpoints().eq(self.published.0.iter().copied()) {
+            self.published.0 = self.endpoints().collect();
+            self.notify_all(Channel::Peers);
+        }
+        let status = Some((self.spec, self.is_updating()));
+        if self.published.1 != status {
+            self.published.1 = status;
+            self.notify_all(Channel::Workload);
+        }
+        let can_act = self.access != Access::Unreachable && self.controller_step().is_some();
+        let at = self.controller_at;
+        self.controller_at = can_act.then(|| at.unwrap_or(now + Duration::from_millis(100)));
+        self.track_availability();
+    }
+
+    fn notify_all(&mut self, channel: Channel) {
+        for index in 0..self.pods.len() {
+            self.notify(index, channel);
+        }
+    }
+
+    /// Runs until the condition holds, for at most this many seconds. Returns whether it holds.
+    #[track_caller]
+    fn run_until(&mut self, seconds: u64, condition: impl Fn(&World) -> bool) -> bool {
+        let end = self.now + secs(seconds);
+        while !condition(self) {
+            assert_eq!(self.violation(), None);
+            let (at, tasks) = self.next_tasks();
+            if at > end {
+                self.now = end;
+                return false;
+            }
+            self.perform(at, tasks[0]);
+        }
+        true
+    }
+
+    #[track_caller]
+    pub fn run(&mut self, seconds: u64) {
+        self.run_until(seconds, |_| false);
+    }
+
+    /// Runs until the condition holds, which must happen within this many seconds.
+    #[track_caller]
+    pub fn within(&mut self, seconds: u64, condition: impl Fn(&World) -> bool) {
+        let holds = self.run_until(seconds, condition);
+        assert!(holds, "the condition is false after {seconds} s");
+    }
+
+    /// Runs until the group must be at rest, and asserts all guarantees, the outcome and the edit of every Pod.
+    #[track_caller]
+    pub fn assert_settles(&mut self, outcome: Phase, edit: Edit) {
+        self.settle();
+        assert_eq!((self.gate(), self.all_run(edit)), (outcome, true));
+        assert_eq!(self.next_tasks().1, [], "the group is not idle");
+    }
+
+    /// Runs until the group must be at rest, and asserts all guarantees.
+    #[track_caller]
+    pub fn settle(&mut self) {
+        self.within(24 * 3600, World::has_ended);
+        assert_eq!(self.verdict(), None);
+    }
+}

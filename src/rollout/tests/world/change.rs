@@ -1,0 +1,188 @@
+//! Defines what operators and faults do to a world.
+
+use super::pod::Status;
+use super::{Access, Channel, Edit, Image, World};
+use crate::tests::secs;
+use crate::{Failure, Stage, State};
+
+/// An operation or a fault. A `usize` is the index of a Pod, and a `u64` is a duration in seconds.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum Change {
+    Edit(Edit),
+    Image(Image),
+    /// An edit, which the image follows one second later.
+    Release(Edit, Image),
+    /// The Pod template names the other ConfigMap, which has this content.
+    Rename(Edit),
+    /// `kubectl rollout restart`.
+    RestartPods,
+    Scale(u8),
+    /// A Secret changes, and all members need a restart.
+    Secret,
+    Retry,
+    Promote,
+    /// The state annotation is removed.
+    Reset,
+    /// A holder of the workload's token stores another stable revision, and marks the target as failed.
+    Forge,
+    /// A dependency of all programs is down.
+    Outage(u64),
+    EndOutage,
+    /// Programs become unhealthy with the edit, for example because its database has moved.
+    Obsolete(Edit),
+    /// Containers run out of memory with the edit.
+    Overload(Edit),
+    Access(Access, u64),
+    RestoreAccess,
+    HideWorkload,
+    Delete(usize),
+    /// The Pod disappears without terminating.
+    ForceDelete(usize),
+    /// The Pod becomes unready after 40 s, and stays Terminating from 300 s later.
+    LoseNode(usize),
+    /// The container restarts.
+    Crash(usize),
+    /// The program exits once.
+    Exit(usize),
+    /// The program is unhealthy with any edit.
+    Break(usize),
+    /// The member's request times out.
+    LoseCall(usize),
+    /// The channel delivers nothing for 10 s.
+    Stall(usize, Channel),
+}
+
+impl Change {
+    /// Returns the Pod that the change affects.
+    pub fn pod(&mut self) -> Option<&mut usize> {
+        match self {
+            Change::Delete(index)
+            | Change::ForceDelete(index)
+            | Change::LoseNode(index)
+            | Change::Crash(index)
+            | Change::Exit(index)
+            | Change::Break(index)
+            | Change::LoseCall(index)
+            | Change::Stall(index, _) => Some(index),
+            _ => None,
+        }
+    }
+}
+
+impl World {
+    /// Returns whether the change can happen now, and has an effect.
+    pub fn is_possible(&self, mut change: Change) -> bool {
+        let pod = change.pod().map(|index| &self.pods[*index]);
+        let container = pod.and_then(|pod| pod.container.as_ref());
+        let is_writable = self.access == Access::Full;
+        match change {
+            Change::Delete(_) => pod.is_some_and(|pod| pod.status == Status::Active),
+            Change::ForceDelete(_) => pod.is_some_and(|pod| pod.status != Status::Gone),
+            Change::LoseCall(_) => container.is_some_and(|it| it.call.is_some()),
+            Change::Retry => is_writable && self.state.retry().is_ok(),
+            Change::Promote | Change::Forge => is_writable && self.state.group.is_some(),
+            Change::Reset | Change::Access(..) => is_writable,
+            _ => pod.is_none() || container.is_some(),
+        }
+    }
+
+    /// Makes the change, if it is possible.
+    pub fn change(&mut self, change: Change) {
+        if !self.is_possible(change) {
+            return;
+        }
+        self.log.record_change(self.now, change);
+        self.track_change(change);
+        let (now, spec) = (self.now, self.spec);
+        match change {
+            Change::Edit(edit) => self.edit(edit),
+            Change::Image(image) => self.spec.template.image = image,
+            Change::Release(edit, image) => {
+                self.edit(edit);
+                self.scheduled.push((now + secs(1), Change::Image(image)));
+            }
+            Change::Rename(edit) => {
+                self.spec.template.name ^= 1;
+                self.edit(edit);
+            }
+            Change::RestartPods => self.spec.template.restarts += 1,
+            Change::Scale(replicas) => self.spec.replicas = replicas.into(),
+            Change::Secret => self.renew_secret(),
+            Change::Retry => self.commit(self.state.retry().unwrap()),
+            Change::Promote => self.commit(self.state.promote().unwrap()),
+            Change::Reset => self.commit(State::default()),
+            Change::Forge => self.forge(),
+            Change::Outage(seconds) => {
+                self.has_outage = true;
+                self.scheduled
+                    .push((now + secs(seconds), Change::EndOutage));
+            }
+            Change::EndOutage => self.has_outage = false,
+            Change::Obsolete(edit) => drop(self.obsolete.insert(edit)),
+            Change::Overload(edit) => drop(self.overloaded.insert(edit)),
+            Change::Access(access, seconds) => {
+                self.set_access(access);
+                let end = now + secs(seconds);
+                self.scheduled.push((end, Change::RestoreAccess));
+            }
+            Change::RestoreAccess => self.set_access(Access::Full),
+            Change::HideWorkload => self.spec.is_readable = false,
+            Change::Delete(index) => self.delete_pod(index),
+            Change::ForceDelete(index) => {
+                self.allow_replacement_canary(index);
+                self.remove_pod(index);
+            }
+            Change::LoseNode(index) => self.lose_node(index),
+            Change::Crash(index) => self.crash(index),
+            Change::Exit(index) => {
+                self.container(index).service.exit(now);
+                self.run_service(index);
+            }
+            Change::Break(index) => self.pods[index].is_broken = true,
+            Change::LoseCall(index) => self.lose_call(index),
+            Change::Stall(index, channel) => {
+                self.pods[index].stalled_until[channel as usize] = now + secs(10);
+            }
+        }
+        if self.spec != spec {
+            self.spec.is_outdated = true;
+        }
+        self.propagate();
+    }
+
+    fn edit(&mut self, edit: Edit) {
+        self.edits[self.spec.template.name] = edit;
+        self.track_edit(edit);
+        self.notify_all(Channel::ConfigMaps);
+    }
+
+    fn renew_secret(&mut self) {
+        for index in 0..self.pods.len() {
+            if let Some(container) = &mut self.pods[index].container {
+                container.service.has_new_secret = true;
+                self.run_service(index);
+            }
+        }
+    }
+
+    fn forge(&mut self) {
+        let (mut group, forged) = (self.group().clone(), Edit::Forged.snapshot(0));
+        (group.stable, group.snapshot_size) = (forged.revision(), Some(forged.size()));
+        group.stage = Stage::Failed(Failure {
+            pod: "web-000".into(),
+            reason: "forged".into(),
+        });
+        self.snapshots = [(forged.revision(), forged)].into();
+        self.commit(State::new(Some(group)));
+    }
+
+    fn lose_node(&mut self, index: usize) {
+        self.allow_replacement_canary(index);
+        self.stop_container(index);
+        let pod = &mut self.pods[index];
+        (pod.is_lost, pod.stops_at) = (true, None);
+        pod.probe_at = (pod.serving == Some(true)).then(|| self.now + secs(40));
+        let eviction = self.now + secs(340);
+        self.scheduled.push((eviction, Change::Delete(index)));
+    }
+}
