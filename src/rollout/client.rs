@@ -178,8 +178,11 @@ impl Client {
         let Some(InFlight { is_current, events }) = self.in_flight.take() else {
             return Vec::new();
         };
-        self.error = response.as_ref().err().cloned();
         let version = &mut self.version;
+        // A successful read does not show that writes work again.
+        if response.is_err() || events.is_some() || version.writes == 0 {
+            self.error = response.as_ref().err().cloned();
+        }
         if events.is_some() {
             self.due = None;
             if is_current {

@@ -30,10 +30,12 @@
 //!    restart needs a slot, which the member frees when it is healthy and ready. A member that is not down restarts
 //!    only if enough other members are available.
 //! 6. **A member that worked before it applied the edit can fail it**, until the rollout is complete. It returns to its
-//!    own copy immediately, and the others follow with slots. A member that was down, or a new container, fails the
-//!    edit only in place of a working canary, and only if another member is available without the edit.
-//! 7. **A failure is not final.** The edit gets another canary after each change of the Pod template. While no member
-//!    of the newest template is available without the edit, one member retries it with backoff.
+//!    own copy immediately, and the others follow with slots. A member that was down fails the edit only in place of a
+//!    working canary, and only after `rollout-timeout`. A new container also does so only in place of a working canary,
+//!    and only if another member is available without the edit.
+//! 7. **A failure is not final.** The edit gets another canary after each change of the Pod template, once the new
+//!    Pods are available. While no member of the newest template is available without the edit, one member retries it
+//!    with backoff.
 //! 8. **The target becomes stable** one stability window after every available member has it, or when the next edit
 //!    arrives in that window. A revision that is the own copy of all members also becomes stable.
 //! 9. **The stored copy is only for a member that has no other revision to return to.**

@@ -26,6 +26,10 @@ const LEADER_DELAY: Duration = Duration::from_secs(1);
 /// Helm and kubectl apply the ConfigMaps of a release before its workload.
 const RELEASE_DELAY: Duration = Duration::from_secs(5);
 
+/// The delay before the failure of a new container can count against an edit.
+/// An available member has become the canary by then, if one may go first.
+const CANARY_DELAY: Duration = Duration::from_secs(8);
+
 /// The initial backoff before a failing member retries a failed edit. It doubles up to `rollout-timeout`.
 /// A short failure of the stable revision is over by then.
 const RETRY_BACKOFF: Duration = Duration::from_secs(5);
@@ -217,6 +221,7 @@ impl Member {
             after(since.restart, settings.timeout),
             after(since.spread.map(|(_, at)| at), settings.stability_window),
             after(unfinished.map(|attempt| attempt.since), settings.timeout),
+            after(unfinished.map(|attempt| attempt.since), CANARY_DELAY),
             self.restart_deadline(),
             self.retry_deadline(),
         ];
@@ -425,7 +430,7 @@ impl Member {
         let mut delay = RANK_DELAY * self.rank(is_rival);
         let mut others = self.roster.peers().iter();
         if others.any(|peer| peer.id != self.config.id && peer.is_available()) {
-            if self.is_down() {
+            if self.is_down() && group.is_none_or(|it| it.stage != Stage::Repairing) {
                 delay += RANK_DELAY * u32::try_from(self.roster.size()).unwrap_or(0);
                 delay += LEADER_DELAY * 2;
             } else if self.local.leader {
@@ -494,6 +499,12 @@ impl Member {
 
     fn is_down(&self) -> bool {
         self.local.health != Health::Healthy || !self.roster.is_available(self.config.id)
+    }
+
+    /// Returns whether this member is down for another reason than the change that it makes with its slot.
+    fn was_down(&self) -> bool {
+        let was_working = self.since.slot.is_some_and(|(_, was_down)| !was_down);
+        self.is_down() && (self.local.health == Health::Failing || !was_working)
     }
 
     fn is_canary(&self, group: &Group) -> bool {

@@ -132,7 +132,9 @@ impl Member {
             return false;
         }
         group.workload = Some(workload.reference.clone());
-        if workload.update.is_some() {
+        // A Pod that is still starting would follow the failed target as soon as the failure is lifted.
+        let is_starting = self.since.ready.is_none() || self.roster.available() < workload.replicas;
+        if workload.update.is_some() || (is_starting && group.failure().is_some()) {
             return false;
         }
         let previous = group.template.replace(workload.template);
@@ -187,7 +189,7 @@ impl Member {
         let is_witness = if revision == attempt.revision() {
             attempt.is_witness()
         } else {
-            !self.is_down()
+            !self.was_down()
         };
         let row = Row {
             revision,
@@ -216,7 +218,7 @@ impl Member {
     fn claim(&self, group: &mut Group, now: Duration) -> Option<(SnapshotId, Slot)> {
         let canary = Some(Canary {
             pod: self.config.id,
-            was_down: self.is_down(),
+            was_down: self.was_down(),
         });
         if self.wants_retry(group, now) {
             let is_taken = group.canary.is_some_and(|other| {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{Attempt, ContainerHistory, Member, OwnCopy, Reason};
+use super::{Attempt, CANARY_DELAY, ContainerHistory, Member, OwnCopy, Reason};
 use crate::client::Watch;
 use crate::{
     Cause, ConfigMapSnapshot, Event, Group, Health, Permission, Progress, Slot, SnapshotId, Stage,
@@ -56,7 +56,7 @@ impl Member {
                 && matches!(self.client.stored(), Some(Ok(stored)) if *stored == config_maps),
             config_maps,
         };
-        let was_down = self.is_down();
+        let was_down = self.was_down();
         let previous = self.attempt.take();
         self.attempt = Some(Attempt {
             permission,
@@ -67,7 +67,7 @@ impl Member {
             has_worked: false,
         });
         // The slot's time limits begin again.
-        self.since.slot = None;
+        self.since.slot = self.since.slot.map(|_| (now, was_down));
     }
 
     fn track_own_copy(&mut self) {
@@ -130,15 +130,14 @@ impl Member {
         if self.is_workload_updating() {
             return None;
         }
-        let is_alone = group.stage == Stage::Canary && self.has_working_peer(group);
+        let is_untested = group.stage == Stage::Canary
+            && (self.is_canary(group) || group.canary.is_none_or(|it| it.was_down));
+        let has_waited = |delay| attempt.since.saturating_add(delay) <= now;
         let counts = match attempt.reason {
             Reason::Edit if *cause == Cause::Rejected => true,
-            Reason::Edit => {
-                let deadline = attempt.since.saturating_add(self.config.settings.timeout);
-                is_alone && self.is_canary(group) && deadline <= now
-            }
+            Reason::Edit => is_untested && has_waited(self.config.settings.timeout),
             Reason::Start => {
-                is_alone && (self.is_canary(group) || group.canary.is_none_or(|it| it.was_down))
+                is_untested && has_waited(CANARY_DELAY) && self.has_working_peer(group)
             }
             Reason::Retry | Reason::Return => false,
         };

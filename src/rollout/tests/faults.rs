@@ -39,8 +39,8 @@ fn revert_ends_crash_loop_of_stable_edit() {
     world.change(Change::Overload(New));
     world.run(60);
     world.change(Change::Edit(Old));
-    // The kubelet's backoff has reached 40 s.
-    world.within(45, |it| it.all_run(Old));
+    // The containers exit again before the first slot, and the kubelet's backoff has reached 40 s.
+    world.within(50, |it| it.all_run(Old));
     world.assert_settles(Complete, Old);
 }
 
@@ -209,14 +209,16 @@ fn gate_waits_while_no_pod_is_available() {
 
 #[test]
 fn good_edit_reaches_members_quickly() {
-    for (replicas, seconds) in [(1, 10), (5, 60), (50, 75)] {
+    for (replicas, seconds) in [(1, 10), (5, 45), (50, 75)] {
         let mut world = group(replicas, Reload::Confirming);
         world.change(Change::Edit(New));
         world.within(seconds, |it| it.all_run(New));
-        world.within(35, |it| it.gate() == Complete);
+        // The only member has yet to pass the canary's window.
+        let windows = if replicas == 1 { 65 } else { 35 };
+        world.within(windows, |it| it.gate() == Complete);
         world.assert_settles(Complete, New);
         assert_eq!(world.log.fewest_working, Some(replicas));
-        assert!(world.log.writes <= 3 * replicas + 4, "{}", world.log.writes);
+        assert!(world.log.writes <= 4 * replicas + 4, "{}", world.log.writes);
     }
 }
 

@@ -113,6 +113,12 @@ impl World {
             | Change::Crash(_)
             | Change::Exit(_)
             | Change::Break(_) => self.monitor.has_program_fault = true,
+            Change::Reset => {
+                // The slots are lost.
+                for container in self.pods.iter_mut().filter_map(|it| it.container.as_mut()) {
+                    container.is_disrupted = false;
+                }
+            }
             Change::Edit(_) | Change::Secret | Change::Retry => {}
             _ => self.allow_stale_views(13),
         }
@@ -145,6 +151,7 @@ impl World {
         if let (Some(group), Some(permission)) = (member.group(), member.permission())
             && group.stable == permission.config_maps.revision()
             && service.has_been_healthy
+            && Edit::of(group.stable) != Edit::Forged
         {
             container.has_stable_copy = true;
         }
@@ -260,8 +267,11 @@ impl World {
             self.require(Guarantee::EditOrder, position.is_some());
             self.monitor.pending.drain(..position.unwrap_or(0));
         }
-        let is_excused = self.monitor.is_unguarded || self.is_unconfirmed(stable);
-        self.require(Guarantee::StableWorks, !stable.is_bad() || is_excused);
+        // A new group has no other revision than the one with which its first member became healthy.
+        if previous.is_some_and(|it| it.stable != group.stable) {
+            let is_excused = self.monitor.is_unguarded || self.is_unconfirmed(stable);
+            self.require(Guarantee::StableWorks, !stable.is_bad() || is_excused);
+        }
     }
 
     /// Returns whether a guarantee is violated, or the group has had enough time to come to rest.
@@ -291,7 +301,11 @@ impl World {
         let group = group.filter(|it| it.config_maps == [super::NAMES[name]]);
         let has_failed = group.is_some_and(|it| it.failure().is_some());
         let is_promoted = group.is_some_and(|it| it.stage == Stage::Promoted);
-        let can_roll_back = !self.is_updating()
+        // If no container has run the stable revision, the ConfigMap is the only source of truth.
+        let has_run_stable =
+            current().any(|pod| pod.container.as_ref().is_some_and(|it| it.has_stable_copy));
+        let can_roll_back = (has_failed || has_run_stable)
+            && !self.is_updating()
             && !is_promoted
             && group
                 .is_some_and(|it| self.is_good(Edit::of(it.stable)) && it.snapshot_size.is_some());

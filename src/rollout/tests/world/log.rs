@@ -83,7 +83,7 @@ impl Log {
 impl Drop for Log {
     fn drop(&mut self) {
         if let (Some(timeline), true) = (&self.timeline, std::thread::panicking()) {
-            let start: Vec<_> = timeline.lines().take(300).collect();
+            let start: Vec<_> = timeline.lines().take(500).collect();
             // The test harness captures only the output of the print macros.
             #[expect(clippy::print_stdout, reason = "the timeline explains a failed test")]
             {

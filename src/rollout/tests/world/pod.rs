@@ -200,6 +200,10 @@ impl World {
 
     /// Restarts the container with the kubelet's backoff.
     pub(super) fn crash(&mut self, index: usize) {
+        if !self.container(index).service.has_been_verified {
+            // The exit of a container that has never passed the stability window fails nothing.
+            self.allow_replacement_canary(index);
+        }
         self.stop_container(index);
         let pod = &mut self.pods[index];
         let backoff = kubesup_settings::backoff::exponential(secs(5), pod.crashes, secs(300));

@@ -41,6 +41,7 @@ pub struct Service {
     program: Program,
     pub health: Health,
     pub has_been_healthy: bool,
+    pub has_been_verified: bool,
     /// Whether a changed Secret needs a restart.
     pub has_new_secret: bool,
     drained_at: Option<Duration>,
@@ -61,6 +62,7 @@ impl Service {
             program: Program::Stopped,
             health: Health::Starting,
             has_been_healthy: false,
+            has_been_verified: false,
             has_new_secret: false,
             drained_at: None,
             check: None,
@@ -229,6 +231,7 @@ impl Service {
             self.fail(Cause::Health);
         }
         if self.verified_at.take_if(is_due).is_some() {
+            self.has_been_verified = true;
             self.report(Progress::Verified);
         }
     }
