@@ -35,7 +35,7 @@
 //!    and only if another member is available without the edit.
 //! 7. **A failure is not final.** The edit gets another canary after each change of the Pod template, once the new
 //!    Pods are available. While no member of the newest template is available without the edit, one member retries it
-//!    with backoff.
+//!    with backoff. Another member takes over after `rollout-timeout` and one window, in case the Pod is at fault.
 //! 8. **The target becomes stable** one stability window after every available member has it, or when the next edit
 //!    arrives in that window. A revision that is the own copy of all members also becomes stable.
 //! 9. **The stored copy is only for a member that has no other revision to return to.**

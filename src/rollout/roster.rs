@@ -17,7 +17,7 @@ pub struct Roster {
     peers: Vec<Peer>,
     /// Each slot holder's row, and the time at which the slot expires.
     slots: BTreeMap<PodId, (Row, Duration)>,
-    /// The canary and its revision, and the time at which another member can replace it.
+    /// The canary and its target, and the time at which another member can replace it.
     canary: Option<(PodId, SnapshotId, Duration)>,
     is_restarting: bool,
     recovers_at: Option<Duration>,
@@ -85,10 +85,10 @@ impl Roster {
             && !(matches!(group.stage, Stage::Failed(_)) && self.is_available(pod))
         {
             let at = match canary {
-                Some((previous, revision, at)) if (previous, revision) == (pod, row.revision) => at,
+                Some((previous, target, at)) if (previous, target) == (pod, group.target) => at,
                 _ => expiry(row, now),
             };
-            self.canary = Some((pod, row.revision, at));
+            self.canary = Some((pod, group.target, at));
         }
     }
 

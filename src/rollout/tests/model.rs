@@ -112,6 +112,7 @@ const INTERRUPTIONS: &[Change] = &[
     Change::Crash(0),
     Change::Exit(0),
     Change::Break(0),
+    Change::CrashLoop(0),
     Change::Delete(0),
     Change::ForceDelete(0),
     Change::LoseNode(0),

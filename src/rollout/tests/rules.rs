@@ -318,12 +318,74 @@ fn one_member_retries_with_backoff() {
     world.assert_settles(Failed, Old);
     world.log.selections.clear();
     world.change(Change::Outage(3600));
-    world.run(3600);
+    world.run(330);
+    assert_eq!(world.log.selectors(Unhealthy), [2; 5]);
+    world.run(3270);
     let retries = world.log.selectors(Unhealthy);
-    assert!((5..20).contains(&retries.len()), "{retries:?}");
-    assert!(retries.iter().all(|pod| *pod == retries[0]), "{retries:?}");
+    assert!((15..35).contains(&retries.len()), "{retries:?}");
     world.within(10, |it| it.all_run(Old));
     world.assert_settles(Failed, Old);
+}
+
+#[test]
+fn broken_canary_does_not_keep_fix_from_others() {
+    let mut world = after(Change::Obsolete(Old));
+    world.change(Change::Break(1));
+    world.run(60);
+    world.change(Change::Edit(New));
+    world.run(10);
+    assert_eq!(world.log.selectors(New), [1]);
+    world.within(700, |it| it.working().count() == 2);
+    world.settle();
+}
+
+#[test]
+fn member_that_was_down_returns_from_bad_edit() {
+    for replicas in [1, 2] {
+        let mut world = group(replicas, Reload::Restart);
+        world.change(Change::Outage(45));
+        world.run(10);
+        world.change(Change::Edit(Typo));
+        world.within(315, |it| it.gate() == Failed && it.all_run(Old));
+        world.assert_settles(Failed, Old);
+    }
+}
+
+#[test]
+fn restarting_canary_judges_next_edit() {
+    let mut world = group(3, Reload::Restart);
+    world.change(Change::Edit(New));
+    world.run(7);
+    world.change(Change::Edit(Typo));
+    world.within(20, |it| it.gate() == Failed && it.all_run(Old));
+    world.assert_settles(Failed, Old);
+    assert_eq!(world.log.selectors(Typo), [2]);
+}
+
+#[test]
+fn starting_pods_keep_stable_revision_after_template_change() {
+    for (replicas, strategy) in [(1, Strategy::Replace), (3, Strategy::Recreate)] {
+        let mut world = World::new(Setup {
+            replicas,
+            strategy,
+            ..SETUP
+        });
+        world.change(Change::Edit(Unhealthy));
+        world.assert_settles(Failed, Old);
+        world.log.selections.clear();
+        world.change(Change::Image(Image::V2));
+        world.assert_settles(Failed, Old);
+        assert_eq!(world.log.selectors(Unhealthy).len(), 1);
+    }
+}
+
+#[test]
+fn crash_looping_container_does_not_fail_reload() {
+    let mut world = after(Change::CrashLoop(0));
+    world.run(10);
+    world.change(Change::Edit(New));
+    world.settle();
+    assert_eq!(world.log.reasons(), ["RolloutStarted", "RolloutComplete"]);
 }
 
 #[test]

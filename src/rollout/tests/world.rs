@@ -73,7 +73,7 @@ pub enum Task {
     Deliver(usize, Channel),
     Tick(usize),
     Service(usize),
-    /// A harmful edit takes effect.
+    /// A harmful edit takes effect, or a crash-looping container exits.
     Harm(usize),
     Probe(usize),
     Start(usize),
@@ -236,6 +236,9 @@ impl World {
     }
 
     fn harm_at(&self, pod: &Pod) -> Option<Duration> {
+        if pod.is_crashing {
+            return Some(pod.container.as_ref()?.started_at + secs(20));
+        }
         let (edit, since) = pod.service()?.loaded()?;
         if edit == Edit::OutOfMemory || self.overloaded.contains(&edit) {
             return Some(since + secs(8));
@@ -302,7 +305,7 @@ impl World {
             }
             Task::Harm(index) if self.pods[index].loaded() == Some(Edit::SlowlyHarmful) => {}
             Task::Harm(index) => {
-                self.log.record(at, index, format_args!("OOM-killed"));
+                self.log.record(at, index, format_args!("container exits"));
                 self.crash(index);
             }
             Task::Probe(index) => {

@@ -46,6 +46,8 @@ pub enum Change {
     Exit(usize),
     /// The program is unhealthy with any edit.
     Break(usize),
+    /// The program exits at startup with any edit, and so does the container after 20 s.
+    CrashLoop(usize),
     /// The member's request times out.
     LoseCall(usize),
     /// The channel delivers nothing for 10 s.
@@ -62,6 +64,7 @@ impl Change {
             | Change::Crash(index)
             | Change::Exit(index)
             | Change::Break(index)
+            | Change::CrashLoop(index)
             | Change::LoseCall(index)
             | Change::Stall(index, _) => Some(index),
             _ => None,
@@ -139,6 +142,11 @@ impl World {
                 self.run_service(index);
             }
             Change::Break(index) => self.pods[index].is_broken = true,
+            Change::CrashLoop(index) => {
+                let pod = &mut self.pods[index];
+                (pod.is_broken, pod.is_crashing) = (true, true);
+                self.crash(index);
+            }
             Change::LoseCall(index) => self.lose_call(index),
             Change::Stall(index, channel) => {
                 self.pods[index].stalled_until[channel as usize] = now + secs(10);

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::pod::Pod;
+use super::pod::{Container, Pod};
 use super::service::Disruption;
 use super::{Access, Change, Edit, Reload, Setup, World};
 use crate::tests::{SETTINGS, secs};
-use crate::{Health, Permission, Phase, Progress, Stage, State};
+use crate::{Group, Health, Permission, Phase, Progress, Stage, State};
 
 /// The time after the last change within which the group must come to rest.
 const SETTLING: Duration = secs(2400);
@@ -112,7 +112,8 @@ impl World {
             | Change::Overload(_)
             | Change::Crash(_)
             | Change::Exit(_)
-            | Change::Break(_) => self.monitor.has_program_fault = true,
+            | Change::Break(_)
+            | Change::CrashLoop(_) => self.monitor.has_program_fault = true,
             Change::Reset => {
                 // The slots are lost.
                 for container in self.pods.iter_mut().filter_map(|it| it.container.as_mut()) {
@@ -161,6 +162,9 @@ impl World {
         if has_recovered || service.health == Health::Failing {
             container.is_disrupted = false;
         }
+        if has_recovered && !service.wants_restart() {
+            container.is_returning = false;
+        }
         let since = container.wants_restart_since.unwrap_or(now);
         container.wants_restart_since = service.wants_restart().then_some(since);
     }
@@ -188,6 +192,8 @@ impl World {
             || Some(edit) == pod.loaded();
         let is_working = container.service.health == Health::Healthy && pod.is_available();
         let is_forgery = edit == Edit::Forged && container.has_stable_copy;
+        let has_failed = matches!(container.service.attempt, Some((.., Progress::Failed(..))));
+        self.container(index).is_returning = is_return && has_failed;
         self.require(Guarantee::NoForgery, !is_forgery);
         if is_working && !is_return && !self.monitor.is_unguarded {
             let is_known = self.spec.is_readable && self.monitor.stale_until < self.now;
@@ -212,7 +218,7 @@ impl World {
         if edit.is_bad() && pod.loaded() != Some(edit) || disruption == Disruption::Reload {
             self.check_canary(edit);
         }
-        if is_overdue {
+        if is_overdue || self.container(index).is_returning {
             return;
         }
         self.container(index).is_disrupted = true;
@@ -269,7 +275,13 @@ impl World {
         }
         // A new group has no other revision than the one with which its first member became healthy.
         if previous.is_some_and(|it| it.stable != group.stable) {
-            let is_excused = self.monitor.is_unguarded || self.is_unconfirmed(stable);
+            // New Pods must match the other Pods, even if those have not passed a window yet.
+            let was_started = previous
+                .is_some_and(|it| it.rows.values().all(|row| row.is_own_copy))
+                && stable != target;
+            let is_excused = self.monitor.is_unguarded
+                || self.is_unconfirmed(stable)
+                || (was_started && stable == Edit::OutOfMemory);
             self.require(Guarantee::StableWorks, !stable.is_bad() || is_excused);
         }
     }
@@ -289,6 +301,30 @@ impl World {
             && !self.overloaded.contains(&edit)
     }
 
+    /// Returns whether the Pods must work again although the latest edit is bad.
+    fn must_roll_back(&self, group: &Group) -> bool {
+        let containers = || self.active().map(|(_, pod)| pod.container.as_ref());
+        let has_run_stable = |it: Option<&Container>| it.is_some_and(|it| it.has_stable_copy);
+        // A container that started with the edit is in the same position as after a rolling update.
+        let must_fail = if self.spec.template.image.accepts(self.latest()) {
+            containers().all(has_run_stable)
+        } else {
+            containers().any(has_run_stable)
+        };
+        let has_good_copy = |container: &Container| match container.member.own_copy() {
+            Some(own) if own.revision() != group.target || container.has_stable_copy => {
+                self.is_good(Edit::of(own.revision()))
+            }
+            _ => true,
+        };
+        (group.failure().is_some() || must_fail)
+            && !self.is_updating()
+            && group.stage != Stage::Promoted
+            && group.snapshot_size.is_some()
+            && self.is_good(Edit::of(group.stable))
+            && containers().flatten().all(has_good_copy)
+    }
+
     /// Returns the guarantee that is violated, including those that apply only at the end.
     pub fn verdict(&self) -> Option<Guarantee> {
         if self.violation().is_some() || !self.has_ended() || self.access != Access::Full {
@@ -300,16 +336,7 @@ impl World {
         let name = self.spec.template.name;
         let group = group.filter(|it| it.config_maps == [super::NAMES[name]]);
         let has_failed = group.is_some_and(|it| it.failure().is_some());
-        let is_promoted = group.is_some_and(|it| it.stage == Stage::Promoted);
-        // If no container has run the stable revision, the ConfigMap is the only source of truth.
-        let has_run_stable =
-            current().any(|pod| pod.container.as_ref().is_some_and(|it| it.has_stable_copy));
-        let can_roll_back = (has_failed || has_run_stable)
-            && !self.is_updating()
-            && !is_promoted
-            && group
-                .is_some_and(|it| self.is_good(Edit::of(it.stable)) && it.snapshot_size.is_some());
-        if !self.is_good(self.latest()) && !can_roll_back {
+        if !self.is_good(self.latest()) && !group.is_some_and(|it| self.must_roll_back(it)) {
             return None;
         }
         if !current().all(|pod| pod.is_available() && self.works(pod)) {

@@ -38,6 +38,7 @@ pub enum Call {
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Container {
+    pub started_at: Duration,
     pub member: Member,
     pub service: Service,
     /// The last report to the member.
@@ -50,6 +51,8 @@ pub struct Container {
     pub has_stable_copy: bool,
     /// Whether the member has disrupted a working program, which has neither recovered nor failed since.
     pub is_disrupted: bool,
+    /// Whether the member is returning from a revision that failed on it, which needs no slot.
+    pub is_returning: bool,
     pub wants_restart_since: Option<Duration>,
 }
 
@@ -75,6 +78,8 @@ pub struct Pod {
     pub crashes: u32,
     /// Whether the program is unhealthy with any edit.
     pub is_broken: bool,
+    /// Whether the program exits at startup with any edit.
+    pub is_crashing: bool,
     pub is_lost: bool,
     /// The time before which each channel delivers nothing.
     pub stalled_until: [Duration; CHANNELS.len()],
@@ -132,6 +137,7 @@ impl World {
             stops_at: None,
             crashes: 0,
             is_broken: false,
+            is_crashing: false,
             is_lost: false,
             stalled_until: Default::default(),
             cache: (None, None),
@@ -150,7 +156,10 @@ impl World {
             config_maps: vec![NAMES[pod.template.name].to_owned()],
             settings: pod.settings,
         };
-        let (mut service, (files, cached)) = (Service::new(self.setup.reload), pod.cache.clone());
+        let (mut service, (files, cached)) = (
+            Service::new(self.setup.reload, pod.is_crashing),
+            pod.cache.clone(),
+        );
         let mut local = Local {
             cached,
             leader: self.setup.leader == Some(index),
@@ -164,6 +173,7 @@ impl World {
         }
         (pod.starts_at, pod.serving) = (None, Some(false));
         pod.container = Some(Container {
+            started_at: self.now,
             member: Member::new(config),
             service,
             local: local.clone(),
@@ -172,6 +182,7 @@ impl World {
             tick_at: None,
             has_stable_copy: false,
             is_disrupted: false,
+            is_returning: false,
             wants_restart_since: None,
         });
         self.step(index, Input::Local(local));

@@ -31,6 +31,7 @@ pub enum Disruption {
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Service {
     reload: Reload,
+    is_crashing: bool,
     /// The attempt, its edit and its progress.
     pub attempt: Option<(u64, Edit, Progress)>,
     needs_proof: bool,
@@ -52,9 +53,10 @@ pub struct Service {
 }
 
 impl Service {
-    pub fn new(reload: Reload) -> Service {
+    pub fn new(reload: Reload, is_crashing: bool) -> Service {
         Service {
             reload,
+            is_crashing,
             attempt: None,
             needs_proof: false,
             files: None,
@@ -212,7 +214,9 @@ impl Service {
             self.start(now);
         }
         match self.program {
-            Program::Starting(Edit::Typo, at) if at <= now => {
+            Program::Starting(edit, at)
+                if at <= now && (edit == Edit::Typo || self.is_crashing) =>
+            {
                 self.fail(Cause::Exit);
                 self.program = Program::Stopped;
                 if self.files != self.announced {
