@@ -67,7 +67,8 @@ pub struct Permission {
     pub config_maps: ConfigMapSnapshot,
     /// A number that changes with each selection. The service then starts to judge the program again.
     pub attempt: u64,
-    /// Whether this member is the canary of a larger group. If a reload reports no result, it must restart instead.
+    /// Whether the group has several members, and none has accepted the revision yet. If a reload reports no result,
+    /// the program must restart instead.
     pub needs_proof: bool,
     /// Whether the content comes from the state object, and not from the ConfigMaps.
     pub is_stored: bool,

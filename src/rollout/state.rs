@@ -272,6 +272,12 @@ impl Group {
         };
     }
 
+    /// Returns whether a program has shown that it accepts `revision`, or the user has promoted it.
+    pub(crate) fn has_accepted(&self, revision: SnapshotId) -> bool {
+        let is_open = matches!(self.stage, Stage::Canary | Stage::Failed(_));
+        revision == self.stable || (revision == self.target && !is_open)
+    }
+
     /// Returns whether a member can still fail `revision`.
     pub(crate) fn can_fail(&self, revision: SnapshotId) -> bool {
         revision == self.target

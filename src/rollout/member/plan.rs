@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{Attempt, ContainerHistory, Member, RELEASE_DELAY, Reason};
+use super::{ContainerHistory, Member, RELEASE_DELAY, Reason};
 use crate::client::Write;
 use crate::{
     Canary, Cause, ConfigMapSnapshot, Event, Failure, Group, Health, MAX_MEMBERS,
@@ -170,7 +170,8 @@ impl Member {
 
     /// Joins the group, and claims, keeps or frees this member's slot.
     fn update_row(&self, group: &mut Group, now: Duration) {
-        let (me, Some(attempt)) = (self.config.id, &self.attempt) else {
+        let (me, Some(attempt), Some(loaded)) = (self.config.id, &self.attempt, self.loaded())
+        else {
             return;
         };
         let old = group.rows.get(&me).copied();
@@ -179,10 +180,7 @@ impl Member {
             None if old.is_none() && self.history == ContainerHistory::New => return,
             None => {
                 let held = old.and_then(|row| row.slot);
-                (
-                    self.loaded_revision(attempt),
-                    self.next_slot(group, held, now),
-                )
+                (loaded.revision(), self.next_slot(group, held, now))
             }
         };
         let is_own_copy = self.is_own_copy(revision) || revision == group.stable;
@@ -206,14 +204,6 @@ impl Member {
         }
     }
 
-    /// Returns the permitted revision, unless it was rejected and the program still has the previous revision.
-    fn loaded_revision(&self, attempt: &Attempt) -> SnapshotId {
-        match (self.progress(), &attempt.previous) {
-            (Some(Progress::Failed(Cause::Rejected, _)), Some(previous)) => previous.revision(),
-            _ => attempt.revision(),
-        }
-    }
-
     /// Returns another revision that this member may apply now, and its slot. Records the member if it is the canary.
     fn claim(&self, group: &mut Group, now: Duration) -> Option<(SnapshotId, Slot)> {
         let canary = Some(Canary {
@@ -223,7 +213,9 @@ impl Member {
         if self.wants_retry(group, now) {
             let is_taken = group.canary.is_some_and(|other| {
                 let row = group.rows.get(&other.pod);
-                other.pod != self.config.id && row.is_some_and(|row| self.is_newest(row.template))
+                other.pod != self.config.id
+                    && !self.roster.is_available(other.pod)
+                    && row.is_some_and(|row| self.is_newest(row.template))
             });
             if is_taken {
                 return None;
@@ -323,7 +315,8 @@ impl Member {
             _ if cause == Some(Cause::Rejected) && slot == Slot::Reload => true,
             // A member that was already down may never recover.
             Some((since, true)) => {
-                (cause.is_some() && slot == Slot::Reload)
+                let awaits_restart = slot == Slot::Restart && self.history > ContainerHistory::New;
+                (cause.is_some() && !awaits_restart)
                     || has_elapsed(since, self.config.settings.stability_window)
             }
             _ => false,

@@ -45,12 +45,14 @@ impl Member {
 
     fn begin(&mut self, config_maps: ConfigMapSnapshot, reason: Reason, now: Duration) {
         let revision = config_maps.revision();
-        let is_canary = self
-            .group()
-            .is_some_and(|group| self.is_canary(group) && group.target == revision);
+        let is_untried = self.latest() == Some(revision)
+            && !self.is_own_copy(revision)
+            && !self
+                .group()
+                .is_some_and(|group| group.has_accepted(revision));
         let permission = Permission {
             attempt: self.permission().map_or(1, |it| it.attempt + 1),
-            needs_proof: is_canary && self.desired_replicas() > 1,
+            needs_proof: is_untried && self.desired_replicas() > 1,
             is_stored: self.latest() != Some(revision)
                 && !self.is_own_copy(revision)
                 && matches!(self.client.stored(), Some(Ok(stored)) if *stored == config_maps),
@@ -70,6 +72,17 @@ impl Member {
         self.since.slot = self.since.slot.map(|_| (now, was_down));
     }
 
+    /// Returns the permitted revision, unless it was refused and the program still has the previous revision.
+    pub(super) fn loaded(&self) -> Option<&ConfigMapSnapshot> {
+        let attempt = self.attempt.as_ref()?;
+        match (self.progress(), &attempt.previous) {
+            (Some(Progress::Failed(Cause::Rejected | Cause::Reload, _)), Some(previous)) => {
+                Some(previous)
+            }
+            _ => Some(&attempt.permission.config_maps),
+        }
+    }
+
     fn track_own_copy(&mut self) {
         let permitted = self.permission().map(|it| &it.config_maps);
         let stable = self.group().map(|group| group.stable);
@@ -77,7 +90,7 @@ impl Member {
             Some(permitted) if Some(permitted.revision()) == stable => (Some(permitted), true),
             _ if self.own_copy.is_some() => return,
             _ if self.local.cached.is_some() => (self.local.cached.as_ref(), false),
-            _ if self.history > ContainerHistory::New => (permitted, false),
+            _ if self.history > ContainerHistory::New => (self.loaded(), false),
             _ => return,
         };
         self.own_copy = config_maps.cloned().map(|config_maps| OwnCopy {

@@ -1,7 +1,9 @@
 //! Runs a scenario for each rule in the crate documentation, and for unusable state.
 
 use super::faults::{after, group};
-use super::world::Edit::{Huge, NeedsV2, New, Newer, Old, OutOfMemory, Rejected, Typo, Unhealthy};
+use super::world::Edit::{
+    Huge, NeedsV2, New, Newer, Old, OutOfMemory, Rejected, SlowlyHarmful, Typo, Unhealthy,
+};
 use super::world::{Access, Change, Image, Reload, SETUP, Setup, Strategy, World, pod_name};
 use crate::MaxUnavailable::Count;
 use crate::Phase::{Complete, Failed, Progressing};
@@ -386,6 +388,36 @@ fn crash_looping_container_does_not_fail_reload() {
     world.change(Change::Edit(New));
     world.settle();
     assert_eq!(world.log.reasons(), ["RolloutStarted", "RolloutComplete"]);
+}
+
+#[test]
+fn crash_looping_container_does_not_hide_failures() {
+    let mut world = group(2, Reload::Restart);
+    world.change(Change::Edit(SlowlyHarmful));
+    world.within(60, |it| it.log.restarts == [1, 0]);
+    world.change(Change::CrashLoop(0));
+    world.within(60, |it| it.pods[1].loaded() == Some(Old));
+    world.settle();
+}
+
+#[test]
+fn failing_members_restart_for_signal_without_state() {
+    let mut world = group(3, Reload::Signal);
+    world.change(Change::Access(Access::Missing, 60));
+    world.change(Change::Outage(30));
+    world.change(Change::Edit(Typo));
+    world.assert_settles(Failed, Old);
+}
+
+#[test]
+fn edit_refused_during_startup_is_not_own_copy() {
+    for edit in [Rejected, Typo] {
+        let mut world = after(Change::Scale(4));
+        world.run(2);
+        world.change(Change::Edit(edit));
+        world.assert_settles(Failed, Old);
+        assert_eq!(world.container(3).member.own_copy(), Some(&Old.snapshot(0)));
+    }
 }
 
 #[test]

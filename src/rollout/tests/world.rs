@@ -306,6 +306,7 @@ impl World {
             Task::Harm(index) if self.pods[index].loaded() == Some(Edit::SlowlyHarmful) => {}
             Task::Harm(index) => {
                 self.log.record(at, index, format_args!("container exits"));
+                self.track_exit(index);
                 self.crash(index);
             }
             Task::Probe(index) => {

@@ -37,7 +37,7 @@ pub enum Guarantee {
     Recovers,
     /// In the end, the edit is complete or rolled back, and no restart is waiting.
     Converges,
-    /// In the end, the members send no requests, unless they retry an edit because nothing works.
+    /// In the end, the members send no requests, unless containers keep restarting or a failed edit needs retries.
     Idle,
 }
 
@@ -93,7 +93,7 @@ impl World {
         }
     }
 
-    fn allow_stale_views(&mut self, seconds: u64) {
+    pub(super) fn allow_stale_views(&mut self, seconds: u64) {
         let until = self.now + secs(seconds) + self.setup.latency * 12;
         self.monitor.stale_until = self.monitor.stale_until.max(until);
     }
@@ -127,6 +127,13 @@ impl World {
 
     pub(super) fn track_edit(&mut self, edit: Edit) {
         self.monitor.pending.push(edit);
+    }
+
+    /// Records that a container exits. The exit can fail a later edit than the one that caused it.
+    pub(super) fn track_exit(&mut self, index: usize) {
+        if self.pods[index].loaded() != Some(self.latest()) {
+            self.monitor.has_program_fault = true;
+        }
     }
 
     pub(super) fn track_request(&mut self) {
@@ -215,7 +222,11 @@ impl World {
         let since = container.wants_restart_since.unwrap_or(self.now);
         let is_overdue = since + SETTINGS.timeout <= self.now;
         let edit = container.service.files.unwrap();
-        if edit.is_bad() && pod.loaded() != Some(edit) || disruption == Disruption::Reload {
+        let is_own_copy = container
+            .member
+            .own_copy()
+            .is_some_and(|own| Edit::of(own.revision()) == edit);
+        if !is_own_copy && (pod.loaded() != Some(edit) || disruption == Disruption::Reload) {
             self.check_canary(edit);
         }
         if is_overdue || self.container(index).is_returning {
@@ -311,18 +322,22 @@ impl World {
         } else {
             containers().any(has_run_stable)
         };
-        let has_good_copy = |container: &Container| match container.member.own_copy() {
-            Some(own) if own.revision() != group.target || container.has_stable_copy => {
-                self.is_good(Edit::of(own.revision()))
+        let has_good_copy = |pod: &Pod| {
+            let container = pod.container.as_ref();
+            let own = container.map_or(pod.cache.1.as_ref(), |it| it.member.own_copy());
+            match own {
+                Some(own) if own.revision() != group.target || has_run_stable(container) => {
+                    self.is_good(Edit::of(own.revision()))
+                }
+                _ => true,
             }
-            _ => true,
         };
         (group.failure().is_some() || must_fail)
             && !self.is_updating()
             && group.stage != Stage::Promoted
             && group.snapshot_size.is_some()
             && self.is_good(Edit::of(group.stable))
-            && containers().flatten().all(has_good_copy)
+            && self.active().all(|(_, pod)| has_good_copy(pod))
     }
 
     /// Returns the guarantee that is violated, including those that apply only at the end.
@@ -336,7 +351,11 @@ impl World {
         let name = self.spec.template.name;
         let group = group.filter(|it| it.config_maps == [super::NAMES[name]]);
         let has_failed = group.is_some_and(|it| it.failure().is_some());
-        if !self.is_good(self.latest()) && !group.is_some_and(|it| self.must_roll_back(it)) {
+        // A failed edit is retried only while no Pod is available without it. With a TCP probe, unhealthy Pods are.
+        let has_alternative =
+            current().any(|pod| pod.is_available() && pod.loaded() != Some(self.latest()));
+        let must_apply = self.is_good(self.latest()) && !(has_failed && has_alternative);
+        if !must_apply && !group.is_some_and(|it| self.must_roll_back(it)) {
             return None;
         }
         if !current().all(|pod| pod.is_available() && self.works(pod)) {
@@ -345,7 +364,9 @@ impl World {
         if current().count() == 0 {
             return None;
         }
-        if self.monitor.requested_at > self.monitor.changed_at + SETTLING {
+        let is_busy =
+            (has_failed && !has_alternative) || self.active().any(|(_, pod)| pod.is_crashing);
+        if self.monitor.requested_at > self.monitor.changed_at + SETTLING && !is_busy {
             return Some(Guarantee::Idle);
         }
         if self.is_updating() {

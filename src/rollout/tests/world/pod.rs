@@ -84,7 +84,7 @@ pub struct Pod {
     /// The time before which each channel delivers nothing.
     pub stalled_until: [Duration; CHANNELS.len()],
     /// The files and the own copy of the previous container.
-    cache: (Option<Edit>, Option<ConfigMapSnapshot>),
+    pub cache: (Option<Edit>, Option<ConfigMapSnapshot>),
 }
 
 pub fn pod_name(index: usize) -> String {
@@ -294,6 +294,10 @@ impl World {
         } = &local;
         let text = format_args!("{health:?} {progress:?} wants_restart={wants_restart}");
         self.log.record(self.now, index, text);
+        if (self.container(index).local.health, *health) == (Health::Failing, Health::Healthy) {
+            // The member may still use a slot that it claimed while it was failing.
+            self.allow_stale_views(1);
+        }
         self.container(index).local = local.clone();
         self.step(index, Input::Local(local));
     }

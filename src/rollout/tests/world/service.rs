@@ -100,6 +100,7 @@ impl Service {
         self.attempt = Some((permission.attempt, edit, Progress::Applying));
         self.needs_proof = permission.needs_proof;
         self.verified_at = None;
+        self.timeout_at = self.timeout_at.map(|_| now + SETTINGS.timeout);
         if edit == Edit::Rejected {
             self.report(Progress::Failed(Cause::Rejected, "rejected".into()));
             if self.files.is_none() {
@@ -121,7 +122,7 @@ impl Service {
         self.program = Program::Starting(self.files.unwrap(), now + STARTUP);
         (self.announced, self.has_new_secret) = (self.files, false);
         (self.drained_at, self.check, self.verified_at) = (None, None, None);
-        self.timeout_at = Some(now + SETTINGS.timeout);
+        self.timeout_at.get_or_insert(now + SETTINGS.timeout);
         if self.health == Health::Healthy {
             self.health = Health::Starting;
         }
@@ -184,7 +185,10 @@ impl Service {
 
     fn fail(&mut self, cause: Cause) {
         (self.health, self.verified_at, self.timeout_at) = (Health::Failing, None, None);
-        if self.progress().is_some() {
+        if !matches!(
+            self.progress(),
+            None | Some(Progress::Failed(Cause::Reload, _))
+        ) {
             self.report(Progress::Failed(cause, format!("{cause:?}")));
         }
     }
