@@ -127,24 +127,25 @@ fn create_group(namespace: &Namespace<'_>, size: u8) {
     }));
 }
 
-/// Waits until all members have verified a stable revision other than `previous`, and returns that revision.
+/// Waits until all members run a stable revision other than `previous`, and returns that revision.
 fn wait_for_completion(namespace: &Namespace<'_>, size: u8, previous: &Value) -> Value {
     wait_for("the rollout is complete", TIMEOUT, || {
         let object = block_on(namespace.api::<ConfigMap>().get(STATE)).expect("the state");
         let annotations = object.metadata.annotations.unwrap_or_default();
         let text = annotations.get("kubesup.dev/rollout-state");
         let state: Value = serde_json::from_str(text.map_or("null", String::as_str)).expect("JSON");
-        let entry = &state["entries"][0];
-        assert!(entry["failure"].is_null(), "the rollout failed: {entry}");
-        let groups = entry["rows"].as_array().into_iter().flatten();
-        let verified: usize = groups
-            .filter(|it| {
-                it["row"]["state"] == "verified" && it["row"]["revision"] == entry["stable"]
-            })
+        let group = &state["group"];
+        assert!(
+            group["stage"]["failed"].is_null(),
+            "the rollout failed: {group}"
+        );
+        let rows = group["rows"].as_array().into_iter().flatten();
+        let updated: usize = rows
+            .filter(|it| it["row"]["slot"].is_null() && it["row"]["revision"] == group["stable"])
             .filter_map(|it| Some(it["pods"].as_array()?.len()))
             .sum();
-        if verified == usize::from(size) && entry["stable"] != *previous {
-            Ok(entry["stable"].clone())
+        if updated == usize::from(size) && group["stable"] != *previous {
+            Ok(group["stable"].clone())
         } else {
             Err(state)
         }

@@ -1,24 +1,33 @@
-//! Runs a group with `rollout: canary`, and acts as its kubelet and its EndpointSlice controller.
+//! Runs a group with `rollout: canary`, and acts as its kubelet and as the Deployment and EndpointSlice controllers.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
+use std::path::Path;
 use std::time::Duration;
 
+use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::{ConfigMap, Pod};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
-use kube::api::{Patch, PatchParams};
+use k8s_openapi::api::events::v1::Event;
+use kube::api::{ListParams, Patch, PatchParams};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
+use super::format;
 use crate::support::api_server::{ApiServer, User};
 use crate::support::kubesup::{Kubesup, Outcome, command};
 use crate::support::namespace::{Namespace, SERVICE, minimal_rules};
 use crate::support::package::TestDir;
 use crate::support::tcp_proxy::TcpProxy;
-use crate::support::{block_on, wait_for, wait_until};
+use crate::support::{block_on, wait_for};
 
 pub const STATE: &str = "kubesup.demo.default.rollout";
 pub const ANNOTATION: &str = "kubesup.dev/rollout-state";
+/// The verbs that a member needs on the state.
+pub const ALL_VERBS: &[&str] = &["list", "watch", "patch"];
+
+/// The timeout of each wait. Ten members need less than a minute for a rollout.
+const TIMEOUT: Duration = Duration::from_secs(180);
 
 /// The start of each hook. `listed FILE` tests `HOOK GREETING POD` against the shell patterns in a file.
 const PRELUDE: &str = r#"listed() {
@@ -33,16 +42,20 @@ if listed hold; then
 fi"#;
 
 /// The greeting selects the behavior: `refused`, `crashing`, `unhealthy`, or any other word for a good edit. A greeting
-/// that starts with `restart` restarts the program.
+/// that starts with `restart` restarts the program. The program ignores `SIGHUP`.
 const HOOKS: [(&str, &str); 4] = [
-    ("check", "echo private output\ntest $greeting != refused"),
+    (
+        "check",
+        "test $greeting != refused || { echo private output; exit 1; }",
+    ),
     (
         "health-check",
         "test $greeting != unhealthy && ! listed fail || exit 2",
     ),
     (
         "run",
-        "echo $greeting >>JOURNALS/{{kube.pod.name}}\ntest $greeting != crashing && exec sleep 1000",
+        "trap '' HUP\necho $greeting >>JOURNALS/{{kube.pod.name}}\ntest $greeting != crashing && exec sleep 1000\n\
+         echo cannot bind the port >&2\nexit 1",
     ),
     (
         "reconfigure",
@@ -54,13 +67,15 @@ pub struct Group {
     pub namespace: Namespace<'static>,
     package: TestDir,
     journals: TestDir,
-    /// The annotations, labels and container of new Pods.
+    /// The annotations of the Pod template.
     pub annotations: Value,
-    pub labels: Value,
-    pub container: Value,
+    /// The revision of the last edit.
+    pub latest: String,
+    /// Whether [`Group::grant`] includes the Deployment.
+    pub may_read_workload: bool,
     /// The proxy through which new containers connect to the API server.
     pub proxy: Option<TcpProxy>,
-    /// The Pod whose kubesup is suspended. Its endpoint stays ready.
+    /// The Pod whose kubesup is suspended. Its endpoint is not ready, as on a lost node.
     pub suspended: Option<u8>,
     /// The UID and the container of each Pod.
     pub pods: BTreeMap<u8, (String, Option<Kubesup>)>,
@@ -72,21 +87,23 @@ pub struct Group {
 impl Group {
     /// Creates the objects of a group without Pods.
     pub fn empty() -> Group {
-        let group = Group {
+        let mut group = Group {
             namespace: Namespace::new(ApiServer::shared()),
             package: TestDir::new(),
             journals: TestDir::new(),
             annotations: json!({
                 "kubesup.dev/rollout": "canary",
+                "kubesup.dev/service": SERVICE,
                 "kubesup.dev/config": "demo-config",
                 "kubesup.dev/files": "secret/tls?",
                 "kubesup.dev/stability-window": "1s",
                 "kubesup.dev/health-check-threshold": "1",
                 "kubesup.dev/health-check-interval": "2s",
+                "kubesup.dev/health-check-timeout": "3m",
                 "kubesup.dev/drain-timeout": "0s",
             }),
-            labels: json!({"app.kubernetes.io/name": "demo"}),
-            container: json!({"name": "demo", "image": "demo"}),
+            latest: String::new(),
+            may_read_workload: true,
             proxy: None,
             suspended: None,
             pods: BTreeMap::new(),
@@ -109,7 +126,7 @@ impl Group {
         group.package.write("config/greeting", "{{cfg.greeting}}\n");
         group.namespace.endpoints(&[]);
         group.create_state();
-        group.grant(&["list", "watch", "patch"]);
+        group.grant(ALL_VERBS);
         group.edit("old");
         group
     }
@@ -123,6 +140,13 @@ impl Group {
     pub fn with_members(mut self, members: u8) -> Group {
         (0..members).for_each(|number| self.add(number));
         self.settle("Complete", "old");
+        self
+    }
+
+    /// Makes new Pods reload with `SIGHUP` instead of the hook.
+    pub fn with_reload_signal(mut self) -> Group {
+        std::fs::remove_file(self.package.path().join("hooks/reconfigure")).expect("a hook");
+        self.annotations["kubesup.dev/reconfigure"] = json!("signal:HUP");
         self
     }
 
@@ -168,19 +192,64 @@ impl Group {
         let rule = |resource: &str, name: &str, verbs: &[&str]| json!({"apiGroups": [""], "resources": [resource], "resourceNames": [name], "verbs": verbs});
         let mut rules = vec![
             rule("configmaps", "demo-config", &["list", "watch"]),
+            rule("configmaps", "demo-config-2", &["list", "watch"]),
             rule("secrets", "tls", &["list", "watch"]),
             json!({"apiGroups": ["events.k8s.io"], "resources": ["events"], "verbs": ["create", "patch"]}),
         ];
-        rules.extend((!verbs.is_empty()).then(|| rule("configmaps", STATE, verbs)));
+        if !verbs.is_empty() {
+            rules.push(rule("configmaps", STATE, verbs));
+        }
+        if self.may_read_workload {
+            rules.push(json!({"apiGroups": ["apps"], "resources": ["deployments"], "resourceNames": ["demo"], "verbs": ["list", "watch"]}));
+        }
         if self.annotations["kubesup.dev/topology"] == "leader" {
             rules.push(json!({"apiGroups": ["coordination.k8s.io"], "resources": ["leases"], "verbs": ["get", "list", "watch", "create", "update", "patch"]}));
         }
         self.namespace.role(minimal_rules(&rules));
     }
 
-    pub fn edit(&self, greeting: &str) {
-        let data = json!({"a.toml": format!("greeting = \"{greeting}\"")});
-        self.namespace.config_map("demo-config", data);
+    pub fn edit(&mut self, greeting: &str) {
+        self.write_config(&format::config(greeting));
+    }
+
+    /// Writes the ConfigMap that the Pod template names.
+    pub fn write_config(&mut self, text: &str) {
+        let name = self.annotations["kubesup.dev/config"].as_str();
+        let name = name.expect("a name");
+        self.namespace.config_map(name, json!({format::KEY: text}));
+        self.latest = format::revision(name, text);
+    }
+
+    /// Applies the Deployment with the current annotations. Its status is then outdated if the spec has changed.
+    pub fn deploy(&self, replicas: usize) {
+        let labels = json!({"app.kubernetes.io/name": "demo"});
+        self.namespace.put::<Deployment>(json!({
+            "metadata": {"name": "demo"},
+            "spec": {
+                "replicas": replicas,
+                "selector": {"matchLabels": labels},
+                "template": {
+                    "metadata": {"labels": labels, "annotations": self.annotations},
+                    "spec": {"containers": [{"name": "demo", "image": "demo"}]},
+                },
+            },
+        }));
+    }
+
+    /// Reports in the Deployment's status that all Pods have its template.
+    pub fn finish_update(&self) {
+        let api = self.namespace.api::<Deployment>();
+        let deployment = block_on(api.get("demo")).expect("the Deployment");
+        let patch = Patch::Merge(json!({"status": {
+            "observedGeneration": deployment.metadata.generation,
+            "replicas": self.pods.len(),
+            "updatedReplicas": self.pods.len(),
+        }}));
+        block_on(api.patch_status("demo", &PatchParams::default(), &patch)).expect("patched");
+    }
+
+    pub fn set_annotation(&self, value: &Value) {
+        self.merge(json!({"metadata": {"annotations": {ANNOTATION: value}}}));
     }
 
     /// Patches the state object as the administrator.
@@ -193,12 +262,21 @@ impl Group {
         block_on(self.namespace.api::<ConfigMap>().get(STATE)).expect("the state")
     }
 
-    /// Creates a Pod and starts its container.
+    /// Adds a Pod, and scales the Deployment to the resulting number of Pods.
     pub fn add(&mut self, number: u8) {
+        self.deploy(self.pods.len() + 1);
+        self.create_pod(number);
+        self.finish_update();
+    }
+
+    /// Creates a Pod and starts its container.
+    pub fn create_pod(&mut self, number: u8) {
         let name = format!("demo-{number}");
+        let labels = json!({"app.kubernetes.io/name": "demo", "pod-template-hash": "5d8"});
+        let owner = json!({"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "demo-5d8", "uid": "5d8", "controller": true});
         self.namespace.put::<Pod>(json!({
-            "metadata": {"name": name, "labels": self.labels, "annotations": self.annotations},
-            "spec": {"nodeName": "node", "hostname": name, "subdomain": SERVICE, "containers": [self.container]},
+            "metadata": {"name": name, "labels": labels, "annotations": self.annotations, "ownerReferences": [owner]},
+            "spec": {"nodeName": "node", "containers": [{"name": "demo", "image": "demo"}]},
         }));
         let pod = self
             .namespace
@@ -257,23 +335,65 @@ impl Group {
         self.pods.keys().copied().filter(has_loaded).collect()
     }
 
-    /// Runs `kubesup rollout` as from a workstation, with a member's permissions.
-    pub fn command(&self, arguments: &[&str]) -> Outcome {
-        let kubeconfig = self.namespace.server.kubeconfig(User::Kubesup);
-        let group = ["--service", SERVICE, "-n", &self.namespace.name];
-        command(
-            &[&["rollout"], arguments, &group].concat(),
-            &[("KUBECONFIG", &kubeconfig.display().to_string())],
-        )
+    /// Returns how many times any program has loaded this greeting.
+    pub fn loads(&self, greeting: &str) -> usize {
+        let all = self.pods.keys().flat_map(|number| self.journal(*number));
+        all.filter(|it| it == greeting).count()
     }
 
-    /// Returns the newest entry of the state, or `null`.
-    pub fn entry(&self) -> Value {
-        let annotations = self.object().metadata.annotations.unwrap_or_default();
-        let text = annotations.get(ANNOTATION).map_or("", String::as_str);
-        let state: Value = serde_json::from_str(text).unwrap_or_default();
-        let last = state["entries"].as_array().and_then(|it| it.last());
-        last.cloned().unwrap_or_default()
+    /// Runs a command as from a workstation.
+    pub fn run_with(&self, kubeconfig: &Path, arguments: &[&str]) -> Outcome {
+        run(kubeconfig, &self.namespace.name, arguments)
+    }
+
+    /// Runs `kubesup rollout` for the Deployment, with a member's permissions.
+    pub fn command(&self, arguments: &[&str]) -> Outcome {
+        let kubeconfig = self.namespace.server.kubeconfig(User::Kubesup);
+        let arguments = [&["rollout"], arguments, &["deployment/demo"]].concat();
+        self.run_with(&kubeconfig, &arguments)
+    }
+
+    /// Runs `kubesup rollout status --wait`, and keeps the EndpointSlice up to date until it exits.
+    pub fn wait(&mut self, timeout: &str) -> Outcome {
+        let kubeconfig = self.namespace.server.kubeconfig(User::Kubesup);
+        let namespace = self.namespace.name.clone();
+        let arguments = [
+            "rollout",
+            "status",
+            "deployment/demo",
+            "--wait",
+            "--timeout",
+            timeout,
+        ];
+        std::thread::scope(|scope| {
+            let waiting = scope.spawn(|| run(&kubeconfig, &namespace, &arguments));
+            self.until("the command exits", |_| waiting.is_finished(), |it| *it);
+            waiting.join().expect("an outcome")
+        })
+    }
+
+    /// Returns the group in the state annotation, or `null`.
+    pub fn state(&self) -> Value {
+        let api = self.namespace.api::<ConfigMap>();
+        let object = block_on(api.get_opt(STATE)).expect("a response");
+        let annotations = object.and_then(|object| object.metadata.annotations);
+        let text = annotations.unwrap_or_default().remove(ANNOTATION);
+        let state: Value = serde_json::from_str(&text.unwrap_or_default()).unwrap_or_default();
+        state["group"].clone()
+    }
+
+    /// Returns each Event in the namespace as `POD REASON: NOTE`, in alphabetical order.
+    pub fn events(&self) -> Vec<String> {
+        let events = block_on(self.namespace.api::<Event>().list(&ListParams::default()));
+        let describe = |event: Event| {
+            let pod = event.regarding.and_then(|pod| pod.name);
+            let [pod, reason, note] =
+                [pod, event.reason, event.note].map(Option::unwrap_or_default);
+            format!("{pod} {reason}: {note}")
+        };
+        let mut events: Vec<_> = events.expect("Events").into_iter().map(describe).collect();
+        events.sort();
+        events
     }
 
     fn publish(&mut self) {
@@ -285,8 +405,8 @@ impl Group {
             })
         };
         let pods = self.pods.iter().map(|(number, (uid, _))| {
-            let ready = self.suspended == Some(*number)
-                || matches!(self.kubesup(*number).try_get("/readyz"), Ok((200, _)));
+            let ready = self.suspended != Some(*number)
+                && matches!(self.kubesup(*number).try_get("/readyz"), Ok((200, _)));
             endpoint(*number, 1, uid, ready)
         });
         let strangers = (0..self.strangers).map(|it| endpoint(it, 2, &format!("{it:08}"), true));
@@ -307,76 +427,128 @@ impl Group {
         observe: impl Fn(&Group) -> S,
         condition: impl Fn(&S) -> bool,
     ) {
-        wait_for(description, Duration::from_secs(120), || {
+        wait_for(description, TIMEOUT, || {
             self.publish();
             let observed = observe(self);
             if condition(&observed) {
-                return Ok(());
+                Ok(())
+            } else {
+                Err(observed)
             }
-            let last = self.pods.keys().last().map(|it| self.kubesup(*it).log());
-            Err((observed, self.running(), last))
         });
     }
 
-    /// Checks that no program loads anything for several seconds. A member that may update does so much sooner.
+    /// Checks that no program loads anything for longer than an edit waits for its first slot.
     pub fn assert_no_loads(&mut self) {
         let journals = |group: &Group| {
-            group
-                .pods
-                .keys()
-                .map(|it| group.journal(*it))
-                .collect::<Vec<_>>()
+            let numbers = group.pods.keys();
+            numbers.map(|it| group.journal(*it)).collect::<Vec<_>>()
         };
         let (before, start) = (journals(self), Instant::now());
         self.until("time passes", journals, |now| {
             assert_eq!(*now, before);
-            start.elapsed() > Duration::from_secs(4)
+            start.elapsed() > Duration::from_secs(7)
         });
     }
 
-    /// Waits until `kubesup rollout status` prints this text.
+    /// Waits until a program runs with this greeting, and returns its Pod.
+    pub fn wait_for_canary(&mut self, greeting: &str) -> u8 {
+        self.until(
+            "a canary has the edit",
+            |it| it.reached(greeting),
+            |pods| !pods.is_empty(),
+        );
+        self.reached(greeting)[0]
+    }
+
+    /// Waits until the program in a Pod has loaded exactly these greetings.
+    pub fn expect_journal(&mut self, number: u8, expected: &[&str]) {
+        self.until(
+            &format!("demo-{number} loads {expected:?}"),
+            |group| group.journal(number),
+            |journal| journal == expected,
+        );
+    }
+
+    /// Creates a Pod, and waits until it is ready with this greeting.
+    pub fn expect_start(&mut self, number: u8, greeting: &str) {
+        self.create_pod(number);
+        self.expect_journal(number, &[greeting]);
+        self.kubesup(number).wait_ready();
+    }
+
+    /// Waits until `kubesup rollout status` prints this text on either stream.
     pub fn expect_status(&mut self, text: &str) {
         self.until(
             text,
-            |it| it.command(&["status"]),
-            |it| it.stdout.contains(text),
+            |group| group.command(&["status"]),
+            |outcome| outcome.stdout.contains(text) || outcome.log.contains(text),
         );
     }
 
-    /// Waits until the rollout has this phase, and all members have verified this greeting.
-    pub fn settle(&mut self, phase: &str, greeting: &str) {
-        let members = self.pods.len();
-        self.until(
-            &format!("the rollout is {phase} with {greeting}"),
-            |group| (group.running(), group.entry()),
-            |(running, entry)| {
-                let groups = entry["rows"].as_array().into_iter().flatten();
-                let verified = groups
-                    .filter(|it| it["row"]["state"] == "verified")
-                    .filter(|it| it["row"]["revision"] == entry["stable"])
-                    .filter_map(|it| Some(it["pods"].as_array()?.len()));
-                let has_phase = match phase {
-                    "Failed" => entry["failure"].is_object(),
-                    _ => entry["target"] == entry["stable"],
-                };
-                has_phase
-                    && verified.sum::<usize>() == members
-                    && running.iter().all(|it| it == greeting)
-            },
-        );
-    }
-
-    /// Waits until a member logs the error, and checks that `kubesup rollout status` reports it too.
-    pub fn expect_error(&mut self, number: u8, text: &str) {
+    /// Waits until a member logs this text.
+    pub fn expect_log(&mut self, number: u8, text: &str) {
         self.until(
             text,
             |group| group.kubesup(number).log(),
             |log| log.contains(text),
         );
-        wait_until(
-            text,
-            || self.command(&["status"]),
-            |outcome| outcome.stdout.contains(text) || outcome.log.contains(text),
-        );
     }
+
+    /// Waits until a member logs the error, and `kubesup rollout status` reports it too.
+    pub fn expect_error(&mut self, number: u8, text: &str) {
+        self.expect_log(number, text);
+        self.expect_status(text);
+    }
+
+    /// Waits until every member has observed that the last edit has this phase, and that all members are available
+    /// and idle with the stable revision. Their programs must have loaded `greeting` last.
+    pub fn settle(&mut self, phase: &str, greeting: &str) {
+        let (latest, size) = (self.latest.clone(), self.pods.len());
+        let is_idle = |member: &Value| {
+            member["state"] == "stable"
+                && member["activity"].is_null()
+                && member["available"] == true
+        };
+        let has_settled = |rollout: &Value| {
+            let members = rollout["members"].as_array();
+            rollout["phase"] == phase
+                && rollout["target"] == latest
+                && rollout["waiting"].is_null()
+                && members.is_some_and(|it| it.len() == size && it.iter().all(is_idle))
+        };
+        for number in self.pods.keys().copied().collect::<Vec<_>>() {
+            self.until(
+                &format!("the rollout is {phase} with {greeting} on demo-{number}"),
+                |group| (group.running(), group.status(number)["rollout"].take()),
+                |(running, rollout)| {
+                    has_settled(rollout) && running.iter().all(|it| it == greeting)
+                },
+            );
+        }
+    }
+}
+
+impl Drop for Group {
+    /// Prints the logs if the test has failed.
+    #[expect(
+        clippy::disallowed_macros,
+        reason = "the test harness captures the output"
+    )]
+    fn drop(&mut self) {
+        if !std::thread::panicking() {
+            return;
+        }
+        for (number, (_, container)) in &self.pods {
+            let log = container.as_ref().map(Kubesup::log).unwrap_or_default();
+            eprintln!("demo-{number} loaded {:?}:\n{log}", self.journal(*number));
+        }
+    }
+}
+
+fn run(kubeconfig: &Path, namespace: &str, arguments: &[&str]) -> Outcome {
+    command(
+        &[arguments, &["-n", namespace]].concat(),
+        &[("KUBECONFIG", &kubeconfig.display().to_string())],
+    )
 }

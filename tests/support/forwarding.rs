@@ -11,6 +11,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use base64::Engine as _;
+use kube::Client;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -32,6 +33,15 @@ pub struct PortForwardServer {
 
 impl PortForwardServer {
     pub fn start(pods: Vec<ForwardedPod>) -> PortForwardServer {
+        PortForwardServer::serve(pods, None)
+    }
+
+    /// Like `start`, but reads all objects from a real API server.
+    pub fn in_front_of(client: Client, pods: Vec<ForwardedPod>) -> PortForwardServer {
+        PortForwardServer::serve(pods, Some(client))
+    }
+
+    fn serve(pods: Vec<ForwardedPod>, upstream: Option<Client>) -> PortForwardServer {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
         let address = listener.local_addr().expect("an address");
         let dir = tempfile::tempdir().expect("a directory");
@@ -43,8 +53,8 @@ impl PortForwardServer {
         let pods = Arc::new(pods);
         std::thread::spawn(move || {
             for stream in listener.incoming().flatten() {
-                let pods = Arc::clone(&pods);
-                std::thread::spawn(move || handle_connection(stream, &pods));
+                let (pods, upstream) = (Arc::clone(&pods), upstream.clone());
+                std::thread::spawn(move || handle_connection(stream, &pods, upstream));
             }
         });
         PortForwardServer { dir }
@@ -56,7 +66,7 @@ impl PortForwardServer {
 }
 
 /// Handles one request for each connection.
-fn handle_connection(mut stream: TcpStream, pods: &[ForwardedPod]) {
+fn handle_connection(mut stream: TcpStream, pods: &[ForwardedPod], upstream: Option<Client>) {
     let mut head = Vec::new();
     let mut byte = [0];
     while !head.ends_with(b"\r\n\r\n") {
@@ -78,6 +88,13 @@ fn handle_connection(mut stream: TcpStream, pods: &[ForwardedPod]) {
         let pod = pods.iter().find(|pod| pod.name == name).expect("a Pod");
         return exec(stream, &head, &target, pod);
     }
+    if let Some(client) = upstream {
+        let request = http::Request::get(&target).body(Vec::new()).unwrap();
+        return respond(
+            stream,
+            &crate::block_on(client.request_text(request)).unwrap(),
+        );
+    }
     assert_eq!(path, "/api/v1/namespaces/shop/pods");
     let is_selected = |pod: &&ForwardedPod| {
         let named = target.split("metadata.name%3D").nth(1);
@@ -94,6 +111,10 @@ fn handle_connection(mut stream: TcpStream, pods: &[ForwardedPod]) {
         .collect();
     let body =
         json!({"kind": "PodList", "apiVersion": "v1", "metadata": {}, "items": items}).to_string();
+    respond(stream, &body);
+}
+
+fn respond(mut stream: TcpStream, body: &str) {
     let length = body.len();
     let _ = write!(
         stream,

@@ -1,0 +1,258 @@
+//! Tests how the commands, the API, Events, metrics and the web page describe a rollout.
+
+use k8s_openapi::api::core::v1::Secret;
+use serde_json::{Value, json};
+
+use super::assert_outcome;
+use super::group::Group;
+use crate::support::api_server::User;
+use crate::support::browser::Browser;
+use crate::support::forwarding::{ForwardedPod, PortForwardServer};
+
+impl Group {
+    /// Returns an API server that can forward the ports of the first two Pods.
+    fn forwarding_server(&self) -> PortForwardServer {
+        let pods = [(0, "demo-0"), (1, "demo-1")].map(|(number, name)| ForwardedPod {
+            name,
+            phase: "Running",
+            address: Some(self.kubesup(number).address().to_owned()),
+            root: None,
+        });
+        PortForwardServer::in_front_of(self.namespace.client(), pods.into())
+    }
+
+    /// Waits until all outputs of `demo-0` and of the group show the last edit in this state.
+    fn expect_state_everywhere(&mut self, state: &str) {
+        let id = self.latest.clone();
+        self.until(
+            "the API shows the revision",
+            |group| group.status(0)["revisions"].take(),
+            |revisions| revisions[state]["id"] == id && revisions["latest"]["id"] == id,
+        );
+        let series = format!("kubesup_revision_info{{state=\"{state}\",revision=\"{id}\"}} 1");
+        self.until(
+            &series,
+            |group| group.kubesup(0).get("/metrics").1,
+            |metrics| metrics.contains(&series),
+        );
+        let kubesup = self.kubesup(0);
+        let status = kubesup.run_subcommand(&["status"]).stdout;
+        let has_both = |line: &str| line.contains(state) && line.contains(&id);
+        assert!(status.lines().any(has_both), "{state} {id}: {status}");
+        let history = kubesup.run_subcommand(&["history"]).stdout;
+        assert!(history.contains(&id), "{id}: {history}");
+        self.expect_status(&format!("\nlatest    {id}\n"));
+    }
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn one_edit_has_one_id_in_all_outputs() {
+    let mut group = Group::new(1);
+    assert!(group.kubesup(0).readyz().contains("[+]rollout ok"));
+    group.edit("new");
+    let good = group.latest.clone();
+    let success = format!("revision {good} successfully rolled out\n");
+    assert_outcome(&group.wait("3m"), 0, &success);
+    group.expect_state_everywhere("stable");
+    group.expect_status(&format!("\nstable    {good}\n"));
+
+    group.edit("unhealthy");
+    let bad = group.latest.clone();
+    group.settle("Failed", "new");
+    group.expect_state_everywhere("failed");
+    group.expect_status(&format!("\nfailed    {bad}\n"));
+    let rollout = group.status(0)["rollout"].take();
+    let member = json!({"pod": "demo-0", "revision": good, "state": "stable", "activity": null, "available": true});
+    assert_eq!(rollout["members"], json!([member]));
+    assert_eq!([&rollout["revision"], &rollout["latest"]], [&good, &bad]);
+    let kubesup = group.kubesup(0);
+    kubesup.wait_readyz(&format!(
+        "[-]rollout failed (informational): the rollout of revision {bad}"
+    ));
+    assert_eq!(kubesup.get("/readyz").0, 200);
+    let metrics = kubesup.get("/metrics").1;
+    assert!(metrics.contains("kubesup_rollout_phase{phase=\"Failed\"} 1"));
+
+    let expected = [
+        format!("demo-0 RolloutComplete: revision {good} is stable"),
+        format!("demo-0 RolloutFailed: revision {bad} failed on Pod demo-0: "),
+        format!("demo-0 RolloutStarted: started the rollout of revision {good}"),
+        format!("demo-0 RolloutStarted: started the rollout of revision {bad}"),
+    ];
+    group.until("each change has one Event", Group::events, |events| {
+        let count = |prefix: &str| events.iter().filter(|it| it.starts_with(prefix)).count();
+        count("demo-0 Rollout") == 4 && expected.iter().all(|it| count(it) == 1)
+    });
+
+    // A Secret only adds a suffix, so a search for the edit's ID still finds the Pod's revision.
+    let secret = json!({"metadata": {"name": "tls"}, "stringData": {"tls.crt": "renewed"}});
+    group.namespace.put::<Secret>(secret);
+    group.until(
+        "the ID has a suffix",
+        |group| group.status(0)["revisions"]["stable"]["id"].take(),
+        |id| {
+            id.as_str()
+                .is_some_and(|id| id.starts_with(&format!("{good}-")))
+        },
+    );
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn failure_leads_with_outcome_and_shows_error_only_to_permitted_caller() {
+    let mut group = Group::new(2);
+    let server = group.forwarding_server();
+    for (edit, reason, error) in [
+        ("refused", "check hook", "private output"),
+        ("crashing", "status 1", "cannot bind the port"),
+    ] {
+        group.edit(edit);
+        group.settle("Failed", "old");
+        let state = group.state();
+        let pod = state["stage"]["failed"]["pod"].as_str().expect("a Pod");
+        let arguments = ["rollout", "status", "deployment/demo", "--wait"];
+        let outcome = group.run_with(&server.kubeconfig(), &arguments);
+        assert_eq!(outcome.code, Some(1), "{outcome:?}");
+        let lines: Vec<&str> = outcome.log.lines().collect();
+        let lead =
+            format!("The edit to ConfigMap demo-config failed on {pod} and was rolled back: ");
+        assert!(
+            lines[0].starts_with(&lead) && lines[0].contains(reason),
+            "{outcome:?}"
+        );
+        assert_eq!(
+            lines[1..3],
+            [
+                &format!("  {error}"),
+                "All 2 Pods run the previous configuration, and new Pods start with it. Fix or revert the ConfigMap."
+            ]
+        );
+
+        // A member cannot forward ports.
+        let outcome = group.command(&["status"]);
+        assert_outcome(&outcome, 1, &format!("run kubectl logs {pod}."));
+        let event = format!("RolloutFailed: revision {}", group.latest);
+        group.until(&event, Group::events, |events| {
+            events.iter().any(|it| it.contains(&event))
+        });
+        let public = format!("{outcome:?} {state} {:?}", group.events());
+        assert!(!public.contains(error), "{public}");
+    }
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn workload_selects_running_group_and_wrong_name_lists_groups() {
+    let mut group = Group::new(2);
+    let server = group.forwarding_server();
+    let id = group.latest.clone();
+    for command in [&["status"][..], &["history"], &["rollout", "status"]] {
+        let arguments = [command, &["deployment/demo"]].concat();
+        group.until(
+            "the command shows each Pod and the revision",
+            |group| group.run_with(&server.kubeconfig(), &arguments),
+            |it| {
+                it.code == Some(0)
+                    && ["demo-0", "demo-1", &id]
+                        .iter()
+                        .all(|text| it.stdout.contains(text))
+            },
+        );
+        let arguments = [command, &["deployment/typo"]].concat();
+        let admin = group.namespace.server.kubeconfig(User::Admin);
+        let namespace = &group.namespace.name;
+        let error = format!(
+            "cannot find Deployment {namespace}/typo; the groups in namespace {namespace} are deployment/demo"
+        );
+        assert_outcome(&group.run_with(&admin, &arguments), 2, &error);
+    }
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn wait_succeeds_only_for_new_config_map_name_with_available_pods() {
+    let mut group = Group::new(1);
+    // Kustomize gives an edited ConfigMap another name.
+    group.annotations["kubesup.dev/config"] = json!("demo-config-2");
+    group.edit("new");
+    group.deploy(1);
+    assert_outcome(&group.wait("4s"), 1, "did not finish within 4s");
+    group.expect_status("waiting for the workload's rolling update");
+    group.expect_start(1, "new");
+    assert_eq!(group.journal(0), ["old"]);
+    group.remove(0);
+    group.finish_update();
+    let success = format!("revision {} successfully rolled out", group.latest);
+    assert_outcome(&group.wait("3m"), 0, &success);
+
+    group.fail(&["*"]);
+    group.expect_status("waiting for demo-1 to become available");
+    assert_outcome(&group.wait("4s"), 1, "did not finish within 4s");
+    group.fail(&[]);
+    assert_outcome(&group.wait("3m"), 0, &success);
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn signal_is_confirmed_only_by_restart_of_canary() {
+    let mut group = Group::empty().with_reload_signal().with_members(2);
+    group.edit("crashing");
+    group.settle("Failed", "old");
+    assert_eq!(group.reached("crashing").len(), 1);
+
+    // The program ignores the signal, like a program that cannot reload an option.
+    group.edit("new");
+    let caveat = "successfully rolled out; the reload reports no result, so only the canary and new Pods confirmed the edit";
+    assert_outcome(&group.wait("3m"), 0, caveat);
+    let [canary] = group.reached("new")[..] else {
+        panic!("only the canary restarts: {:?}", group.running());
+    };
+    for (number, state, other) in [
+        (canary, "applied", "signaled"),
+        (1 - canary, "signaled", "applied"),
+    ] {
+        let revisions = group.status(number)["revisions"].take();
+        assert_eq!(revisions[state]["id"], group.latest, "{revisions}");
+        assert_ne!(revisions[other]["id"], group.latest, "{revisions}");
+    }
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn signal_to_only_member_is_reported_as_unconfirmed() {
+    let mut group = Group::empty().with_reload_signal().with_members(1);
+    group.edit("new");
+    assert_outcome(&group.wait("3m"), 0, "the reload is not confirmed");
+    group.expect_state_everywhere("signaled");
+    assert_eq!(group.journal(0), ["old"]);
+}
+
+#[test]
+#[ignore = "needs an API server and a browser: run make test"]
+fn page_shows_revision_and_progress_of_each_member() {
+    let mut group = Group::new(1);
+    let stable = group.latest.clone();
+    group.deploy(2);
+    group.edit("new");
+    let latest = Value::from(group.latest.clone());
+    group.until("the edit is proposed", Group::state, |it| {
+        it["target"] == latest
+    });
+    let browser = Browser::at(group.kubesup(0).address());
+    let text = browser.wait_text("#rollout", "Progressing");
+    assert!(
+        text.contains(&format!("latest revision {}", group.latest)),
+        "{text}"
+    );
+    browser.wait_text("#rollout", "waiting for the workload's rolling update");
+    let row = browser.text("#rollout tbody tr");
+    assert!(
+        ["demo-0", &stable, "stable"]
+            .iter()
+            .all(|it| row.contains(it)),
+        "{row}"
+    );
+    assert_eq!(browser.accessibility_violations(), json!([]));
+    assert_eq!(browser.console_errors(), [""; 0]);
+}
