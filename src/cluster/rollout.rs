@@ -340,7 +340,7 @@ mod tests {
         let server = Server::start().await;
         let client = server.connect(short_timeouts()).await.client();
         let rollout = GroupRollout::new(client, "shop", "demo", "default");
-        let patch = Patch::new("7", &State::default(), State::new(Vec::new()));
+        let patch = Patch::new("7", &State::default(), State::new(None));
         let other =
             json!({"metadata": {"resourceVersion": "8", "annotations": {STATE_ANNOTATION: "{}"}}});
         let (written, ()) = tokio::join!(rollout.patch(&patch), async {

@@ -79,8 +79,6 @@ pub(super) fn context_with(binds: std::collections::BTreeMap<String, BoundGroup>
                 stop_signal: None,
                 probe_grace: None,
                 readiness_probe: None,
-                variant: None,
-                template: None,
                 variables: std::collections::BTreeSet::new(),
                 secret_variables: std::collections::BTreeSet::new(),
                 env_from: Vec::new(),
