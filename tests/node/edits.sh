@@ -111,7 +111,8 @@ nginx_tests=$!
 
 proxy=haproxy
 copy_example
-deploy_proxy "kubesup.dev/rollout-timeout: 20s"
+# The timeout includes the drain before the restart of the canary, which can take 13 s.
+deploy_proxy "kubesup.dev/rollout-timeout: 30s"
 start_load "start_client http" "start_client https"
 good_edit
 harmless_failure rejected "no-such-directive;" check
