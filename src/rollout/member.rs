@@ -97,7 +97,8 @@ enum Reason {
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 struct OwnCopy {
     config_maps: ConfigMapSnapshot,
-    /// Whether this container has observed the revision as stable. A forged failure then cannot replace it.
+    /// Whether this container has been healthy, and has observed the revision as stable. A forged failure then cannot
+    /// replace it.
     is_stable: bool,
 }
 

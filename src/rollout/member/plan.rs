@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{ContainerHistory, Member, RELEASE_DELAY, Reason};
+use super::{Attempt, ContainerHistory, Member, RELEASE_DELAY, Reason};
 use crate::client::Write;
 use crate::{
     Canary, Cause, ConfigMapSnapshot, Event, Failure, Group, Health, MAX_MEMBERS,
@@ -170,8 +170,7 @@ impl Member {
 
     /// Joins the group, and claims, keeps or frees this member's slot.
     fn update_row(&self, group: &mut Group, now: Duration) {
-        let (me, Some(attempt), Some(loaded)) = (self.config.id, &self.attempt, self.loaded())
-        else {
+        let (me, Some(attempt)) = (self.config.id, &self.attempt) else {
             return;
         };
         let old = group.rows.get(&me).copied();
@@ -180,7 +179,10 @@ impl Member {
             None if old.is_none() && self.history == ContainerHistory::New => return,
             None => {
                 let held = old.and_then(|row| row.slot);
-                (loaded.revision(), self.next_slot(group, held, now))
+                (
+                    self.revision_on_disk(attempt),
+                    self.next_slot(group, held, now),
+                )
             }
         };
         let is_own_copy = self.is_own_copy(revision) || revision == group.stable;
@@ -201,6 +203,14 @@ impl Member {
         group.rows.insert(me, row);
         if revision != group.target && group.failure().is_none() && self.is_canary(group) {
             group.begin();
+        }
+    }
+
+    /// Returns the permitted revision, unless it was rejected and the program still has the previous files.
+    fn revision_on_disk(&self, attempt: &Attempt) -> SnapshotId {
+        match (self.progress(), &attempt.previous) {
+            (Some(Progress::Failed(Cause::Rejected, _)), Some(previous)) => previous.revision(),
+            _ => attempt.revision(),
         }
     }
 
@@ -230,7 +240,11 @@ impl Member {
         if self.history == ContainerHistory::New || self.permitted() == Some(goal) || is_retrying {
             return None;
         }
-        let slot = if self.needs_restart == Some(goal) {
+        // A restart that has begun continues, so the other members must still count it.
+        let is_restarting = self
+            .slot()
+            .is_some_and(|row| row.slot == Some(Slot::Restart));
+        let slot = if is_restarting || self.needs_restart == Some(goal) {
             Slot::Restart
         } else {
             Slot::Reload

@@ -73,7 +73,7 @@ impl Member {
     }
 
     /// Returns the permitted revision, unless it was refused and the program still has the previous revision.
-    pub(super) fn loaded(&self) -> Option<&ConfigMapSnapshot> {
+    fn loaded(&self) -> Option<&ConfigMapSnapshot> {
         let attempt = self.attempt.as_ref()?;
         match (self.progress(), &attempt.previous) {
             (Some(Progress::Failed(Cause::Rejected | Cause::Reload, _)), Some(previous)) => {
@@ -87,7 +87,9 @@ impl Member {
         let permitted = self.permission().map(|it| &it.config_maps);
         let stable = self.group().map(|group| group.stable);
         let (config_maps, is_stable) = match permitted {
-            Some(permitted) if Some(permitted.revision()) == stable => (Some(permitted), true),
+            Some(permitted) if Some(permitted.revision()) == stable => {
+                (Some(permitted), self.history > ContainerHistory::New)
+            }
             _ if self.own_copy.is_some() => return,
             _ if self.local.cached.is_some() => (self.local.cached.as_ref(), false),
             _ if self.history > ContainerHistory::New => (self.loaded(), false),

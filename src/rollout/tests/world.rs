@@ -235,12 +235,16 @@ impl World {
         running.count() == self.spec.replicas && self.active().count() == self.spec.replicas
     }
 
+    fn runs_out_of_memory(&self, edit: Edit) -> bool {
+        edit == Edit::OutOfMemory || self.overloaded.contains(&edit)
+    }
+
     fn harm_at(&self, pod: &Pod) -> Option<Duration> {
         if pod.is_crashing {
             return Some(pod.container.as_ref()?.started_at + secs(20));
         }
         let (edit, since) = pod.service()?.loaded()?;
-        if edit == Edit::OutOfMemory || self.overloaded.contains(&edit) {
+        if self.runs_out_of_memory(edit) {
             return Some(since + secs(8));
         }
         let at = since + secs(55);

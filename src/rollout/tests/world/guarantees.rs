@@ -120,6 +120,15 @@ impl World {
                     container.is_disrupted = false;
                 }
             }
+            Change::Access(Access::ReadOnly, _) => {
+                // The canary cannot report its failure, and the other members see only that its role expires.
+                self.allow_another_canary();
+                self.allow_stale_views(13);
+            }
+            Change::Secret if self.setup.budget.of(self.monitor.replicas.1) > 1 => {
+                // The restarts of other members can hide the canary's failure until its role expires.
+                self.allow_another_canary();
+            }
             Change::Edit(_) | Change::Secret | Change::Retry => {}
             _ => self.allow_stale_views(13),
         }
@@ -143,7 +152,7 @@ impl World {
     pub(super) fn track_availability(&mut self) {
         let is_counted = |(_, pod): &(_, &Pod)| pod.is_available() || is_disrupted(pod);
         let available = self.active().filter(is_counted).count();
-        if available < std::mem::replace(&mut self.monitor.available, available) {
+        if available != std::mem::replace(&mut self.monitor.available, available) {
             self.allow_stale_views(1);
         }
         if self.log.is_enabled() {
@@ -174,6 +183,11 @@ impl World {
         }
         let since = container.wants_restart_since.unwrap_or(now);
         container.wants_restart_since = service.wants_restart().then_some(since);
+    }
+
+    fn allow_another_canary(&mut self) {
+        let latest = self.latest();
+        *self.monitor.canaries.entry(latest).or_default() += 1;
     }
 
     /// Permits another canary, because this Pod's result is lost.
@@ -237,7 +251,10 @@ impl World {
         let disrupted = self.active().filter(|(_, pod)| is_disrupted(pod)).count();
         self.require(Guarantee::Budget, disrupted <= budget);
         let is_known = self.spec.is_readable && self.monitor.stale_until < self.now;
-        if disruption == Disruption::Restart && is_known {
+        // Until `minReadySeconds` have passed, the member still has the slot of its previous change.
+        let (_, loaded_at) = self.container(index).service.loaded().unwrap();
+        let is_settled = loaded_at + secs(self.setup.min_ready_seconds) <= self.now;
+        if disruption == Disruption::Restart && is_known && is_settled {
             let is_serving = |(_, pod): &(_, &Pod)| {
                 pod.is_available()
                     && !pod
@@ -336,6 +353,7 @@ impl World {
             && !self.is_updating()
             && group.stage != Stage::Promoted
             && group.snapshot_size.is_some()
+            && Edit::of(group.stable) != Edit::Forged
             && self.is_good(Edit::of(group.stable))
             && self.active().all(|(_, pod)| has_good_copy(pod))
     }
@@ -354,7 +372,13 @@ impl World {
         // A failed edit is retried only while no Pod is available without it. With a TCP probe, unhealthy Pods are.
         let has_alternative =
             current().any(|pod| pod.is_available() && pod.loaded() != Some(self.latest()));
-        let must_apply = self.is_good(self.latest()) && !(has_failed && has_alternative);
+        // A container that runs out of memory is healthy until it exits, so it never retries either.
+        let exits_later = |pod: &Pod| {
+            pod.last_files
+                .is_some_and(|edit| self.runs_out_of_memory(edit))
+        };
+        let is_retried = !has_alternative && !current().any(exits_later);
+        let must_apply = self.is_good(self.latest()) && (!has_failed || is_retried);
         if !must_apply && !group.is_some_and(|it| self.must_roll_back(it)) {
             return None;
         }

@@ -76,6 +76,8 @@ pub struct Pod {
     pub starts_at: Option<Duration>,
     pub stops_at: Option<Duration>,
     pub crashes: u32,
+    /// The edit that the previous container had on disk.
+    pub last_files: Option<Edit>,
     /// Whether the program is unhealthy with any edit.
     pub is_broken: bool,
     /// Whether the program exits at startup with any edit.
@@ -136,6 +138,7 @@ impl World {
             starts_at: can_start.then(|| self.now + secs(1)),
             stops_at: None,
             crashes: 0,
+            last_files: None,
             is_broken: false,
             is_crashing: false,
             is_lost: false,
@@ -200,6 +203,7 @@ impl World {
         let Some(container) = pod.container.take() else {
             return;
         };
+        pod.last_files = container.service.files;
         if self.setup.has_cache {
             let own_copy = container.member.own_copy().cloned();
             pod.cache = (container.service.files, own_copy);
