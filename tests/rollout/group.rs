@@ -278,9 +278,9 @@ impl Group {
             "metadata": {"name": name, "labels": labels, "annotations": self.annotations, "ownerReferences": [owner]},
             "spec": {"nodeName": "node", "containers": [{"name": "demo", "image": "demo"}]},
         }));
-        let pod = self
-            .namespace
-            .address(&name, &format!("10.1.0.{}", number + 1));
+        let ip = format!("10.1.0.{}", number + 1);
+        let status = json!({"phase": "Running", "podIP": ip, "podIPs": [{"ip": ip}]});
+        let pod = self.namespace.status(&name, status);
         let uid = pod.metadata.uid.expect("a UID");
         self.pods.insert(number, (uid, None));
         self.restart(number);

@@ -161,10 +161,19 @@ fn new_pod_starts_latest_revision_without_usable_stored_copy() {
 #[ignore = "needs an API server: run make test"]
 fn forged_stable_revision_reaches_only_new_pods_which_report_it() {
     let mut group = Group::new(2);
+    let stable = group.latest.clone();
+    // The members roll back to their own copies, and then repair the state.
     let canary = group.hold("health-check new *", "new");
-    let forged = group.forge("forged");
+    group.forge("forged-first");
     group.release();
-    group.expect_journal(canary, &["old", "new", "old"]);
+    group.settle("Failed", "old");
+    assert_eq!(group.state()["stable"], stable);
+
+    // This time, the forged failure concerns the revision that the members run.
+    group.edit("old");
+    group.settle("Complete", "old");
+    let forged = group.forge("forged");
+    group.expect_status("a forged failure");
     group.expect_start(2, "forged");
     let event = format!(
         "demo-2 RolloutStoredCopy: loading the stored copy of stable revision {forged}, because the latest revision has failed"
@@ -176,13 +185,6 @@ fn forged_stable_revision_reaches_only_new_pods_which_report_it() {
         |group| group.kubesup(2).run_subcommand(&["history"]),
         |history| history.stdout.contains(&cause),
     );
-    group.remove(2);
-
-    // This time, the forged failure concerns the revision that the members run.
-    group.edit("old");
-    group.settle("Complete", "old");
-    group.forge("forged-again");
-    group.expect_status("a forged failure");
     group.assert_no_loads();
     assert_eq!(group.journal(canary), ["old", "new", "old"]);
     group.assert_undisturbed(1 - canary);

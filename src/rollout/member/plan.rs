@@ -285,7 +285,10 @@ impl Member {
         if is_recovering || self.is_suspect() {
             return held.or(Some(Slot::Reload));
         }
-        if self.is_finished(held?, now) {
+        // A restart that a reload hook has requested remains due after the member has withdrawn the edit.
+        let is_useless =
+            held == Some(Slot::Reload) && self.local.wants_restart && self.since.ready.is_none();
+        if is_useless || self.is_finished(held?, now) {
             return None;
         }
         held
