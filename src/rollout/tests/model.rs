@@ -84,9 +84,6 @@ fn perform(world: &mut World, action: Action) {
 
 /// Asserts the guarantees for every order of messages, and for every time of each change.
 fn explore(setup: Setup, changes: &[Change]) {
-    let _ = std::panic::catch_unwind(|| explore2(setup, changes));
-} // TEMP
-fn explore2(setup: Setup, changes: &[Change]) {
     let mut world = World::warm(Setup {
         latency: Duration::ZERO,
         ..setup
@@ -102,7 +99,6 @@ fn explore2(setup: Setup, changes: &[Change]) {
         panic!("{:?} after {changes:?} in {setup:?}", world.verdict());
     }
     let states = checker.unique_state_count();
-    eprintln!("STATES {states}"); // TEMP
     assert!(checker.is_done() && states > 20, "{states} states");
 }
 
@@ -318,16 +314,4 @@ fn guarantees_hold_in_random_schedules() {
 #[ignore = "needs minutes of CPU time: run make soak"]
 fn soak_guarantees_hold_in_many_random_schedules() {
     assert_schedules(10_000..100_000);
-}
-
-#[test]
-#[ignore = "TEMP"]
-#[allow(clippy::all)]
-fn temp_seed() {
-    let s = std::env::var("SEED").unwrap();
-    if let Some((a, b)) = s.split_once("..") {
-        return assert_schedules(a.parse().unwrap()..b.parse().unwrap());
-    }
-    let s: u64 = s.parse().unwrap();
-    assert_schedules(s..s + 1);
 }

@@ -304,9 +304,9 @@ impl World {
         // A new group has no other revision than the one with which its first member became healthy.
         if previous.is_some_and(|it| it.stable != group.stable) {
             // New Pods must match the other Pods, even if those have not passed a window yet.
-            let was_started = previous
-                .is_some_and(|it| it.rows.values().all(|row| row.is_own_copy))
-                && stable != target;
+            let mut rows = group.rows.values();
+            let was_started =
+                stable != target && rows.all(|row| row.is_own_copy || row.revision == group.target);
             let is_excused = self.monitor.is_unguarded
                 || self.is_unconfirmed(stable)
                 || (was_started && stable == Edit::OutOfMemory);
@@ -334,7 +334,9 @@ impl World {
         let containers = || self.active().map(|(_, pod)| pod.container.as_ref());
         let has_run_stable = |it: Option<&Container>| it.is_some_and(|it| it.has_stable_copy);
         // A container that started with the edit is in the same position as after a rolling update.
-        let must_fail = if self.spec.template.image.accepts(self.latest()) {
+        let must_fail = if self.spec.template.image.accepts(self.latest())
+            || self.runs_out_of_memory(self.latest())
+        {
             containers().all(has_run_stable)
         } else {
             containers().any(has_run_stable)
