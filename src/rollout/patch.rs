@@ -12,7 +12,7 @@ use crate::{
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Patch {
     pub(crate) version: String,
-    pub(crate) state: State,
+    pub(crate) state: Box<State>,
     pub(crate) store: Option<ConfigMapSnapshot>,
     pub(crate) remove: Option<SnapshotId>,
 }
@@ -24,7 +24,7 @@ impl Patch {
         let remove = stored.filter(|old| Some(*old) != next.stored_revision());
         Patch {
             version: version.to_owned(),
-            state: next,
+            state: Box::new(next),
             store: None,
             remove,
         }

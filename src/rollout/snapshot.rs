@@ -71,13 +71,13 @@ impl SnapshotId {
 impl ConfigMapSnapshot {
     /// Hashes the contents. The duration depends on their size.
     pub fn new(contents: Contents) -> ConfigMapSnapshot {
-        let hashes: Vec<Vec<_>> = contents
+        let digests: Vec<Vec<_>> = contents
             .values()
             .map(|data| data.values().map(|value| digest(&SHA256, value)).collect())
             .collect();
-        let hashed = contents.iter().zip(&hashes).map(|((name, data), hashes)| {
+        let hashed = contents.iter().zip(&digests).map(|((name, data), values)| {
             let keys = data.keys().map(String::as_str);
-            (name.as_str(), keys.zip(hashes.iter().map(AsRef::as_ref)))
+            (name.as_str(), keys.zip(values.iter().map(AsRef::as_ref)))
         });
         ConfigMapSnapshot {
             revision: SnapshotId::of_hashes(hashed),

@@ -261,9 +261,8 @@ impl Member {
             return None;
         }
         let may_apply = match (&group.stage, group.canary) {
-            (Stage::Proven, _) => true,
+            (Stage::Proven, _) | (Stage::Canary, None) => true,
             (Stage::Repairing, _) => self.is_down(),
-            (Stage::Canary, None) => true,
             (Stage::Canary, Some(other)) => other.was_down && !self.is_down(),
             (Stage::Promoted | Stage::Failed(_), _) => false,
         };

@@ -289,7 +289,9 @@ fn assert_schedules(seeds: Range<u64>) {
             failures.entry(guarantee).or_default().push(size);
         }
     }
-    failures.values_mut().for_each(|it| it.sort_unstable());
+    for seeds in failures.values_mut() {
+        seeds.sort_unstable();
+    }
     if let Some((.., seed)) = failures.values().flatten().min() {
         let (world, _) = simulate(*seed, true);
         let shortest = failures.iter().map(|(guarantee, all)| {

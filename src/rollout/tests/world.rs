@@ -106,8 +106,10 @@ pub struct World {
     /// The edits with which programs have become unhealthy, and those with which they run out of memory.
     obsolete: BTreeSet<Edit>,
     overloaded: BTreeSet<Edit>,
-    /// The endpoints and the workload's status that the watches were last notified of.
-    published: (Vec<(usize, bool, bool)>, Option<(Spec, bool)>),
+    /// The endpoints that the watches were last notified of.
+    published_endpoints: Vec<(usize, bool, bool)>,
+    /// The workload that the watches were last notified of, and whether it was updating.
+    published_workload: Option<(Spec, bool)>,
     controller_at: Option<Duration>,
     monitor: Monitor,
     pub log: Log,
@@ -141,7 +143,8 @@ impl World {
             has_outage: false,
             obsolete: BTreeSet::new(),
             overloaded: BTreeSet::new(),
-            published: (Vec::new(), None),
+            published_endpoints: Vec::new(),
+            published_workload: None,
             controller_at: None,
             monitor: Monitor::new(setup),
             log: Log::default(),
@@ -379,13 +382,16 @@ impl World {
             let at = pod.probe_at.unwrap_or(now + self.setup.probe);
             pod.probe_at = (pod.serving != Some(is_ready)).then_some(at);
         }
-        if !self.endpoints().eq(self.published.0.iter().copied()) {
-            self.published.0 = self.endpoints().collect();
+        if !self
+            .endpoints()
+            .eq(self.published_endpoints.iter().copied())
+        {
+            self.published_endpoints = self.endpoints().collect();
             self.notify_all(Channel::Peers);
         }
         let status = Some((self.spec, self.is_updating()));
-        if self.published.1 != status {
-            self.published.1 = status;
+        if self.published_workload != status {
+            self.published_workload = status;
             self.notify_all(Channel::Workload);
         }
         let can_act = self.access != Access::Unreachable && self.controller_step().is_some();

@@ -120,7 +120,7 @@ impl World {
         if let Some(snapshot) = &patch.store {
             self.snapshots.insert(snapshot.revision(), snapshot.clone());
         }
-        self.commit(patch.state.clone());
+        self.commit(State::clone(&patch.state));
         Response::Written
     }
 

@@ -29,6 +29,10 @@ pub enum Disruption {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "the flags are independent facts"
+)]
 pub struct Service {
     reload: Reload,
     is_crashing: bool,
