@@ -50,7 +50,7 @@ const HOOKS: [(&str, &str); 4] = [
     ),
     (
         "health-check",
-        "test $greeting != unhealthy && ! listed fail || exit 2",
+        "test $greeting != unhealthy && ! listed fail || { echo cannot reach the database; exit 2; }",
     ),
     (
         "run",

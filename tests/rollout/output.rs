@@ -104,8 +104,17 @@ fn failure_leads_with_outcome_and_shows_error_only_to_permitted_caller() {
     let mut group = Group::new(2);
     let server = group.forwarding_server();
     for (edit, reason, error) in [
-        ("refused", "check hook", "private output"),
-        ("crashing", "status 1", "cannot bind the port"),
+        (
+            "refused",
+            "the check hook exited with status 1",
+            "private output",
+        ),
+        (
+            "crashing",
+            "run hook exited with status 1",
+            "cannot bind the port",
+        ),
+        ("unhealthy", "CRITICAL", "cannot reach the database"),
     ] {
         group.edit(edit);
         group.settle("Failed", "old");
@@ -121,13 +130,15 @@ fn failure_leads_with_outcome_and_shows_error_only_to_permitted_caller() {
             lines[0].starts_with(&lead) && lines[0].contains(reason),
             "{outcome:?}"
         );
-        assert_eq!(
-            lines[1..3],
-            [
-                &format!("  {error}"),
-                "All 2 Pods run the previous configuration, and new Pods start with it. Fix or revert the ConfigMap."
-            ]
+        assert!(
+            lines[1].starts_with("  ") && lines[1].ends_with(error),
+            "{outcome:?}"
         );
+        assert_eq!(
+            lines[2],
+            "All 2 Pods run the previous configuration, and new Pods start with it. Fix or revert the ConfigMap."
+        );
+        assert!(!outcome.log.contains("<hidden"), "{outcome:?}");
 
         // A member cannot forward ports.
         let outcome = group.command(&["status"]);

@@ -2,6 +2,7 @@
 
 use kubesup_rollout::{Group, Phase, SnapshotId};
 use kubesup_settings::printable;
+use kubesup_settings::private::HIDDEN;
 use serde::Deserialize;
 
 use super::report::Report;
@@ -16,7 +17,7 @@ pub(super) fn lines(report: &Report) -> Option<Vec<String>> {
     }
     let group = report.summary.group.as_ref()?;
     let failure = group.failure()?;
-    let (pod, reason) = (&failure.pod, failure.reason.trim_end_matches('.'));
+    let (pod, reason) = (&failure.pod, without_output(&failure.reason));
     let members = &report.summary.members;
     let rows = || members.iter().filter_map(|member| member.row);
     let is_returning = rows().any(|row| row.revision == group.target || row.slot.is_some());
@@ -30,7 +31,11 @@ pub(super) fn lines(report: &Report) -> Option<Vec<String>> {
         "The edit to {edited} failed on {pod} and {outcome}: {reason}."
     )];
     let error = &report.details.program_error;
-    lines.extend(error.iter().map(|line| format!("  {line}")));
+    let repeated = format!("{reason}: ");
+    for line in error {
+        let line = line.strip_prefix(&repeated).unwrap_or(line);
+        lines.push(format!("  {line}"));
+    }
     if error.is_empty() {
         lines.push(format!(
             "  To see the program's own error, run kubectl logs {pod}."
@@ -60,6 +65,14 @@ pub(super) fn lines(report: &Report) -> Option<Vec<String>> {
     Some(lines.iter().map(escape).collect())
 }
 
+/// Removes the placeholders for output from the end of a reason. The next lines show that output, or how to get it.
+fn without_output(mut reason: &str) -> &str {
+    while let Some(rest) = reason.strip_suffix(HIDDEN) {
+        reason = rest.trim_end_matches([' ', '|', ':']);
+    }
+    reason.trim_end_matches('.')
+}
+
 /// Names the ConfigMaps that differ from the stable revision, or all candidates if that revision is unknown.
 fn edited(report: &Report, group: &Group) -> String {
     let Some(stable) = &report.details.stable else {
@@ -80,6 +93,7 @@ fn edited(report: &Report, group: &Group) -> String {
 #[derive(Deserialize, Default)]
 #[serde(default)]
 struct History {
+    /// Most recent first.
     changes: Vec<Change>,
 }
 
@@ -95,7 +109,17 @@ struct Change {
 #[derive(Deserialize, Default)]
 #[serde(default)]
 struct HookRun {
+    hook: String,
+    exit_code: Option<i32>,
     output: Vec<String>,
+}
+
+impl HookRun {
+    /// Returns whether the hook failed with output. A reload hook exits with status 3 to request a restart.
+    fn has_error(&self) -> bool {
+        let requests_restart = self.hook != "run" && self.exit_code == Some(3);
+        !self.output.is_empty() && !requests_restart
+    }
 }
 
 #[derive(Deserialize, Default)]
@@ -108,24 +132,39 @@ struct Outcome {
 /// to kubesup's own messages.
 pub(super) fn program_error(history: &str, revision: SnapshotId) -> Vec<String> {
     let history: History = serde_json::from_str(history).unwrap_or_default();
-    let revision = revision.to_string();
-    // The ID in a history has a suffix if the Pod reads Secrets.
-    let changes: Vec<Change> = history
-        .changes
-        .into_iter()
-        .filter(|change| {
-            let id = change.revision.as_ref();
-            id.is_some_and(|id| id.starts_with(&revision))
-        })
-        .collect();
-    let start = changes.iter().rposition(|it| it.action != "roll_back");
-    let attempt = || changes.iter().skip(start.unwrap_or_default());
-    let hooks = attempt().flat_map(|change| &change.hooks);
-    let mut lines: Vec<String> = hooks.flat_map(|hook| hook.output.clone()).collect();
-    if lines.is_empty() {
-        lines.extend(attempt().flat_map(|change| change.result.errors.clone()));
-    }
+    let attempt = last_attempt(&history.changes, &revision.to_string());
+    let mut hooks = attempt.iter().flat_map(|change| &change.hooks);
+    let mut lines = match hooks.rfind(|hook| hook.has_error()) {
+        Some(hook) => hook.output.clone(),
+        None => attempt
+            .iter()
+            .flat_map(|change| change.result.errors.clone())
+            .collect(),
+    };
     lines.split_off(lines.len().saturating_sub(MAX_ERROR_LINES))
+}
+
+/// Returns the entries from the last change to `revision` until the change to another revision, oldest first. The
+/// entry of an exit or a health check names no revision.
+fn last_attempt<'a>(changes: &'a [Change], revision: &str) -> Vec<&'a Change> {
+    let mut attempt = Vec::new();
+    let mut is_current = false;
+    for change in changes.iter().rev() {
+        // The ID in a history has a suffix if the Pod reads Secrets.
+        match &change.revision {
+            Some(id) if id.starts_with(revision) => {
+                if change.action != "roll_back" {
+                    attempt.clear();
+                }
+                attempt.push(change);
+                is_current = change.action != "reject";
+            }
+            Some(_) => is_current = false,
+            None if is_current => attempt.push(change),
+            None => {}
+        }
+    }
+    attempt
 }
 
 #[cfg(test)]
@@ -139,16 +178,25 @@ mod tests {
     fn program_error_comes_from_last_attempt_of_revision() {
         let revision = ConfigMapSnapshot::new(Contents::new()).revision();
         let id = format!("{revision}-0123");
+        let exit =
+            |output| json!({"action": "restart", "hooks": [{"hook": "run", "output": [output]}]});
+        let request = json!({"hook": "reconfigure", "exit_code": 3, "output": ["restarting"]});
         let mut changes = vec![
-            json!({"revision": id, "action": "restart", "hooks": [{"output": ["earlier"]}]}),
-            json!({"revision": id, "action": "restart", "hooks": [{"output": ["port in use"]}]}),
+            exit("later"),
+            json!({"revision": "other", "action": "restart"}),
             json!({"revision": id, "action": "roll_back", "result": {"errors": ["it exited"]}}),
-            json!({"revision": "other", "action": "restart", "hooks": [{"output": ["other"]}]}),
+            exit("port in use"),
+            json!({"revision": id, "action": "reconfigure", "hooks": [request]}),
+            exit("earlier"),
+            json!({"revision": id, "action": "restart"}),
         ];
         let error =
             |changes: &[_]| program_error(&json!({"changes": changes}).to_string(), revision);
         assert_eq!(error(&changes), ["port in use"]);
-        changes.push(json!({"revision": id, "action": "reject", "result": {"errors": ["typo"]}}));
+        changes.remove(3);
+        assert_eq!(error(&changes), ["it exited"]);
+        let rejected = json!({"revision": id, "action": "reject", "result": {"errors": ["typo"]}});
+        changes.splice(..0, [exit("unrelated"), rejected]);
         assert_eq!(error(&changes), ["typo"]);
         assert_eq!(program_error("", revision), [""; 0]);
     }
