@@ -61,6 +61,11 @@ fn canary_that_is_killed_at_any_step_fails_edit() {
     for (hook, loads) in [("check", 0), ("reconfigure", 0), ("health-check", 1)] {
         let edit = format!("killed-in-{hook}");
         let canary = group.hold(&format!("{hook} {edit} *"), &edit);
+        group.until(
+            "the step is reached",
+            |it| it.loads(&edit),
+            |it| *it == loads,
+        );
         group.restart(canary);
         group.settle("Failed", "old");
         let reason = format!("failed on demo-{canary}: the container exited");

@@ -87,6 +87,13 @@ pub struct Group {
 impl Group {
     /// Creates the objects of a group without Pods.
     pub fn empty() -> Group {
+        let group = Group::without_role();
+        group.grant(ALL_VERBS);
+        group
+    }
+
+    /// Like `empty`, for a test that withholds a permission. A watch can start before a revocation takes effect.
+    pub fn without_role() -> Group {
         let mut group = Group {
             namespace: Namespace::new(ApiServer::shared()),
             package: TestDir::new(),
@@ -126,7 +133,6 @@ impl Group {
         group.package.write("config/greeting", "{{cfg.greeting}}\n");
         group.namespace.endpoints(&[]);
         group.create_state();
-        group.grant(ALL_VERBS);
         group.edit("old");
         group
     }

@@ -79,7 +79,7 @@ fn missing_state_delays_edits_until_it_exists() {
 #[test]
 #[ignore = "needs an API server: run make test"]
 fn forbidden_state_delays_edits_until_permitted() {
-    let mut group = Group::empty();
+    let mut group = Group::without_role();
     group.grant(&[]);
     group.add(0);
     group.expect_error(0, "403 forbidden; grant");
@@ -100,7 +100,7 @@ fn forbidden_state_delays_edits_until_permitted() {
 #[test]
 #[ignore = "needs an API server: run make test"]
 fn unreadable_workload_is_reported_and_edits_continue() {
-    let mut group = Group::empty();
+    let mut group = Group::without_role();
     group.may_read_workload = false;
     group.grant(ALL_VERBS);
     let mut group = group.with_members(2);
@@ -164,6 +164,7 @@ fn forged_stable_revision_reaches_only_new_pods_which_report_it() {
     let stable = group.latest.clone();
     // The members roll back to their own copies, and then repair the state.
     let canary = group.hold("health-check new *", "new");
+    group.expect_journal(canary, &["old", "new"]);
     group.forge("forged-first");
     group.release();
     group.settle("Failed", "old");

@@ -157,7 +157,7 @@ fn single_member_rotates_secret_after_failure_and_stays_idle() {
 #[test]
 #[ignore = "needs an API server: run make test"]
 fn parallel_needs_no_permission_or_watch() {
-    let mut group = Group::empty();
+    let mut group = Group::without_role();
     group.may_read_workload = false;
     group.grant(&[]);
     group.annotations["kubesup.dev/rollout"] = json!("parallel");

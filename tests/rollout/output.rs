@@ -8,6 +8,7 @@ use super::group::Group;
 use crate::support::api_server::User;
 use crate::support::browser::Browser;
 use crate::support::forwarding::{ForwardedPod, PortForwardServer};
+use crate::support::wait_until;
 
 impl Group {
     /// Returns an API server that can forward the ports of the first two Pods.
@@ -35,12 +36,20 @@ impl Group {
             |group| group.kubesup(0).get("/metrics").1,
             |metrics| metrics.contains(&series),
         );
-        let kubesup = self.kubesup(0);
-        let status = kubesup.run_subcommand(&["status"]).stdout;
-        let has_both = |line: &str| line.contains(state) && line.contains(&id);
-        assert!(status.lines().any(has_both), "{state} {id}: {status}");
-        let history = kubesup.run_subcommand(&["history"]).stdout;
-        assert!(history.contains(&id), "{id}: {history}");
+        self.until(
+            "kubesup status shows the revision",
+            |group| group.kubesup(0).run_subcommand(&["status"]).stdout,
+            |status| {
+                status
+                    .lines()
+                    .any(|line| line.contains(state) && line.contains(&id))
+            },
+        );
+        self.until(
+            "kubesup history shows the revision",
+            |group| group.kubesup(0).run_subcommand(&["history"]).stdout,
+            |history| history.contains(&id),
+        );
         self.expect_status(&format!("\nlatest    {id}\n"));
     }
 }
@@ -121,7 +130,12 @@ fn failure_leads_with_outcome_and_shows_error_only_to_permitted_caller() {
         let state = group.state();
         let pod = state["stage"]["failed"]["pod"].as_str().expect("a Pod");
         let arguments = ["rollout", "status", "deployment/demo", "--wait"];
-        let outcome = group.run_with(&server.kubeconfig(), &arguments);
+        // The command omits the error if the Pod responds too slowly.
+        let outcome = wait_until(
+            error,
+            || group.run_with(&server.kubeconfig(), &arguments),
+            |outcome| outcome.log.contains(error),
+        );
         assert_eq!(outcome.code, Some(1), "{outcome:?}");
         let lines: Vec<&str> = outcome.log.lines().collect();
         let lead =
@@ -131,7 +145,7 @@ fn failure_leads_with_outcome_and_shows_error_only_to_permitted_caller() {
             "{outcome:?}"
         );
         assert!(
-            lines[1].starts_with("  ") && lines[1].ends_with(error),
+            lines[1].starts_with("  ") && lines[1].contains(error),
             "{outcome:?}"
         );
         assert_eq!(

@@ -65,12 +65,13 @@ pub(super) fn lines(report: &Report) -> Option<Vec<String>> {
     Some(lines.iter().map(escape).collect())
 }
 
-/// Removes the placeholders for output from the end of a reason. The next lines show that output, or how to get it.
-fn without_output(mut reason: &str) -> &str {
-    while let Some(rest) = reason.strip_suffix(HIDDEN) {
-        reason = rest.trim_end_matches([' ', '|', ':']);
-    }
-    reason.trim_end_matches('.')
+/// Removes the placeholders for output from a reason. The next lines show that output, or how to get it.
+fn without_output(reason: &str) -> String {
+    let parts = reason.split(HIDDEN);
+    let public: String = parts
+        .map(|part| part.trim_end_matches([' ', '|', ':']))
+        .collect();
+    public.trim_end_matches('.').to_owned()
 }
 
 /// Names the ConfigMaps that differ from the stable revision, or all candidates if that revision is unknown.
@@ -134,13 +135,13 @@ pub(super) fn program_error(history: &str, revision: SnapshotId) -> Vec<String> 
     let history: History = serde_json::from_str(history).unwrap_or_default();
     let attempt = last_attempt(&history.changes, &revision.to_string());
     let mut hooks = attempt.iter().flat_map(|change| &change.hooks);
-    let mut lines = match hooks.rfind(|hook| hook.has_error()) {
-        Some(hook) => hook.output.clone(),
-        None => attempt
-            .iter()
-            .flat_map(|change| change.result.errors.clone())
-            .collect(),
-    };
+    let output = hooks
+        .rfind(|hook| hook.has_error())
+        .map(|hook| &hook.output);
+    // A later entry only repeats the first error.
+    let mut errors = attempt.iter().map(|change| &change.result.errors);
+    let first_errors = errors.find(|errors| !errors.is_empty());
+    let mut lines = output.or(first_errors).cloned().unwrap_or_default();
     lines.split_off(lines.len().saturating_sub(MAX_ERROR_LINES))
 }
 
