@@ -30,6 +30,10 @@ const RELEASE_DELAY: Duration = Duration::from_secs(5);
 /// An available member has become the canary by then, if one may go first.
 const CANARY_DELAY: Duration = Duration::from_secs(8);
 
+/// How long a member keeps a reload slot while it waits for a restart that the group cannot afford.
+/// If the program has reloaded instead, it has passed a health check by then.
+const CHECK_DELAY: Duration = Duration::from_secs(3);
+
 /// The initial backoff before a failing member retries a failed edit. It doubles up to `rollout-timeout`.
 /// A short failure of the stable revision is over by then.
 const RETRY_BACKOFF: Duration = Duration::from_secs(5);
@@ -223,6 +227,7 @@ impl Member {
             after(since.spread.map(|(_, at)| at), settings.stability_window),
             after(unfinished.map(|attempt| attempt.since), settings.timeout),
             after(unfinished.map(|attempt| attempt.since), CANARY_DELAY),
+            after(unfinished.map(|attempt| attempt.since), CHECK_DELAY),
             self.restart_deadline(),
             self.retry_deadline(),
         ];

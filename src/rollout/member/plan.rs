@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{Attempt, ContainerHistory, Member, RELEASE_DELAY, Reason};
+use super::{Attempt, CHECK_DELAY, ContainerHistory, Member, RELEASE_DELAY, Reason};
 use crate::client::Write;
 use crate::{
     Canary, Cause, ConfigMapSnapshot, Event, Failure, Group, Health, MAX_MEMBERS,
@@ -285,8 +285,10 @@ impl Member {
             return held.or(Some(Slot::Reload));
         }
         // A restart that a reload hook has requested remains due after the member has withdrawn the edit.
-        let is_useless =
-            held == Some(Slot::Reload) && self.local.wants_restart && self.since.ready.is_none();
+        let is_useless = held == Some(Slot::Reload)
+            && attempt.since + CHECK_DELAY <= now
+            && self.local.wants_restart
+            && self.since.ready.is_none();
         if is_useless || self.is_finished(held?, now) {
             return None;
         }
