@@ -19,9 +19,9 @@
 //! 1. **The ConfigMaps are the source of truth.** Until a container has been healthy once, it follows the latest
 //!    revision without a slot. If that revision has failed, it uses its own copy or the stored stable revision. A member
 //!    makes the latest revision the target after a consistent read, so an old edit cannot replace a new edit.
-//! 2. **Kubernetes rolls out a release that changes the Pod template.** Only a failing member applies an edit during
-//!    the workload's update. Each edit waits five seconds for such an update to begin. A return to the own copy does
-//!    not wait.
+//! 2. **Kubernetes rolls out a release that changes the Pod template.** During the workload's update, only a failing
+//!    member of the new template applies an edit. If that template is undone, the running members never apply the edit.
+//!    Each edit waits five seconds for an update to begin. A return to the own copy does not wait.
 //! 3. **One canary goes first.** Members delay their writes, so that it is an available follower if possible. An
 //!    available member can replace a canary that was down. If the edit repairs such a canary, the other members that
 //!    are down follow immediately.

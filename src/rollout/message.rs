@@ -67,8 +67,8 @@ pub struct Permission {
     pub config_maps: ConfigMapSnapshot,
     /// A number that changes with each selection. The service then starts to judge the program again.
     pub attempt: u64,
-    /// Whether the group has several members, and none has accepted the revision yet. If a reload reports no result,
-    /// the program must restart instead.
+    /// Whether the program must restart if its reload reports no result. That is the case if no member of a group of
+    /// several has accepted the revision yet, or if the program never worked with the previous revision.
     pub needs_proof: bool,
     /// Whether the content comes from the state object, and not from the ConfigMaps.
     pub is_stored: bool,

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::id::Digest;
-use crate::{PodId, STATE_ANNOTATION, Settings, SnapshotId, TemplateId, WorkloadRef};
+use crate::{PodId, STATE_ANNOTATION, Settings, SnapshotId, TemplateId, Workload, WorkloadRef};
 
 /// The version of the JSON format.
 const VERSION: u64 = 2;
@@ -41,6 +41,8 @@ pub struct Group {
     pub stage: Stage,
     /// The member that tries the target first, or that retries it after a failure.
     pub canary: Option<Canary>,
+    /// Whether the target arrived together with a Pod template other than `template`.
+    pub is_release: bool,
     /// The members that have joined.
     #[serde(with = "grouped")]
     pub rows: BTreeMap<PodId, Row>,
@@ -198,10 +200,10 @@ impl State {
         json!({"version": VERSION, "checksum": checksum(&group), "group": group}).to_string()
     }
 
-    /// Returns the state after `kubesup rollout retry`, which gives a failed target another canary.
+    /// Returns the state after `kubesup rollout retry`, which gives a failed or undone target a canary.
     pub fn retry(&self) -> Result<State, CommandError> {
         let mut group = self.group.clone().ok_or(CommandError::NoMembers)?;
-        if group.failure().is_none() {
+        if group.failure().is_none() && !group.is_release {
             return Err(CommandError::NotFailed(group.target));
         }
         group.begin();
@@ -212,7 +214,8 @@ impl State {
     /// during a rolling update, and perform the restarts that are waiting for a slot.
     pub fn promote(&self) -> Result<State, CommandError> {
         let mut group = self.group.clone().ok_or(CommandError::NoMembers)?;
-        (group.stage, group.canary) = (Stage::Promoted, None);
+        group.begin();
+        group.stage = Stage::Promoted;
         Ok(State::new(Some(group)))
     }
 
@@ -265,11 +268,17 @@ impl Group {
     /// Begins a new attempt to roll out the target.
     pub(crate) fn begin(&mut self) {
         self.canary = None;
+        self.is_release = false;
         self.stage = if self.target == self.stable {
             Stage::Proven
         } else {
             Stage::Canary
         };
+    }
+
+    /// Returns whether the workload has returned to its previous Pod template, and the target has not.
+    pub(crate) fn is_undone(&self, workload: &Workload) -> bool {
+        self.is_release && self.template == Some(workload.template)
     }
 
     /// Returns whether a program has shown that it accepts `revision`, or the user has promoted it.

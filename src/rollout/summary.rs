@@ -63,10 +63,14 @@ pub enum Wait {
     Join,
     /// The workload is replacing its Pods, and these Pods are unavailable.
     Update(Update, Vec<String>),
+    /// The target arrived with a Pod template that the workload no longer has.
+    Undone,
     /// These Pods have not joined, so their revision is unknown.
     Newcomers(Vec<String>),
     /// These members hold slots.
     Slots(Vec<String>),
+    /// These members hold slots, and are unavailable.
+    Health(Vec<String>),
     /// The canary has not passed the stability window.
     Canary(String),
     /// These members are unavailable.
@@ -119,8 +123,17 @@ impl fmt::Display for Wait {
                 "the workload's update, which {update}; finish the update, or run kubesup rollout promote to apply \
                  the edit to the old Pods"
             ),
+            Wait::Undone => f.write_str(
+                "a revert of the ConfigMap, because the Pod template that the edit arrived with was undone; to apply \
+                 the edit anyway, run kubesup rollout retry",
+            ),
             Wait::Newcomers(pods) => write!(f, "{} to become healthy and join", Names(pods)),
             Wait::Slots(pods) => write!(f, "{} to finish updating or restarting", Names(pods)),
+            Wait::Health(pods) => write!(
+                f,
+                "{} to become healthy and ready within rollout-timeout; if this lasts, check the Pod's log",
+                Names(pods)
+            ),
             Wait::Canary(pod) => write!(f, "the canary {pod} to pass the stability window"),
             Wait::Unavailable(pods) => write!(f, "{} to become available; {FIX}", Names(pods)),
             Wait::Replicas { available, desired } => write!(
@@ -236,6 +249,9 @@ fn wait(
         if group.template != Some(workload.template) && group.phase() == Phase::Failed {
             return Some(Wait::Update(Update::Progressing, unavailable));
         }
+        if group.is_undone(workload) && group.phase() == Phase::Progressing {
+            return Some(Wait::Undone);
+        }
     }
     let holders = names(&|member| member.row.is_some_and(|row| row.slot.is_some()));
     if group.phase() == Phase::Failed {
@@ -244,6 +260,9 @@ fn wait(
             return Some(Wait::Rollback(affected));
         }
         return (!holders.is_empty()).then_some(Wait::Slots(holders));
+    }
+    if !holders.is_empty() && holders.iter().all(|name| unavailable.contains(name)) {
+        return Some(Wait::Health(holders));
     }
     if !holders.is_empty() {
         return Some(Wait::Slots(holders));

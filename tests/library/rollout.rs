@@ -93,6 +93,7 @@ fn record(stable: &str, target: &str, rows: &[(&str, Option<Slot>)]) -> Record {
         target: revision(target),
         stage: Stage::Proven,
         canary: None,
+        is_release: false,
         rows: rows.collect(),
     }
 }

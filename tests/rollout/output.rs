@@ -228,7 +228,7 @@ fn signal_is_confirmed_only_by_restart_of_canary() {
 
     // The program ignores the signal, like a program that cannot reload an option.
     group.edit("new");
-    let caveat = "successfully rolled out; the reload reports no result, so only the canary and new Pods confirmed the edit";
+    let caveat = "successfully rolled out; the reload reports no result, so only Pods that started or restarted with this revision confirmed it";
     assert_outcome(&group.wait("3m"), 0, caveat);
     let [canary] = group.reached("new")[..] else {
         panic!("only the canary restarts: {:?}", group.running());

@@ -47,7 +47,10 @@ impl From<Fields> for WorkloadObject {
     fn from(fields: Fields) -> WorkloadObject {
         let update = if fields.observed_generation < fields.metadata.generation {
             Some(Update::Progressing)
-        } else if fields.updated_pods.unwrap_or_default() < fields.pods {
+        } else if fields.updated_pods.unwrap_or_default() < fields.pods
+            // Users pause a Deployment to collect the changes of a release.
+            || fields.strategy == Update::Paused
+        {
             Some(fields.strategy)
         } else {
             None

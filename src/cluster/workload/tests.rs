@@ -26,7 +26,9 @@ fn convert<K: DeserializeOwned + Into<WorkloadObject>>(
 fn deployment_updates_until_old_pods_are_gone() {
     let update = |spec, status| convert::<Deployment>(spec, status).workload.update;
     let unavailable = json!({"replicas": 3, "updatedReplicas": 3, "availableReplicas": 0});
-    assert_eq!(update(json!({"paused": true}), unavailable), None);
+    assert_eq!(update(json!({}), unavailable.clone()), None);
+    let paused = update(json!({"paused": true}), unavailable);
+    assert_eq!(paused, Some(Update::Paused));
     assert_eq!(update(json!({"replicas": 0}), json!({})), None);
     let outdated = json!({"observedGeneration": 1, "replicas": 3, "updatedReplicas": 3});
     assert_eq!(update(json!({}), outdated), Some(Update::Progressing));

@@ -118,7 +118,7 @@ impl Report {
                 "; the reload is not confirmed, because it reports no result and the only member does not restart"
             }
             (Reload::Unconfirmed, _) => {
-                "; the reload reports no result, so only the canary and new Pods confirmed the edit"
+                "; the reload reports no result, so only Pods that started or restarted with this revision confirmed it"
             }
         }
     }

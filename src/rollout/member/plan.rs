@@ -80,6 +80,7 @@ impl Member {
             target: stable,
             stage: Stage::Proven,
             canary: None,
+            is_release: false,
             rows: [].into(),
         })
     }
@@ -110,6 +111,7 @@ impl Member {
         {
             has_begun |= group.propose(latest);
         }
+        self.record_release(group);
         self.report_result(group);
         self.update_row(group, now);
         self.complete(group, now);
@@ -144,6 +146,18 @@ impl Member {
         let had_failed = group.failure().is_some();
         group.begin();
         had_failed
+    }
+
+    /// Records that the target belongs to a new Pod template, if no member has tried it with the previous one.
+    fn record_release(&self, group: &mut Group) {
+        let Some(workload) = self.workload() else {
+            return;
+        };
+        let is_new_template = group.workload.as_ref() == Some(&workload.reference)
+            && group.template.is_some_and(|it| it != workload.template);
+        if is_new_template && group.stage == Stage::Canary && group.canary.is_none() {
+            group.is_release = true;
+        }
     }
 
     /// Records that the target works on this member.
@@ -256,7 +270,10 @@ impl Member {
             // This is a return from a failed or reverted edit.
             return Some((goal, slot));
         }
-        let is_blocked = self.is_workload_updating() && self.local.health != Health::Failing;
+        // The update replaces the old Pods. A new Pod that fails would stall the update without the fix.
+        let needs_fix = self.local.health == Health::Failing && self.is_newest(self.template);
+        let is_blocked = (self.is_workload_updating() && !needs_fix)
+            || self.workload().is_some_and(|it| group.is_undone(it));
         if goal != group.target || is_blocked || now < self.since.latest + RELEASE_DELAY {
             return None;
         }

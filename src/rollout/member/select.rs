@@ -50,9 +50,12 @@ impl Member {
             && !self
                 .group()
                 .is_some_and(|group| group.has_accepted(revision));
+        // A program that has never worked may not handle signals yet, and a restart costs nothing.
+        let is_stuck = self.local.health != Health::Healthy
+            && self.attempt.as_ref().is_some_and(|it| !it.has_worked);
         let permission = Permission {
             attempt: self.permission().map_or(1, |it| it.attempt + 1),
-            needs_proof: is_untried && self.desired_replicas() > 1,
+            needs_proof: is_stuck || (is_untried && self.desired_replicas() > 1),
             is_stored: self.latest() != Some(revision)
                 && !self.is_own_copy(revision)
                 && matches!(self.client.stored(), Some(Ok(stored)) if *stored == config_maps),

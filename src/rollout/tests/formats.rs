@@ -32,6 +32,7 @@ fn group() -> Group {
             pod: PodId::of("a"),
             was_down: false,
         }),
+        is_release: false,
         rows: [
             (PodId::of("a"), row(target, Some(Slot::Reload))),
             (PodId::of("b"), row(stable, None)),

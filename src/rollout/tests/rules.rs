@@ -95,12 +95,37 @@ fn failure_of_new_pods_only_stalls_update() {
 }
 
 #[test]
-fn undone_template_leaves_edit_to_canary() {
+fn undone_release_holds_edit_until_retry() {
     let mut world = after(Change::Release(NeedsV2, Image::Broken));
     world.run(100);
     world.change(Change::Image(Image::V1));
+    world.settle();
+    assert_eq!(world.log.selectors(NeedsV2), [3]);
+    assert_eq!(world.summary().waiting, Some(Wait::Undone));
+    world.change(Change::Retry);
     world.assert_settles(Failed, Old);
     assert_eq!(world.log.selectors(NeedsV2), [3, 2]);
+}
+
+#[test]
+fn undone_release_completes_with_next_template() {
+    let mut world = after(Change::Release(NeedsV2, Image::Missing));
+    world.run(100);
+    world.change(Change::Image(Image::V1));
+    world.run(100);
+    world.change(Change::Image(Image::V2));
+    world.assert_settles(Complete, NeedsV2);
+    assert_eq!(world.log.fewest_working, Some(3));
+}
+
+#[test]
+fn outage_does_not_give_stalled_release_to_old_pods() {
+    let mut world = after(Change::Release(NeedsV2, Image::Missing));
+    world.run(30);
+    world.change(Change::Outage(50));
+    world.settle();
+    assert_eq!(world.log.selections, []);
+    assert_eq!(world.working().count(), 3);
 }
 
 #[test]

@@ -86,7 +86,7 @@ pub(crate) struct VerifierInput<'a> {
     pub(crate) condition: Condition,
     /// Whether the running program has loaded the selected revision.
     pub(crate) has_applied: bool,
-    /// Whether a planned restart is waiting for other members, which suspends the timeout.
+    /// Whether a planned restart is waiting for other members, which suspends the timeout of a change that is not loaded.
     pub(crate) awaits_restart: bool,
     /// How long the program must stay healthy.
     pub(crate) window: Duration,
@@ -279,7 +279,9 @@ impl Verifier {
             self.reach(Milestone::Healthy);
         }
         let is_starting = input.condition == Condition::Starting;
-        let is_timed = (is_starting || self.is_applying()) && !input.awaits_restart;
+        // Later restarts, such as those of a leader that keeps stepping down, must not extend the timeout.
+        let is_suspended = input.awaits_restart && self.loaded.is_none();
+        let is_timed = (is_starting || self.is_applying()) && !is_suspended;
         self.deadline = is_timed.then(|| self.deadline.unwrap_or(now + input.timeout));
         let is_overdue = self.deadline.is_some_and(|at| at <= now);
         self.health_error = if is_unhealthy && is_written {

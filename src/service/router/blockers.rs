@@ -21,7 +21,7 @@ impl Service {
             self.blocker_log = BlockerLog::default();
             return;
         }
-        let rollbacks = self.configuration.rollbacks().map(ToString::to_string);
+        let rollbacks = self.failure_lines().into_iter();
         let (errors, is_retrying) = (self.error_lines(), self.configuration.is_retrying());
         let lines = self.rejection_log.update(rollbacks, errors, is_retrying);
         self.outputs.extend(lines.into_iter().map(Output::Log));

@@ -59,16 +59,21 @@ impl Service {
 
     /// Returns the reasons why the latest revision is not current, one line each.
     pub(crate) fn rejections(&self) -> Vec<String> {
+        [self.failure_lines(), self.error_lines()].concat()
+    }
+
+    /// Returns the changes that failed on this member or in the rollout, one line each.
+    pub(super) fn failure_lines(&self) -> Vec<String> {
         let rollbacks = self.configuration.rollbacks().map(ToString::to_string);
-        rollbacks.chain(self.error_lines()).collect()
+        let rollout = self.rollout.as_ref().and_then(|it| it.rejection());
+        rollbacks.chain(rollout.cloned()).collect()
     }
 
     /// Returns the distinct errors that keep the latest revision from the disk, one line each.
     pub(super) fn error_lines(&self) -> Vec<String> {
         let errors = self.configuration.errors().flat_map(ApplyError::lines);
-        let rollout = self.rollout.as_ref().and_then(|it| it.rejection());
         let mut lines = Vec::new();
-        for line in errors.chain(rollout.cloned()) {
+        for line in errors {
             if !lines.contains(&line) {
                 lines.push(line);
             }

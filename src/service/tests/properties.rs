@@ -267,6 +267,15 @@ fn secret_interrupted_by_rollback_does_not_wait_for_hanging_check() {
 }
 
 #[test]
+fn unhealthy_edit_during_promotion_is_rolled_back() {
+    run(
+        false,
+        true,
+        &[Step::ChangeLeader, Step::Edit(Edit::Unhealthy)],
+    );
+}
+
+#[test]
 fn failed_reload_does_not_hide_earlier_unhealthy_edit() {
     let scenario = [
         Step::Edit(Edit::Unhealthy),

@@ -3,7 +3,7 @@
 mod group;
 
 use group::Group;
-use kubesup_rollout::Phase::{Complete, Failed, Progressing};
+use kubesup_rollout::Phase::{Complete, Failed};
 use kubesup_rollout::{State, Update};
 
 use super::pod::{Edit, Outage, Pod};
@@ -50,7 +50,9 @@ fn good_edit_reaches_one_member_at_a_time() {
         assert_eq!(group.reached(&new), ["db-2", "db-1", "db-0"]);
         assert_eq!(group.max_unavailable, usize::from(!reloads));
         group.run(120);
-        assert_eq!(group.version - version, 6, "two writes for each member");
+        // Each member claims a slot, frees it and records its own copy. A restart also changes the kind of the slot.
+        let writes = if reloads { 3 } else { 4 };
+        assert_eq!(group.version - version, 3 * writes);
         for pod in &group.pods {
             let revisions = pod.shell.service.snapshot().revisions;
             assert_eq!(
@@ -129,12 +131,14 @@ fn first_deployment_takes_fix_without_waiting_for_timeout() {
 fn killed_canary_fails_target_at_each_step() {
     for ticks in [0, 1, 2, 5] {
         let mut group = Group::new(3, true);
+        // The exit of a container that has never passed a stability window says nothing about the edit.
+        group.run(10);
         let new = group.edit(Edit::Good, 1);
         let canary = group.canary();
         group.run(ticks);
         group.pods[canary].kill_container();
         group.settle(Failed, OLD);
-        assert!(group.reason().contains("container stopped"));
+        assert!(group.reason().contains("container exited"));
         assert!(group.reached(&new).len() <= 1);
         group.command(State::retry);
         group.settle(Complete, &new);
@@ -208,7 +212,9 @@ fn unready_member_delays_restarts() {
     let waiting = status.and_then(|it| it.body.waiting.clone());
     assert_eq!(
         waiting.as_deref(),
-        Some("waiting for db-3 to become available")
+        Some(
+            "waiting for db-3 to become available; if this lasts, check the log, and fix or delete the Pod"
+        )
     );
     group.pods[3].outage = None;
     group.settle(Complete, &new);
@@ -278,6 +284,18 @@ fn unconfirmed_reload_restarts_only_canary() {
         }
         assert_eq!(group.pods[canary].shell.logged("draining").len(), 1);
     }
+}
+
+#[test]
+fn program_that_never_became_healthy_restarts_instead_of_waiting_for_signal() {
+    let mut group = Group::with_flags(3, true, &[(Key::Reconfigure, "signal:HUP")]);
+    let bad = group.edit(Edit::Unhealthy, 1);
+    let canary = group.canary();
+    group.until(|group| group.running()[canary] == bad);
+    group.edit(Edit::Good, 0);
+    group.run(10);
+    assert_eq!(group.running(), [OLD; 3]);
+    assert_eq!(group.pods[canary].starts.len(), 3);
 }
 
 #[test]

@@ -380,6 +380,10 @@ impl World {
                 .is_some_and(|edit| self.runs_out_of_memory(edit))
         };
         let is_retried = !has_alternative && !current().any(exits_later);
+        if self.summary().waiting == Some(crate::Wait::Undone) {
+            // As after a rolling update, the old Pods never receive the edit.
+            return None;
+        }
         let must_apply = self.is_good(self.latest()) && (!has_failed || is_retried);
         if !must_apply && !group.is_some_and(|it| self.must_roll_back(it)) {
             return None;
