@@ -10,6 +10,7 @@ use std::os::unix::process::CommandExt as _;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -19,6 +20,9 @@ use tempfile::TempDir;
 
 use super::pipe_reader::PipeReader;
 use super::{WAIT_TIMEOUT, repository, wait_for, wait_until};
+
+/// The timeout of one command. On a busy machine, an accessibility check exceeds the driver's default of 30 seconds.
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// The paths of the tools that `tests/tools/browser.sh` installs.
 struct BrowserTools {
@@ -110,8 +114,11 @@ impl Browser {
             "binary": programs.join("chromium-headless-shell"),
             "args": ["--headless", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--hide-scrollbars"],
         });
-        let capabilities =
-            json!({"goog:chromeOptions": options, "goog:loggingPrefs": {"browser": "ALL"}});
+        let capabilities = json!({
+            "goog:chromeOptions": options,
+            "goog:loggingPrefs": {"browser": "ALL"},
+            "timeouts": {"script": COMMAND_TIMEOUT.as_secs() * 1000},
+        });
         let session = browser.send_command(
             "POST",
             "/session",
@@ -243,7 +250,7 @@ impl Drop for Browser {
 /// Sends one HTTP request. The driver ignores `Connection: close`, so `Content-Length` delimits the response.
 fn exchange(address: &str, method: &str, path: &str, body: &str) -> std::io::Result<Value> {
     let mut stream = TcpStream::connect(address)?;
-    stream.set_read_timeout(Some(WAIT_TIMEOUT))?;
+    stream.set_read_timeout(Some(COMMAND_TIMEOUT))?;
     let length = body.len();
     write!(
         stream,
