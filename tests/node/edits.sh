@@ -101,7 +101,7 @@ deploy_backend
   deploy_proxy "kubesup.dev/health-check: 'http://:8080/'"
   start_load "start_client http" "start_client http"
   confirmed_edit
-  harmless_failure rejected "no-such-directive;" check
+  harmless_failure rejected "no-such-directive;" "check hook"
   # The check passes, but nginx cannot listen on kubesup's port.
   harmless_failure busy-port "listen 9631;" reconfigure
   unhealthy_reload
@@ -115,7 +115,7 @@ copy_example
 deploy_proxy "kubesup.dev/rollout-timeout: 30s"
 start_load "start_client http" "start_client https"
 good_edit
-harmless_failure rejected "no-such-directive;" check
+harmless_failure rejected "no-such-directive;" "check hook"
 new_pod rejected
 # HAProxy reloads on a signal, so the canary restarts with the edit and never becomes ready.
 harmless_failure unhealthy "http-request return status 503" health
