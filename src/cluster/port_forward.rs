@@ -24,7 +24,7 @@ use tokio::time::timeout;
 use super::access::{self, AccessError};
 use super::client::{self, Access, ClientError};
 use super::identity;
-use super::workload::Workloads;
+use super::workload::{Workloads, runs_kubesup};
 
 /// Timeout for opening a port-forward connection to a Pod.
 ///
@@ -307,16 +307,6 @@ pub fn port(pod: &Pod) -> u16 {
     let is_own = |container: &&Container| all.len() == 1 || runs_kubesup(container);
     let own = all.iter().copied().find(is_own);
     own.and_then(port_of).unwrap_or(PORT)
-}
-
-/// Returns whether the container's command or environment shows that it runs kubesup.
-pub(super) fn runs_kubesup(container: &Container) -> bool {
-    let mut words = container.command.iter().chain(&container.args).flatten();
-    let mut variables = container.env.iter().flatten();
-    words.any(|word| word.rsplit('/').next() == Some("kubesup"))
-        || variables.any(|variable| {
-            variable.name.starts_with("KUBESUP_") || variable.name == "HAB_LISTEN_HTTP"
-        })
 }
 
 fn port_of(container: &Container) -> Option<u16> {

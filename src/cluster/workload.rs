@@ -5,7 +5,7 @@ mod convert;
 mod tests;
 
 use k8s_openapi::api::apps::v1::{DaemonSet, Deployment, StatefulSet};
-use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::api::core::v1::{Container, Pod};
 use kube::api::ListParams;
 use kube::{Api, Client};
 use kubesup_rollout::{ErrorKind, Owner, RolloutError, WorkloadKind, WorkloadRef};
@@ -20,7 +20,6 @@ pub use convert::WorkloadObject;
 use super::access::{Object, with_timeout};
 use super::client::Connection;
 use super::freshness::Freshness;
-use super::port_forward::runs_kubesup;
 use super::rollout::call;
 use super::sanitize::sanitize;
 use super::watch::watch_one;
@@ -242,4 +241,14 @@ fn uses_kubesup(pod: &Pod) -> bool {
     let mut annotations = pod.metadata.annotations.iter().flatten();
     let mut containers = pod.spec.iter().flat_map(|spec| &spec.containers);
     annotations.any(|(name, _)| name.contains(ANNOTATION_PREFIX)) || containers.any(runs_kubesup)
+}
+
+/// Returns whether the container's command or environment shows that it runs kubesup.
+pub(super) fn runs_kubesup(container: &Container) -> bool {
+    let mut words = container.command.iter().chain(&container.args).flatten();
+    let mut variables = container.env.iter().flatten();
+    words.any(|word| word.rsplit('/').next() == Some("kubesup"))
+        || variables.any(|variable| {
+            variable.name.starts_with("KUBESUP_") || variable.name == "HAB_LISTEN_HTTP"
+        })
 }

@@ -367,7 +367,11 @@ fn status_does_not_claim_that_signal_was_confirmed() {
     let states = [0, 1, 2].map(|member| &document["members"][member]["state"]);
     assert_eq!(states, ["applied", "signaled", "stable"]);
     group.store(record("new", "new", &[NEW; 3]));
-    assert_outcome(&group.run(&["status", "--wait"]), 0, "only the canary");
+    assert_outcome(
+        &group.run(&["status", "--wait"]),
+        0,
+        "only Pods that started",
+    );
     group.deploy(1, signal);
     group.serving([true]);
     assert_outcome(
