@@ -37,7 +37,7 @@ const MAX_ATTEMPTS: usize = 10;
 
 /// Shows or controls the rollout.
 pub async fn rollout(arguments: Arguments, process_env: ProcessEnv) -> Result<i32, StartError> {
-    exit_code(execute(&arguments, &process_env).await)
+    exit_code(Box::pin(execute(&arguments, &process_env)).await)
 }
 
 async fn execute(arguments: &Arguments, process_env: &ProcessEnv) -> Result<i32, Failure> {

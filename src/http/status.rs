@@ -111,7 +111,7 @@ pub(super) fn body(
     let pod = state.map(|state| &state.pod);
     let omitted_watches = watches.len().saturating_sub(MAX_WATCHES);
     let written = snapshot.revisions.current.as_ref();
-    let states = snapshot.revision_states();
+    let revisions = snapshot.revision_states();
     StatusBody {
         version: env!("CARGO_PKG_VERSION").to_owned(),
         started_at,
@@ -146,12 +146,12 @@ pub(super) fn body(
             reconfigure_failure: status.reconfigure_failure.as_deref().map(truncate::line),
         },
         revisions: RevisionsBody {
-            latest: states.latest.map(revision),
-            applied: states.applied.map(revision),
-            signaled: states.signaled.map(revision),
-            stable: states.stable.map(revision),
-            rejected: states.rejected.map(revision),
-            failed: states.failed.map(revision),
+            latest: revisions.latest.map(revision),
+            applied: revisions.applied.map(revision),
+            signaled: revisions.signaled.map(revision),
+            stable: revisions.stable.map(revision),
+            rejected: revisions.rejected.map(revision),
+            failed: revisions.failed.map(revision),
         },
         rollout: snapshot.rollout.as_ref().map(|it| it.body.clone()),
         warnings: truncate::lines(&snapshot.observed.warning_lines()),

@@ -355,8 +355,8 @@ pub fn stateful_set(pod: &Pod) -> Option<&str> {
     owner_of_kind(pod, "StatefulSet")
 }
 
-/// Returns the workload that owns the Pod. A Deployment names each ReplicaSet after itself and the template's hash, so
-/// kubesup needs no permission to read the ReplicaSet.
+/// Returns the workload that owns the Pod. A Deployment names each `ReplicaSet` after itself and the template's hash,
+/// so kubesup needs no permission to read the `ReplicaSet`.
 pub fn owner(pod: &Pod) -> Option<WorkloadRef> {
     let (kind, name) = if let Some(name) = stateful_set(pod) {
         (WorkloadKind::StatefulSet, name)

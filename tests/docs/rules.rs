@@ -62,7 +62,7 @@ const COMMANDS: &[(&str, Mode)] = &[
     ("kubesup rbac ", Mode::Cluster),
     ("kubesup leader transfer ", Mode::Cluster),
     (
-        "kubesup rollout status --service haproxy-peers ",
+        "kubesup rollout status deployment/haproxy ",
         Mode::Skip("requires the example's Pods; `make test-node` runs the command"),
     ),
     ("kubesup rollout ", Mode::Cluster),
@@ -140,6 +140,8 @@ pub enum BlockKind {
     Change,
     /// Output of kubesup.
     Message,
+    /// The message for a failed edit, which a test in `tests/rollout` compares with the real output.
+    RolloutFailure,
     /// Output of a `kubesup diff` command in the documentation.
     Diff,
     /// A file for another tool, shown in a migration guide. It is not tested.
@@ -157,6 +159,7 @@ const FILES: &[(&str, &str, BlockKind)] = &[
     ("yaml", "metadata:\n  name: postgres", BlockKind::Exports),
     ("handlebars", "{{#if bind.db}}", BlockKind::Template),
     ("json", "{\n  \"id\": ", BlockKind::Change),
+    ("text", "The edit to ", BlockKind::RolloutFailure),
     ("text", "", BlockKind::Message),
     ("yaml", "- uses: actions/checkout@", BlockKind::OtherTool),
     ("diff", "", BlockKind::Diff),

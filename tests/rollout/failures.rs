@@ -112,7 +112,9 @@ fn lost_canary_frees_slot_after_timeout_and_fails_nothing() {
     group.kubesup(canary).signal(Signal::STOP.as_raw());
     group.suspended = Some(canary);
     group.release();
-    group.expect_status(&format!("waiting for demo-{canary} to finish"));
+    group.expect_status(&format!(
+        "waiting for demo-{canary} to become healthy and ready"
+    ));
 
     // The observer restarts its timer after an outage.
     group.disconnect();

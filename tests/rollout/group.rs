@@ -539,6 +539,7 @@ impl Drop for Group {
     /// Prints the logs if the test has failed.
     #[expect(
         clippy::disallowed_macros,
+        clippy::print_stderr,
         reason = "the test harness captures the output"
     )]
     fn drop(&mut self) {

@@ -153,6 +153,11 @@ fn failure_leads_with_outcome_and_shows_error_only_to_permitted_caller() {
             "All 2 Pods run the previous configuration, and new Pods start with it. Fix or revert the ConfigMap."
         );
         assert!(!outcome.log.contains("<hidden"), "{outcome:?}");
+        if edit == "crashing" {
+            let message = lines[..3].join("\n").replace(pod, "demo-1");
+            let page = include_str!("../../docs/reference/commands.md");
+            assert!(page.contains(&message), "commands.md lacks:\n{message}");
+        }
 
         // A member cannot forward ports.
         let outcome = group.command(&["status"]);

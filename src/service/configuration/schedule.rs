@@ -42,8 +42,8 @@ pub(super) fn next_job(
         };
     }
     let selected = revisions.selected();
-    let stale = selected.filter(|selected| applier.is_stale(selected, state, now));
-    if let Some(selected) = stale {
+    let outdated = selected.filter(|selected| applier.is_stale(selected, state, now));
+    if let Some(selected) = outdated {
         if is_rolling_back(revisions, applier) {
             return NextJob::Refresh(Purpose::Rollback, selected.clone());
         }
