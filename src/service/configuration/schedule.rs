@@ -61,7 +61,7 @@ pub(super) fn next_job(
     if let Some((candidate, revision)) = revisions.candidate(now) {
         return NextJob::Validate(candidate, revision);
     }
-    match stale {
+    match outdated {
         Some(selected) if applier.written().is_some() => {
             NextJob::Refresh(Purpose::Change, selected.clone())
         }
