@@ -319,8 +319,8 @@ debounce-max: 500ms
 # manifests/rollout). It behaves as "parallel" without a cluster, and in Jobs and init containers.
 rollout: parallel
 
-# Maximum number or percentage of members that can be updating or unready during a rollout. A percentage is rounded
-# down, to a minimum of one member. Use the same rollout settings for all members of a group.
+# Maximum number or percentage of members that can apply an edit or restart together in a rollout. A percentage is
+# rounded down, to a minimum of one member. Use the same rollout settings for all members of a group.
 rollout-max-unavailable: 25%
 
 # Time that a member can take to become healthy with a new revision before the rollout fails.

@@ -153,8 +153,12 @@ fn failure_leads_with_outcome_and_shows_error_only_to_permitted_caller() {
             "All 2 Pods run the previous configuration, and new Pods start with it. Fix or revert the ConfigMap."
         );
         assert!(!outcome.log.contains("<hidden"), "{outcome:?}");
-        if edit == "crashing" {
-            let message = lines[..3].join("\n").replace(pod, "demo-1");
+        if reason.contains("check hook") {
+            let documented = "nginx: [emerg] unknown directive \"sever\"";
+            let message = lines[..3]
+                .join("\n")
+                .replace(pod, "demo-1")
+                .replace(error, documented);
             let page = include_str!("../../docs/reference/commands.md");
             assert!(page.contains(&message), "commands.md lacks:\n{message}");
         }
