@@ -22,7 +22,7 @@ pub struct CacheUpdate {
     pub pod: Arc<Pod>,
     /// The cluster state that the program runs with.
     pub cluster_state: Arc<ClusterState>,
-    /// The last known good inputs, if they differ from the inputs of `cluster_state`.
+    /// The stable inputs, if they differ from the inputs of `cluster_state`.
     pub last_known_good: Option<Arc<Inputs>>,
 }
 

@@ -23,7 +23,7 @@ pub struct CachedState {
     pub pod: Arc<Pod>,
     /// The cluster state that the program ran with.
     pub cluster_state: Arc<ClusterState>,
-    /// The last known good inputs, if they differ from the inputs of the cached cluster state.
+    /// The stable inputs, if they differ from the inputs of the cached cluster state.
     #[serde(default)]
     pub last_known_good: Option<Arc<Inputs>>,
 }

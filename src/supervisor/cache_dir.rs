@@ -17,7 +17,7 @@ use rustix::fs::{FsWord, Mode, OFlags, statfs};
 use tempfile::NamedTempFile;
 use tracing::{debug, info};
 
-/// The file that stores the cached cluster state and the last known good inputs.
+/// The file that stores the cached cluster state and the stable inputs.
 const STATE_FILE: &str = "state";
 /// The file that records the unverified revision.
 const UNVERIFIED_FILE: &str = "unverified";
@@ -105,7 +105,7 @@ impl Cache {
         (unverified.pod == pod_uid).then_some(unverified)
     }
 
-    /// Saves the state for the next startup. Omits the last known good inputs if they exceed the size limit or contain
+    /// Saves the state for the next startup. Omits the stable inputs if they exceed the size limit or contain
     /// a Secret that must not be cached.
     pub fn save(&self, state: &CachedState) -> Result<(), CacheWriteError> {
         match self.save_all(state) {
