@@ -175,6 +175,13 @@ impl Member {
                 (group.stage, group.canary) = (Stage::Proven, None);
             }
             Stage::Canary if is_repaired => group.stage = Stage::Repairing,
+            // The canary recovered between its claim and the edit, so no other member needs to replace it.
+            Stage::Canary if self.is_canary(group) => {
+                group.canary = Some(Canary {
+                    pod: self.config.id,
+                    was_down: false,
+                });
+            }
             Stage::Failed(_) if is_repaired && attempt.reason == Reason::Retry => {
                 group.stage = Stage::Repairing;
             }

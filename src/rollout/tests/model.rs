@@ -313,6 +313,13 @@ fn guarantees_hold_in_random_schedules() {
 }
 
 #[test]
+fn recovered_canary_is_not_replaced() {
+    // In both schedules, the canary claims a bad edit while it still recovers from the previous edit.
+    assert_schedules(55_649..55_650);
+    assert_schedules(85_011..85_012);
+}
+
+#[test]
 #[ignore = "needs minutes of CPU time: run make soak"]
 fn soak_guarantees_hold_in_many_random_schedules() {
     assert_schedules(10_000..100_000);
