@@ -292,7 +292,8 @@ impl Configuration {
         if attempt != self.revisions.permission().map(|it| it.attempt) {
             self.interrupt_change(facts.now());
             let permitted = grant.permission.as_ref().map(|it| &it.config_maps);
-            self.rollout_failure = failure.filter(|_| permitted == grant.own_copy.as_ref());
+            let is_rollback = permitted == grant.own_copy.as_ref();
+            self.rollout_failure = if is_rollback { failure } else { None };
         }
         self.revisions.grant(grant, facts.is_offline());
         self.restore_revisions(facts);

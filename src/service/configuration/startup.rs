@@ -133,8 +133,10 @@ impl Startup {
 
     /// Returns when the wait for ready endpoints times out.
     pub(super) fn ready_wait_deadline(&self) -> Option<Duration> {
-        let is_waiting = self.gate == StartGate::WaitsForBinds;
-        self.binds.ready_wait_deadline().filter(|_| is_waiting)
+        if self.gate != StartGate::WaitsForBinds {
+            return None;
+        }
+        self.binds.ready_wait_deadline()
     }
 
     pub(super) fn end_ready_wait(&mut self) {

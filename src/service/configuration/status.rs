@@ -1,4 +1,4 @@
-//! Answers questions about the configuration lifecycle, without changing it.
+//! Describes the configuration lifecycle, without changing it.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -74,8 +74,11 @@ impl Configuration {
 
     /// Returns when the verification or a retry is next due.
     pub(super) fn verification_deadline(&self, facts: &Facts<'_>) -> Option<Duration> {
-        let verifies = self.verifier.next_deadline();
-        let verifies = verifies.filter(|_| self.may_verify(facts));
+        let verifies = if self.may_verify(facts) {
+            self.verifier.next_deadline()
+        } else {
+            None
+        };
         let retries = self.revisions.next_retry_at(self.program_state());
         verifies.into_iter().chain(retries).min()
     }

@@ -1,4 +1,4 @@
-//! Answers questions about the service, without changing it.
+//! Describes the service, without changing it.
 
 use std::sync::Arc;
 use std::time::Duration;
