@@ -8,7 +8,10 @@
 set -euo pipefail
 
 programs=("$@")
-[ ${#programs[@]} -gt 0 ] || programs=(redis-server redis-cli redis-check-rdb nginx haproxy prometheus ip tini named dig postgres initdb)
+[ ${#programs[@]} -gt 0 ] || programs=(
+  redis-server redis-cli redis-check-rdb nginx haproxy prometheus promtool ip tini named dig postgres initdb psql
+  apache2 pgbouncer php-fpm caddy
+)
 # The PATH of a regular user may lack the sbin directories.
 PATH=$PATH:/usr/sbin:/sbin
 
@@ -16,11 +19,15 @@ packages_of() { # PROGRAM
   case $1 in
     redis-server) echo redis-server ;;
     redis-cli | redis-check-rdb) echo redis-tools ;;
-    nginx | haproxy | prometheus | tini | dumb-init) echo "$1" ;;
+    nginx | haproxy | prometheus | pgbouncer | caddy | tini | dumb-init) echo "$1" ;;
+    promtool) echo "prometheus $(apt-cache pkgnames promtool)" ;; # Newer releases have a separate package.
+    apache2) echo apache2-bin ;;
+    php-fpm) apt-cache depends php-fpm | grep -oE 'php[0-9.]+-fpm$' ;;
     ip) echo iproute2 ;;
     named) echo bind9 bind9-libs ;;
     dig) echo bind9-dnsutils bind9-libs ;;
     postgres | initdb) apt-cache depends postgresql | grep -oE 'postgresql-[0-9]+$' ;;
+    psql) apt-cache depends postgresql-client | grep -oE 'postgresql-client-[0-9]+$' ;;
     chromedriver) echo chromium-driver ;;
     chromium-headless-shell) echo chromium-headless-shell chromium-common ;;
     *) echo "tests/tools/programs.sh has no package mapping for $1" >&2; exit 1 ;;
@@ -82,7 +89,8 @@ if [ ${#missing[@]} -gt 0 ]; then
   done
   for program in "${missing[@]}"; do
     # Prefer lib/chromium. The file in bin is a wrapper script that expects an installed browser.
-    file=$(find "$cache/root" \( -type f -o -type l \) \( -path "*bin/$program" -o -path "*lib/chromium/$program" \) | sort | tail -1)
+    # Debian appends the version to the name of php-fpm.
+    file=$(find "$cache/root" \( -type f -o -type l \) \( -path "*bin/${program/php-fpm/php-fpm*}" -o -path "*lib/chromium/$program" \) | sort | tail -1)
     [ -n "$file" ] || { echo "the packages ${packages[*]} do not contain $program" >&2; exit 1; }
     # Do not pipe into grep -q. If grep exits before ldd finishes, pipefail turns the match into a failure.
     needs=$(LC_ALL=C ldd "$file" 2>&1 || true)
