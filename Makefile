@@ -122,19 +122,19 @@ audit: ## Check the dependencies for security advisories (downloads the RustSec 
 format: ## Format the code
 	cargo fmt --all
 
-bench: build ## Run the benchmarks and print the table for docs/performance.md: [PART=start] [COMPARE=another/kubesup]
+bench: build ## Run the benchmarks and print the table for benches/README.md: [PART=start] [COMPARE=another/kubesup]
 	@tests/tools/kubernetes/toolchain.sh
 	KUBESUP_TEST_ASSETS="$$(tests/tools/kubernetes/build.sh)" && export KUBESUP_TEST_ASSETS && \
 	inits="$$(tests/tools/programs.sh tini dumb-init)" && export PATH="$$inits:$$PATH" && \
 	KUBESUP_BINARY="$(CURDIR)/target/$(host)/release/kubesup" KUBESUP_COMPARE="$(COMPARE)" cargo bench --locked --bench budgets -- $(PART)
 
-fleet: build ## Run many supervisors against one API server and print the table for docs/scale.md: [N=1000] [PART=edit]
+fleet: build ## Run many supervisors against one API server and print the table for benches/README.md: [N=1000] [PART=edit]
 	@# Use the default GOGC, as in a real cluster, instead of the higher value for tests.
 	@tests/tools/kubernetes/toolchain.sh
 	KUBESUP_TEST_ASSETS="$$(tests/tools/kubernetes/build.sh)" && export KUBESUP_TEST_ASSETS && \
 	GOGC=100 KUBESUP_BINARY="$(CURDIR)/target/$(host)/release/kubesup" cargo bench --locked --profile dev --bench fleet -- $(or $(N),1000) $(PART)
 
-growth: ## Measure how the cost of a change scales and update docs/performance.md, or print one result: [NAME=members]
+growth: ## Measure how the cost of a change scales and update benches/README.md, or print one result: [NAME=members]
 	cargo bench --locked --bench work -- growth $(NAME)
 
 guard: ## Fail if common operations take over 3% more instructions than in a baseline commit: [BASE=main]

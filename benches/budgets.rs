@@ -1,4 +1,4 @@
-//! `make bench`: measures kubesup against its performance budgets and prints the table for `docs/performance.md`.
+//! `make bench`: measures kubesup against its performance budgets and prints the table for `benches/README.md`.
 //!
 //! The benchmark uses the release binary, a real API server and real processes. Timings are medians, and ratios compare
 //! interleaved measurements.

@@ -1,5 +1,5 @@
 //! `make fleet`: runs many supervisors as local processes against one real API server and prints the table for
-//! `docs/scale.md`. The baselines come from the same run.
+//! `benches/README.md`. The baselines come from the same run.
 #![expect(
     unreachable_pub,
     clippy::panic,

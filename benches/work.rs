@@ -48,17 +48,17 @@ fn text(sections: &[Section]) -> String {
     parts.join("\n")
 }
 
-/// The markers around the generated part of `docs/performance.md`.
+/// The markers around the generated part of `benches/README.md`.
 const BEGIN: &str = "<!-- made by `make growth` -->\n";
 const END: &str = "<!-- until here -->\n";
 
 /// Writes the charts and tables to the documentation.
 fn write(sections: &[Section]) {
-    let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs");
+    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("benches");
     for section in sections {
-        fs::write(docs.join(section.chart_path()), section.svg()).expect("the chart is written");
+        fs::write(dir.join(section.chart_path()), section.svg()).expect("the chart is written");
     }
-    let (path, generated) = (docs.join("performance.md"), text(sections));
+    let (path, generated) = (dir.join("README.md"), text(sections));
     let page = fs::read_to_string(&path).expect("the page");
     let (before, rest) = page.split_once(BEGIN).expect("the start marker");
     let (_, after) = rest.split_once(END).expect("the end marker");

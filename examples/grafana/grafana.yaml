@@ -1,5 +1,5 @@
 # Runs Grafana with the dashboards from every ConfigMap in the namespace that has the label grafana_dashboard=1.
-# See docs/how-to/collect-dashboards.md.
+# See docs/how-to/provide-files.md#collect-files-from-labeled-configmaps.
 apiVersion: v1
 kind: ConfigMap
 metadata:

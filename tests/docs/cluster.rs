@@ -89,7 +89,7 @@ impl Fixture {
     fn for_page(file: &str) -> (Fixture, Option<Group>) {
         let server = cluster();
         match file {
-            "docs/explanation/leader.md" | "docs/how-to/diagnose-a-pod.md" => {
+            "docs/explanation/leader.md" | "docs/how-to/troubleshoot.md" => {
                 // Start a group with a leader. The commands on one of the pages require the namespace `shop`.
                 let namespace = if file.contains("explanation") {
                     Namespace::named(server, "shop".to_owned())

@@ -1,4 +1,4 @@
-//! Tests that one command answers each question in the guide to diagnosing a Pod.
+//! Tests that one command answers each question in the troubleshooting guide.
 
 use serde_json::json;
 
@@ -87,7 +87,7 @@ fn one_command_answers_each_diagnostic_question() {
     // Why did the program restart?
     let pid = i32::try_from(kubesup.main_pid()).expect("a pid");
     signal_process(pid, KILL);
-    let cause = "restart: run hook was killed by an external SIGKILL (status 137)";
+    let cause = "restart: the program was killed by an external SIGKILL (status 137)";
     wait_for_output(&kubesup, &["history", "--action", "restart"], cause);
     kubesup.wait_ready();
 

@@ -144,7 +144,7 @@ pub enum BlockKind {
     RolloutFailure,
     /// Output of a `kubesup diff` command in the documentation.
     Diff,
-    /// A file for another tool, shown in a migration guide. It is not tested.
+    /// A file for another tool. It is not tested.
     OtherTool,
 }
 
@@ -165,8 +165,6 @@ const FILES: &[(&str, &str, BlockKind)] = &[
     ("diff", "", BlockKind::Diff),
     ("yaml", "podLabels:\n", BlockKind::OtherTool),
     ("dockerfile", "", BlockKind::OtherTool),
-    ("bash", "#!/bin/sh\n", BlockKind::OtherTool),
-    ("hcl", "template {", BlockKind::OtherTool),
 ];
 
 /// Generated files, which are not tested.
