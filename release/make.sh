@@ -60,7 +60,12 @@ set_image "$work/kubesup/values.yaml"
 sed -i -E "s/^(version|appVersion): .*/\1: $version/" "$work/kubesup/Chart.yaml"
 pack kubesup "kubesup-$version.tgz"
 
-cp manifests/inject-policy/policy.yaml "$out/install.yaml"
+# The state policy gets its own name, because a kustomize overlay can own a copy with the original name.
+{
+  cat manifests/inject-policy/policy.yaml
+  echo ---
+  sed 's/kubesup-rollout/kubesup-inject-rollout/' manifests/rollout/policy.yaml
+} >"$out/install.yaml"
 set_image "$out/install.yaml"
 
 [ -z "$sbom" ] || image/cyclonedx.sh >"$out/$prefix.cdx.json"

@@ -1,15 +1,12 @@
 # Restricts how a Pod can change a rollout state, which is a ConfigMap named kubesup.SERVICE.GROUP.rollout.
-# Applies to each ServiceAccount with the label kubesup.dev/account: self-only, in that account's namespace. Other users
-# and other ConfigMaps are not restricted.
+# Applies to the token of each Pod in the ConfigMap's namespace. Other clients, such as Argo CD and Flux, and other
+# ConfigMaps are not restricted.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
   name: kubesup-rollout
 spec:
   failurePolicy: Fail
-  paramKind:
-    apiVersion: v1
-    kind: ServiceAccount
   matchConstraints:
     resourceRules:
       - apiGroups: [""]
@@ -19,10 +16,11 @@ spec:
   matchConditions:
     - name: rollout-state
       expression: "request.name.startsWith('kubesup.') && request.name.endsWith('.rollout')"
-    - name: from-service-account
+    # Flux can impersonate a service account of the namespace, but such a request names no Pod.
+    - name: from-pod-in-namespace
       expression: >-
-        request.userInfo.username ==
-        'system:serviceaccount:' + params.metadata.namespace + ':' + params.metadata.name
+        request.userInfo.username.startsWith('system:serviceaccount:' + request.namespace + ':') &&
+        request.userInfo.?extra[?'authentication.kubernetes.io/pod-name'].hasValue()
   variables:
     - name: writable
       expression: "['kubesup.dev/rollout-state', 'kubesup.dev/rollout-phase']"
@@ -52,8 +50,3 @@ metadata:
 spec:
   policyName: kubesup-rollout
   validationActions: [Deny]
-  paramRef:
-    # The namespace defaults to that of the ConfigMap.
-    selector:
-      matchLabels: {kubesup.dev/account: self-only}
-    parameterNotFoundAction: Allow

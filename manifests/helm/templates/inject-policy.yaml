@@ -1,9 +1,15 @@
 {{- if .Values.injectPolicy }}
 {{- if semverCompare "< 1.36.0-0" .Capabilities.KubeVersion.Version }}
-{{- fail "injectPolicy: MutatingAdmissionPolicy requires Kubernetes 1.36: on an older cluster, use manifests/inject" }}
+{{- fail "injectPolicy: MutatingAdmissionPolicy requires Kubernetes 1.36: on an older cluster, use manifests/inject-patch" }}
 {{- end }}
 {{- $policy := .Files.Get "files/inject-policy/policy.yaml" }}
 {{- $selector := printf "namespaceSelector: %s" (toJson .Values.injectNamespaceSelector) }}
 {{- $policy = regexReplaceAllLiteral "namespaceSelector: .*" $policy $selector }}
-{{ regexReplaceAllLiteral "'kubesup:[0-9][^']*'" $policy (squote .Values.kubesup.image) }}
+{{- $policy = regexReplaceAllLiteral "'kubesup:[0-9][^']*'" $policy (squote .Values.kubesup.image) }}
+{{- range (fromYaml $policy).items }}
+{{ toYaml . }}
+---
+{{- end }}
+{{- /* The state policy gets its own name, because a kustomize overlay can own a copy with the original name. */}}
+{{ .Files.Get "files/rollout/policy.yaml" | replace "kubesup-rollout" "kubesup-inject-rollout" }}
 {{- end }}
