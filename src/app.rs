@@ -103,7 +103,7 @@ pub async fn run(
     directory: Option<&Path>,
 ) -> Result<i32, StartError> {
     // Install signal handlers first, because PID 1 has no default action for `SIGTERM`.
-    let signals = Signals::open().map_err(|error| {
+    let mut signals = Signals::open().map_err(|error| {
         StartError::Unavailable(format!("cannot install signal handlers: {error}"))
     })?;
     let arguments = directory::resolve_arguments(arguments, directory);
@@ -111,12 +111,15 @@ pub async fn run(
     let variables = source.environment(&process_env.environment);
     let local = source.local_layer(&process_env.environment);
     let mut layers = layers(&arguments, &process_env, local, &variables)?;
-    if source.is_cluster() {
+    if source.is_pod() {
         // The detected domain overrides only the built-in default.
         layers.below_pod.splice(1..1, cluster_domain::layer());
     }
     directory::resolve_paths(&mut layers, directory);
-    let settings = resolve(&layers, None).map_err(usage)?;
+    let settings = resolve(&layers, source.pod_layer(&layers).as_ref()).map_err(usage)?;
+    if settings.injection.is_some() && !settings.tty {
+        signals.forward_job_control();
+    }
     let directory = directory::change_to_root(directory);
 
     let mut tasks = Tasks::new(CancellationToken::new());
@@ -159,7 +162,12 @@ pub async fn run(
     input_paths.extend(arguments.kubeconfig);
     let settings_file = settings_path(arguments.settings_file, &process_env);
     input_paths.extend(settings_file.map(|path| directory.clone().unwrap_or_default().join(path)));
-    let is_cluster = source.is_cluster();
+    let is_cluster = source.is_cluster(&settings);
+    let cache = if source.is_pod() {
+        Cache::of(&settings.cache)
+    } else {
+        None
+    };
     let watch_start = if settings.once {
         WatchStart::Deferred
     } else {
@@ -170,12 +178,10 @@ pub async fn run(
         .await?;
     let base = base_rx.borrow_and_update().clone();
 
-    let cache = if is_cluster {
-        Cache::of(&settings.cache)
-    } else {
-        None
-    };
-    let pod_ip = variables.get("POD_IP").and_then(|ip| ip.parse().ok());
+    let pod_ip = variables
+        .get(source::POD_IP_VARIABLE)
+        .or(variables.get("POD_IP"))
+        .and_then(|ip| ip.parse().ok());
     let service = kubesup_supervisor::run(
         channels,
         Dependencies {

@@ -1,5 +1,6 @@
-//! Selects the source of the cluster state (an API server, local manifests or neither) and starts its tasks.
+//! Selects the source of the cluster state (an API server, volumes, manifests or none) and starts its tasks.
 
+mod injected;
 mod no_cluster;
 mod package;
 mod requests;
@@ -7,6 +8,8 @@ mod requests;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use injected::Injected;
+pub(crate) use injected::POD_IP_VARIABLE;
 use kubesup_cluster::client::{self, Connection};
 use kubesup_cluster::freshness::Freshness;
 use kubesup_cluster::timeouts::Timeouts;
@@ -15,7 +18,7 @@ use kubesup_manifests::{Depth, Files, LoadOptions, Piped, PodFilter, Reader};
 use kubesup_os::files::watcher::DirWatcher;
 use kubesup_render::package::BasePackage;
 use kubesup_render::package::problems::Problems;
-use kubesup_settings::{Key, Layer, Origin, Settings};
+use kubesup_settings::{Key, Layer, Layers, Origin, Settings};
 use kubesup_state::PodIdentity;
 use kubesup_supervisor::Handle;
 pub(crate) use package::PackageSource;
@@ -45,6 +48,7 @@ pub(crate) enum StateSource {
     NoCluster {
         identity: PodIdentity,
     },
+    Injected(Box<Injected>),
 }
 
 /// When to start watching files.
@@ -103,6 +107,11 @@ impl StateSource {
             Some(file) => client::kubeconfig(file),
             None => client::in_cluster(environment, Path::new(identity::SERVICE_ACCOUNT)),
         };
+        if let Some(directory) = &arguments.injected {
+            let injected = Injected::read(directory, environment, access)
+                .map_err(|error| StartError::Usage(vec![error.to_string()]))?;
+            return Ok(StateSource::Injected(Box::new(injected)));
+        }
         let (access, identity) = in_cluster(access, arguments, process_env)?;
         Ok(StateSource::Cluster {
             identity,
@@ -117,6 +126,7 @@ impl StateSource {
             StateSource::Cluster { identity, .. } | StateSource::NoCluster { identity } => {
                 identity.clone()
             }
+            StateSource::Injected(injected) => injected.identity.clone(),
             StateSource::Manifests { identity, .. } => PodIdentity {
                 pod_name: String::new(),
                 ..identity.clone()
@@ -148,7 +158,9 @@ impl StateSource {
     /// Returns the container's literal variables from the manifests. In a cluster, the kubelet has already set them.
     pub(crate) fn literal_environment(&self) -> Vec<(String, String)> {
         match self {
-            StateSource::Cluster { .. } | StateSource::NoCluster { .. } => Vec::new(),
+            StateSource::Cluster { .. }
+            | StateSource::NoCluster { .. }
+            | StateSource::Injected(_) => Vec::new(),
             StateSource::Manifests { environment, .. } => environment.clone().into_iter().collect(),
         }
     }
@@ -172,14 +184,32 @@ impl StateSource {
     }
 
     /// Returns whether the source is an API server, which enables draining and leader election.
-    pub(crate) fn is_cluster(&self) -> bool {
-        matches!(self, StateSource::Cluster { .. })
+    pub(crate) fn is_cluster(&self, settings: &Settings) -> bool {
+        match self {
+            StateSource::Cluster { .. } => true,
+            StateSource::Injected(_) => injected::uses_api_server(settings),
+            StateSource::Manifests { .. } | StateSource::NoCluster { .. } => false,
+        }
+    }
+
+    /// Returns whether the source describes a real Pod, whose containers share a cache.
+    pub(crate) fn is_pod(&self) -> bool {
+        matches!(self, StateSource::Cluster { .. } | StateSource::Injected(_))
+    }
+
+    /// Returns the Pod's settings if they are known before the first watch starts.
+    pub(crate) fn pod_layer(&self, layers: &Layers) -> Option<Layer> {
+        match self {
+            StateSource::Injected(injected) => injected.layer(layers),
+            _ => None,
+        }
     }
 
     /// Subscribes to the age of each watch. Local mode reports no watches.
     pub(crate) fn freshness(&self) -> watch::Receiver<Freshness> {
         match self {
             StateSource::Cluster { freshness_tx, .. } => freshness_tx.subscribe(),
+            StateSource::Injected(injected) => injected.freshness_tx.subscribe(),
             StateSource::Manifests { .. } | StateSource::NoCluster { .. } => {
                 watch::Sender::default().subscribe()
             }
@@ -207,7 +237,11 @@ impl StateSource {
                     .await
                     .map_err(|error| StartError::Usage(vec![error.to_string()]))?;
                 info!(server = %connection.server(), pod = %format!("{}/{}", identity.namespace, identity.pod_name), "watching");
-                watch_cluster(connection, identity, tasks, supervisor, freshness_tx);
+                let watches = serve_requests(connection, identity, tasks, supervisor, freshness_tx);
+                tasks.spawn("cluster", watches);
+            }
+            StateSource::Injected(injected) => {
+                Box::pin(injected.start(tasks, supervisor, settings)).await?
             }
             StateSource::NoCluster { identity } => {
                 no_cluster::validate(settings)?;
@@ -251,13 +285,14 @@ impl StateSource {
     }
 }
 
-fn watch_cluster(
+/// Starts the tasks that call the API server on request, and returns the future that runs the watches.
+fn serve_requests(
     connection: Connection,
     identity: PodIdentity,
     tasks: &mut Tasks,
     supervisor: Handle,
     freshness_tx: watch::Sender<Freshness>,
-) {
+) -> impl Future<Output = ()> + use<> {
     let client = connection.client();
     let snapshots = supervisor.snapshots_rx.clone();
     tasks.spawn_until("report", announce::run(client.clone(), snapshots));
@@ -285,15 +320,14 @@ fn watch_cluster(
         freshness_tx.clone(),
     );
     tasks.spawn_until("rollout", rollout_future);
-    let watching = kubesup_cluster::watch::run(
+    kubesup_cluster::watch::run(
         connection,
         identity,
         supervisor.wanted_rx,
         supervisor.updates_tx,
         freshness_tx,
         shutdown,
-    );
-    tasks.spawn("cluster", watching);
+    )
 }
 
 /// Merges the process environment over the container's variables from the manifests.

@@ -3,21 +3,26 @@
 use std::ffi::OsString;
 use std::path::PathBuf;
 
-use clap::{ArgMatches, Args};
+use clap::{Arg, ArgMatches, Args};
 use kubesup_cluster::port_forward::KubeconfigOptions;
 use kubesup_settings::{Key, command};
 
 use super::{habitat, settings};
 use crate::app::Arguments;
 
-const HELP: &str = "\
+const SHORT_HELP: &str = "\
+These are the common flags. Use --help to list all flags. You can also set most settings with a Pod
+annotation, such as kubesup.dev/check.";
+
+const LONG_HELP: &str = "\
 A flag overrides its environment variable. You can also set most settings with a Pod annotation,
 such as kubesup.dev/group. For compatibility with Chef Habitat, kubesup accepts the other flags of
 `hab sup run`, but ignores them and logs a warning.
 
 In local mode (-f or -k), --listen-http defaults to 127.0.0.1:9631, and --root defaults to
-$XDG_RUNTIME_DIR/kubesup or ./.kubesup.
+$XDG_RUNTIME_DIR/kubesup or ./.kubesup.";
 
+const EXAMPLES: &str = "\
 Examples:
   # Supervise a program and reload it with SIGHUP after a configuration change
   kubesup run --package /pkg --reconfigure signal:HUP -- haproxy -W -f /etc/haproxy.cfg
@@ -29,7 +34,9 @@ Examples:
 const SOURCE: &str = "Cluster and manifests";
 
 #[derive(Args)]
-#[command(args = habitat::flags(), after_help = HELP)]
+#[command(args = habitat::flags(), mut_args = common_first)]
+#[command(after_help = format!("{SHORT_HELP}\n\n{EXAMPLES}"))]
+#[command(after_long_help = format!("{LONG_HELP}\n\n{EXAMPLES}"))]
 pub(super) struct RunFlags {
     #[arg(value_name = "PKG_IDENT-or-DIR", conflicts_with = Key::Package.name())]
     #[arg(help = "Installed package (ORIGIN/NAME[/VERSION[/RELEASE]]) or package directory")]
@@ -42,6 +49,10 @@ pub(super) struct RunFlags {
     #[arg(long, conflicts_with_all = ["filename", "kustomize", "kubeconfig", "pod", "namespace"])]
     #[arg(help_heading = SOURCE)]
     no_cluster: bool,
+    /// Directory with the Pod's metadata and ConfigMap volumes. The injection policy sets this flag
+    #[arg(long, value_name = "DIR", conflicts_with_all = ["filename", "kustomize", "no_cluster", "pod", "namespace"])]
+    #[arg(help_heading = SOURCE)]
+    injected: Option<PathBuf>,
     /// Command line to put before the arguments after --. Words with shell quoting, or a JSON array
     #[arg(long, value_name = "COMMAND", value_parser = |text: &str| command::parse(text).map(Vec::into_boxed_slice))]
     entrypoint: Option<Box<[String]>>,
@@ -54,6 +65,22 @@ pub(super) struct RunFlags {
     #[arg(long, conflicts_with = Key::LogFormat.name())]
     #[arg(help_heading = settings::heading(Key::LogFormat))]
     json_logging: bool,
+}
+
+/// Moves a common flag to the top of the help, and hides any other flag from `-h`.
+fn common_first(arg: Arg) -> Arg {
+    if arg.is_positional() {
+        return arg;
+    }
+    let mut common = Key::COMMON.iter().map(|key| key.name()).chain(["filename"]);
+    // `--config` is the settings file. The `config` setting has no flag.
+    match common.position(|name| arg.get_id() == name && name != "config") {
+        Some(position) => arg.help_heading(None).display_order(position),
+        None => {
+            let position = Key::COMMON.len() + 1 + arg.get_display_order();
+            arg.hide_short_help(true).display_order(position)
+        }
+    }
 }
 
 impl RunFlags {
@@ -74,6 +101,7 @@ impl RunFlags {
             package: package.or_else(|| habitat::trailing_package(matches)?.into_string().ok()),
             kubeconfig: self.kubeconfig,
             no_cluster: self.no_cluster,
+            injected: self.injected,
             warnings: habitat::warnings(matches),
             ..arguments
         }
@@ -105,7 +133,7 @@ pub(super) struct SharedFlags {
     #[arg(long, value_name = "NAME", help_heading = SOURCE)]
     #[arg(help = "Container that runs kubesup [default: detected] [env: KUBESUP_CONTAINER]")]
     container: Option<String>,
-    /// Program and arguments to run if the package has no run hook
+    /// Program and arguments to run, unless the package specifies the program
     #[arg(last = true)]
     command: Vec<OsString>,
 }

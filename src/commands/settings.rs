@@ -84,7 +84,7 @@ pub(super) fn heading(key: Key) -> &'static str {
         Key::Topology | Key::SuitabilityInterval | Key::SuitabilityTimeout | Key::LeaseDuration | Key::RenewDeadline
         | Key::RenewPeriod | Key::RetryPeriod | Key::DemotionTimeout | Key::LeaseSafetyMargin | Key::OnLostLease | Key::RoleLabel
             => "Leader election",
-        Key::CheckTimeout | Key::Reconfigure | Key::ReconfigureTimeout | Key::FileUpdatedTimeout | Key::Debounce
+        Key::Check | Key::CheckTimeout | Key::Reconfigure | Key::ReconfigureTimeout | Key::FileUpdatedTimeout | Key::Debounce
         | Key::DebounceMax | Key::RestartInterval | Key::StabilityWindow | Key::Rollback
         | Key::Rollout | Key::RolloutMaxUnavailable | Key::RolloutTimeout
         | Key::ReconfigureCredentials

@@ -66,6 +66,12 @@ pub fn checks(snapshot: &Snapshot) -> Vec<Check> {
     // Informational, because a failover must not remove all endpoints. `running` covers a program that waits for a
     // leader.
     checks.extend(leader(snapshot).map(|reasons| informational("leader", reasons)));
+    if let Some(cause) = &snapshot.observed.rollout_unavailable {
+        checks.push(informational(
+            "rollout",
+            vec![format!("the canary is off: {cause}")],
+        ));
+    }
     checks.extend(snapshot.rollout.as_ref().map(|rollout| {
         let reasons = rollout.body.failure.iter().chain(&rollout.body.errors);
         informational("rollout", reasons.cloned().collect())
@@ -174,7 +180,7 @@ fn rendered(snapshot: &Snapshot) -> Vec<String> {
     match (&snapshot.service, snapshot.rejections.is_empty()) {
         (Some(_), _) => Vec::new(),
         (None, true) if snapshot.checking => {
-            vec!["the check hook is validating the first configuration".to_owned()]
+            vec!["the check is validating the first configuration".to_owned()]
         }
         (None, true) => vec!["the configuration has not been rendered yet".to_owned()],
         (None, false) => truncate::lines(&snapshot.rejections),
@@ -197,23 +203,17 @@ fn running(snapshot: &Snapshot) -> Vec<String> {
     let down = match status.phase {
         Phase::Waiting => "not started".to_owned(),
         Phase::Initializing => return vec!["the init hook is running".to_owned()],
-        Phase::BackingOff => {
-            let last = status
-                .last_process
-                .map(|last| last.reason.as_str())
-                .unwrap_or_default();
-            format!(
-                "down, waiting to restart ({last}, {} restarts)",
-                status.restart_count
-            )
-        }
+        Phase::BackingOff => format!(
+            "down, waiting to restart ({} restarts)",
+            status.restart_count
+        ),
         _ => "down".to_owned(),
     };
     // Do not report an exit that kubesup requested.
     let last = status.last_end.as_deref().filter(|last| !last.requested);
     vec![match last {
         Some(last) => {
-            let text = format!("{down}: the {} hook {}", last.job.name(), last.details());
+            let text = format!("{down}: {} {}", last.job.subject(), last.details());
             truncate::line(&printable::line(&text))
         }
         None => down,

@@ -66,6 +66,8 @@ pub struct Lifecycle {
     deleted_since: Option<Duration>,
     /// When a held stop signal arrived.
     held_since: Option<Duration>,
+    /// When kubesup last forwarded a signal to the program.
+    forwarded_at: Option<Duration>,
     pid_since: u64,
     last_process: Option<LastProcess>,
     last_end: Option<Arc<Ended>>,
@@ -210,6 +212,7 @@ impl Lifecycle {
             deleted: None,
             deleted_since: None,
             held_since: None,
+            forwarded_at: None,
             pid_since: 0,
             last_process: None,
             last_end: None,
@@ -479,6 +482,7 @@ mod decisions;
 mod demotion;
 mod drain;
 mod exit;
+mod injected;
 mod install;
 mod planned_restart;
 mod reload;

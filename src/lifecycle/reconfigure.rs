@@ -31,6 +31,8 @@ pub(super) struct Reconfigure {
     pub(super) retry_at: Option<Duration>,
     /// Whether a health check has succeeded.
     pub(super) was_healthy: bool,
+    /// When the last reload of any kind succeeded.
+    pub(super) succeeded_at: Option<Duration>,
     /// When the last reload signal was sent.
     pub(super) signaled_at: Option<Duration>,
     /// When to repeat the last signal of a burst.
@@ -104,10 +106,14 @@ pub struct ReloadError {
 
 impl fmt::Display for ReloadError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let hook = self.hook.name();
         match &self.cause {
-            Some(cause) => write!(f, "{hook} failed: {cause}"),
-            None => write!(f, "{hook} hook failed with status {}", self.code),
+            Some(cause) => write!(f, "{} failed: {cause}", self.hook.name()),
+            None => write!(
+                f,
+                "{} failed with status {}",
+                self.hook.subject(),
+                self.code
+            ),
         }
     }
 }

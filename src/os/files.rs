@@ -20,6 +20,7 @@ mod staging;
 mod symlinks;
 mod tree;
 pub mod trust;
+pub mod volume;
 pub mod watched_file;
 pub mod watcher;
 

@@ -4,6 +4,7 @@
 //! the rendered files or a list of errors.
 
 pub mod error;
+pub mod mounts;
 pub mod package;
 pub mod revision;
 pub mod template;

@@ -323,6 +323,13 @@ impl Configuration {
             match schedule::next_job(&self.revisions, &self.applier, &state, now) {
                 NextJob::InterruptCheck => self.interrupt(now),
                 NextJob::Validate(candidate, revision) => {
+                    // The `check` setting puts the candidate's files where the program reads them.
+                    if self.current.settings().check.is_some()
+                        && let Some(until) = facts.program.reads_files_until()
+                        && now < until
+                    {
+                        return Some(until);
+                    }
                     self.render(Purpose::Change, Some(candidate), revision, &state, now);
                     return None;
                 }

@@ -42,8 +42,8 @@ pub enum DiskError {
     Environment(String),
     /// This many killed `check` hooks have not exited.
     #[error(
-        "cannot run the check hook: {0} earlier checks are still running after SIGKILL; check the volumes that the \
-         hook reads"
+        "cannot run the check: {0} earlier checks are still running after SIGKILL; check the volumes that the \
+         check reads"
     )]
     AbandonedChecks(usize),
     /// The writer thread panicked.
@@ -54,6 +54,8 @@ pub enum DiskError {
 /// A failure of the `check` hook.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct CheckError {
+    /// Whether the command of the `check` setting ran instead of the hook.
+    pub(crate) is_setting: bool,
     pub(crate) exit: CheckExit,
     /// The end of the hook's output, redacted and marked as private.
     pub(crate) output: String,
@@ -68,7 +70,11 @@ pub(crate) enum CheckExit {
 
 impl fmt::Display for CheckError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("the check hook ")?;
+        f.write_str(if self.is_setting {
+            "the check command "
+        } else {
+            "the check hook "
+        })?;
         match self.exit {
             CheckExit::TimedOut(timeout) => {
                 write!(f, "timed out after {timeout:?} and was killed")?;

@@ -42,7 +42,7 @@ pub(super) fn policy(
             .stop_signal
             .or_else(|| pod.and_then(container_stop_signal))
             .unwrap_or(signal::TERM),
-        check: if settings.health_check.is_some() {
+        check: if settings.has_health_check() {
             CheckKind::Setting
         } else {
             CheckKind::Hook

@@ -31,7 +31,7 @@ pub(super) fn line(settings: &Settings, base: &BasePackage, pod: &LocalPod) -> S
         namespace => format!("Pod {namespace}/{}", pod.name),
     };
     format!(
-        "kubesup {} starting service {group}: {package}, {location}, {members}",
+        "kubesup {} starting {group}: {package}, {location}, {members}",
         env!("CARGO_PKG_VERSION")
     )
 }
@@ -51,6 +51,7 @@ pub(super) fn overridden_hooks(settings: &Settings, package: &Package) -> Vec<St
             settings.reconfigure.is_some(),
         ),
         (Hook::FileUpdated, Key::Reconfigure, restarts),
+        (Hook::Check, Key::Check, settings.check.is_some()),
     ];
     let overridden = settings
         .into_iter()
@@ -81,7 +82,7 @@ mod tests {
             ..LocalPod::default()
         };
         let mut package = Package::default();
-        let begin = format!("kubesup {} starting service db.", env!("CARGO_PKG_VERSION"));
+        let begin = format!("kubesup {} starting db.", env!("CARGO_PKG_VERSION"));
         let of = |package: &Package, given: &[(Key, &str)]| {
             let line = line(&settings(given), &Ok(Arc::new(package.clone())), &pod);
             let rest = line.strip_prefix(&begin).map(str::to_owned);

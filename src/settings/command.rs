@@ -29,6 +29,26 @@ pub fn parse(text: &str) -> Result<Vec<String>, CommandError> {
     Ok(words)
 }
 
+/// Expands `$(NAME)` as the kubelet does. `$$` becomes `$`, and an unknown reference stays unchanged.
+pub fn expand<'a>(word: &str, variable: impl Fn(&str) -> Option<&'a str>) -> String {
+    let mut expanded = String::new();
+    let mut rest = word;
+    while let Some((before, after)) = rest.split_once('$') {
+        expanded.push_str(before);
+        let reference = after.strip_prefix('(').and_then(|it| it.split_once(')'));
+        if let Some((name, tail)) = reference
+            && let Some(value) = variable(name)
+        {
+            expanded.push_str(value);
+            rest = tail;
+        } else {
+            expanded.push('$');
+            rest = after.strip_prefix('$').unwrap_or(after);
+        }
+    }
+    expanded + rest
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

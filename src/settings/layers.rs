@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::path::PathBuf;
 
+use super::injection::Injection;
 use crate::Key;
 use crate::private::Audience;
 
@@ -49,6 +50,8 @@ pub struct Layer {
     pub origin: Origin,
     /// The values by key.
     pub values: BTreeMap<Key, Value>,
+    /// The original container, in the layer of a Pod into which kubesup was injected.
+    pub injection: Option<Box<Injection>>,
 }
 
 /// An unparsed value and its location.
@@ -95,6 +98,7 @@ impl Layer {
         Layer {
             origin,
             values: BTreeMap::new(),
+            injection: None,
         }
     }
 

@@ -12,6 +12,7 @@ mod env;
 mod file_modes;
 mod hook;
 pub mod ignored_files;
+pub mod injection;
 pub mod keys;
 mod label;
 mod layers;
@@ -72,6 +73,8 @@ macro_rules! settings {
             $($( #[doc = $help] pub $field: $type, )?)*
             /// The service's version, from `app.kubernetes.io/version`.
             pub version: String,
+            /// The original container, if kubesup was injected.
+            pub injection: Option<injection::Injection>,
             /// The unparsed effective value of each key.
             pub raw_values: BTreeMap<Key, String>,
         }
@@ -84,6 +87,7 @@ macro_rules! settings {
                 Settings {
                     $($( $field: of(Key::$key).$field.clone(), )?)*
                     version: self.version.clone(),
+                    injection: self.injection.clone(),
                     raw_values: self.raw_values.clone(),
                 }
             }
@@ -110,6 +114,38 @@ impl Settings {
     pub fn rollout_state_name(&self) -> Option<String> {
         let service = self.service.as_ref()?;
         (self.rollout == Rollout::Canary).then(|| rollout_state_name(service, &self.group))
+    }
+
+    /// Returns the ConfigMap mounts whose files an injected kubesup writes.
+    pub fn mounts(&self) -> &[injection::Mount] {
+        self.injection.as_ref().map_or(&[], |it| &it.mounts)
+    }
+
+    /// Returns the readiness probe that an injected kubesup runs as part of each health check.
+    pub fn readiness_probe(&self) -> Option<&injection::Probe> {
+        self.injection.as_ref()?.readiness_probe.as_ref()
+    }
+
+    /// Returns whether the program has a health check other than the hook.
+    pub fn has_health_check(&self) -> bool {
+        self.health_check.is_some() || self.readiness_probe().is_some()
+    }
+
+    /// Returns the settings with which the program cannot start without the API server.
+    pub fn needs_api_server(&self) -> Vec<Key> {
+        let needs_server = |key: &Key| match key {
+            Key::Topology => self.topology == Topology::Leader,
+            Key::MinMembers => self.raw_values.get(key).map(String::as_str) != key.default(),
+            Key::Bind => true,
+            // An injected Pod reads its volumes until it can join the rollout.
+            Key::Service => self.injection.is_none() || self.rollout != Rollout::Canary,
+            _ => key.scope() == keys::KeyScope::Live,
+        };
+        self.raw_values
+            .keys()
+            .copied()
+            .filter(needs_server)
+            .collect()
     }
 
     /// Returns the labels that select ConfigMaps.

@@ -141,8 +141,9 @@ pub fn environment(variables: &BTreeMap<String, String>) -> (Layer, Vec<UnknownV
 }
 
 /// `KUBESUP_` variables that are not settings: the settings file, a layer of the program's configuration, the container
-/// name, the log filter, variables of hooks and test options.
-const NOT_SETTINGS: [&str; 9] = [
+/// name, the address of an injected Pod, the log filter, variables of hooks and test options.
+const NOT_SETTINGS: [&str; 10] = [
+    "POD_IP",
     "CONFIG",
     "CFG",
     "CONTAINER",

@@ -10,9 +10,9 @@ mod serving;
 mod tests;
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
-use program::count;
+use program::{command, count};
 use reader::Reader;
 use references::AcceptedReferences;
 
@@ -38,7 +38,14 @@ pub fn resolve(layers: &Layers, pod: Option<&Layer>) -> Result<Settings, Vec<Pro
             reader.values.insert(*key, (&layer.origin, value));
         }
     }
-    let settings = read(&mut reader);
+    let mut settings = read(&mut reader);
+    settings.injection = pod.and_then(|pod| pod.injection.as_deref().cloned());
+    // kubesup's own writes to a mount must not count as further changes.
+    for mount in settings.injection.iter().flat_map(|it| &it.mounts) {
+        settings
+            .watch
+            .retain(|path| path != Path::new(&mount.mount_path));
+    }
     // This check requires the Pod's layer, because the Pod can specify the Service.
     if let (Some(pod), None) = (pod, &settings.service) {
         let features = [
@@ -91,6 +98,7 @@ macro_rules! fields {
             Settings {
                 $($( $field: from.$method(Key::$key $(, $argument)*) $($then)*, )?)*
                 version: "0.0.0".to_owned(),
+                injection: None,
                 raw_values: from.raw_values(),
             }
         }

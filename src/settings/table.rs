@@ -61,7 +61,7 @@ macro_rules! table {
                 "PEM file with CA certificates. If set, clients must present a certificate signed by one of \
                  these CAs. Requires --key and --certs";
             Name ["name" "NAME" Pod Unset("web")]
-                "Name of the supervised service [default: the Pod's app.kubernetes.io/name label, then the \
+                "Name of the supervised program [default: the Pod's app.kubernetes.io/name label, then the \
                  name of the package, the Pod's owner or the Pod]"
                 { name: String = name_segment().unwrap_or_default() };
             Group ["group" "GROUP" Pod Is("default")]
@@ -137,8 +137,13 @@ macro_rules! table {
             LinkReplace ["link-replace" "BOOL" Pod Is("false")]
                 "Replace an existing file at the path of a link"
                 { on_link_conflict: OnConflict = one_of(&[("true", OnConflict::Replace), ("false", OnConflict::Keep)]).unwrap_or_default() };
+            Check ["check" "COMMAND" Pod Unset("nginx -t")]
+                "Command that validates changed files before the program loads them, instead of the check hook"
+                + "kubesup writes the files, runs the command without a shell, and restores the previous files unless \
+                 the exit status is 0. If no previous files exist, the program starts regardless of the result."
+                { check: Option<Vec<String>> = parsed(command) };
             CheckTimeout ["check-timeout" "DURATION" Pod Is("60s")]
-                "Timeout for the check hook"
+                "Timeout for the check hook, or for the command in the check setting"
                 + "kubesup kills any hook that exceeds its timeout."
                 { check_timeout: Duration = positive() };
             StabilityWindow ["stability-window" "DURATION" Pod Is("30s")]
@@ -176,7 +181,7 @@ macro_rules! table {
             Watch ["watch" "PATH,…" Pod Unset("/etc/app,/etc/tls")]
                 "Files and directories, such as mounted ConfigMaps and Secrets, whose changes reconfigure the program"
                 + "Each path must be absolute. A change has the same effect as a change in config/, but kubesup \
-                 cannot validate the change or roll it back."
+                 cannot roll the change back, and only the check setting can validate it."
                 { watch: Vec<PathBuf> = watched_paths() };
             ReconfigureTimeout ["reconfigure-timeout" "DURATION" Pod Is("60s")]
                 "Timeout for the reconfigure hook, or for the method in the reconfigure setting"

@@ -1,5 +1,7 @@
 //! Extracts this Pod's metadata, container and settings layer from the API object.
 
+mod injected;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -9,6 +11,7 @@ use k8s_openapi::api::core::v1::{
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kubesup_rollout::{WorkloadKind, WorkloadRef};
+use kubesup_settings::injection::POLICY_ANNOTATIONS;
 use kubesup_settings::keys::{self, ANNOTATION_PREFIX, Key, KeyScope};
 use kubesup_settings::names::ROLE_LABEL;
 use kubesup_settings::quantity;
@@ -442,8 +445,10 @@ fn resources(
 /// A service name in the `lower` layers takes precedence over the owner's name, and an explicit `on-exit` takes
 /// precedence over the restart policy.
 pub fn layer(pod: &Pod, own: &LocalPod, lower: &[Layer]) -> (Layer, Vec<IgnoredAnnotation>) {
-    let pod_name = format!("{}/{}", own.namespace, own.name);
-    let mut layer = Layer::new(Origin::Pod(pod_name.clone()));
+    let mut layer = Layer::new(Origin::Pod(format!("{}/{}", own.namespace, own.name)));
+    if injected::is_injected(pod, own) {
+        return injected::layer(layer, own, lower);
+    }
     if let Some(subdomain) = pod.spec.as_ref().and_then(|spec| spec.subdomain.as_deref()) {
         layer = layer.with_field(Key::Service, subdomain, PodField::Subdomain);
     }
@@ -461,6 +466,18 @@ pub fn layer(pod: &Pod, own: &LocalPod, lower: &[Layer]) -> (Layer, Vec<IgnoredA
     if own.container.is_task && !lower.iter().any(sets_on_exit) {
         layer = layer.with_field(Key::OnExit, "exit", PodField::Derived("restartPolicy"));
     }
+    let (mut layer, warnings) = with_annotations(layer, own);
+    // A task has no peers to coordinate with, even if it shares its annotations with a container that does.
+    if is_task(pod, &own.container.name) && layer.values.contains_key(&Key::Rollout) {
+        layer = layer.with_field(Key::Rollout, "parallel", PodField::Derived("restartPolicy"));
+    }
+    (layer, warnings)
+}
+
+/// Adds the annotations to a layer. An injected kubesup reads them before it starts, so they can set any setting.
+fn with_annotations(mut layer: Layer, own: &LocalPod) -> (Layer, Vec<IgnoredAnnotation>) {
+    let pod_name = format!("{}/{}", own.namespace, own.name);
+    let is_injected = layer.injection.is_some();
     let mut warnings = Vec::new();
     let own_prefix = format!("{}.{ANNOTATION_PREFIX}", own.container.name);
     // Apply container-specific annotations last, so that they take precedence.
@@ -470,7 +487,8 @@ pub fn layer(pod: &Pod, own: &LocalPod, lower: &[Layer]) -> (Layer, Vec<IgnoredA
                 continue;
             };
             match Key::from_name(name) {
-                Some(key) if key.scope() != KeyScope::Local => {
+                None if is_injected && POLICY_ANNOTATIONS.contains(&name) => {}
+                Some(key) if is_injected || key.scope() != KeyScope::Local => {
                     layer = layer.with_field(key, value.clone(), PodField::Annotation(annotation.clone()));
                 }
                 Some(_) => warnings.push(IgnoredAnnotation {
@@ -492,10 +510,6 @@ pub fn layer(pod: &Pod, own: &LocalPod, lower: &[Layer]) -> (Layer, Vec<IgnoredA
                 }
             }
         }
-    }
-    // A task has no peers to coordinate with, even if it shares its annotations with a container that does.
-    if is_task(pod, &own.container.name) && layer.values.contains_key(&Key::Rollout) {
-        layer = layer.with_field(Key::Rollout, "parallel", PodField::Derived("restartPolicy"));
     }
     (layer, warnings)
 }

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use crate::pod::ContainerError;
-use crate::{MAX_KEYS, WatchKey};
+use crate::{MAX_KEYS, References, WatchKey};
 
 /// The reason why a watch does not deliver the current state.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -113,6 +113,12 @@ impl Problem {
 /// Formats the summary, followed by the watch's error or the fix.
 impl fmt::Display for Problem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(error) = self.watch_error()
+            && error.kind == WatchErrorKind::Forbidden
+        {
+            // The error already names the object.
+            return write!(f, "{error}");
+        }
         f.write_str(&self.summary())?;
         if let Some(error) = self.watch_error() {
             return write!(f, ": {error}");
@@ -122,6 +128,10 @@ impl fmt::Display for Problem {
             Problem::NoEndpointSlices { .. } => f.write_str(
                 "; create it, or specify another Service with the annotation kubesup.dev/service",
             ),
+            Problem::ObjectMissing {
+                setting: References::MOUNTS,
+                ..
+            } => f.write_str("; create it, or remove the volume"),
             Problem::ObjectMissing { name, setting, .. } => write!(
                 f,
                 "; create it, or write \"{name}?\" in the annotation kubesup.dev/{setting} to make it optional"

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use kubesup_settings::injection::Mount;
 use kubesup_settings::{
     EnvRef, FilesRef, Label, ObjectKind as Kind, ObjectRef, ObjectSelector, Settings,
 };
@@ -58,9 +59,15 @@ pub struct References {
     pub secrets: Vec<ObjectRef>,
     pub files: Vec<FilesRef>,
     pub env: Vec<EnvRef>,
+    /// The ConfigMaps of [`Settings::mounts`].
+    #[serde(default)]
+    pub mounts: Vec<ObjectRef>,
 }
 
 impl References {
+    /// The name that [`References::iter`] returns for a mount, which has no setting.
+    pub const MOUNTS: &str = "mounts";
+
     /// Copies the references from the settings.
     pub fn of(settings: &Settings) -> References {
         References {
@@ -70,6 +77,7 @@ impl References {
             secrets: settings.secrets.clone(),
             files: settings.files.clone(),
             env: settings.env.clone(),
+            mounts: settings.mounts().iter().map(Mount::reference).collect(),
         }
     }
 
@@ -80,6 +88,7 @@ impl References {
             ("secrets", Kind::Secret, &self.secrets),
             ("hooks", Kind::ConfigMap, &self.hooks),
             ("templates", Kind::ConfigMap, &self.templates),
+            (Self::MOUNTS, Kind::ConfigMap, &self.mounts),
         ];
         lists
             .into_iter()

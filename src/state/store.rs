@@ -60,6 +60,7 @@ pub struct Store {
     /// The variables from `envFrom`, determined at the first sync.
     inherited: Option<BTreeMap<String, Part>>,
     watch_errors: BTreeMap<WatchKey, WatchError>,
+    rollout_unavailable: Option<WatchError>,
     watches: DesiredWatches,
     /// The last generation number that was assigned to a watch.
     watch_generation: u64,
@@ -120,6 +121,7 @@ impl Store {
             replicas: Replicas::NotRead,
             inherited: None,
             watch_errors: BTreeMap::new(),
+            rollout_unavailable: None,
             watches: DesiredWatches::new(),
             watch_generation: 0,
             state: None,
@@ -161,6 +163,7 @@ impl Store {
             WatchUpdate::Changed { watch, change } => self.apply_change(watch, change),
             // Only the offline start logic uses this update.
             WatchUpdate::ServerUnreachable => {}
+            WatchUpdate::RolloutUnavailable(cause) => self.rollout_unavailable = cause,
             WatchUpdate::Error {
                 watch,
                 error: Some(problem),
@@ -289,6 +292,7 @@ impl Store {
                 .map(|inputs| self.versions(&inputs.sources))
                 .unwrap_or_default(),
             watch_errors: self.watch_errors.clone(),
+            rollout_unavailable: self.rollout_unavailable.clone(),
             warnings,
             termination: self.termination(),
             role: match &self.pod {

@@ -4,6 +4,7 @@
 
 pub(super) mod install;
 mod linking;
+mod mounts;
 mod staging;
 mod startable;
 mod trusted;
@@ -15,6 +16,7 @@ use std::sync::Arc;
 use kubesup_lifecycle::Files;
 use kubesup_os::files::{FilesError, Links, Owner, Secrecy, ServiceFiles};
 use kubesup_os::process::{Ids, users};
+use kubesup_render::mounts::MountedFiles;
 use kubesup_render::package::PackageMetadata;
 use kubesup_render::revision::RenderedConfig;
 use kubesup_service::{DiskError, Write, WriteError, WriteReport};
@@ -50,6 +52,12 @@ pub(super) struct Disk {
     links: Option<Links>,
     /// Whether the symlinks were created successfully.
     is_linked: bool,
+    /// The files in the directory of each mount, by the index of the mount. An entry is missing if they are unknown.
+    mounted: BTreeMap<usize, MountedFiles>,
+    /// The last successful write, to which the files return after a check in place.
+    accepted: Option<Write>,
+    /// Whether the program's files are those of a revision that is being checked.
+    is_staged_in_place: bool,
 }
 
 /// The paths and the user for spawning processes.
@@ -83,6 +91,9 @@ impl Disk {
             drifted: Vec::new(),
             links: None,
             is_linked: false,
+            mounted: BTreeMap::new(),
+            accepted: None,
+            is_staged_in_place: false,
         }
     }
 
@@ -130,29 +141,21 @@ impl Disk {
     /// and the next write repairs them.
     pub(super) fn write(&mut self, write: &Write) -> Result<WriteReport, WriteError> {
         let replacements = |disk: &Disk| disk.files.as_ref().map_or(0, ServiceFiles::replacements);
-        let before = replacements(self);
+        let (before, mounted) = (replacements(self), self.mounted.clone());
         self.try_write(write).map_err(|errors| {
-            let partial = replacements(self) != before;
+            let partial = replacements(self) != before || self.mounted != mounted;
             WriteError { errors, partial }
         })
     }
 
     fn try_write(&mut self, write: &Write) -> Result<WriteReport, Vec<DiskError>> {
-        let Write {
-            revision,
-            cluster_state: state,
-            ..
-        } = write;
+        let revision = &write.revision;
         self.prepare(write)?;
-        let uploaded = &state.inputs.files;
-        if self.stale || self.on_disk != revision.files || *self.uploaded != *uploaded {
-            let secrecy = secrecy(revision);
-            if let Err(error) = self.sync_files(&revision.files, uploaded, secrecy) {
-                self.mark_uncertain(&revision.files, uploaded);
-                return Err(vec![DiskError::Files(error.to_string())]);
-            }
+        self.put_in_place(write, &revision.files)?;
+        self.is_staged_in_place = false;
+        if write.settings.check.is_some() {
+            self.accepted = Some(write.clone());
         }
-        self.link()?;
         if self.run.is_none() {
             // The first start follows immediately.
             self.copy_run();
@@ -161,6 +164,21 @@ impl Disk {
             installed: self.is_installed(&revision.package.metadata),
             drifted: self.drifted.clone(),
         })
+    }
+
+    /// Writes these rendered files, and the service files, mounts and links of a revision.
+    fn put_in_place(&mut self, write: &Write, rendered: &Arc<Files>) -> Result<(), Vec<DiskError>> {
+        let failed = |error: FilesError| vec![DiskError::Files(error.to_string())];
+        let uploaded = &write.cluster_state.inputs.files;
+        let has_changed = self.stale || self.on_disk != *rendered || *self.uploaded != *uploaded;
+        if has_changed
+            && let Err(error) = self.sync_files(rendered, uploaded, secrecy(&write.revision))
+        {
+            self.mark_uncertain(rendered, uploaded);
+            return Err(failed(error));
+        }
+        self.sync_mounts(write).map_err(failed)?;
+        self.link()
     }
 
     /// Opens the service directory and checks that the hooks of the revision can be started.
@@ -246,6 +264,7 @@ impl Disk {
 
     /// Restores drifted files, so that the program starts with the rendered content.
     pub(super) fn restore(&mut self) {
+        self.return_to_accepted();
         self.restore_links();
         let Some(files) = &mut self.files else {
             return;

@@ -133,7 +133,7 @@ impl Jobs {
         service: &Service,
         context: Option<&SpawnContext>,
     ) -> Option<impl FnOnce() -> bool + use<>> {
-        let is_process = self.builtin(job, service.settings(), None).is_none();
+        let is_process = self.action(job, service).is_none();
         let (command, directory) = (self.command(job, service, context), self.directory.clone());
         is_process.then_some(move || {
             command.inspect(ProcessSpec::prefetch);
@@ -161,10 +161,7 @@ impl Jobs {
             // job.
             self.cleanup = None;
         }
-        let inputs = service
-            .current()
-            .map(|current| &current.cluster_state.inputs);
-        if let Some(builtin) = self.builtin(job, service.settings(), inputs) {
+        if let Some(builtin) = self.action(job, service) {
             self.start_probe(job, builtin);
             return None;
         }
@@ -201,7 +198,7 @@ impl Jobs {
                 // Avoid a duplicate log line for failures that the lifecycle reports.
                 if !REPORTED_ELSEWHERE.contains(&job) {
                     let error = Audience::Trusted.view(&error.to_string()).into_owned();
-                    error!(hook = job.name(), %error, "cannot start hook");
+                    error!(%error, "cannot start {}", job.subject());
                 }
                 not_started(job, error.exit_code(), vec![error.to_string()])
             }
@@ -242,7 +239,10 @@ impl Jobs {
             let output = streams.map(|bytes| String::from_utf8_lossy(bytes).into_owned());
             self.health_output = Some(Arc::new(output));
         }
-        if LogFilter::applies_to(job) && self.log_filter.should_print(job, exit.code()) {
+        // The kubelet does not write the output of a probe to the container's log either.
+        let is_probe = job == Hook::HealthCheck && service.settings().readiness_probe().is_some();
+        if !is_probe && LogFilter::applies_to(job) && self.log_filter.should_print(job, exit.code())
+        {
             self.print_deferred_output(job, &exit, service);
         }
         self.children.retain(|child| child.job != job);

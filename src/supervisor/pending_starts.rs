@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use futures::future::select_all;
 use kubesup_lifecycle::{Event, ExitCause};
 use kubesup_os::blocking::Blocking;
-use kubesup_settings::Hook;
+use kubesup_settings::{Hook, Settings};
 
 use super::Supervisor;
 use super::writer::{Task, Ticket, Writer};
@@ -47,11 +47,19 @@ impl PendingStarts {
     }
 
     /// Removes and returns the next job that is ready to start.
-    fn take(&mut self, writer: &Writer) -> Option<Hook> {
+    fn take(&mut self, writer: &Writer, settings: &Settings) -> Option<Hook> {
+        let is_checking = settings.check.is_some() && writer.may_have_unchecked_files();
+        let is_held = |job: &Hook| {
+            is_checking
+                && matches!(
+                    job,
+                    Hook::Init | Hook::Run | Hook::Reconfigure | Hook::FileUpdated
+                )
+        };
         let at = self
             .waiting
             .iter()
-            .position(|(_, ticket)| writer.is_done(*ticket))?;
+            .position(|(job, ticket)| writer.is_done(*ticket) && !is_held(job))?;
         Some(self.waiting.remove(at).0)
     }
 
@@ -86,7 +94,7 @@ impl Supervisor {
     pub(super) fn start_ready_jobs(&mut self) {
         let started = self.starts.started(&self.writer);
         self.push_event(started);
-        while let Some(job) = self.starts.take(&self.writer) {
+        while let Some(job) = self.starts.take(&self.writer, self.service.settings()) {
             let context = self.writer.spawn_context();
             let Some(prefetch) = self.jobs.prefetch(job, &self.service, context) else {
                 self.start_now(job);

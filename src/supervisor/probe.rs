@@ -6,8 +6,10 @@ mod tls;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
+use http::header::{HeaderMap, HeaderName, HeaderValue};
 use http::{Method, header};
 use kubesup_os::http_client::{self, Response};
+use kubesup_settings::injection::{Header, ProbeAction, Scheme};
 use kubesup_settings::supervision::{Host, Url};
 use kubesup_settings::{HealthCheck, private};
 use tokio::net::TcpStream;
@@ -41,7 +43,7 @@ pub(super) fn probe(check: &HealthCheck) -> Option<impl Future<Output = ProbeRes
     };
     Some(async move {
         let result = match url {
-            Some(url) => get(&url).await,
+            Some(url) => get(&url, HeaderMap::new()).await,
             None => connect(host, port).await.map(|_connected| ()),
         };
         match result {
@@ -66,6 +68,75 @@ pub(super) fn probe(check: &HealthCheck) -> Option<impl Future<Output = ProbeRes
     })
 }
 
+/// Returns a future that runs a readiness probe as the kubelet would, or `None` for an `exec` probe.
+pub(super) fn readiness(
+    action: &ProbeAction,
+    pod_ip: &str,
+) -> Option<impl Future<Output = ProbeResult> + use<>> {
+    let (ProbeAction::HttpGet { host, port, .. } | ProbeAction::TcpSocket { host, port }) = action
+    else {
+        return None;
+    };
+    let host = host
+        .as_deref()
+        .unwrap_or(pod_ip)
+        .parse()
+        .map_or(Host::Localhost, Host::Address);
+    let (action, port) = (action.clone(), *port);
+    let test = async move {
+        let ProbeAction::HttpGet {
+            path,
+            scheme,
+            http_headers,
+            ..
+        } = action
+        else {
+            return connect(host, port).await.map(drop);
+        };
+        let path = format!("/{}", path.strip_prefix('/').unwrap_or(&path)).replace(' ', "%20");
+        let url = Url {
+            is_https: scheme == Scheme::Https,
+            host,
+            port,
+            path,
+        };
+        get(
+            &url,
+            probe_headers(&http_headers).map_err(io::Error::other)?,
+        )
+        .await
+    };
+    Some(async move {
+        match test.await {
+            Ok(()) => ProbeResult {
+                code: OK,
+                reason: None,
+            },
+            Err(error) => ProbeResult {
+                code: CRITICAL,
+                reason: Some(format!("readiness probe on port {port}: {error}")),
+            },
+        }
+    })
+}
+
+fn probe_headers(custom: &[Header]) -> Result<HeaderMap, http::Error> {
+    let mut headers = HeaderMap::new();
+    for Header { name, value } in custom {
+        headers.append(HeaderName::try_from(name)?, value.parse()?);
+    }
+    // Servers recognize probes by the prefix of the user agent, for example to omit them from the access log.
+    for (name, value) in [
+        (header::USER_AGENT, "kube-probe/kubesup"),
+        (header::ACCEPT, "*/*"),
+    ] {
+        headers
+            .entry(name)
+            .or_insert(HeaderValue::from_static(value));
+    }
+    Ok(headers)
+}
+
 async fn connect(host: Host, port: u16) -> io::Result<(TcpStream, IpAddr)> {
     let addresses = match host {
         Host::Address(address) => vec![address],
@@ -81,8 +152,8 @@ async fn connect(host: Host, port: u16) -> io::Result<(TcpStream, IpAddr)> {
     Err(last)
 }
 
-async fn get(url: &Url) -> io::Result<()> {
-    let status = request(Method::GET, url, None).await?.status;
+async fn get(url: &Url, headers: HeaderMap) -> io::Result<()> {
+    let status = send(Method::GET, url, headers).await?.status;
     if status.is_success() || status.is_redirection() {
         Ok(())
     } else {
@@ -96,6 +167,18 @@ pub(super) async fn request(
     url: &Url,
     authorization: Option<&str>,
 ) -> io::Result<Response> {
+    let mut headers = HeaderMap::new();
+    if let Some(authorization) = authorization {
+        headers.insert(
+            header::AUTHORIZATION,
+            authorization.parse().map_err(io::Error::other)?,
+        );
+    }
+    send(method, url, headers).await
+}
+
+/// Sends a request in which `headers` replace the defaults.
+async fn send(method: Method, url: &Url, headers: HeaderMap) -> io::Result<Response> {
     let (stream, address) = connect(url.host, url.port).await?;
     let mut request = http::Request::builder()
         .uri(&url.path)
@@ -106,10 +189,8 @@ pub(super) async fn request(
         // Some servers require an explicit length of 0.
         request = request.header(header::CONTENT_LENGTH, 0);
     }
-    if let Some(authorization) = authorization {
-        request = request.header(header::AUTHORIZATION, authorization);
-    }
-    let request = request.method(method).body(()).map_err(io::Error::other)?;
+    let mut request = request.method(method).body(()).map_err(io::Error::other)?;
+    request.headers_mut().extend(headers);
     let response = if url.is_https {
         http_client::send(tls::connect(stream, address).await?, request).await
     } else {

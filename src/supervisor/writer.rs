@@ -135,6 +135,11 @@ impl Writer {
         ticket <= self.completed
     }
 
+    /// Returns whether the program's files are, or are about to be, those of a revision that is being checked.
+    pub(super) fn may_have_unchecked_files(&self) -> bool {
+        self.disk.as_ref().is_none_or(Disk::is_staged_in_place)
+    }
+
     /// Returns the spawn context, or `None` before the first write.
     pub(super) fn spawn_context(&self) -> Option<&SpawnContext> {
         self.spawn_context.as_ref()

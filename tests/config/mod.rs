@@ -8,6 +8,7 @@ mod editors;
 mod environment;
 mod files_by_label;
 mod habitat_package;
+mod injected;
 mod layers;
 mod link_setting;
 mod linked_files;

@@ -2,58 +2,18 @@
 
 use std::fs;
 use std::io::Write as _;
-use std::os::unix::fs::symlink;
-use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
 use serde_json::json;
 
 use crate::config::delivery::{certificate, handshake, wait_state};
+use crate::support::injected::Volume;
 use crate::support::kubesup::{Builder, Kubesup, command, http_get};
 use crate::support::namespace::Namespace;
 use crate::support::package::{TestDir, demo_package};
 use crate::support::port::Port;
 use crate::support::{WAIT_TIMEOUT, network, wait_for, wait_until};
-
-/// A ConfigMap or Secret volume.
-struct Volume {
-    dir: TestDir,
-    version: u32,
-}
-
-impl Volume {
-    fn new(files: &[(&str, &[u8])]) -> Volume {
-        let dir = TestDir::new();
-        let mut volume = Volume { dir, version: 0 };
-        volume.update(files);
-        volume
-    }
-
-    fn path(&self) -> String {
-        self.dir.path().display().to_string()
-    }
-
-    /// Writes a new directory, swaps `..data`, links the new names and removes the previous directory.
-    fn update(&mut self, files: &[(&str, &[u8])]) {
-        let at = |name: &str| self.dir.path().join(name);
-        let previous = at(&format!("..{}", self.version));
-        self.version += 1;
-        let next = format!("..{}", self.version);
-        for (name, content) in files {
-            let file = at(&next).join(name);
-            fs::create_dir_all(file.parent().expect("a parent")).expect("a directory");
-            fs::write(file, content).expect("a file");
-        }
-        symlink(&next, at("..data_tmp")).expect("a link");
-        fs::rename(at("..data_tmp"), at("..data")).expect("a swap");
-        for (name, _) in files {
-            let first = name.split('/').next().expect("a name");
-            let _exists = symlink(Path::new("..data").join(first), at(first));
-        }
-        let _first_version = fs::remove_dir_all(previous);
-    }
-}
 
 fn no_cluster() -> Builder {
     Kubesup::builder().args(&["--no-cluster", "--name=demo"])

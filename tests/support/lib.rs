@@ -18,6 +18,7 @@ pub mod audit;
 pub mod browser;
 pub mod contract;
 pub mod forwarding;
+pub mod injected;
 pub mod kubectl;
 pub mod kubesup;
 pub mod namespace;

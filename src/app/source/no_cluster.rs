@@ -6,8 +6,7 @@ use k8s_openapi::api::core::v1::{
     Container, EnvFromSource, Pod, PodSpec, PodStatus, SecretEnvSource,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use kubesup_settings::keys::KeyScope;
-use kubesup_settings::{Key, POST_STOP_SHARE, Settings, Topology};
+use kubesup_settings::{POST_STOP_SHARE, Settings};
 use kubesup_state::{
     Change, DEFAULT_GRACE_SECONDS, Delta, PodIdentity, WatchKey, WatchUpdate, stable_id,
 };
@@ -17,14 +16,7 @@ use crate::app::StartError;
 
 /// Rejects the settings that need the API server. For example, every replica would otherwise become the leader.
 pub(super) fn validate(settings: &Settings) -> Result<(), StartError> {
-    let needs_cluster = |key: Key| match key {
-        Key::Topology => settings.topology == Topology::Leader,
-        Key::MinMembers => settings.raw_values.get(&key).map(String::as_str) != key.default(),
-        Key::Bind | Key::Service => true,
-        _ => key.scope() == KeyScope::Live,
-    };
-    let keys = settings.raw_values.keys().copied();
-    let errors = keys.filter(|key| needs_cluster(*key)).map(|key| {
+    let errors = settings.needs_api_server().into_iter().map(|key| {
         let name = key.name();
         format!(
             "cannot use the {name} setting without the API server: remove the setting or --no-cluster"
@@ -69,15 +61,9 @@ pub(super) fn pod(
             ..ObjectMeta::default()
         },
         spec: Some(PodSpec {
-            containers: vec![Container {
-                name: identity.container.unwrap_or_else(|| "main".to_owned()),
-                // Without the real Pod, any variable could come from a Secret.
-                env_from: Some(vec![EnvFromSource {
-                    secret_ref: Some(SecretEnvSource::default()),
-                    ..EnvFromSource::default()
-                }]),
-                ..Container::default()
-            }],
+            containers: vec![container(
+                identity.container.unwrap_or_else(|| "main".to_owned()),
+            )],
             termination_grace_period_seconds: Some(grace.max(DEFAULT_GRACE_SECONDS)),
             ..PodSpec::default()
         }),
@@ -85,6 +71,19 @@ pub(super) fn pod(
             pod_ip: Some(ip.unwrap_or("127.0.0.1").to_owned()),
             ..PodStatus::default()
         }),
+    }
+}
+
+/// Returns a container whose specification is unknown.
+pub(super) fn container(name: String) -> Container {
+    Container {
+        name,
+        // Without the real Pod, any variable could come from a Secret.
+        env_from: Some(vec![EnvFromSource {
+            secret_ref: Some(SecretEnvSource::default()),
+            ..EnvFromSource::default()
+        }]),
+        ..Container::default()
     }
 }
 

@@ -66,6 +66,10 @@ impl Lifecycle {
             _ if self.stop.is_some() => self.kill_at(now),
             _ => self.kill_at(now).min(now.mono + STRAY_GRACE),
         };
+        if self.is_injected() && matches!(then, NextStep::Finish(_)) {
+            // Without kubesup, the kernel would kill the remaining processes when the program exits.
+            self.cleanup_mode = CleanupMode::Immediate;
+        }
         let killed = self.cleanup_mode == CleanupMode::Immediate;
         let cleanup = Cleanup {
             after,

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::exit::JobExit;
+use super::rendered::READ_WINDOW;
 use super::{Lifecycle, Running};
 use crate::action;
 use crate::decision::{DecisionState, RESTART_EXIT_CODE};
@@ -69,6 +70,20 @@ impl Lifecycle {
     pub fn changed_files(&self) -> impl Iterator<Item = &str> {
         let attempt = self.reconfigure.attempt.iter();
         attempt.flat_map(|attempt| attempt.changed.iter().map(String::as_str))
+    }
+
+    /// Returns the latest time at which a start or a reload that has begun is expected to read the files.
+    pub fn reads_files_until(&self) -> Option<Duration> {
+        let jobs = self.jobs.iter().filter_map(|(job, running)| match job {
+            Hook::Reconfigure | Hook::FileUpdated => running.kill_at,
+            Hook::Run if self.reconfigure.was_healthy => None,
+            Hook::Run if !self.has_check() => Some(running.since + SIGNAL_HOLD_WITHOUT_CHECK),
+            Hook::Run | Hook::Init => Some(running.since + READ_WINDOW),
+            _ => None,
+        });
+        // A reload command can return before the program has read the files, as a signal does.
+        let reload = self.reconfigure.succeeded_at.map(|at| at + SIGNAL_BURST);
+        jobs.chain(reload).max()
     }
 
     /// Returns whether a reload is running, possibly for a previous main process.
@@ -141,6 +156,7 @@ impl Lifecycle {
         let signaled = self.is_signal(attempt.hook);
         commands.push(Command::Notify(Notice::Reconfigured { signaled }));
         self.reconfigure.succeeded(attempt.hook);
+        self.reconfigure.succeeded_at = Some(now.mono);
         if signaled {
             let previous = self.reconfigure.signaled_at.replace(now.mono);
             let is_burst = previous.is_some_and(|at| now.mono < at + SIGNAL_BURST);

@@ -1,6 +1,7 @@
 //! Handles new renders, health checks and `post-run` while the main process is running.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use kubesup_settings::OnHealthFailure;
 
@@ -116,8 +117,11 @@ impl Lifecycle {
 
     pub(super) fn begin_health_check(&mut self, now: Now, commands: &mut Vec<Command>) {
         self.checks.next = None;
-        let kill_at = Some(now.mono + self.policy.settings.health_check_timeout);
-        self.begin(Hook::HealthCheck, kill_at, now, commands);
+        let timeout = match self.current_probe() {
+            Some(probe) => Duration::from_secs(probe.timeout_seconds.into()),
+            None => self.policy.settings.health_check_timeout,
+        };
+        self.begin(Hook::HealthCheck, Some(now.mono + timeout), now, commands);
     }
 
     pub(super) fn health_check_exited(
@@ -128,11 +132,21 @@ impl Lifecycle {
         commands: &mut Vec<Command>,
     ) {
         let code = end.code;
+        let is_probe = self.current_probe().is_some();
         let result = match (ended.killed, self.policy.check) {
+            _ if is_probe && code != 0 => Health::Critical,
             (false, _) => health::meaning(code),
             (true, CheckKind::Setting) => Health::Critical,
             (true, CheckKind::Hook) => Health::Unknown,
         };
+        if health::is_healthy(result)
+            && !is_probe
+            && self.policy.settings.readiness_probe().is_some()
+        {
+            self.checks.first_step_since = Some(ended.since);
+            return self.begin_health_check(now, commands);
+        }
+        let since = self.checks.first_step_since.take().unwrap_or(ended.since);
         let shown = self.checks.record(
             now.mono,
             result,
@@ -143,7 +157,7 @@ impl Lifecycle {
         let reason = (result != Health::Ok).then(|| end.describe_check(ended, now).into());
         self.set_health(shown, reason, commands);
         if health::is_healthy(result) {
-            self.checks.passed_since = Some(ended.since);
+            self.checks.passed_since = Some(since);
             self.release_signal(now);
         }
         if self.checks.take_request() {

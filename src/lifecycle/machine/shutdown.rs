@@ -35,6 +35,9 @@ impl Lifecycle {
             hurried: false,
         });
         self.decide_exit(Cause::Stop { signal }, None, commands);
+        if self.is_injected() && self.is_up() {
+            return self.stop_injected(signal, commands);
+        }
         match self.stage {
             Stage::Waiting | Stage::BackingOff { .. } => {
                 self.cleanup(NextStep::Finish(0), None, After::Follow, now, commands);

@@ -123,7 +123,7 @@ impl Lifecycle {
         self.record_exit(job, ended, end, reason, wanted, now);
         let settings = &self.policy.settings;
         let mut is_budget_exhausted = false;
-        let then = if self.is_terminating() || settings.on_exit == OnExit::Exit {
+        let then = if self.is_terminating() || self.exits_with_program(now) {
             NextStep::Finish(code)
         } else if let Some(backoff) = self.restarts.after_failure(
             now.mono,

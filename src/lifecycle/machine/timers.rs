@@ -104,7 +104,7 @@ impl Lifecycle {
     }
 
     /// Returns whether the program is serving, which includes draining.
-    fn serves(&self) -> bool {
+    pub(super) fn serves(&self) -> bool {
         matches!(self.stage, Stage::Running | Stage::Draining { .. })
     }
 

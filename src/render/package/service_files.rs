@@ -49,14 +49,19 @@ pub fn check(files: &BTreeMap<String, ServiceFile>) -> Vec<ServiceFileError> {
 pub fn with_digests(rendered: &Arc<Files>, files: &BTreeMap<String, ServiceFile>) -> Arc<Files> {
     let mut all = Arc::clone(rendered);
     for (name, file) in files {
-        let mut digest = String::new();
-        for byte in file.content.digest() {
-            // Writing to a `String` cannot fail.
-            let _ = write!(digest, "{byte:02x}");
-        }
-        Arc::make_mut(&mut all).insert(format!("files/{name}"), digest);
+        Arc::make_mut(&mut all).insert(format!("files/{name}"), digest(&file.content));
     }
     all
+}
+
+/// Returns the digest of a file in hexadecimal.
+pub(crate) fn digest(content: &kubesup_state::Blob) -> String {
+    let mut digest = String::new();
+    for byte in content.digest() {
+        // Writing to a `String` cannot fail.
+        let _ = write!(digest, "{byte:02x}");
+    }
+    digest
 }
 
 /// Returns the incarnation of each file. A new file starts at 1. The previous value in `numbers` is incremented if the

@@ -55,6 +55,11 @@ impl Intake {
         &self.base
     }
 
+    /// Returns a variable of the container.
+    pub(super) fn variable(&self, name: &str) -> Option<&str> {
+        self.local_layers.variable(name)
+    }
+
     /// Returns the most recently observed revision.
     pub(super) fn latest(&self) -> Option<&RevisionInfo> {
         self.latest.as_ref()

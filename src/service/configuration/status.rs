@@ -31,6 +31,11 @@ impl Configuration {
         self.applier.is_idle() && self.due.is_none_or(|due| due > now)
     }
 
+    /// Returns whether the startup settings are fixed.
+    pub(crate) fn is_pinned(&self) -> bool {
+        self.current.is_pinned()
+    }
+
     /// Returns the settings in effect.
     pub(crate) fn settings(&self) -> &Arc<Settings> {
         self.current.settings()
@@ -43,6 +48,10 @@ impl Configuration {
 
     pub(crate) fn paths(&self) -> Paths {
         self.current.paths()
+    }
+
+    pub(crate) fn variable(&self, name: &str) -> Option<&str> {
+        self.intake.variable(name)
     }
 
     /// Returns the package directory.

@@ -133,7 +133,7 @@ impl Configuration {
             },
             Err(errors) => return self.reject(update, ApplyError::Config(errors), facts),
         };
-        if self.needs_check(&write) {
+        if self.needs_check(&update, &write) {
             self.applier.check(update, write);
             self.applier.start_check(facts.now(), &mut self.outputs);
         } else {
@@ -142,7 +142,10 @@ impl Configuration {
     }
 
     /// Returns whether a render needs a check. Demotions, rollbacks and unchanged files skip the check.
-    fn needs_check(&self, write: &Write) -> bool {
+    fn needs_check(&self, update: &DiskUpdate, write: &Write) -> bool {
+        if write.settings.check.is_some() {
+            return self.needs_check_in_place(update, write);
+        }
         // A check cannot prevent a change to a watched file, whose path is absolute.
         let is_written = |(path, _): &(&String, &String)| !path.starts_with('/');
         let (old, new) = (self.applier.files(), &write.revision.tracked);
@@ -162,6 +165,19 @@ impl Configuration {
             }
     }
 
+    /// Returns whether to run the command of the `check` setting, which also sees the watched files.
+    fn needs_check_in_place(&self, update: &DiskUpdate, write: &Write) -> bool {
+        let (Some(written), Some(current)) = (self.applier.written(), self.current.service())
+        else {
+            return true;
+        };
+        // The files of a leader must reach the disk only through a write that a demotion knows about.
+        let is_promotion = update.is_leader() && !written.is_leader();
+        let has_changed = self.applier.files() != write.revision.tracked
+            || current.environment != write.revision.environment;
+        update.purpose == Purpose::Change && has_changed && !is_promotion
+    }
+
     /// Handles the exit of the `check` hook or a staging error.
     pub(super) fn on_checked(
         &mut self,
@@ -179,13 +195,32 @@ impl Configuration {
         if is_reverted || self.is_frozen(facts) {
             return self.applier.invalidate();
         }
-        if let Some(error) = error
-            && !self.defer_first_check(&update, &write)
-        {
-            return self.reject(update, error, facts);
+        if let Some(error) = error {
+            let may_write = match write.settings.check {
+                Some(_) => self.start_despite(&update, &error),
+                None => self.defer_first_check(&update, &write),
+            };
+            if !may_write {
+                return self.reject(update, error, facts);
+            }
         }
         // A newer edit or cluster state follows. Otherwise, frequent changes would never reach the disk.
         self.start_write(update, write, facts);
+    }
+
+    /// Returns whether the program starts with files that the `check` setting rejects, because no other files exist.
+    ///
+    /// The command can depend on files that the image's entrypoint creates, so the program has to decide.
+    fn start_despite(&mut self, update: &DiskUpdate, error: &ApplyError) -> bool {
+        let has_cached_revision = update.candidate.is_some() && self.revisions.selected().is_some();
+        if self.applier.written().is_some() || has_cached_revision {
+            return false;
+        }
+        let line =
+            LogRecord::warn("the check failed, starting anyway because no other revision exists");
+        self.outputs
+            .push(Output::Log(line.with("error", error.lines().join("; "))));
+        true
     }
 
     /// Returns whether to write an update's files although its check failed, and to repeat the check before the start.

@@ -101,16 +101,7 @@ impl Service {
         let settings = Arc::clone(self.configuration.settings());
         let observed = Arc::clone(self.observer.observed());
         self.recorder.await_record();
-        if matches!(self.election_mode, ElectionMode::Group { .. })
-            && !self.configuration.is_task(&observed)
-            && let Some(rollout) = Rollout::start(&settings, &observed, &mut self.outputs)
-        {
-            self.rollout = Some(Box::new(rollout));
-            self.configure(configuration::Input::Grant {
-                grant: Grant::default(),
-                failure: None,
-            });
-        }
+        self.join_rollout();
         let outputs = &mut self.outputs;
         outputs.push(Output::WatchUserToml(user_toml(&settings)));
         if !settings.watch.is_empty() {
@@ -122,6 +113,28 @@ impl Service {
             outputs.push(Output::Log(LogRecord::info(line)));
             self.leadership
                 .stand(&settings, &state.pod, &self.election_mode, outputs);
+        }
+    }
+
+    /// Puts the named ConfigMaps under the control of the rollout, as soon as that is possible.
+    pub(super) fn join_rollout(&mut self) {
+        let observed = self.observer.observed();
+        if self.rollout.is_some()
+            || !self.configuration.is_pinned()
+            || observed.rollout_unavailable.is_some()
+        {
+            return;
+        }
+        if matches!(self.election_mode, ElectionMode::Group { .. })
+            && !self.configuration.is_task(observed)
+            && let Some(rollout) =
+                Rollout::start(self.configuration.settings(), observed, &mut self.outputs)
+        {
+            self.rollout = Some(Box::new(rollout));
+            self.configure(configuration::Input::Grant {
+                grant: Grant::default(),
+                failure: None,
+            });
         }
     }
 

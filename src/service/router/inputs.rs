@@ -23,7 +23,10 @@ impl Service {
     pub(super) fn handle_input(&mut self, input: Input) {
         let now = self.now();
         match input {
-            Input::Observed(updates) => self.observer.observe(updates, now, &mut self.outputs),
+            Input::Observed(updates) => {
+                self.observer.observe(updates, now, &mut self.outputs);
+                self.join_rollout();
+            }
             Input::Lease(event) => {
                 self.leadership
                     .handle_event(event, self.clocks, &mut self.outputs);
@@ -101,6 +104,8 @@ impl Service {
 
     fn on_signal(&mut self, signal: Signal) {
         match signal {
+            Signal::Hangup if self.settings().injection.is_some() => self.forward(HUP),
+            Signal::Stop(signal) if self.lifecycle.only_forwards(signal) => self.forward(signal),
             Signal::Hangup if self.rewritten(HUP) != Rewritten::Same => self.forward(HUP),
             Signal::Hangup => {
                 self.log(LogRecord::info("received SIGHUP, re-rendering"));
@@ -132,6 +137,8 @@ impl Service {
             Rewritten::To(other) => other,
             Rewritten::Dropped => return,
         };
+        self.lifecycle
+            .record_forwarded_signal(self.clocks.lifecycle);
         let to = self.lifecycle.signal_target();
         self.outputs.push(Output::Forward { signal, to });
     }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use kubesup_election::Role;
 use kubesup_lifecycle::status::Phase;
+use kubesup_settings::injection::ProbeAction;
 use kubesup_settings::{Settings, truncate};
 use kubesup_state::{DesiredWatches, Leader, LocalPod};
 
@@ -139,6 +140,16 @@ impl Service {
     /// Returns the current configuration, which new processes start with.
     pub fn current(&self) -> Option<&Arc<CurrentConfig>> {
         self.configuration.current()
+    }
+
+    /// Returns a variable of the container.
+    pub fn variable(&self, name: &str) -> Option<&str> {
+        self.configuration.variable(name)
+    }
+
+    /// Returns the test of the readiness probe, if the health check job must run that test.
+    pub fn current_probe(&self) -> Option<&ProbeAction> {
+        self.lifecycle.current_probe().map(|probe| &probe.action)
     }
 
     /// Returns the files that the running reload hook delivers, by path relative to the service directory.

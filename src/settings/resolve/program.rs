@@ -51,6 +51,12 @@ impl Reader<'_> {
     }
 }
 
+/// Parses a command. `exec:` is optional, because the other settings that take a command require it.
+pub(super) fn command(text: &str) -> Result<Vec<String>, String> {
+    let text = text.strip_prefix("exec:").unwrap_or(text);
+    crate::command::parse(text).map_err(|error| format!("invalid command: {error}"))
+}
+
 /// Parses a positive integer.
 pub(super) fn count(text: &str) -> Result<u32, String> {
     text.parse()

@@ -38,7 +38,13 @@ impl Store {
                 pod: self.pod_display_name(),
             });
         }
-        self.check_slices(settings, others);
+        let service = match self.rollout_unavailable {
+            Some(_) => None,
+            None => settings.service.as_ref(),
+        };
+        if let Some(service) = service {
+            self.check_slices(service, others);
+        }
         let gathered = self.gathered.get_or_init(|| self.gather(settings));
         others.extend_from_slice(&gathered.problems);
         let mut binds = self.bound.groups(
@@ -70,7 +76,7 @@ impl Store {
                 }
             }
         }
-        let slices = settings.service.as_ref().map(|name| self.slices.get(name));
+        let slices = service.map(|name| self.slices.get(name));
         let join = || {
             let slices = slices.into_iter().flatten().flat_map(BTreeMap::values);
             let joined = members::join(slices, own);
@@ -139,12 +145,9 @@ impl Store {
         }
     }
 
-    fn check_slices(&self, settings: &Settings, problems: &mut Vec<Problem>) {
-        let Some(service) = &settings.service else {
-            return;
-        };
+    fn check_slices(&self, service: &str, problems: &mut Vec<Problem>) {
         let key = WatchKey::EndpointSlices {
-            service: service.clone(),
+            service: service.to_owned(),
         };
         let name = format!("{}/{service}", self.identity.namespace);
         match self.slices.get(service) {

@@ -7,6 +7,7 @@ use std::time::Duration;
 use http::Method;
 use kubesup_os::http_client::Response;
 use kubesup_os::process::Processes;
+use kubesup_service::Service;
 use kubesup_settings::Hook;
 use kubesup_settings::private;
 use kubesup_settings::supervision::Url;
@@ -31,8 +32,19 @@ const MAX_BODY_BYTES: usize = 1024;
 const BODY_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Jobs {
+    /// Returns the built-in action that this job runs now, or `None` if the job is a process.
+    pub(super) fn action(&self, job: Hook, service: &Service) -> Option<BuiltinJob> {
+        let state = service.current().map(|current| &current.cluster_state);
+        match (job, service.current_probe()) {
+            (Hook::HealthCheck, Some(action)) => {
+                Some(Box::pin(probe::readiness(action, &state?.pod.ip)?))
+            }
+            _ => self.builtin(job, service.settings(), state.map(|state| &state.inputs)),
+        }
+    }
+
     /// Returns the built-in action that the settings define for this job, or `None` if the job is a process.
-    pub(super) fn builtin(
+    fn builtin(
         &self,
         job: Hook,
         settings: &Settings,

@@ -43,7 +43,7 @@ impl Jobs {
     pub(super) fn abandon_check(&mut self, pid: i32) -> Event {
         warn!(
             pid,
-            "the check hook is still running after SIGKILL, continuing without waiting"
+            "the check is still running after SIGKILL, continuing without waiting"
         );
         self.children.retain(|child| child.pid != pid);
         self.abandoned_checks.push(pid);
@@ -74,10 +74,15 @@ impl Jobs {
         let log = |stream: &str| context.svc.join(format!("logs/{hook}.{stream}.log"));
         let revision = &write.revision;
         let mut env = self.environment_of(&revision.package.metadata, &revision.environment);
-        env.push((OsString::from(STAGED), staged.clone().into_os_string()));
+        let (program, args) = if let Some([program, args @ ..]) = write.settings.check.as_deref() {
+            (program.into(), args.iter().map(OsString::from).collect())
+        } else {
+            env.push((OsString::from(STAGED), staged.clone().into_os_string()));
+            (staged.join("hooks").join(hook), Vec::new())
+        };
         Some(ProcessSpec {
-            program: staged.join("hooks").join(hook),
-            args: Vec::new(),
+            program,
+            args,
             env,
             env_remove: removed(&revision.environment),
             current_dir: self.directory(),

@@ -11,6 +11,7 @@ use kubesup_render::package::redaction::SecretPaths;
 use kubesup_render::package::{Environment, PackageMetadata, Run};
 use kubesup_service::Service;
 use kubesup_settings::Hook;
+use kubesup_settings::injection::ProbeAction;
 use kubesup_settings::{self as settings, HealthCheck, LogFormat, Output, Reconfigure, Settings};
 
 use super::Jobs;
@@ -42,6 +43,14 @@ impl Jobs {
         context: Option<&SpawnContext>,
     ) -> Option<ProcessSpec> {
         let settings = service.settings();
+        let configured = match (job, service.current_probe()) {
+            (Hook::HealthCheck, Some(ProbeAction::Exec { command })) => {
+                let expand =
+                    |word: &String| settings::command::expand(word, |name| service.variable(name));
+                Some(command.iter().map(expand).collect())
+            }
+            _ => configured_command(job, settings).map(<[String]>::to_vec),
+        };
         let changed = matches!(job, Hook::Reconfigure | Hook::FileUpdated).then(|| {
             (
                 CHANGED_FILES.into(),
@@ -62,7 +71,7 @@ impl Jobs {
             .run_environment
             .as_ref()
             .unwrap_or(&service.environment);
-        let (program, args) = match (job, run, configured_command(job, settings)) {
+        let (program, args) = match (job, run, configured) {
             (Hook::Run, Run::Command(command), _) => {
                 let args = command.args.iter().map(|word| from_objects.expand(word));
                 (PathBuf::from(&command.program), args.collect())
@@ -167,6 +176,7 @@ fn configured_command(job: Hook, settings: &Settings) -> Option<&[String]> {
     match (job, &settings.health_check, &settings.reconfigure) {
         (Hook::HealthCheck, Some(HealthCheck::Exec(command_line)), _)
         | (Hook::Reconfigure, _, Some(Reconfigure::Exec(command_line))) => Some(command_line),
+        (Hook::Check, ..) => settings.check.as_deref(),
         _ => None,
     }
 }

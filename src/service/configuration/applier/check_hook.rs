@@ -38,7 +38,11 @@ pub(super) fn error(
         }
     };
     let output = shown_output(write, output, known);
-    Some(CheckError { exit, output })
+    Some(CheckError {
+        is_setting: write.settings.check.is_some(),
+        exit,
+        output,
+    })
 }
 
 /// Returns the tail of the hook's output as one line, with staging paths made relative to the service directory.

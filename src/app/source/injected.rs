@@ -1,0 +1,199 @@
+//! Provides the cluster state of a Pod into which kubesup was injected.
+//!
+//! The Pod's metadata and its ConfigMaps come from volumes, which need no permissions. With `rollout: canary`, the API
+//! server replaces the volumes as soon as the rollout's prerequisites exist. The Pod never returns to the volumes,
+//! because they can contain an edit that has failed on another Pod.
+
+mod metadata;
+mod volumes;
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use k8s_openapi::api::core::v1::Pod;
+use kubesup_cluster::client::{self, Access, ClientError};
+use kubesup_cluster::freshness::Freshness;
+use kubesup_cluster::prerequisites;
+use kubesup_cluster::rollout::ErrorKind;
+use kubesup_cluster::timeouts::Timeouts;
+use kubesup_settings::{Layer, Layers, Rollout, Settings};
+use kubesup_state::{LocalPod, PodIdentity, WatchError, WatchUpdate, pod};
+use kubesup_supervisor::Handle;
+use kubesup_supervisor::cache_dir::Cache;
+use tokio::sync::{mpsc, watch};
+use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
+use tracing::{info, warn};
+
+use super::{StartError, Tasks, serve_requests};
+pub(crate) use metadata::POD_IP_VARIABLE;
+
+/// The interval between attempts to join the rollout while the program waits for its first start.
+///
+/// The kubelet reports the Pod's address within about a second.
+const STARTUP_RETRY: Duration = Duration::from_millis(250);
+
+/// The interval between later attempts.
+///
+/// An edit that arrives before the Pod has joined has no canary, but the kubelet usually takes longer to deliver it.
+const JOIN_RETRY: Duration = Duration::from_secs(5);
+
+/// The inputs that the injection provides.
+pub(crate) struct Injected {
+    pub(super) identity: PodIdentity,
+    pub(super) freshness_tx: watch::Sender<Freshness>,
+    directory: PathBuf,
+    pod: Pod,
+    access: Result<Access, ClientError>,
+}
+
+/// Returns whether an injected kubesup contacts the API server.
+pub(super) fn uses_api_server(settings: &Settings) -> bool {
+    settings.rollout == Rollout::Canary || !settings.needs_api_server().is_empty()
+}
+
+impl Injected {
+    /// Reads the Pod's metadata from the directory of `--injected`.
+    pub(super) fn read(
+        directory: &Path,
+        environment: &BTreeMap<String, String>,
+        access: Result<Access, ClientError>,
+    ) -> Result<Injected, metadata::Error> {
+        let (identity, pod) = metadata::read(&directory.join("pod"), environment)?;
+        Ok(Injected {
+            identity,
+            freshness_tx: watch::Sender::default(),
+            directory: directory.to_owned(),
+            pod,
+            access,
+        })
+    }
+
+    /// Returns the settings layer of the Pod.
+    pub(super) fn layer(&self, layers: &Layers) -> Option<Layer> {
+        let own = LocalPod::from_api(&self.pod, &self.identity).ok()?;
+        Some(pod::layer(&self.pod, &own, &layers.below_pod).0)
+    }
+
+    /// Starts the tasks. Fails only if a setting other than the canary needs the API server, and the Pod has no token.
+    pub(super) async fn start(
+        self,
+        tasks: &mut Tasks,
+        supervisor: Handle,
+        settings: &Settings,
+    ) -> Result<(), StartError> {
+        let updates = supervisor.updates_tx.clone();
+        let volumes = volumes::publish(
+            self.pod,
+            self.directory,
+            settings.mounts().to_vec(),
+            updates.clone(),
+        );
+        if !uses_api_server(settings) {
+            tasks.spawn_until("volumes", volumes);
+            return Ok(());
+        }
+        let is_required = !settings.needs_api_server().is_empty();
+        let connecting = async { client::connect(self.access?, Timeouts::default()).await };
+        let connection = match connecting.await {
+            Ok(connection) => connection,
+            Err(error) if is_required => return Err(StartError::Usage(vec![error.to_string()])),
+            Err(error) => {
+                let cause = match error {
+                    ClientError::ServiceAccount { .. } => "cannot read the service account token; set automountServiceAccountToken: true".to_owned(),
+                    error => error.to_string(),
+                };
+                warn!(%cause, "the canary is off");
+                report(&updates, Some(cause)).await;
+                tasks.spawn_until("volumes", volumes);
+                return Ok(());
+            }
+        };
+        let client = connection.client();
+        let watches = serve_requests(
+            connection,
+            self.identity.clone(),
+            tasks,
+            supervisor,
+            self.freshness_tx,
+        );
+        if is_required || has_joined(&self.identity, settings) {
+            tasks.spawn("cluster", watches);
+            return Ok(());
+        }
+        report(
+            &updates,
+            Some("the API server has not responded yet".to_owned()),
+        )
+        .await;
+        let settings = settings.clone();
+        tasks.spawn_until("cluster", async move {
+            let fallback = CancellationToken::new();
+            let reading_volumes = async {
+                let _elapsed = timeout(settings.cache.offline_timeout, fallback.cancelled()).await;
+                fallback.cancel();
+                volumes.await;
+            };
+            let objects = tokio::select! {
+                objects = await_prerequisites(&client, &self.identity, &settings, &updates, &fallback) => objects,
+                () = reading_volumes => return,
+            };
+            // The rollout needs the Pod's owner and its peers, and must control the first ConfigMap from a watch.
+            for update in objects {
+                let _service_stopped = updates.send(update).await;
+            }
+            report(&updates, None).await;
+            info!("joining the canary rollout");
+            watches.await;
+        });
+        Ok(())
+    }
+}
+
+/// Returns whether a previous container of this Pod used the API server, which alone sets a `resourceVersion`.
+fn has_joined(identity: &PodIdentity, settings: &Settings) -> bool {
+    let (Some(cache), Some(uid)) = (Cache::of(&settings.cache), &identity.pod_uid) else {
+        return false;
+    };
+    cache
+        .read(uid)
+        .cached
+        .is_some_and(|cached| cached.pod.metadata.resource_version.is_some())
+}
+
+/// Reports each missing prerequisite until all exist. Cancels `fallback` as soon as the program should not wait.
+async fn await_prerequisites(
+    client: &kube::Client,
+    identity: &PodIdentity,
+    settings: &Settings,
+    updates: &mpsc::Sender<WatchUpdate>,
+    fallback: &CancellationToken,
+) -> [WatchUpdate; 2] {
+    let mut logged = None;
+    loop {
+        let cause = match prerequisites::read(client, identity, settings).await {
+            Ok(objects) => return objects,
+            Err(cause) => cause,
+        };
+        report(updates, Some(cause.to_string())).await;
+        if cause.kind != ErrorKind::Unknown {
+            fallback.cancel();
+        }
+        if !fallback.is_cancelled() {
+            sleep(STARTUP_RETRY).await;
+            continue;
+        }
+        if logged.as_ref() != Some(&cause) {
+            warn!(%cause, "the canary is off");
+            logged = Some(cause);
+        }
+        sleep(JOIN_RETRY).await;
+    }
+}
+
+/// Tells the supervisor why the canary is off, or that it is on.
+async fn report(updates: &mpsc::Sender<WatchUpdate>, cause: Option<String>) {
+    let update = WatchUpdate::RolloutUnavailable(cause.map(WatchError::other));
+    let _service_stopped = updates.send(update).await;
+}

@@ -1,0 +1,273 @@
+//! Tests an injected kubesup: mounted ConfigMaps, the `check` setting, the readiness probe and signals.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
+use std::time::Duration;
+
+use k8s_openapi::api::core::v1::{ConfigMap, Pod};
+use serde_json::{Value, json};
+
+use crate::support::api_server::{ApiServer, User};
+use crate::support::injected::{InjectedPod, Volume};
+use crate::support::kubesup::{Builder, Kubesup};
+use crate::support::namespace::{Namespace, SERVICE, minimal_rules};
+use crate::support::tcp_proxy::TcpProxy;
+use crate::support::wait_until;
+
+/// Prints its file at each start and reload, and exits if the file contains `typo`. Like a real server, it reads the
+/// file some time after the signal.
+const PROGRAM: &str = "load() { sleep 0.3; cp $DIR/config/app $DIR/loaded; echo $(cat $DIR/loaded); ! grep -q typo $DIR/loaded || exit 1; }
+trap load HUP; load; while :; do sleep 0.1; done";
+
+/// Rejects `typo` in the ConfigMap, and any change while the file `reject` exists.
+const CHECK: &str = "sh -c 'sleep 0.5; ! grep typo $DIR/config/app && test ! -e $DIR/reject'";
+
+fn pod(text: &str) -> InjectedPod {
+    let annotations =
+        json!({"kubesup.dev/reconfigure": "signal:HUP", "kubesup.dev/stability-window": "10m"});
+    let mut pod = InjectedPod::new(&[("app", text.as_bytes())], annotations);
+    pod.container["readinessProbe"] = json!({
+        "exec": {"command": ["grep", "-qv", "unready", "$(DIR)/loaded"]}, "timeoutSeconds": 30, "failureThreshold": 2,
+    });
+    pod
+}
+
+fn checked_pod(text: &str) -> InjectedPod {
+    let mut pod = pod(text);
+    pod.annotations["kubesup.dev/check"] = json!(CHECK);
+    pod
+}
+
+fn run(pod: &InjectedPod, builder: Builder, script: &str) -> Kubesup {
+    let directory = pod.dir.path().display().to_string();
+    builder
+        .env("DIR", &directory)
+        .command(&["sh", "-c", script])
+        .start()
+}
+
+fn start(pod: &InjectedPod) -> Kubesup {
+    let kubesup = run(pod, pod.kubesup(), PROGRAM);
+    kubesup.wait_ready();
+    kubesup
+}
+
+/// Stops the container, and prepares its successor.
+fn next_container(pod: &InjectedPod, mut kubesup: Kubesup) -> Builder {
+    kubesup.signal(15);
+    kubesup.wait_exit();
+    pod.kubesup_in(kubesup.into_root())
+}
+
+fn wait_output(kubesup: &Kubesup, start: &str) {
+    wait_until(
+        start,
+        || (kubesup.output(), kubesup.log()),
+        |(output, _)| output.starts_with(start),
+    );
+}
+
+#[test]
+fn files_arrive_unchanged_with_items_and_modes() {
+    let rules: &[u8] = b"{{ $value }} {{\0\xff";
+    let mut pod = pod("first");
+    pod.source
+        .update(&[("app", b"first"), ("rules", rules), ("other", b"")]);
+    let volume = &mut pod.container["mounts"][0]["configMap"];
+    volume["defaultMode"] = json!(0o600);
+    volume["items"] =
+        json!([{"key": "app", "path": "app"}, {"key": "rules", "path": "./a/b", "mode": 0o755}]);
+    let kubesup = start(&pod);
+    let mount = pod.dir.path().join("config");
+    let mode = |path| {
+        mount
+            .join(path)
+            .metadata()
+            .expect("a file")
+            .permissions()
+            .mode()
+            & 0o777
+    };
+    assert_eq!((mode("app"), mode("a/b")), (0o600, 0o755));
+    assert_eq!(fs::read(mount.join("a/b")).expect("a file"), rules);
+    assert!(!mount.join("other").exists());
+
+    pod.source.update(&[("app", b"incomplete")]);
+    kubesup.wait_readyz("has no key rules");
+    pod.source.update(&[("app", b"second"), ("rules", rules)]);
+    kubesup.wait_printed("first\nsecond\n");
+    let history = kubesup.run_subcommand(&["history"]).stdout;
+    assert!(
+        history.contains("ConfigMap default/demo-config changed"),
+        "{history}"
+    );
+}
+
+#[test]
+fn rejected_edit_never_reaches_program() {
+    let (mut pod, mut secret) = (checked_pod("first"), Volume::new(&[("tls", b"old")]));
+    pod.container["watch"] = json!([secret.path()]);
+    let kubesup = start(&pod);
+    pod.source.update(&[("app", b"typo")]);
+    kubesup.wait_readyz("the check command");
+    // The renewal causes a reload, and another check of the edit.
+    secret.update(&[("tls", b"new")]);
+    kubesup.wait_printed("first\nfirst\n");
+
+    let kubesup = run(&pod, next_container(&pod, kubesup), PROGRAM);
+    kubesup.wait_printed("first\n");
+    kubesup.wait_readyz("the check command");
+    pod.source.update(&[("app", b"fixed")]);
+    kubesup.wait_printed("first\nfixed\n");
+}
+
+#[test]
+fn restart_during_check_waits_for_previous_files() {
+    let mut pod = pod("first");
+    pod.annotations["kubesup.dev/check"] =
+        json!("sh -c '! grep typo $DIR/config/app || { touch $DIR/checking; sleep 3; false; }'");
+    let kubesup = start(&pod);
+    pod.source.update(&[("app", b"typo")]);
+    wait_until(
+        "the check runs",
+        || pod.dir.path().join("checking").exists(),
+        |exists| *exists,
+    );
+    kubesup.run_subcommand(&["restart"]);
+    kubesup.wait_printed("first\nfirst\n");
+}
+
+#[test]
+fn check_delays_reload_for_watched_file_but_not_first_start() {
+    let (mut pod, mut secret) = (checked_pod("first"), Volume::new(&[("tls", b"old")]));
+    pod.container["watch"] = json!([secret.path()]);
+    pod.dir.write("reject", "");
+    let kubesup = start(&pod);
+    secret.update(&[("tls", b"new")]);
+    kubesup.wait_readyz("the check command");
+    assert_eq!(kubesup.output(), "first\n");
+    fs::remove_file(pod.dir.path().join("reject")).expect("removed");
+    kubesup.wait_printed("first\nfirst\n");
+}
+
+#[test]
+fn exit_after_edit_rolls_back_in_same_container() {
+    let mut pod = pod("first");
+    let kubesup = start(&pod);
+    pod.source.update(&[("app", b"typo")]);
+    kubesup.wait_printed("first\ntypo\ntypo\nfirst\n");
+    kubesup.wait_ready();
+    run(&pod, next_container(&pod, kubesup), PROGRAM).wait_printed("first\n");
+}
+
+#[test]
+fn either_probe_or_health_check_rolls_edit_back() {
+    for edit in ["unready", "unhealthy"] {
+        let mut pod = pod("first");
+        pod.annotations["kubesup.dev/health-check"] =
+            json!("exec:sh -c '! grep -q unhealthy $DIR/loaded || exit 2'");
+        let kubesup = start(&pod);
+        pod.source.update(&[("app", edit.as_bytes())]);
+        wait_output(&kubesup, &format!("first\n{edit}\nfirst\n"));
+    }
+}
+
+#[test]
+fn program_receives_every_signal_without_deadline() {
+    let mut pod = pod("first");
+    pod.container["terminationGracePeriodSeconds"] = json!(1);
+    let script = "for n in 1 2 3 15 21; do trap \"echo $n\" $n; done; trap 'exit 7' 10; echo up; while :; do sleep 0.1; done";
+    let mut kubesup = run(&pod, pod.kubesup(), script);
+    let mut expected = "up\n".to_owned();
+    kubesup.wait_printed(&expected);
+    kubesup.main_pid();
+    for signal in [3, 3, 2, 1, 21, 15, 15, 3] {
+        kubesup.signal(signal);
+        expected = format!("{expected}{signal}\n");
+        kubesup.wait_printed(&expected);
+        assert_eq!(
+            kubesup.log().contains("shutting down"),
+            expected.contains("15")
+        );
+    }
+    assert!(!kubesup.exits_within(Duration::from_secs(3)));
+    kubesup.signal(10);
+    assert_eq!(kubesup.wait_exit(), 7);
+}
+
+#[test]
+fn unknown_stop_signal_ends_container_during_window() {
+    let mut pod = pod("first");
+    let mut kubesup = start(&pod);
+    pod.source.update(&[("app", b"second")]);
+    kubesup.wait_printed("first\nsecond\n");
+    kubesup.signal(10);
+    assert_eq!(kubesup.wait_exit(), 128 + 10);
+}
+
+#[test]
+fn program_starts_despite_invalid_annotation_and_missing_token() {
+    let mut pod = pod("first");
+    pod.annotations["kubesup.dev/reconfigure"] = json!("SIGHUP");
+    pod.annotations["kubesup.dev/rollout"] = json!("canary");
+    let status = start(&pod).run_subcommand(&["status"]).stdout;
+    for text in ["ignoring kubesup.dev/reconfigure", "the canary is off"] {
+        assert!(status.contains(text), "{status}");
+    }
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn pod_joins_rollout_late_and_never_returns_to_volumes() {
+    let namespace = Namespace::new(ApiServer::shared());
+    let mut pod = pod("first");
+    pod.annotations["kubesup.dev/rollout"] = json!("canary");
+    pod.annotations["kubesup.dev/service"] = json!(SERVICE);
+    pod.annotations["kubesup.dev/stability-window"] = json!("1s");
+    namespace.put::<Pod>(json!({
+        "metadata": {"name": "demo-0", "annotations": pod.all_annotations()},
+        "spec": {"containers": [{"name": "demo", "image": "demo", "command": ["kubesup", "run", "--injected=/x"]}]},
+    }));
+    let uid = namespace
+        .address("demo-0", "10.0.0.1")
+        .metadata
+        .uid
+        .expect("a UID");
+    pod.dir
+        .write("pod/uid", &uid)
+        .write("pod/namespace", namespace.name());
+    namespace.config_map("demo-config", json!({"app": "second"}));
+    let proxy = TcpProxy::to(namespace.server());
+
+    let kubeconfig = proxy
+        .kubeconfig(&namespace.server().kubeconfig(User::Kubesup))
+        .display()
+        .to_string();
+    let kubesup = run(
+        &pod,
+        pod.kubesup().flag("--kubeconfig", &kubeconfig),
+        PROGRAM,
+    );
+    kubesup.wait_ready();
+    kubesup.wait_readyz("the canary is off: cannot read this Pod: 403 forbidden");
+    pod.source.update(&[("app", b"second")]);
+    kubesup.wait_printed("first\nsecond\n");
+
+    namespace.role(minimal_rules(&[json!({"apiGroups": [""], "resources": ["configmaps"], "verbs": ["list", "watch", "patch"]})]));
+    kubesup.wait_readyz("the canary is off: Service demo does not exist");
+    namespace.endpoints(&[]);
+    kubesup.wait_readyz("kubesup.demo.default.rollout does not exist");
+    namespace.put::<ConfigMap>(json!({"metadata": {"name": "kubesup.demo.default.rollout"}}));
+    let status = || serde_json::from_str::<Value>(&kubesup.get("/v1/status").1).expect("JSON");
+    wait_until("the Pod joins", status, |status| {
+        status["rollout"]["revision"].is_string()
+    });
+    assert_eq!(kubesup.output(), "first\nsecond\n");
+
+    pod.source.update(&[("app", b"typo")]);
+    let next = next_container(&pod, kubesup).flag("--kubeconfig", &kubeconfig);
+    proxy.close();
+    let kubesup = run(&pod, next, PROGRAM);
+    kubesup.wait_readyz("using the cached state");
+    kubesup.wait_printed("second\n");
+}
