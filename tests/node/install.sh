@@ -3,7 +3,7 @@
 set -euo pipefail
 packages=()
 for pair in runc:runc iptables:iptables conntrack:conntrack ip:iproute2 mkfs.ext4:e2fsprogs curl:curl openssl:openssl \
-  dnsmasq:dnsmasq-base; do
+  dnsmasq:dnsmasq-base python3:python3; do
   command -v "${pair%%:*}" >/dev/null || packages+=("${pair#*:}")
 done
 [ -x /usr/lib/cni/bridge ] || packages+=(containernetworking-plugins)

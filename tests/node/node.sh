@@ -35,6 +35,8 @@ if [ "${1:-}" != --inside ]; then
     if [ ! -e "$dir" ]; then mkdir "$dir"; created+=("$dir"); fi
   done
   cleanup() {
+    # A second Ctrl-C must not interrupt the cleanup.
+    trap '' INT TERM
     # Killing PID 1 of the namespace kills all other processes in the namespace.
     if [ -n "${inside:-}" ]; then kill -KILL "$inside" 2>/dev/null || true; wait "$inside" 2>/dev/null || true; fi
     for index in "${!settings[@]}"; do
@@ -53,7 +55,8 @@ if [ "${1:-}" != --inside ]; then
   trap cleanup EXIT
   trap 'exit 130' INT
   trap 'exit 143' TERM
-  unshare --mount --net --pid --fork --kill-child --mount-proc "$here/node.sh" --inside "$@" &
+  # A process on the machine can enter the network namespace through NODE_PID.
+  NODE_PID=$BASHPID unshare --mount --net --pid --fork --kill-child --mount-proc "$here/node.sh" --inside "$@" &
   inside=$!
   status=0
   wait "$inside" || status=$?

@@ -74,10 +74,36 @@ for applet in awk cat chmod chown grep id ln mkdir mv rm sleep start-stop-daemon
 "$root/image/archive.sh" "$images/orphans.tar" docker.io/library/orphans:node "$(dpkg --print-architecture)" /bin/kubesup --user 0 \
   bin="$images/bin" none="$images/none" bin/kubesup="$binaries/kubesup":0755 bin/sh="$busybox":0755
 export NODE_IMAGES="$images/kubesup.tar $images/kubesup-demo.tar $images/next.tar $images/orphans.tar"
+# Builds Helm and the images for tests/node/charts. A node cannot download them.
+prepare_charts() {
+  HELM=$("$root/tests/tools/kubernetes/helm.sh")
+  export HELM
+  # This image takes about as long to compress as the others together.
+  "$here/rootfs.sh" prometheus SIGTERM /usr/bin/prometheus prometheus >"$images/prometheus" &
+  haproxy=$("$here/rootfs.sh" haproxy SIGTERM /usr/sbin/haproxy haproxy)
+  pgbouncer=$("$here/rootfs.sh" pgbouncer SIGTERM /usr/sbin/pgbouncer pgbouncer postgresql-client)
+  httpd=$("$here/rootfs.sh" httpd SIGWINCH /usr/sbin/apache2 apache2-bin)
+  wait $!
+  chart_images="$images/kubesup.tar $haproxy $pgbouncer $httpd $(cat "$images/prometheus")"
+}
+# Builds Helm and the image for examples/chart.
+prepare_example() {
+  HELM=$("$root/tests/tools/kubernetes/helm.sh")
+  export HELM
+  example_images="$images/kubesup.tar $("$here/rootfs.sh" nginx SIGQUIT /usr/sbin/nginx nginx)"
+}
 machine_state >"$images/before"
 if [ $# -gt 1 ]; then
   shift
-  "$here/node.sh" "$@"
+  if [ "$1" -ef "$here/injection.sh" ]; then
+    prepare_charts
+    NODE_IMAGES=$chart_images
+  elif [[ $1 -ef $here/demo-cluster.sh || $1 -ef $here/record.sh || $1 -ef $here/readme.sh ]]; then
+    prepare_example
+    NODE_IMAGES=$example_images
+  fi
+  # readme.sh starts its own node.
+  if [ "$1" -ef "$here/readme.sh" ]; then "$@"; else "$here/node.sh" "$@"; fi
   assert_no_leaks "$1"
   exit 0
 fi
@@ -108,17 +134,21 @@ postgres=$("$here/rootfs.sh" postgres SIGINT "/usr/lib/postgresql/$POSTGRESQL/bi
 NODE_IMAGES="$images/kubesup.tar $nginx $redis $postgres" "$here/node.sh" "$here/unmodified.sh"
 assert_no_leaks "the unmodified image tests"
 
+echo "# the README's example and the demo cluster"
+prepare_example
+NODE_IMAGES=$example_images "$here/readme.sh"
+assert_no_leaks "the demo cluster"
+
 echo "# injection by label"
-NODE_IMAGES="$images/kubesup.tar $nginx" "$here/node.sh" "$here/injection.sh"
-assert_no_leaks "the injection test"
+prepare_charts
+NODE_IMAGES=$chart_images "$here/node.sh" "$here/injection.sh"
+assert_no_leaks "the injection tests"
 
 echo "# edits to HAProxy and nginx under load"
-haproxy=$("$here/rootfs.sh" haproxy SIGTERM /usr/sbin/haproxy haproxy)
 NODE_IMAGES="$haproxy $nginx" "$here/node.sh" "$here/edits.sh"
 assert_no_leaks "the edit tests"
 
 echo "# reloads by signal under load"
-pgbouncer=$("$here/rootfs.sh" pgbouncer SIGTERM /usr/sbin/pgbouncer pgbouncer)
 NODE_IMAGES="$haproxy $nginx $pgbouncer $postgres" "$here/node.sh" "$here/signals.sh"
 assert_no_leaks "the signal tests"
 

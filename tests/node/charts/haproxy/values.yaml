@@ -1,0 +1,8 @@
+tag: node
+podLabels: {}
+podAnnotations: {}
+# The program reports this name to its clients.
+edit: first
+extraConfig: ""
+port: 8080
+livenessProbe: {tcpSocket: {port: main}}
