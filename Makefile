@@ -18,13 +18,19 @@ endif
 # Stops a target whose tests need root, before it builds anything.
 require_root = [ "$$(id -u)" = 0 ] || { echo "cannot run make $@: its tests need root; run it as root, or run cargo test for the tests that do not" >&2; exit 1; }
 
-.PHONY: help demo build dist demo-program manual-program image release docs test test-versions test-node test-node-rollout compare compare-short recording soak attack fuzz lint lint-release audit format bench fleet growth guard
+.PHONY: help demo demo-cluster build dist demo-program manual-program image release docs test test-versions test-node test-node-rollout compare compare-short recording soak attack fuzz lint lint-release audit format bench fleet growth guard
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 demo: ## Run the demo locally, without a cluster
 	cargo run --locked -- run -f examples/demo
+
+demo-cluster: ## Run the README's example under load on a local node, until Ctrl-C (needs root; installs missing packages with apt-get)
+	@[ "$$(id -u)" = 0 ] || { echo "cannot run make $@: the node needs root; run it as root, or run make demo" >&2; exit 1; }
+	@tests/tools/kubernetes/toolchain.sh
+	@$(MAKE) --no-print-directory build demo-program manual-program
+	tests/node/run.sh target/$(host)/release tests/node/demo-cluster.sh
 
 build: ## Build the static binary: target/<host>/release/kubesup
 	$(static) $(program) --release $(linked)
@@ -90,7 +96,7 @@ compare-short: ## Run four scenarios of the comparison with the debug binary, as
 	cargo test --locked --workspace --no-run
 	KUBESUP=target/debug/kubesup tests/compare/compare.py good-edit unhealthy-edit env-secret-with-edit signal-refused-edit
 
-recording: build demo-program manual-program ## Record the README's terminal session on a real node (needs root and termtosvg)
+recording: build demo-program manual-program ## Record the README's terminal session on a real node (needs root)
 	@tests/tools/kubernetes/toolchain.sh
 	tests/node/run.sh target/$(host)/release tests/node/record.sh $(CURDIR)/docs/images/canary.svg
 

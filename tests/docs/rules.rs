@@ -43,6 +43,9 @@ const NEEDS_PORT_FORWARD: &str = "port forwarding requires a kubelet; the group 
 /// The reason for skipping the commands that install a release.
 const NEEDS_RELEASE: &str = "requires a release build; `make test-node` runs the command";
 
+/// The reason for skipping the commands that use `examples/chart`.
+const NEEDS_NODE: &str = "requires a kubelet; tests/node/readme.sh runs the command from its page";
+
 /// The command prefixes and their modes. The first matching row applies.
 const COMMANDS: &[(&str, Mode)] = &[
     ("cargo run -- run -f examples/demo", Mode::StartDemo),
@@ -59,6 +62,15 @@ const COMMANDS: &[(&str, Mode)] = &[
     ("kubesup run core/redis ", Mode::WithAppManifest),
     ("kubesup check -f ", Mode::Local),
     ("kubesup run -- ", Mode::Entrypoint),
+    ("helm template web ", Mode::Skip(NEEDS_NODE)),
+    ("helm install web ", Mode::Skip(NEEDS_NODE)),
+    ("helm upgrade web ", Mode::Skip(NEEDS_NODE)),
+    ("helm upgrade --install web ", Mode::Skip(NEEDS_NODE)),
+    ("kubectl exec deployment/web ", Mode::Skip(NEEDS_NODE)),
+    (
+        "kubesup rollout status deployment/web ",
+        Mode::Skip(NEEDS_NODE),
+    ),
     ("kubesup rbac ", Mode::Cluster),
     ("kubesup leader transfer ", Mode::Cluster),
     (
@@ -81,6 +93,7 @@ const COMMANDS: &[(&str, Mode)] = &[
         Mode::ClusterDry,
     ),
     ("kubectl apply -f examples/", Mode::Cluster),
+    ("kubectl apply -k examples/patched", Mode::Cluster),
     ("kubectl apply -f app.yaml", Mode::Cluster),
     ("kubectl create serviceaccount ", Mode::Cluster),
     ("kubectl create configmap ", Mode::Cluster),
@@ -144,12 +157,15 @@ pub enum BlockKind {
     RolloutFailure,
     /// Output of a `kubesup diff` command in the documentation.
     Diff,
+    /// Chart values that the `recipes` module runs with the real program.
+    Recipe,
     /// A file for another tool. It is not tested.
     OtherTool,
 }
 
 const FILES: &[(&str, &str, BlockKind)] = &[
     ("yaml", "apiVersion: ", BlockKind::Manifest),
+    ("yaml", "podAnnotations:\n  # With args", BlockKind::Recipe),
     ("yaml", "kubesup.dev/", BlockKind::Annotations),
     (
         "yaml",
@@ -164,6 +180,7 @@ const FILES: &[(&str, &str, BlockKind)] = &[
     ("yaml", "- uses: actions/checkout@", BlockKind::OtherTool),
     ("diff", "", BlockKind::Diff),
     ("yaml", "podLabels:\n", BlockKind::OtherTool),
+    ("yaml", "ignoreDifferences:", BlockKind::OtherTool),
     ("dockerfile", "", BlockKind::OtherTool),
 ];
 

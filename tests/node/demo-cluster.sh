@@ -6,7 +6,9 @@ set -euo pipefail
 echo "The node is ready. Installing examples/chart with the README's values."
 prepare_node
 enter_directory "$NODE_WORK/demo" README.md
-for command in "${commands[@]:0:2}"; do eval "$command" >/dev/null; done
+for command in "${commands[@]:0:2}"; do
+  output=$(eval "$command" 2>&1) || fail "$command: $output"
+done
 start_load default
 
 # readme.sh runs the indented lines.

@@ -12,7 +12,7 @@ show() { # COMMAND
 }
 prepare_node
 enter_directory "$NODE_WORK/recording" README.md
-for command in "${commands[@]:0:2}" "${commands[3]}"; do eval "$command"; done
+for command in "${commands[@]:0:2}"; do eval "$command"; done
 start_load default
 await "a request succeeds" grep ^ok requests
 {

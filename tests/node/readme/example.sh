@@ -57,6 +57,7 @@ SCRIPT
 
   # The node cannot pull images, so Debian's nginx takes the name of the official image.
   local image
+  local -x CONTAINERD_SUPPRESS_DEPRECATION_WARNINGS=true
   image=$(ctr --namespace k8s.io images list --quiet | grep '/nginx:node$')
   ctr --namespace k8s.io images tag "$image" "${image%/*}/$(sed -n 's/^image: //p' "$root/examples/chart/values.yaml")" >/dev/null
   kubectl apply -f "$NODE_RELEASE/install.yaml" >/dev/null

@@ -1,0 +1,9 @@
+image: nginx:1.28
+replicaCount: 3
+podLabels: {}
+podAnnotations: {}
+
+# The body of each response.
+greeting: Hello
+# The status of each response. nginx rejects a word such as "oops". It accepts 500, but the readiness probe then fails.
+status: 200
