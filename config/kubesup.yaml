@@ -54,7 +54,7 @@ listen-http: "[::]:9631"
 # and --certs. Not available as an annotation.
 # ca-certs: /tls/ca.crt
 
-# Name of the supervised service [default: the Pod's app.kubernetes.io/name label, then the name of the package, the
+# Name of the supervised program [default: the Pod's app.kubernetes.io/name label, then the name of the package, the
 # Pod's owner or the Pod].
 # name: web
 
@@ -129,7 +129,12 @@ cluster-domain: cluster.local
 # Replace an existing file at the path of a link.
 link-replace: false
 
-# Timeout for the check hook. kubesup kills any hook that exceeds its timeout.
+# Command that validates changed files before the program loads them, instead of the check hook. kubesup writes the
+# files, runs the command without a shell, and restores the previous files unless the exit status is 0. If no previous
+# files exist, the program starts regardless of the result.
+# check: nginx -t
+
+# Timeout for the check hook, or for the command in the check setting. kubesup kills any hook that exceeds its timeout.
 check-timeout: 60s
 
 # Time that the program must stay healthy after a change before the change becomes stable. During this time, the health
@@ -161,8 +166,8 @@ health-check-timeout: 60s
 # reconfigure-credentials: files/token
 
 # Files and directories, such as mounted ConfigMaps and Secrets, whose changes reconfigure the program. Each path must
-# be absolute. A change has the same effect as a change in config/, but kubesup cannot validate the change or roll it
-# back.
+# be absolute. A change has the same effect as a change in config/, but kubesup cannot roll the change back, and only
+# the check setting can validate it.
 # watch: /etc/app,/etc/tls
 
 # Timeout for the reconfigure hook, or for the method in the reconfigure setting.

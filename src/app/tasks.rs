@@ -56,8 +56,8 @@ impl Tasks {
                 code = &mut service => break code,
                 Some(result) = self.set.join_next(), if !task_failed => {
                     match result {
-                        Ok(name) => error!(task = name, "background task exited unexpectedly, stopping the service"),
-                        Err(error) => error!(%error, "background task failed, stopping the service"),
+                        Ok(name) => error!(task = name, "background task exited unexpectedly, stopping the program"),
+                        Err(error) => error!(%error, "background task failed, stopping the program"),
                     }
                     task_failed = true;
                     self.shutdown.cancel();

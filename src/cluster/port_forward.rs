@@ -24,6 +24,7 @@ use tokio::time::timeout;
 use super::access::{self, AccessError};
 use super::client::{self, Access, ClientError};
 use super::identity;
+use super::status::lacks_permission;
 use super::workload::{Workloads, runs_kubesup};
 
 /// Timeout for opening a port-forward connection to a Pod.
@@ -265,14 +266,16 @@ impl Cluster {
         subresource: &str,
         connecting: impl Future<Output = kube::Result<T>>,
     ) -> Result<T, String> {
+        let forbidden = format!(
+            "403 forbidden: grant get and create on pods/{subresource} in {}",
+            self.namespace
+        );
         match timeout(CONNECT, connecting).await {
             Err(_) => Err(format!("connection timed out after {CONNECT:?}")),
             Ok(Err(kube::Error::UpgradeConnection(UpgradeConnectionError::ProtocolSwitch(
                 status,
-            )))) if status == StatusCode::FORBIDDEN => Err(format!(
-                "403 forbidden: grant get and create on pods/{subresource} in {}",
-                self.namespace
-            )),
+            )))) if status == StatusCode::FORBIDDEN => Err(forbidden),
+            Ok(Err(kube::Error::Api(status))) if lacks_permission(&status) => Err(forbidden),
             Ok(result) => result.map_err(|error| access::classify_error(&error).to_string()),
         }
     }

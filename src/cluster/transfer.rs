@@ -46,14 +46,12 @@ pub enum TransferError {
     #[error("Lease {0}: {1}")]
     Obstacle(String, Obstacle),
     /// A permission is missing.
-    #[error("cannot {verb} the Lease: {lease}: {reason}; {grant}")]
+    #[error("cannot {verb} the Lease: {lease}: 403 forbidden; {grant}")]
     Forbidden {
         /// The attempted operation.
         verb: &'static str,
         /// The Lease, as `namespace/name`.
         lease: String,
-        /// The API server's error.
-        reason: AccessError,
         /// The RBAC rule to grant.
         grant: String,
     },
@@ -292,10 +290,9 @@ impl GroupLease {
     ) -> TransferError {
         let lease = self.object();
         match reason {
-            reason @ AccessError::Forbidden(_) => TransferError::Forbidden {
+            AccessError::Forbidden(_) => TransferError::Forbidden {
                 verb,
                 lease,
-                reason,
                 grant: permission.grant(std::slice::from_ref(&self.lease)),
             },
             reason => TransferError::Failed {

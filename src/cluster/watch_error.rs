@@ -57,6 +57,16 @@ impl Failure {
         }
     }
 
+    /// Returns the user who lacks a permission, if the API server names one.
+    pub(super) fn denied_user(&self) -> Option<String> {
+        let Failure::Watcher(error) = self else {
+            return None;
+        };
+        let (_, rest) = status(error)?.message.split_once("is forbidden: User \"")?;
+        let (user, _) = rest.split_once('"')?;
+        Some(sanitize(user))
+    }
+
     /// Returns the printable details of the failure.
     pub(super) fn cause(&self, target: &Target) -> String {
         if target.is_secret() {

@@ -74,13 +74,11 @@ fn common_first(arg: Arg) -> Arg {
     }
     let mut common = Key::COMMON.iter().map(|key| key.name()).chain(["filename"]);
     // `--config` is the settings file. The `config` setting has no flag.
-    match common.position(|name| arg.get_id() == name && name != "config") {
-        Some(position) => arg.help_heading(None).display_order(position),
-        None => {
-            let position = Key::COMMON.len() + 1 + arg.get_display_order();
-            arg.hide_short_help(true).display_order(position)
-        }
+    if let Some(position) = common.position(|name| arg.get_id() == name && name != "config") {
+        return arg.help_heading(None).display_order(position);
     }
+    let position = Key::COMMON.len() + 1 + arg.get_display_order();
+    arg.hide_short_help(true).display_order(position)
 }
 
 impl RunFlags {

@@ -31,7 +31,11 @@ pub(super) fn unknown_command(command: &clap::Command, arguments: &[OsString]) -
             .get_subcommands()
             .map(clap::Command::get_name)
             .collect();
-        let hint = keys::hint(&word.to_string_lossy(), names.iter().copied());
+        let hint = if word == "reload" && names.contains(&"reconfigure") {
+            "; did you mean reconfigure?".to_owned()
+        } else {
+            keys::hint(&word.to_string_lossy(), names.iter().copied())
+        };
         let available = format!("available commands: {}", names.join(", "));
         let hint = if !hint.is_empty() {
             hint
@@ -177,6 +181,10 @@ mod tests {
         assert_eq!(
             message(&["kubesup", "leader", "shwo"]),
             "unknown kubesup leader command shwo; did you mean show?"
+        );
+        assert_eq!(
+            message(&["kubesup", "reload"]),
+            "unknown kubesup command reload; did you mean reconfigure?"
         );
         let program = message(&["kubesup", "nginx", "-g", "daemon off;"]);
         assert!(

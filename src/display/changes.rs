@@ -121,7 +121,7 @@ impl Change {
             add("files", &self.files.join(", "));
         }
         for hook in &self.hooks {
-            add("hook", &hook.summary());
+            add("step", &hook.summary());
             for line in &hook.output {
                 add("", line);
             }
@@ -135,7 +135,8 @@ impl Change {
 
 impl Hook {
     fn summary(&self) -> String {
-        let name = &self.hook;
+        let known = kubesup_settings::Hook::named(&self.hook);
+        let name = known.map_or_else(|| self.hook.clone(), kubesup_settings::Hook::subject);
         match (self.exit_code, self.duration_ms) {
             (Some(code), Some(milliseconds)) => {
                 format!("{name} exited with status {code} after {milliseconds} ms")
@@ -178,7 +179,7 @@ mod tests {
             "changed": [{"object": "ConfigMap shop/demo", "key": "app.toml", "change": "changed"}],
             "files": ["config/app.conf"], "revision": "3f9ac0ffee12", "leadership": null, "action": "reconfigure", "reason": null,
             "hooks": [{"hook": "reconfigure", "pid": 42, "started_at": 1, "exit_code": 4, "duration_ms": 31, "output": ["no\u{1b}[2J"]}],
-            "result": {"state": "failed", "errors": ["reconfigure hook failed with status 4"]},
+            "result": {"state": "failed", "errors": ["the reload failed with status 4"]},
         }))
         .expect("a change")
     }
@@ -190,9 +191,9 @@ mod tests {
             revision  3f9ac0ffee12
             changed   ConfigMap shop/demo, app.toml
             files     config/app.conf
-            hook      reconfigure exited with status 4 after 31 ms
+            step      the reload exited with status 4 after 31 ms
                       no\u{1b}[2J
-            error     reconfigure hook failed with status 4
+            error     the reload failed with status 4
         ");
     }
 

@@ -1,6 +1,6 @@
 //! Formats supervisor status as a table, a detailed report or a restart preview.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::fmt::Write as _;
 use std::time::Duration;
 
@@ -138,7 +138,6 @@ fn name(status: &Status) -> &str {
 }
 
 fn row(status: &Status, most_common: &str, now: u64, width: Width) -> Vec<Cell> {
-    let reason = reason(status).unwrap_or_default();
     let since = |time: Option<u64>| time.map(|time| ago(time, now)).unwrap_or_default();
     let leader = status.leader.as_ref();
     let mut cells = vec![
@@ -188,36 +187,31 @@ fn row(status: &Status, most_common: &str, now: u64, width: Width) -> Vec<Cell> 
             plain(&status.version),
         ]);
     }
-    let displayed = match width {
-        Width::Narrow => truncate::truncate(&reason, MAX_REASON_CHARS),
-        Width::Wide => reason,
+    cells
+}
+
+fn reason_cell(status: &Status, width: Width) -> Cell {
+    let Some(reason) = reason(status) else {
+        return plain("");
     };
     let tone = if status.ready {
         Tone::Warning
     } else {
         Tone::Error
     };
-    cells.push(cell(
-        &displayed,
-        if displayed.is_empty() {
-            Tone::Plain
-        } else {
-            tone
-        },
-    ));
-    cells
+    match width {
+        Width::Narrow => cell(&truncate::truncate(&reason, MAX_REASON_CHARS), tone),
+        Width::Wide => cell(&reason, tone),
+    }
 }
 
 /// Describes the watches and returns whether they are stale. Returns `None` in local mode.
 fn watch_summary(status: &Status) -> Option<(String, bool)> {
     let failing = status.watches.iter().find(|watch| watch.error.is_some());
     if let Some(watch) = failing {
-        let error = watch.error.as_deref().unwrap_or_default();
+        // The `watches` check reports the error.
         let (watch_name, heard) = (&watch.watch, last_contact(watch));
-        return Some((
-            format!("stale: {watch_name}, last contact {heard}: {error}"),
-            true,
-        ));
+        return Some((format!("stale: {watch_name}, last contact {heard}"), true));
     }
     let age_of = |watch: &WatchBody| watch.age_seconds.unwrap_or(f64::INFINITY);
     let oldest = status
@@ -246,8 +240,7 @@ fn id(revision: Option<&RevisionBody>) -> &str {
     revision.map_or("", |revision| &revision.id)
 }
 
-/// Formats a table with a row for each supervisor.
-pub fn rows(all: &[Status], now: u64, width: Width, color: ColorMode) -> String {
+fn headers(width: Width) -> Vec<&'static str> {
     let mut headers = vec![
         "POD",
         "READY",
@@ -263,11 +256,21 @@ pub fn rows(all: &[Status], now: u64, width: Width, color: ColorMode) -> String 
     if width == Width::Wide {
         headers.extend(["SERVICE", "TERM", "PID", "VERSION"]);
     }
+    headers
+}
+
+/// Formats a table with a row for each supervisor.
+pub fn rows(all: &[Status], now: u64, width: Width, color: ColorMode) -> String {
+    let mut headers = headers(width);
     headers.push("REASON");
     let most_common = most_common(all);
     let rows: Vec<Vec<Cell>> = all
         .iter()
-        .map(|status| row(status, most_common, now, width))
+        .map(|status| {
+            let mut cells = row(status, most_common, now, width);
+            cells.push(reason_cell(status, width));
+            cells
+        })
         .collect();
     table(&headers, &rows, color)
 }
@@ -286,8 +289,13 @@ fn most_common(all: &[Status]) -> &str {
 
 /// Formats a supervisor's row, failing checks, warnings, last change and watch state.
 pub fn single(status: &Status, now: u64, width: Width, color: ColorMode) -> String {
-    let mut text = rows(std::slice::from_ref(status), now, width, color);
+    let mut text = table(
+        &headers(width),
+        &[row(status, running(status), now, width)],
+        color,
+    );
     text.push('\n');
+    let mut reported = HashSet::new();
     for check in status.checks.iter().filter(|check| !check.ok) {
         let (name, tone) = if check.required {
             ("not ready", Tone::Error)
@@ -295,6 +303,9 @@ pub fn single(status: &Status, now: u64, width: Width, color: ColorMode) -> Stri
             ("degraded", Tone::Warning)
         };
         for reason in &check.reasons {
+            if !reported.insert(root_cause(status, reason)) {
+                continue;
+            }
             labeled_line(
                 &mut text,
                 name,
@@ -327,6 +338,17 @@ pub fn single(status: &Status, now: u64, width: Width, color: ColorMode) -> Stri
         labeled_line(&mut text, "watches", &summary, tone, color);
     }
     text
+}
+
+/// Returns the watch error that a reason quotes, or the whole reason. Several checks can report the same cause.
+fn root_cause<'a>(status: &'a Status, reason: &'a str) -> &'a str {
+    let mut errors = status
+        .watches
+        .iter()
+        .filter_map(|watch| watch.error.as_deref());
+    errors
+        .find(|error| reason.ends_with(error))
+        .unwrap_or(reason)
 }
 
 /// Describes the rollout's phase, revisions and next step. The `rollout` check reports failures and errors.
@@ -503,8 +525,8 @@ mod tests {
             },
         ];
         insta::assert_snapshot!(single(&supervisor, 1_100, Width::Narrow, ColorMode::None), @r"
-        POD     READY  STATE    HEALTH  LEADER  REVISION     LATEST  RESTARTS  AGE   LAST TRANSITION  REASON
-        demo-0  yes    running  OK      demo-1  aaa applied  -       0         100s  60s              watches: this Pod: refused
+        POD     READY  STATE    HEALTH  LEADER  REVISION     LATEST  RESTARTS  AGE   LAST TRANSITION
+        demo-0  yes    running  OK      demo-1  aaa applied  -       0         100s  60s
 
         degraded    watches: this Pod: refused
         watches     up to date: oldest contact 50s ago
@@ -518,10 +540,7 @@ mod tests {
         supervisor.watches[0].error = Some("refused".into());
         assert_eq!(
             old(&supervisor),
-            (
-                "stale: this Pod, last contact 12s ago: refused".into(),
-                true
-            )
+            ("stale: this Pod, last contact 12s ago".into(), true)
         );
     }
 

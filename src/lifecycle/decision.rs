@@ -82,8 +82,8 @@ impl fmt::Display for Cause {
             }
             Cause::HookRequest(hook) => write!(
                 f,
-                "the {} hook requested a restart (status {RESTART_EXIT_CODE})",
-                hook.name()
+                "{} requested a restart (status {RESTART_EXIT_CODE})",
+                hook.subject()
             ),
             Cause::Control(request) => write!(f, "requested by {request}"),
             Cause::DemotionTimeout => write!(f, "demotion timed out"),

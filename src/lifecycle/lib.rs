@@ -335,10 +335,10 @@ impl fmt::Display for Notice {
             Notice::Failed {
                 job, code, cause, ..
             } => {
-                write!(f, "{} hook {}", job.name(), cause.with_code(*code))
+                write!(f, "{} {}", job.subject(), cause.with_code(*code))
             }
             Notice::NotStarted { job, error } => {
-                write!(f, "{} hook could not be started: {error}", job.name())
+                write!(f, "{} could not be started: {error}", job.subject())
             }
             Notice::FailedToStart {
                 code,
@@ -347,7 +347,7 @@ impl fmt::Display for Notice {
                 ..
             } => write!(
                 f,
-                "run hook {} after {duration:.1?} (failed to start)",
+                "the program {} after {duration:.1?} (failed to start)",
                 cause.with_code(*code)
             ),
             Notice::Unhealthy { failures } => {
@@ -368,8 +368,8 @@ impl fmt::Display for Notice {
                 f,
                 "waiting for remaining processes to exit, for up to {grace:.1?}: {remaining}"
             ),
-            Notice::Daemonized(remaining) => write!(f, "run hook {}", daemonized(remaining)),
-            Notice::ExitedCleanly => write!(f, "run hook {EXITED_CLEANLY}"),
+            Notice::Daemonized(remaining) => write!(f, "the program {}", daemonized(remaining)),
+            Notice::ExitedCleanly => write!(f, "the program {EXITED_CLEANLY}"),
             Notice::RemainingKilled(remaining) => {
                 write!(f, "killed remaining processes: {remaining}")
             }
@@ -386,9 +386,9 @@ impl fmt::Display for Notice {
                 kubesup_settings::signal::display(*signal)
             ),
             Notice::Killed(job) => {
-                write!(f, "{} hook did not stop in time and was killed", job.name())
+                write!(f, "{} did not stop in time and was killed", job.subject())
             }
-            Notice::TimedOut(job) => write!(f, "{} hook timed out and was killed", job.name()),
+            Notice::TimedOut(job) => write!(f, "{} timed out and was killed", job.subject()),
             Notice::Reconfigured { signaled: false } => write!(f, "reconfigured the program"),
             Notice::Reconfigured { signaled: true } => write!(f, "signaled the program to reload"),
             Notice::ReconfigureFailed { error, retry } => {
@@ -396,7 +396,7 @@ impl fmt::Display for Notice {
             }
             Notice::RestartRequested(hook) => decision::Cause::HookRequest(*hook).fmt(f),
             Notice::HookFailed { job, code } => {
-                write!(f, "{} hook failed with status {code}", job.name())
+                write!(f, "{} failed with status {code}", job.subject())
             }
             Notice::BackingOff(time) => write!(f, "backing off for {time:.1?} before restarting"),
             Notice::BudgetExhausted { code } => {
@@ -410,7 +410,7 @@ impl fmt::Display for Notice {
 }
 
 /// The hint for a task that runs as a long-running service.
-pub const EXITED_CLEANLY: &str = "exited with status 0 and will be restarted: keep a service in the foreground, or run a task with --once or \
+pub const EXITED_CLEANLY: &str = "exited with status 0 and will be restarted: keep the program in the foreground, or run a task with --once or \
  on-exit: exit";
 
 /// Returns the hint for a program that daemonizes.

@@ -132,14 +132,20 @@ impl EventTracker {
 
 /// Returns the Event for an unexpected exit of the program or `init`. A later restart gets a separate Event.
 fn exit_event(change: &Change) -> Option<PodEvent> {
-    let reason = change.reason.filter(|reason| reason.is_failure())?;
+    if !change.reason?.is_failure() {
+        return None;
+    }
     let mut runs = change.hooks.iter().rev();
     let run = runs.find(|run| run.exit_code.is_some());
     if run.is_some_and(|run| run.exit_code == Some(0)) {
         return Some(match change.action {
             // A task completed.
             Decision::Stop => reported(false, "ProgramCompleted", change.cause.clone()),
-            _ => reported(true, "ProgramFailed", format!("run hook {EXITED_CLEANLY}")),
+            _ => reported(
+                true,
+                "ProgramFailed",
+                format!("the program {EXITED_CLEANLY}"),
+            ),
         });
     }
     // If no process ran, the output is the spawn error, which the cause already contains.
@@ -147,12 +153,7 @@ fn exit_event(change: &Change) -> Option<PodEvent> {
     let mut lines = started.into_iter().flat_map(|run| run.output.iter().rev());
     let last_output = lines.find(|line| !line.trim().is_empty());
     let last_output = last_output.map(|last_output| format!("; {}", last_line(last_output.trim())));
-    let text = format!(
-        "{} ({}){}",
-        change.cause,
-        reason.as_str(),
-        last_output.unwrap_or_default()
-    );
+    let text = format!("{}{}", change.cause, last_output.unwrap_or_default());
     Some(reported(true, "ProgramFailed", text))
 }
 
@@ -196,8 +197,10 @@ fn change_event(change: &Change) -> Option<PodEvent> {
             reported(false, "ProgramStarted", applied(description))
         }
         (Decision::Restart, State::Applied) => {
+            // After a failure, the description already states the reason.
             let reason = change
                 .reason
+                .filter(|reason| !reason.is_failure())
                 .map(|reason| format!(" ({})", reason.as_str()));
             reported(
                 false,

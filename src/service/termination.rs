@@ -5,7 +5,6 @@ use std::fmt::Write as _;
 use kubesup_lifecycle::ExitCause;
 use kubesup_lifecycle::exit::advice;
 use kubesup_lifecycle::status::{Ended, Status};
-use kubesup_settings::Hook;
 
 /// The maximum size of the termination message, in bytes.
 ///
@@ -21,10 +20,7 @@ pub fn report(status: &Status, own_code: i32, code: i32) -> Option<String> {
         .last_end
         .as_deref()
         .filter(|ended| !is_clean_exit(ended))?;
-    let subject = match ended.job {
-        Hook::Run => "the main process".to_owned(),
-        job => format!("the {} hook", job.name()),
-    };
+    let subject = ended.job.subject();
     let mut text = String::new();
     // Writing to a `String` cannot fail.
     let is_plain = ended.hint.is_none() && ended.cause == ExitCause::default();
@@ -68,6 +64,7 @@ mod tests {
     use std::time::Duration;
 
     use kubesup_lifecycle::exit::OutOfMemory;
+    use kubesup_settings::Hook;
 
     use super::*;
 
@@ -98,7 +95,7 @@ mod tests {
     fn message_has_reason_without_output() {
         assert_eq!(
             reported(ended(Hook::Run, 7)).as_deref(),
-            Some("the main process exited with status 7\n")
+            Some("the program exited with status 7\n")
         );
         assert_eq!(
             reported(ended(Hook::Init, 1)).as_deref(),
@@ -111,7 +108,7 @@ mod tests {
         };
         assert!(
             reported(killed)
-                .is_some_and(|text| text.starts_with("the main process did not stop in time"))
+                .is_some_and(|text| text.starts_with("the program did not stop in time"))
         );
         let early = Ended {
             failed_to_start: true,
@@ -132,7 +129,7 @@ mod tests {
         assert_eq!(
             reported(killed).as_deref(),
             Some(
-                "the main process was killed by an external SIGKILL: out of memory (limit \
+                "the program was killed by an external SIGKILL: out of memory (limit \
                  64Mi)\n"
             )
         );
@@ -146,7 +143,7 @@ mod tests {
         };
         assert_eq!(
             reported(task).as_deref(),
-            Some("the main process exited with status 0 and will be restarted: set once\n")
+            Some("the program exited with status 0 and will be restarted: set once\n")
         );
         let output = vec!["bind: address already in use".to_owned()];
         let refused = reported(Ended {
@@ -154,9 +151,7 @@ mod tests {
             ..ended(Hook::Run, 1)
         });
         assert!(refused.is_some_and(|text| {
-            text.starts_with(
-                "the main process exited with status 1; another process is using the port",
-            )
+            text.starts_with("the program exited with status 1; another process is using the port")
         }));
     }
 

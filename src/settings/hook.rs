@@ -65,6 +65,17 @@ impl Hook {
         }
     }
 
+    /// Returns the subject for a message. It names no hook if a command or a setting can replace the hook.
+    pub fn subject(self) -> String {
+        match self {
+            Hook::Run => "the program".to_owned(),
+            Hook::Reconfigure => "the reload".to_owned(),
+            Hook::HealthCheck => "the health check".to_owned(),
+            Hook::Check => "the check".to_owned(),
+            hook => format!("the {} hook", hook.name()),
+        }
+    }
+
     /// Returns the hook with this name.
     pub fn named(name: &str) -> Option<Hook> {
         Hook::ALL.into_iter().find(|hook| hook.name() == name)

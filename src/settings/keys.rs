@@ -65,6 +65,24 @@ pub enum KeyDefault {
 table!(keys);
 
 impl Key {
+    /// The settings that most workloads need. `kubesup run -h` and the settings reference start with them.
+    pub const COMMON: &'static [Key] = &[
+        Key::Reconfigure,
+        Key::Check,
+        Key::HealthCheck,
+        Key::Rollout,
+        Key::StabilityWindow,
+        Key::StopSignal,
+        Key::Watch,
+        Key::Service,
+        Key::Package,
+        Key::Link,
+        Key::Bind,
+        Key::Config,
+        Key::Templates,
+        Key::Files,
+    ];
+
     /// Returns the key with this name.
     pub fn from_name(name: &str) -> Option<Key> {
         Key::ALL.iter().copied().find(|key| key.name() == name)

@@ -315,7 +315,7 @@ fn restart_after_failed_reload_uses_applied_revision() {
     container
         .namespace
         .config_map(CONFIG, json!({"greeting": "bad"}));
-    kubesup.wait_readyz("reconfigure hook failed with status 1");
+    kubesup.wait_readyz("the reload failed with status 1");
     let record =
         || std::fs::read_to_string(cache_file.with_file_name("unverified")).unwrap_or_default();
     wait_until("the failure is recorded", record, |text| {

@@ -215,6 +215,20 @@ fn startup_waits_for_missing_objects_and_permissions() {
     kubesup.wait_readyz(&format!("Service {place}/demo has no EndpointSlices"));
     assert_eq!(kubesup.get("/readyz").0, 503);
 
+    // Each output reports the permission once, within three lines of a terminal.
+    let rule = r#"{apiGroups: [""], resources: [configmaps]"#;
+    let log = wait_until(rule, || kubesup.log(), |log| log.contains(rule));
+    for output in [log, kubesup.run_subcommand(&["status"]).stdout] {
+        let lines: Vec<_> = output
+            .lines()
+            .filter(|it| it.contains("cannot watch"))
+            .collect();
+        assert!(
+            matches!(lines[..], [line] if line.contains(rule) && line.len() <= 300),
+            "{output}"
+        );
+    }
+
     namespace.grant(&["demo-config"]);
     kubesup.wait_readyz(&format!("ConfigMap {place}/demo-config does not exist"));
     namespace.endpoints(&[]);

@@ -281,7 +281,7 @@ fn exit_status_3_restarts_once_per_change() {
             changes[0]["action"] == "restart" && changes[0]["result"]["state"] == "applied"
         });
         assert_eq!(
-            history[0]["cause"], "the reconfigure hook requested a restart (status 3)",
+            history[0]["cause"], "the reload requested a restart (status 3)",
             "{history}"
         );
         assert_eq!(history[0]["reason"], "app_config_updated", "{history}");

@@ -81,7 +81,7 @@ fn crash_after_failed_reload_restarts_with_applied_revision() {
     package.write("hooks/reconfigure", RELOAD);
     let kubesup = start(namespace.kubesup(), &package);
     namespace.config_map(CONFIG, json!({"greeting": "bad"}));
-    kubesup.wait_readyz("reconfigure hook failed with status 1");
+    kubesup.wait_readyz("the reload failed with status 1");
 
     let pid = kubesup.main_pid();
     signal_process(i32::try_from(pid).expect("a pid"), KILL);
@@ -123,7 +123,7 @@ fn revision_rolls_back_after_two_failed_starts() {
     kubesup.wait_ready();
     let report = kubesup.wait_readyz("[-]config failed (informational): revision ");
     assert!(
-        report.contains("failed: run hook exited with status 1"),
+        report.contains("failed: the program exited with status 1"),
         "{report}"
     );
     assert_eq!(kubesup.read("config/app.conf"), "greeting=old\nport=8080\n");

@@ -115,7 +115,7 @@ fn failed_start_records_last_output_lines() {
     });
     let cause = failure["cause"].as_str().expect("a cause");
     assert!(
-        cause.starts_with("run hook exited with status 7 after ")
+        cause.starts_with("the program exited with status 7 after ")
             && cause.contains("failed to start"),
         "{cause}"
     );

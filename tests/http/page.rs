@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 use crate::support::api_server::ApiServer;
 use crate::support::browser::{Browser, WIDE};
+use crate::support::injected::InjectedPod;
 use crate::support::kubesup::{Builder, Kubesup};
 use crate::support::namespace::{Namespace, minimal_rules};
 use crate::support::network::in_own_network_with_the_api_server;
@@ -204,6 +205,10 @@ fn check_group_with_leader() {
         .write("hooks/run", "#!/bin/sh\nexec sleep 1000\n")
         .write("hooks/reconfigure", "#!/bin/sh\n")
         .write(
+            "hooks/check",
+            "#!/bin/sh\n! grep geheim {{pkg.svc_config_path}}/app.conf\n",
+        )
+        .write(
             "hooks/health-check",
             "#!/bin/sh\necho 12 connections, none waits\n",
         );
@@ -265,9 +270,15 @@ fn check_group_with_leader() {
         browser.resize((WIDE.0, height.expect("a height")));
         for (scheme, name) in [("light", "page.webp"), ("dark", "page-dark.webp")] {
             browser.prefer(scheme);
-            std::fs::write(images.join(name), browser.screenshot()).expect("a screenshot");
+            std::fs::write(images.join(name), browser.screenshot("webp")).expect("a screenshot");
         }
     }
+
+    // The output of a failed check is hidden too.
+    namespace.config_map("demo-config", json!({"greeting": "geheim"}));
+    browser.wait_text("#failure", "kubectl logs -n web demo-0");
+    let text = browser.run("return document.documentElement.textContent");
+    assert!(!text.to_string().contains("geheim"), "{text}");
 }
 
 #[test]
@@ -281,9 +292,11 @@ fn edits_and_rejections_appear_without_page_reload() {
     browser.wait_text("#changes", "reconfigure");
 
     dir.write("config/app.conf", "{{#if}}");
-    let why = browser.wait_text("#reasons", "The latest change is not applied");
+    let why = browser.wait_text("#failure", "The edit was rejected");
     assert!(why.contains("config/app.conf"), "{why}");
     browser.wait_text("#changes", "rejected");
+    let (error, page) = (browser.text("#failure pre"), browser.text("body"));
+    assert_eq!(page.matches(&error).count(), 1, "{page}");
     assert_eq!(browser.text("#readiness"), "READY");
     assert_accessible(&browser);
 
@@ -344,7 +357,7 @@ fn page_follows_system_color_scheme() {
     let capture = |scheme| {
         browser.prefer(scheme);
         let colors = browser.run("const body = getComputedStyle(document.body); return [body.backgroundColor, body.color]");
-        (colors, browser.screenshot())
+        (colors, browser.screenshot("webp"))
     };
     let (light, dark) = (capture("light"), capture("dark"));
     assert_ne!(light.0, dark.0);
@@ -422,4 +435,71 @@ fn redacted_data_is_not_shown() {
     }
     let text = browser.run("return document.body.textContent");
     assert!(!text.to_string().contains("8080"), "{text}");
+}
+
+/// Rolls back an edit in an injected Pod, which has no hooks, and returns the failure that the page shows.
+fn rolled_back_edit(output: &str) -> String {
+    let annotations = json!({"kubesup.dev/reconfigure": "restart", "kubesup.dev/stability-window": "10m", "kubesup.dev/output": output});
+    let mut pod = InjectedPod::new(&[("app", b"good")], annotations);
+    let script = format!(
+        "grep bold {}/app && exit 1; exec sleep 1000",
+        pod.mount_path()
+    );
+    let (kubesup, browser) = open(pod.kubesup().command(&["sh", "-c", &script]));
+    pod.source.update(&[("app", HTML_INJECTION.as_bytes())]);
+    let failure = browser.wait_text("#failure", "The edit failed and was rolled back");
+    for part in [
+        "the program exited with status 1",
+        "Fix or revert ConfigMap default/demo-config.",
+    ] {
+        assert_eq!(failure.matches(part).count(), 1, "{failure}");
+    }
+    let [status, history] =
+        ["status", "history"].map(|name| kubesup.run_subcommand(&[name]).stdout);
+    for text in [
+        status,
+        history,
+        kubesup.log(),
+        kubesup.readyz(),
+        browser.text("body"),
+    ] {
+        assert!(
+            text.contains("the program exited") && !text.contains("hook"),
+            "{text}"
+        );
+    }
+    pod.source.update(&[("app", b"fixed")]);
+    wait_until(
+        "the failure disappears",
+        || browser.text("#failure"),
+        String::is_empty,
+    );
+    failure
+}
+
+#[test]
+#[ignore = "needs a browser: run make test"]
+fn rollback_shows_captured_output_or_refers_to_log() {
+    let command = "kubectl logs -n default demo-0";
+    let captured = rolled_back_edit("pipe");
+    assert!(
+        captured.contains(HTML_INJECTION) && !captured.contains(command),
+        "{captured}"
+    );
+    let inherited = rolled_back_edit("inherit");
+    assert!(inherited.contains(command), "{inherited}");
+}
+
+#[test]
+#[ignore = "needs a browser: run make test"]
+fn consecutive_endpoint_changes_share_one_row() {
+    let dir = demo("hi", 0);
+    let (_kubesup, browser) = open(local(&dir));
+    for others in 1..=3 {
+        let group = std::fs::read_to_string(demo("hi", others).path().join("group.yaml"));
+        dir.write("group.yaml", &group.expect("the manifests"));
+        browser.wait_text("#members", &format!("10.0.0.{}", others + 1));
+    }
+    let changes = browser.wait_text("#changes", "3 endpoint changes");
+    assert_eq!(changes.matches("endpoint").count(), 1, "{changes}");
 }

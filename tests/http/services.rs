@@ -92,7 +92,7 @@ fn hanging_health_check_is_killed_without_blocking() {
     wait_until(
         "the hook has timed out twice",
         || kubesup.log(),
-        |log| log.matches("health-check hook timed out").count() >= 2,
+        |log| log.matches("the health check timed out").count() >= 2,
     );
     assert_eq!(kubesup.item()["health_check"], "Unknown");
 }

@@ -22,6 +22,7 @@ fn help_matches_snapshot() {
             other => panic!("{other:?}"),
         }
     };
+    insta::assert_snapshot!("run_short_help", help(&["kubesup", "run", "-h"]));
     let whole = [
         help(&["kubesup", "leader", "--help"]),
         help(&["kubesup", "leader", "show", "--help"]),

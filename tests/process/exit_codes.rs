@@ -128,7 +128,7 @@ fn termination_log_has_reason_without_output() {
     );
     let text = std::fs::read_to_string(&log).expect("a log");
     assert!(
-        text.starts_with("the main process failed to start: exited with status 3"),
+        text.starts_with("the program failed to start: exited with status 3"),
         "{text}"
     );
     assert!(text.contains("exit status 3 was remapped to 5"), "{text}");

@@ -43,7 +43,7 @@ fn stop_without_deletion_uses_probe_grace_period() {
     assert!(
         kubesup
             .log()
-            .contains("run hook did not stop in time and was killed"),
+            .contains("the program did not stop in time and was killed"),
         "{}",
         kubesup.log()
     );

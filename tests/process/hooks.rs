@@ -55,7 +55,7 @@ fn hanging_reconfigure_is_killed_and_retried() {
     wait_until(
         "the hook is killed",
         || kubesup.log(),
-        |log| log.contains("reconfigure hook timed out"),
+        |log| log.contains("the reload timed out"),
     );
     wait_until(
         "the hook is retried",

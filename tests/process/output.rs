@@ -114,11 +114,7 @@ fn json_format_applies_to_kubesup_logs() {
         .filter_map(|line| line["message"].as_str())
         .collect();
     assert_eq!(messages.len(), lines.len(), "{lines:#?}");
-    for part in [
-        "--peer",
-        "starting service demo.default",
-        "exited with status 3",
-    ] {
+    for part in ["--peer", "starting demo.default", "exited with status 3"] {
         assert!(
             messages.iter().any(|text| text.contains(part)),
             "{part}: {messages:#?}"

@@ -36,7 +36,7 @@ fn crashed_program_restarts_with_backoff() {
         "run_hook_failed"
     );
     assert!(
-        kubesup.log().contains("run hook exited with status 3"),
+        kubesup.log().contains("the program exited with status 3"),
         "{}",
         kubesup.log()
     );

@@ -115,7 +115,7 @@ fn daemonizing_program_is_reported_and_never_duplicated() {
     assert_eq!(kubesup.wait_exit(), 0);
     assert_eq!(kubesup.output(), "up\nup\nup\n");
     let log = kubesup.log();
-    let message = "run hook exited with status 0 and left 1 process: ";
+    let message = "the program exited with status 0 and left 1 process: ";
     let position = log.find(message).unwrap_or_else(|| panic!("{log}"));
     assert!(
         log.contains("run the program in the foreground (nginx: -g 'daemon off;')"),

@@ -94,8 +94,13 @@ impl Group {
 
     /// Like `empty`, for a test that withholds a permission. A watch can start before a revocation takes effect.
     pub fn without_role() -> Group {
+        Group::in_namespace(Namespace::new(ApiServer::shared()))
+    }
+
+    /// Like `without_role`, in this namespace.
+    pub fn in_namespace(namespace: Namespace<'static>) -> Group {
         let mut group = Group {
-            namespace: Namespace::new(ApiServer::shared()),
+            namespace,
             package: TestDir::new(),
             journals: TestDir::new(),
             annotations: json!({

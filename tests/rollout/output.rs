@@ -4,11 +4,12 @@ use k8s_openapi::api::core::v1::Secret;
 use serde_json::{Value, json};
 
 use super::assert_outcome;
-use super::group::Group;
-use crate::support::api_server::User;
+use super::group::{ALL_VERBS, Group};
+use crate::support::api_server::{ApiServer, User};
 use crate::support::browser::Browser;
 use crate::support::forwarding::{ForwardedPod, PortForwardServer};
-use crate::support::wait_until;
+use crate::support::namespace::Namespace;
+use crate::support::{repository, wait_until};
 
 impl Group {
     /// Returns an API server that can forward the ports of the first two Pods.
@@ -120,7 +121,7 @@ fn failure_leads_with_outcome_and_shows_error_only_to_permitted_caller() {
         ),
         (
             "crashing",
-            "run hook exited with status 1",
+            "the program exited with status 1",
             "cannot bind the port",
         ),
         ("unhealthy", "CRITICAL", "cannot reach the database"),
@@ -289,4 +290,59 @@ fn page_shows_revision_and_progress_of_each_member() {
     );
     assert_eq!(browser.accessibility_violations(), json!([]));
     assert_eq!(browser.console_errors(), [""; 0]);
+}
+
+/// If `KUBESUP_WRITE_DOCS` is set, this test also writes the screenshot for the README.
+#[test]
+#[ignore = "needs an API server and a browser: run make test"]
+fn page_and_status_report_failed_canary_once() {
+    let group = Group::in_namespace(Namespace::named(ApiServer::shared(), "prod".to_owned()));
+    group.grant(ALL_VERBS);
+    let mut group = group.with_members(3);
+    for (edit, error) in [
+        ("crashing", "cannot bind the port"),
+        ("refused", "private output"),
+        ("unhealthy", "cannot reach the database"),
+    ] {
+        group.edit(edit);
+        group.settle("Failed", "old");
+        let state = group.state();
+        let pod = state["stage"]["failed"]["pod"].as_str().expect("a Pod");
+        let canary: u8 = pod.trim_start_matches("demo-").parse().expect("a number");
+        let browser = Browser::at(group.kubesup(canary).address());
+        browser.wait_text("#live", "live");
+        let failure = browser.wait_text("main > :first-child", "3 of 3");
+        if edit == "crashing" && std::env::var_os("KUBESUP_WRITE_DOCS").is_some() {
+            browser.resize((1200, 690));
+            let file = repository().join("docs/images/failed-canary.png");
+            std::fs::write(file, browser.screenshot("png")).expect("a screenshot");
+        }
+        for part in [
+            &format!("The edit failed on {pod}"),
+            error,
+            "Fix or revert ConfigMap",
+        ] {
+            assert_eq!(failure.matches(part).count(), 1, "{part}: {failure}");
+        }
+        let page = browser.text("body");
+        assert_eq!(page.matches("failed on").count(), 1, "{page}");
+        assert_eq!(
+            browser.run("return document.getElementById('banner').className"),
+            "degraded"
+        );
+        assert_eq!(browser.accessibility_violations(), json!([]));
+        assert_eq!(browser.console_errors(), [""; 0]);
+
+        let status = group.kubesup(canary).run_subcommand(&["status"]).stdout;
+        assert_eq!(status.matches("failed on").count(), 1, "{status}");
+        assert_eq!(status.matches("degraded").count(), 1, "{status}");
+
+        // Only the canary has the output. Only one browser can run at a time.
+        drop(browser);
+        let other = Browser::at(group.kubesup((canary + 1) % 3).address());
+        other.wait_text(
+            "#failure",
+            &format!("kubectl logs -n {} {pod}", group.namespace.name),
+        );
+    }
 }

@@ -205,9 +205,9 @@ impl Browser {
         );
     }
 
-    /// Returns a screenshot in WebP format.
-    pub fn screenshot(&self) -> Vec<u8> {
-        let format = json!({"format": "webp", "quality": 90});
+    /// Returns a screenshot in the format `webp` or `png`.
+    pub fn screenshot(&self, format: &str) -> Vec<u8> {
+        let format = json!({"format": format, "quality": 90});
         let screenshot = self.devtools("Page.captureScreenshot", &format);
         let screenshot = screenshot["data"].as_str().expect("a screenshot");
         STANDARD.decode(screenshot).expect("base64")

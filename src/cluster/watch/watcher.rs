@@ -221,6 +221,9 @@ impl<K: Watched> Watcher<K> {
         let cause = failure.cause(&self.target);
         if self.error.as_ref() == Some(&error) {
             debug!(error = error.message, cause, "watch failed again");
+        } else if let Some(user) = failure.denied_user() {
+            // The span and the cause would only repeat the message, and a field would escape the quotes in the rule.
+            warn!(parent: None, %user, "{}", error.message);
         } else {
             warn!(error = error.message, cause, "watch failed");
         }

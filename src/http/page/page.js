@@ -13,6 +13,10 @@ const STREAM_TIMEOUT_MS = 40000;
 const BACKOFF_SECONDS = [1, 2, 4, 8, 15, 30];
 // Number of rows in a collapsed table.
 const MAX_ROWS = 15;
+// Number of history entries to load, and of rows to show after collapsing endpoint changes.
+const HISTORY_ENTRIES = 100, HISTORY_ROWS = 10;
+// The server's placeholder for output that this client must not read.
+const HIDDEN = '<hidden, see the log>';
 
 let token = loadToken();
 let clockOffset = 0; // server clock minus browser clock, in seconds
@@ -120,7 +124,7 @@ function updateAges() {
 
 /* ---- Sections ---- */
 
-let snapshot = null; // {status, members, config, health}
+let snapshot = null; // {status, members, config, health, changes}
 let lastReadiness = [false, 'kubesup', false];
 
 const PHASES = {
@@ -144,12 +148,14 @@ const HEALTH_STYLES = {OK: 'good', WARNING: 'warn', CRITICAL: 'bad', UNKNOWN: 'w
 
 function render() {
   if (!snapshot) return;
-  const {status, members, config, health} = snapshot;
+  const {status, members, config, health, changes} = snapshot;
   const shownHealth = status.health_unchecked ? 'unchecked' : status.health;
   showReadiness(status.ready, status.service_group ?? 'kubesup', status.stopping);
   update('metadata', [status.pod, status.version, status.started_at], metadataSection);
-  update('reasons', [status.checks, status.phase, status.pid, status.last_transition_at, shownHealth, status.restart_count], reasonsSection);
-  update('changes', status.last_changes, changesSection);
+  const failure = failedChange(status, changes);
+  update('failure', failure, failureSection);
+  update('reasons', [status.checks, status.configuration.rejections, status.phase, status.pid, status.last_transition_at, shownHealth, status.restart_count], reasonsSection);
+  update('changes', [changes, failure !== null], changesSection);
   update('config', [config, status.configuration, status.revisions], configSection);
   update('health', [shownHealth, health], healthSection);
   $('rollout-section').hidden = !status.rollout;
@@ -166,13 +172,15 @@ function showReadiness(ready, name, stopping) {
   const label = (ready ? 'READY' : 'NOT READY') + (stopping ? ', STOPPING' : '');
   const text = outage ? `Last known: ${label}` : label;
   if ($('readiness').textContent !== text) $('readiness').textContent = text;
-  const kind = outage ? 'stale' : ready ? 'good' : 'bad';
+  const hasFailure = snapshot?.status.configuration.rejections.length > 0;
+  const kind = outage ? 'stale' : !ready ? 'bad' : hasFailure ? 'degraded' : 'good';
   $('banner').className = kind;
   $('name').textContent = name;
-  document.title = `${{good: '✓', bad: '✗', stale: '?'}[kind]} ${name}`;
+  document.title = `${{good: '✓', degraded: '!', bad: '✗', stale: '?'}[kind]} ${name}`;
   const shape = {
     good: '<circle cx="8" cy="8" r="7" fill="#2da44e"/>',
     bad: '<circle cx="8" cy="8" r="7" fill="#d1242f"/><path d="M4 8h8" stroke="#fff" stroke-width="3"/>',
+    degraded: '<path d="M8 1l7.5 14H.5z" fill="#d4a72c"/>',
     stale: '<circle cx="8" cy="8" r="5.5" fill="none" stroke="#8b949e" stroke-width="3"/>',
   }[kind];
   const icon = `data:image/svg+xml,${encodeURIComponent(`<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 16 16">${shape}</svg>`)}`;
@@ -185,8 +193,63 @@ function metadataSection([pod, version, startedAt]) {
     .map(([name, value]) => el('div', null, el('dt', null, name), el('dd', null, value)));
 }
 
-function reasonsSection([checks, phase, pid, startedAt, health, restarts]) {
-  const failed = checks.filter(check => !check.ok);
+const isEndpoint = ({key}) => key?.startsWith('endpoint ');
+const isEdit = change => change.action !== 'roll_back' && (change.revision || !change.changed.every(isEndpoint));
+
+/** Returns the history entries from the last rejection or rollback of a revision back to its edit, newest first. */
+function lastAttempt(changes, revision) {
+  // A change to the package has no revision. The suffix of an ID covers only the Secrets.
+  const isSame = change => !change.revision || change.revision.split('-')[0] === revision?.split('-')[0];
+  const end = changes.findIndex(change => ['reject', 'roll_back'].includes(change.action) && isSame(change));
+  if (end < 0) return [];
+  const older = changes.slice(end);
+  return older.slice(0, older[0].action === 'reject' ? 1 : Math.max(1, older.findIndex(isEdit) + 1));
+}
+
+/** Collects the facts about a rejected or failed change, or returns null if there is none. */
+function failedChange({configuration: {rejections, generation}, revisions, rollout, pod: self}, changes) {
+  if (!rejections.length) return null;
+  const [namespace, name] = self?.split('/') ?? [];
+  const [recorded, canary, reason] = rejections.includes(rollout?.failure) && rollout.failure.match(/^.*? on Pod (\S+): (.*)$/) || [];
+  const attempt = canary && canary !== name ? [] : lastAttempt(changes, revisions.latest?.id);
+  // The rollout state hides all output, so the canary's own record is more complete.
+  const ownErrors = attempt[0]?.result.errors ?? [];
+  const errors = rejections.flatMap(line => line !== recorded ? line : ownErrors.length ? ownErrors : reason)
+    .map(line => line.replace(/^(?:revision \S+|the change to .*?) failed: (.*); rolling back to [^;]*$/, '$1'));
+  // A reload exits with status 3 to request a restart.
+  const hasError = run => run.output.length > 0 && (run.hook === 'run' || run.exit_code !== 3);
+  const output = attempt.map(change => change.hooks.findLast(hasError)).find(Boolean)?.output ?? [];
+  const visible = output.filter(line => line.trim() && !line.includes(HIDDEN));
+  const isRejected = !revisions.failed || attempt[0]?.action === 'reject';
+  const needsLog = isRejected ? errors.some(line => line.includes(HIDDEN)) : !visible.length;
+  const edited = attempt.at(-1)?.changed.filter(item => !isEndpoint(item)) ?? [];
+  return {
+    title: canary ? `The edit failed on ${canary}, and the rollout stopped` : !generation ? 'The configuration was rejected'
+      : isRejected ? 'The edit was rejected' : 'The edit failed and was rolled back',
+    errors: [...new Set(errors)], output: visible,
+    logs: needsLog && self && `kubectl logs -n ${namespace} ${canary ?? name}`,
+    objects: [...new Set(edited.map(item => item.object))],
+    members: canary && !rollout.omitted_members ? rollout.members : null,
+  };
+}
+
+function failureSection(failure) {
+  if (!failure) return null;
+  const {title, errors, output, logs, objects, members} = failure;
+  const stable = members?.filter(member => member.state === 'stable' && !member.activity);
+  return [
+    el('h2', null, title),
+    outputBlock('Error', [...errors, ...output.map(line => `  ${line}`)]),
+    logs && el('p', null, "To see the program's own error, run ", code(logs)),
+    el('p', null, el('strong', null, `Fix or revert ${objects.join(' and ') || 'the edit'}.`),
+      members && ` Pods that run the previous configuration: ${stable.length} of ${members.length}.`),
+  ];
+}
+
+/** Shows the state of the program and the failing checks, without the reasons that `failureSection` shows. */
+function reasonsSection([checks, rejections, phase, pid, startedAt, health, restarts]) {
+  const failed = checks.map(check => ({...check, reasons: check.reasons.filter(reason => !rejections.includes(reason))}))
+    .filter(check => check.reasons.length > 0);
   failed.sort((a, b) => b.required - a.required);
   return [
     el('p', null, PHASES[phase] ?? phase,
@@ -200,13 +263,37 @@ function reasonsSection([checks, phase, pid, startedAt, health, restarts]) {
   ];
 }
 
-function changesSection(changes) {
+/** Merges consecutive entries in which only endpoints changed, if they had the same action and result and no error. */
+function collapseEndpointChanges(changes) {
+  const isRoutine = change => change.changed.length > 0 && !isEdit(change) && !change.leadership && !change.result.errors.length;
+  const rows = [];
+  for (const change of changes) {
+    const last = rows.at(-1);
+    if (last && isRoutine(last) && isRoutine(change) && last.action === change.action && last.result.state === change.result.state) {
+      // The ID of the oldest entry keeps the row expanded while newer entries arrive.
+      Object.assign(last, {id: change.id, changed: [...last.changed, ...change.changed]});
+    } else {
+      rows.push({...change});
+    }
+  }
+  return rows;
+}
+
+const collapsed = (id, summary, content) => el('details', {id}, el('summary', {id: `${id}-more`}, summary), content);
+
+/** Shows the history. While the page leads with a failure, the errors are collapsed, because they would repeat it. */
+function changesSection([history, hasFailure]) {
+  const changes = collapseEndpointChanges(history).slice(0, HISTORY_ROWS);
+  const objects = ({id, changed}) => changed.length > 1 && changed.every(isEndpoint)
+    ? collapsed(`endpoints-${id}`, `${changed.length} endpoint changes`, changedObjects(changed)) : changedObjects(changed);
+  const errors = ({id, result}) => hasFailure ? collapsed(`errors-${id}`, 'Error', outputBlock('Error', result.errors))
+    : el('div', {class: 'problem'}, lineList(`errors-${id}`, result.errors, 1));
   if (!changes.length) return el('p', {class: 'muted'}, 'No changes yet.');
   return table('Recent changes', [['Time', 'compact'], ['Change', 'wide'], ['Action', ''], ['Result', 'compact']], changes.map(change => [
     age(change.last_seen_at, ' ago'),
     [!change.leadership && !change.changed.length && el('div', null, change.cause), change.leadership && leadershipChange(change.leadership),
-    changedObjects(change.changed), change.revision && el('div', {class: 'muted'}, 'Revision ', code(change.revision)), changedFiles(change),
-    change.result.errors.length > 0 && el('div', {class: 'problem'}, lineList(`errors-${change.id}`, change.result.errors, 1))],
+    objects(change), change.revision && el('div', {class: 'muted'}, 'Revision ', code(change.revision)), changedFiles(change),
+    change.result.errors.length > 0 && errors(change)],
     [change.hooks.every(run => run.hook !== change.action) && el('div', null, ACTIONS[change.action] ?? change.action), change.hooks.map((run, index) => hookRun(`hook-${change.id}-${index}`, run))],
     change.health ? badge(HEALTH_STYLES[change.health] ?? 'warn', change.health)
       : badge(RESULT_STYLES[change.result.state] ?? 'muted', change.result.state),
@@ -231,16 +318,17 @@ function changedFiles({files, id}) {
   if (!files.length) return null;
   const names = files.map(name => el('div', {class: 'muted'}, code(name)));
   if (files.length < 3) return names;
-  return el('details', {id: `files-${id}`}, el('summary', {id: `files-${id}-more`}, `${files.length} files`), names);
+  return collapsed(`files-${id}`, `${files.length} files`, names);
 }
 
 function hookRun(id, run) {
   const duration = run.duration_ms == null ? (run.hook === 'run' ? 'started' : 'running')
     : run.duration_ms < 1000 ? `${run.duration_ms} ms` : formatDuration(run.duration_ms / 1000);
   const failure = run.exit_code == null || run.exit_code === 0 ? null : el('span', {class: 'is-bad'}, `, status ${run.exit_code}`);
-  const line = [code(run.hook), ` ${duration}`, failure];
+  const name = run.hook === 'run' ? 'program' : run.hook;
+  const line = [code(name), ` ${duration}`, failure];
   if (!run.output.length) return el('div', {class: 'nowrap'}, line);
-  return el('details', {id}, el('summary', {id: `${id}-more`, class: 'nowrap'}, line), outputBlock(`Output of ${run.hook}`, run.output));
+  return el('details', {id}, el('summary', {id: `${id}-more`, class: 'nowrap'}, line), outputBlock(`Output of ${name}`, run.output));
 }
 
 /** Shows the revision that the program runs, and the latest and stable revisions if they differ from it. */
@@ -276,7 +364,7 @@ function healthSection([health, output]) {
     })];
 }
 
-/** Shows the revision and the progress of each member. The readiness checks show the failure and the errors. */
+/** Shows the revision and the progress of each member. Other sections show the failure and the errors. */
 function rolloutSection(rollout) {
   if (!rollout) return null;
   const {phase, stable, target, waiting} = rollout;
@@ -436,11 +524,13 @@ async function loadSnapshot() {
   if (snapshot && snapshot.status.version !== status.version) location.reload();
   const json = async path => (await request(path)).json();
   const servicePath = status.service_group?.split(/[.@]/).map(encodeURIComponent).join('/');
-  const [members, config, health] = await Promise.all([
+  const isHistoryCurrent = JSON.stringify(snapshot?.status.last_changes) === JSON.stringify(status.last_changes);
+  const [members, config, health, {changes}] = await Promise.all([
     json('/v1/members'), json('/v1/config'),
     status.configuration.generation ? json(`/services/${servicePath}/health`).catch(() => null) : null,
+    isHistoryCurrent ? snapshot : json(`/v1/history?limit=${HISTORY_ENTRIES}`),
   ]);
-  snapshot = {status, members, config, health};
+  snapshot = {status, members, config, health, changes};
   $('lock').hidden = true;
   $('content').hidden = false;
 }

@@ -103,7 +103,7 @@ async fn failed_required_check_returns_503_with_reason() {
                 ..demo().unrendered()
             },
             "rendered",
-            "the check hook is validating the first configuration",
+            "the check is validating the first configuration",
         ),
         (
             Snapshot {
@@ -131,7 +131,7 @@ async fn failed_required_check_returns_503_with_reason() {
                 })
                 .snapshot(),
             "running",
-            "down, waiting to restart (, 0 restarts)",
+            "down, waiting to restart (0 restarts)",
         ),
         (
             demo().status(|status| status.stopping = true).snapshot(),

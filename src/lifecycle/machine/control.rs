@@ -16,7 +16,7 @@ const DEMOTING: &str = "a demotion is in progress; retry in a moment";
 const NO_RECONFIGURE: &str = "cannot reload the program: no reconfigure hook or reconfigure setting is configured; use kubesup restart instead";
 const RESTART_DUE: &str = "a restart is pending and will apply all changes";
 const HOOK_STILL_RUNNING: &str =
-    "the reconfigure hook of the previous run is still running; retry in a moment";
+    "the reload of the previous process is still running; retry in a moment";
 const NO_CHECK: &str =
     "cannot check health: no health-check hook or health-check setting is configured";
 

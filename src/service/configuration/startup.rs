@@ -157,7 +157,7 @@ impl Startup {
             return false;
         }
         outputs.push(Output::Log(LogRecord::info(
-            "the check hook failed, running it again after the files, the links and init are ready",
+            "the check failed, running it again after the files, the links and init are ready",
         )));
         self.first_check = FirstCheck::Deferred;
         outputs.push(Output::AwaitCheck(true));

@@ -323,7 +323,7 @@ fn failure_adds_entry_with_last_output() {
         at(3),
     );
     let change = last(&history);
-    assert_eq!(change.cause, "run hook exited with status 1");
+    assert_eq!(change.cause, "the program exited with status 1");
     assert_eq!(change.action, Decision::Restart);
     assert_eq!(change.reason, reason);
     assert_eq!(change.hooks[0].output, ["boom"]);

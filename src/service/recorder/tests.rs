@@ -158,7 +158,7 @@ fn recorded(
     (cause.to_owned(), decision, state, errors)
 }
 
-const FAILED: &str = "run hook exited with status 1";
+const FAILED: &str = "the program exited with status 1";
 
 #[test]
 fn edit_during_backoff_is_render_only() {
@@ -197,7 +197,7 @@ fn failure_message_is_recorded_on_failed_entry() {
             recorded(FAILED, Decision::Restart, State::Failed, 1),
             recorded(EDIT, Decision::RenderOnly, State::Applied, 0),
             recorded(
-                "init hook exited with status 4",
+                "the init hook exited with status 4",
                 Decision::Restart,
                 State::Pending,
                 0
@@ -390,7 +390,7 @@ proptest! {
                 // The entry of a completed restart becomes failed if the new process exits within a second.
                 let runs = change.hooks.iter().filter(|run| run.hook == "run" && run.pid.is_some());
                 // The first run in the entry for an exit is the previous process.
-                let has_started = runs.count() > usize::from(change.cause.starts_with("run hook"));
+                let has_started = runs.count() > usize::from(change.cause.starts_with("the program"));
                 change.action == Decision::Restart
                     && (change.result.state == State::Applied || (change.result.state == State::Failed && has_started))
                     && change.reason == Some(reason)

@@ -40,7 +40,7 @@ fn two_exits_roll_back_and_report_failure() {
     assert_eq!((&current, &applied), (&good, &good));
     let message = rejections(&pod);
     assert!(
-        message.starts_with(&format!("revision {latest} failed: run hook")),
+        message.starts_with(&format!("revision {latest} failed: the program")),
         "{message}"
     );
     assert!(

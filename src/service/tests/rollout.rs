@@ -73,7 +73,7 @@ fn bad_edit_stops_at_canary_and_new_pod_starts_stable() {
         (Edit::Crashing, false, 1, "status 1"),
         (Edit::Unhealthy, true, 1, "CRITICAL"),
         (Edit::Unhealthy, false, 1, "within 60s"),
-        (Edit::Unloadable, true, 1, "reconfigure hook"),
+        (Edit::Unloadable, true, 1, "the reload failed"),
     ] {
         let mut group = Group::new(3, reloads);
         let bad = group.edit(edit, 1);

@@ -63,10 +63,12 @@ fn oom_kill_is_reported_in_all_outputs() {
         .flag("--termination-log", &termination_log.display().to_string())
         .start();
     let reason = "was killed by an external SIGKILL: out of memory (limit 64Mi)";
-    kubesup.wait_readyz(&format!("the run hook {reason}"));
+    kubesup.wait_readyz(&format!("the program {reason}"));
     let with_status = "was killed by an external SIGKILL (status 137): out of memory (limit 64Mi)";
     assert!(
-        kubesup.log().contains(&format!("run hook {with_status}")),
+        kubesup
+            .log()
+            .contains(&format!("the program {with_status}")),
         "{}",
         kubesup.log()
     );

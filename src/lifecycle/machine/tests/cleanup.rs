@@ -161,7 +161,7 @@ fn clean_exit_with_remaining_processes_suggests_daemon() {
     report_remaining(&mut life);
     let text = "exited with status 0 and left 2 processes: 7 (worker) and others: run the program in the foreground (nginx: \
      -g 'daemon off;')";
-    assert_eq!(logged(&life), format!("run hook {text}"));
+    assert_eq!(logged(&life), format!("the program {text}"));
     let last = life.machine.status().last_end.expect("an exit");
     assert_eq!(last.summary(), text);
 
@@ -256,7 +256,8 @@ fn spawn_failure_backs_off_at_least_100ms() {
         assert_eq!(last.summary(), "could not be started: cannot run it: no");
         assert!(
             logged(&life).contains(&format!(
-                "{name} hook could not be started: cannot run it: no"
+                "{} could not be started: cannot run it: no",
+                Hook::named(name).expect("a hook").subject()
             )),
             "{}",
             logged(&life)

@@ -87,7 +87,9 @@ fn failed_file_updated_is_reported_and_retried_after_revert() {
         })
     ));
     let failure = life.machine.status().reconfigure_failure;
-    assert!(failure.is_some_and(|text| text.starts_with("file-updated hook failed with status 7")));
+    assert!(
+        failure.is_some_and(|text| text.starts_with("the file-updated hook failed with status 7"))
+    );
     assert!(!life.machine.has_applied());
     assert_eq!(life.next(), ["start file-updated"]);
     assert_eq!(life.after(60 * S), ["kill file-updated"]);

@@ -23,11 +23,13 @@ const HEADER: &str = "\
 const PAGE_HEADER: &str = "\
 # Settings
 
-Each entry lists the ways in which you can set the setting. In order of increasing precedence, kubesup reads the
-defaults, the `--config` file, the Pod's annotations, environment variables and flags.
-[config/kubesup.yaml](../../config/kubesup.yaml) is a complete settings file.
+You can provide a setting such as `health-check` as the Pod annotation `kubesup.dev/health-check`, the environment
+variable `KUBESUP_HEALTH_CHECK` or the flag `--health-check`, in order of increasing precedence. Each overrides the
+`--config` file, for which [config/kubesup.yaml](../../config/kubesup.yaml) is a complete example. kubesup reads the
+settings at startup. There are two exceptions:
 
-In each entry, \"the annotation\" is the Pod annotation `kubesup.dev/NAME`, where `NAME` is the name of the setting.
+- A setting marked *No annotation* cannot be an annotation.
+- A setting marked *Live* has no flag or variable, and you can change its annotation while kubesup runs.
 
 A duration requires a unit: `500ms`, `30s`, `5m` or `1h`. A size is a number of bytes with an optional `Ki`, `Mi` or
 `Gi` suffix. Annotation values are strings, so quote numbers and booleans in a manifest.
@@ -63,44 +65,40 @@ fn assert_generated(path: &str, generated: &str) {
 }
 
 fn page_entry(key: Key) -> String {
-    let (name, variable) = (key.name(), key.environment_name());
     // The help text ends with the default if kubesup computes it.
-    let (summary, computed) = key
+    let computed = key
         .help()
         .strip_suffix(']')
-        .and_then(|help| help.rsplit_once(" [default: "))
-        .unwrap_or((key.help(), "not set"));
-    let description = wrap("", &format!("{summary}. {}", key.more_help()));
-    let (default, example) = match key.default_or_example() {
-        KeyDefault::Is(text) => (format!("`{text}`"), text),
-        KeyDefault::Unset(example) => (computed.to_owned(), example),
+        .and_then(|help| help.rsplit_once(" [default: "));
+    let summary = computed.map_or(key.help(), |(summary, _)| summary);
+    let value = match (key.default_or_example(), computed) {
+        (KeyDefault::Is(default), _) => format!("Default: `{default}`."),
+        (KeyDefault::Unset(example), Some((_, default))) => {
+            format!("Default: {default}. Example: `{example}`.")
+        }
+        (KeyDefault::Unset(example), None) => format!("Example: `{example}`."),
     };
-    let (sources, example) = match key.scope() {
-        KeyScope::Local => (
-            format!("`--{name}` or `{variable}`, read at startup"),
-            format!("{variable}='{example}'"),
-        ),
-        KeyScope::Pod => (
-            format!("the annotation, `--{name}` or `{variable}`, read at startup"),
-            format!("kubesup.dev/{name}: \"{example}\""),
-        ),
-        KeyScope::Live => (
-            "the annotation, which you can change while kubesup runs".to_owned(),
-            format!("kubesup.dev/{name}: \"{example}\""),
-        ),
+    let scope = match key.scope() {
+        KeyScope::Local => "*No annotation.*",
+        KeyScope::Pod => "",
+        KeyScope::Live => "*Live.*",
     };
     format!(
-        "\n## `{name}`\n\n{description}\n\n- Type: `{}`\n- Default: {default}\n- Set with: {sources}\n- Example: `{example}`\n",
-        key.value_name()
+        "\n### `{}`\n\n{}\n\n{}\n",
+        key.name(),
+        wrap("", &format!("`{}`. {value} {scope}", key.value_name())),
+        wrap("", &format!("{summary}. {}", key.more_help()))
     )
 }
 
 #[test]
 fn settings_page_matches_table() {
-    let entries: String = Key::ALL.iter().copied().map(page_entry).collect();
+    let common: String = Key::COMMON.iter().copied().map(page_entry).collect();
+    let others = Key::ALL.iter().filter(|key| !Key::COMMON.contains(key));
+    let others: String = others.copied().map(page_entry).collect();
     assert_generated(
         "docs/reference/settings.md",
-        &format!("{PAGE_HEADER}{entries}"),
+        &format!("{PAGE_HEADER}\n## Common settings\n{common}\n## Other settings\n{others}"),
     );
 }
 
