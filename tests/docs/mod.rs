@@ -12,6 +12,7 @@ mod fleet_report;
 mod images;
 mod local;
 mod migration;
+mod recipes;
 mod rules;
 mod work_report;
 mod workdir;

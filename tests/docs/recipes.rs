@@ -1,0 +1,404 @@
+//! Runs each recipe in `docs/reference/recipes.md` with the real program and an injected kubesup.
+
+use std::io::{self, Read as _, Write as _};
+use std::net::TcpStream;
+use std::process::Command;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use super::rules::{BlockKind, files};
+use crate::support::injected::InjectedPod;
+use crate::support::kubesup::Kubesup;
+use crate::support::package::TestDir;
+use crate::support::port::Port;
+use crate::support::{WAIT_TIMEOUT, network, repository, wait_for, wait_until};
+
+/// A program with a recipe. [`Workload::expand`] replaces the variables in its strings.
+struct Program {
+    /// The heading of the recipe.
+    name: &'static str,
+    /// Replacements for the image's scripts and paths in the annotations.
+    replacements: &'static [(&'static str, &'static str)],
+    /// A shell command that prepares the data directory.
+    setup: Option<&'static str>,
+    /// The name and content of the configuration file. An invalid file has an unknown setting at `$TYPO`.
+    file: (&'static str, &'static str),
+    /// The program's message for that setting.
+    error: &'static str,
+    /// A request that leaves the connection open, and whose response contains `$VERSION`.
+    request: &'static [u8],
+}
+
+const HTTP_REQUEST: &[u8] = b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n";
+
+/// The default of the setting in which `pgbouncer.ini` has the version.
+const DEFAULT_VALUE: &str = "DISCARD ALL";
+
+/// The strings that identify a response. Prometheus returns the last one while it starts.
+const RESPONSES: [&str; 5] = [
+    "version-1",
+    "version-2",
+    "version-3",
+    DEFAULT_VALUE,
+    "Service Unavailable",
+];
+
+/// Some programs refuse to run as root. In a user namespace, they have another UID but can access the test's files.
+const AS_NOBODY: [&str; 3] = ["unshare", "--map-user=65534", "--map-group=65534"];
+
+/// Defines a test for each program, and a test that no recipe lacks a program.
+macro_rules! programs {
+    ($($test:ident: $program:expr,)*) => {
+        $(
+            #[test]
+            #[ignore = "needs the recipe's program: run make test"]
+            fn $test() {
+                verify_recipe(&$program);
+                verify_invalid_file_without_check(&$program);
+            }
+        )*
+
+        #[test]
+        fn every_recipe_has_test() {
+            let shown: Vec<_> = files(BlockKind::Recipe).into_iter().map(|block| block.text).collect();
+            assert_eq!(shown, [$($program.recipe()),*]);
+        }
+    };
+}
+
+programs! {
+    nginx: Program {
+        name: "nginx",
+        replacements: &[("/docker-entrypoint.sh ", ""), ("nginx ", "nginx -e stderr -p $DATA -c $MOUNT/nginx.conf ")],
+        setup: None,
+        file: ("nginx.conf", "pid pid; error_log stderr; events {}
+            $TYPO
+            http {
+                access_log off; client_body_temp_path tmp; proxy_temp_path tmp;
+                fastcgi_temp_path tmp; uwsgi_temp_path tmp; scgi_temp_path tmp;
+                server { listen 127.0.0.1:$PORT; return 200 $VERSION; }
+            }"),
+        error: "unknown directive",
+        request: HTTP_REQUEST,
+    },
+    haproxy: Program {
+        name: "HAProxy",
+        replacements: &[("docker-entrypoint.sh haproxy", "haproxy -W -db"), ("/usr/local/etc/haproxy", "$MOUNT")],
+        setup: None,
+        file: ("haproxy.cfg", "global
+            maxconn 100
+            frontend web
+            $TYPO
+            mode http
+            timeout client 1h
+            bind 127.0.0.1:$PORT
+            http-request return content-type text/plain string $VERSION"),
+        error: "unknown keyword",
+        request: HTTP_REQUEST,
+    },
+    httpd: Program {
+        name: "Apache httpd",
+        replacements: &[("httpd-foreground", "httpd -DFOREGROUND"), ("httpd ", "apache2 -d $DATA -f $MOUNT/httpd.conf ")],
+        setup: Some("m=/usr/lib/apache2/modules; [ ! -d $UNPACKED$m ] || m=$UNPACKED$m; ln -s $m $DATA"),
+        file: ("httpd.conf", "LoadModule mpm_event_module modules/mod_mpm_event.so
+            LoadModule alias_module modules/mod_alias.so
+            $TYPO
+            ServerName localhost
+            Listen 127.0.0.1:$PORT
+            DefaultRuntimeDir .
+            PidFile pid
+            ErrorLog /dev/stderr
+            KeepAliveTimeout 3600
+            Redirect / /$VERSION"),
+        error: "Invalid command",
+        request: HTTP_REQUEST,
+    },
+    pgbouncer: Program {
+        name: "PgBouncer",
+        replacements: &[("/entrypoint.sh /usr/bin/", ""), ("/etc/pgbouncer", "$MOUNT")],
+        setup: None,
+        file: ("pgbouncer.ini", "[pgbouncer]
+            listen_addr = 127.0.0.1
+            listen_port = $PORT
+            unix_socket_dir =
+            auth_type = any
+            $TYPO
+            server_reset_query = $VERSION"),
+        error: "config file loading failed",
+        // A startup message for the admin console, and a query.
+        request: b"\0\0\0\x18\0\x03\0\0user\0pgbouncer\0\0Q\0\0\0\x10SHOW CONFIG\0",
+    },
+    prometheus: Program {
+        name: "Prometheus",
+        replacements: &[
+            ("/bin/prometheus", "prometheus --web.listen-address=127.0.0.1:$PORT"),
+            ("/etc/prometheus", "$MOUNT"),
+            ("=/prometheus", "=$DATA"),
+        ],
+        setup: None,
+        file: ("prometheus.yml", "global: {external_labels: {version: $VERSION}, $TYPO}"),
+        error: "Error reloading config",
+        request: b"GET /api/v1/status/config HTTP/1.1\r\nHost: localhost\r\n\r\n",
+    },
+    php_fpm: Program {
+        name: "PHP-FPM",
+        replacements: &[("docker-php-entrypoint ", ""), ("php-fpm", "php-fpm -n -y $MOUNT/php-fpm.conf")],
+        setup: None,
+        file: ("php-fpm.conf", "[global]
+            daemonize = no
+            error_log = /dev/stderr
+            [www]
+            $TYPO
+            listen = 127.0.0.1:$PORT
+            pm = static
+            pm.max_children = 2
+            ping.path = /ping
+            ping.response = $VERSION"),
+        error: "unknown entry",
+        // FastCGI records: the start of a request, its parameters, their end, and an empty body.
+        request: b"\x01\x01\0\x01\0\x08\0\0\0\x01\x01\0\0\0\0\0\
+            \x01\x04\0\x01\0\x37\0\0\x0e\x03REQUEST_METHODGET\x0b\x05SCRIPT_NAME/ping\x0f\x01SCRIPT_FILENAME/\
+            \x01\x04\0\x01\0\0\0\0\
+            \x01\x05\0\x01\0\0\0\0",
+    },
+    postgresql: Program {
+        name: "PostgreSQL",
+        replacements: &[("docker-entrypoint.sh ", ""), ("/etc/postgresql", "$MOUNT")],
+        setup: Some("initdb --no-sync --no-locale --auth=trust --username=postgres $DATA"),
+        file: ("postgresql.conf", "listen_addresses = '127.0.0.1'
+            port = $PORT
+            unix_socket_directories = ''
+            fsync = off
+            $TYPO
+            application_name = '$VERSION'"),
+        error: "contains errors",
+        // A startup message. The server responds with the session's parameters.
+        request: b"\0\0\0\x17\0\x03\0\0user\0postgres\0\0",
+    },
+    caddy: Program {
+        name: "Caddy",
+        replacements: &[("/etc/caddy", "$MOUNT")],
+        setup: None,
+        file: ("Caddyfile", "{
+            admin 127.0.0.1:$ADMIN_PORT
+            }
+            :$PORT {
+            bind 127.0.0.1
+            $TYPO
+            respond $VERSION
+            }"),
+        error: "unrecognized directive",
+        request: HTTP_REQUEST,
+    },
+}
+
+fn page() -> String {
+    std::fs::read_to_string(repository().join("docs/reference/recipes.md")).expect("the page")
+}
+
+impl Program {
+    /// Returns the code block under the program's heading.
+    fn recipe(&self) -> String {
+        let (page, start) = (page(), format!("## {}\n\n```yaml\n", self.name));
+        let (_, rest) = page.split_once(&start).expect("a recipe");
+        rest.split_once("```").expect("a fence").0.to_owned()
+    }
+
+    /// Returns the first word of the program's entry in the table of invalid files.
+    fn documented_result(&self) -> String {
+        let page = page();
+        let mut rows = page.lines().filter_map(|line| line.split_once(" | "));
+        let (_, result) = rows
+            .find(|(names, _)| names.contains(self.name))
+            .expect("a row");
+        result
+            .chars()
+            .take_while(char::is_ascii_alphabetic)
+            .collect()
+    }
+}
+
+/// A Pod with the annotations of a recipe.
+struct Workload<'a> {
+    program: &'a Program,
+    pod: InjectedPod,
+    data: TestDir,
+    port: Port,
+    admin_port: Port,
+}
+
+impl Workload<'_> {
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "the setup command is a child of the test"
+    )]
+    fn new(program: &Program) -> Workload<'_> {
+        let mut workload = Workload {
+            program,
+            pod: InjectedPod::new(&[(program.file.0, b"")], Value::Null),
+            data: TestDir::new(),
+            port: Port::reserve(),
+            admin_port: Port::reserve(),
+        };
+        let mut recipe = program.recipe();
+        for (from, to) in program.replacements {
+            assert!(recipe.contains(from), "{from} is not in {recipe}");
+            recipe = recipe.replace(from, to);
+        }
+        let values: Value = serde_yaml::from_str(&workload.expand(&recipe)).expect("YAML");
+        workload.pod.annotations = values["podAnnotations"].clone();
+        // An edit must not become stable only because the machine is slow.
+        workload.pod.annotations["kubesup.dev/stability-window"] = json!("10m");
+        workload.pod.container["readinessProbe"] =
+            json!({"tcpSocket": {"port": workload.port.number()}, "timeoutSeconds": 30});
+        if let Some(setup) = program.setup {
+            let output = Command::new(AS_NOBODY[0])
+                .args(&AS_NOBODY[1..])
+                .args(["sh", "-c", &workload.expand(setup)])
+                .env("PATH", network::path())
+                .output()
+                .expect("unshare, of util-linux");
+            assert!(output.status.success(), "{output:?}");
+        }
+        workload
+    }
+
+    fn expand(&self, text: &str) -> String {
+        let unpacked = network::programs().with_file_name("root");
+        text.replace("$MOUNT", &self.pod.mount_path())
+            .replace("$DATA", &self.data.path().to_string_lossy())
+            .replace("$UNPACKED", &unpacked.to_string_lossy())
+            .replace("$PORT", &self.port.number().to_string())
+            .replace("$ADMIN_PORT", &self.admin_port.number().to_string())
+    }
+
+    fn edit(&mut self, version: &str, typo: &str) {
+        let (name, text) = self.program.file;
+        let text = self
+            .expand(text)
+            .replace("$VERSION", version)
+            .replace("$TYPO", typo);
+        let text: String = text.lines().flat_map(|line| [line.trim(), "\n"]).collect();
+        self.pod.source.update(&[(name, text.as_bytes())]);
+    }
+
+    fn start(&mut self) -> Kubesup {
+        self.edit("version-1", "");
+        let entrypoint = self.pod.annotations["kubesup.dev/entrypoint"].as_str();
+        let mut builder = self.pod.kubesup().under(&AS_NOBODY);
+        for name in ["PGDATA", "XDG_CONFIG_HOME", "XDG_DATA_HOME"] {
+            builder = builder.env(name, &self.expand("$DATA"));
+        }
+        let kubesup = builder
+            .flag("--entrypoint", entrypoint.expect("an entrypoint"))
+            .env("PATH", &network::path())
+            .start();
+        self.wait_served(&kubesup, "version-1");
+        kubesup.wait_ready();
+        // kubesup only warns about an invalid annotation.
+        assert_eq!(status(&kubesup)["warnings"], json!([]));
+        kubesup
+    }
+
+    /// Sends the request. Returns the first of [`RESPONSES`] that arrives, and the open connection.
+    fn query(&self) -> io::Result<(&'static str, TcpStream)> {
+        let mut stream = TcpStream::connect(self.port.address())?;
+        stream.set_read_timeout(Some(Duration::from_secs(10)))?;
+        stream.write_all(self.program.request)?;
+        let (mut reader, mut received) = (io::BufReader::new(stream), Vec::new());
+        loop {
+            let mut byte = [0];
+            reader.read_exact(&mut byte)?;
+            received.extend(byte);
+            if let Some(found) = RESPONSES
+                .iter()
+                .find(|text| received.ends_with(text.as_bytes()))
+            {
+                return Ok((found, reader.into_inner()));
+            }
+        }
+    }
+
+    fn wait_served(&self, kubesup: &Kubesup, expected: &str) -> TcpStream {
+        wait_for(expected, WAIT_TIMEOUT, || match self.query() {
+            Ok((response, stream)) if response == expected => Ok(stream),
+            other => Err((other, kubesup.log())),
+        })
+    }
+}
+
+fn status(kubesup: &Kubesup) -> Value {
+    serde_json::from_str(&kubesup.get("/v1/status").1).expect("JSON")
+}
+
+/// Waits until a revision has this state.
+fn wait_revision(kubesup: &Kubesup, state: &str) {
+    let observe = || (status(kubesup)["revisions"].take(), kubesup.log());
+    wait_until(state, observe, |(revisions, _)| {
+        revisions[state].is_object()
+    });
+}
+
+fn verify_recipe(program: &Program) {
+    let mut workload = Workload::new(program);
+    let kubesup = workload.start();
+    let pid = kubesup.main_pid();
+
+    if workload.pod.annotations["kubesup.dev/check"].is_string() {
+        workload.edit("version-3", "typo = 1");
+        wait_revision(&kubesup, "rejected");
+        kubesup.wait_readyz("the check command");
+        assert_eq!(workload.query().expect("a response").0, "version-1");
+    }
+
+    workload.edit("version-2", "");
+    let _idle_client = workload.wait_served(&kubesup, "version-2");
+    assert_eq!(kubesup.main_pid(), pid, "{}", kubesup.log());
+
+    let restart = kubesup.run_subcommand(&["restart"]);
+    assert_eq!(restart.code, Some(0), "{restart:?}");
+    workload.wait_served(&kubesup, "version-2");
+    let history = kubesup.run_subcommand(&["history"]).stdout;
+    assert!(
+        history.contains("the program exited with status 0"),
+        "{history}{}",
+        kubesup.log()
+    );
+}
+
+fn verify_invalid_file_without_check(program: &Program) {
+    let mut workload = Workload::new(program);
+    let annotations = workload.pod.annotations.as_object_mut().expect("an object");
+    annotations.remove("kubesup.dev/check");
+    let kubesup = workload.start();
+    let pid = kubesup.main_pid();
+
+    workload.edit("version-3", "typo = 1");
+    wait_until(
+        program.error,
+        || kubesup.log() + &kubesup.output(),
+        |log| log.contains(program.error),
+    );
+
+    let result = program.documented_result();
+    if result != "Exits" {
+        let expected = match &*result {
+            "Keeps" | "Reports" => "version-1",
+            "Resets" => DEFAULT_VALUE,
+            other => panic!("unknown result: {other}"),
+        };
+        workload.wait_served(&kubesup, expected);
+        assert_eq!(kubesup.main_pid(), pid, "{}", kubesup.log());
+        if result == "Reports" {
+            kubesup.wait_readyz("failed with status 1");
+        } else {
+            wait_revision(&kubesup, "signaled");
+        }
+        // The canary relies on the failure of this start.
+        kubesup.run_subcommand(&["restart"]);
+    }
+    wait_revision(&kubesup, "failed");
+    workload.wait_served(&kubesup, "version-1");
+    assert_ne!(kubesup.main_pid(), pid);
+}
