@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::Container;
+use kubesup_settings::command::expand;
 
 /// The entrypoint of a container, according to its manifest.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -34,7 +35,7 @@ impl Entrypoint {
         let words: Vec<String> = command
             .iter()
             .chain(args)
-            .map(|word| expand_variables(word, &environment))
+            .map(|word| expand(word, |name| environment.get(name).copied()))
             .collect();
         let is_command =
             |word: Option<&String>| word.is_some_and(|word| COMMANDS.contains(&word.as_str()));
@@ -69,29 +70,6 @@ impl Entrypoint {
     }
 }
 
-/// Expands `$(NAME)` references as the kubelet does. Unknown references stay unchanged.
-fn expand_variables(word: &str, environment: &BTreeMap<&str, &str>) -> String {
-    let mut parts = word.split("$(");
-    let mut text = parts.next().unwrap_or_default().to_owned();
-    for part in parts {
-        let value = part
-            .split_once(')')
-            .and_then(|(name, rest)| Some((environment.get(name)?, rest)));
-        match value {
-            // `$$(NAME)` is an escaped reference.
-            Some((value, rest)) if !text.ends_with('$') => {
-                text.push_str(value);
-                text.push_str(rest);
-            }
-            _ => {
-                text.push_str("$(");
-                text.push_str(part);
-            }
-        }
-    }
-    text
-}
-
 #[cfg(test)]
 mod tests {
     use serde_json::{Value, json};
@@ -120,7 +98,7 @@ mod tests {
             ),
             (
                 json!({"args": ["run", "--group=$(G)", "$(X)", "$$(G)"], "env": [{"name": "G", "value": "blue"}]}),
-                "kubesup run --group=blue $(X) $$(G)",
+                "kubesup run --group=blue $(X) $(G)",
             ),
             (json!({"args": ["nginx"]}), "ImageDefault"),
             (json!({}), "ImageDefault"),

@@ -5,6 +5,7 @@
 mod annotations;
 mod entrypoint;
 mod grace;
+pub mod injected;
 mod objects;
 mod package;
 mod permissions;
@@ -30,7 +31,8 @@ pub use grace::PostStop;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{Pod, Service, ServiceAccount};
 use kubesup_settings::load::UnknownVariable;
-use kubesup_settings::{Label, Layer, Layers, Problem, ProblemKind, Settings, resolve};
+use kubesup_settings::private::Audience;
+use kubesup_settings::{Key, Label, Layer, Layers, Problem, ProblemKind, Settings, resolve};
 use kubesup_state::pod::layer;
 use kubesup_state::{LocalPod, PodIdentity};
 pub use objects::file_conflicts;
@@ -43,6 +45,7 @@ pub use rule::Rule;
 use serde::Serialize;
 pub use source_map::{Manifests, SourceObject, pointer};
 pub use subject::{Subject, subjects};
+pub use volumes::missing_token;
 
 use crate::rbac::PodFeatures;
 
@@ -248,6 +251,17 @@ pub fn resolve_pod(input: &CheckInput<'_>) -> ResolvedPod {
         service_account: pod::service_account(pod),
         findings: Vec::new(),
     };
+    if let Some(reason) = &subject.not_injected {
+        let finding = Finding::violation(
+            Rule::NotInjected,
+            format!("kubesup is not injected: {reason}"),
+        );
+        resolved
+            .findings
+            .push(finding.with_field("/metadata/labels/kubesup.dev~1inject"));
+        subject.attach_to(&mut resolved.findings);
+        return resolved;
+    }
     let identity = PodIdentity {
         container: subject.container.clone(),
         ..input.identity.clone()
@@ -265,7 +279,13 @@ pub fn resolve_pod(input: &CheckInput<'_>) -> ResolvedPod {
         Ok(own_pod) => {
             let (pod_layer, ignored) = layer(pod, &own_pod, &input.layers.below_pod);
             findings.extend(ignored.into_iter().map(|annotation| {
-                Finding::violation(Rule::UnknownAnnotation, annotation.message)
+                let key = annotation.name.rsplit('/').next().and_then(Key::from_name);
+                let rule = if key.is_some() && pod_layer.injection.is_some() {
+                    Rule::InvalidSetting
+                } else {
+                    Rule::UnknownAnnotation
+                };
+                Finding::violation(rule, Audience::Trusted.view(&annotation.message))
                     .with_field(pod::annotation(&annotation.name))
             }));
             findings.extend(pod::unknown_container_annotations(pod, &own_pod));
@@ -275,6 +295,11 @@ pub fn resolve_pod(input: &CheckInput<'_>) -> ResolvedPod {
                     for problem in &problems {
                         findings.push(invalid_setting(input, &pod_layer, problem));
                     }
+                }
+                Ok(settings) if settings.injection.is_some() => {
+                    findings.extend(pod::findings(pod, &settings));
+                    findings.extend(injected::findings(subject, &settings, &pod_layer));
+                    resolved.settings = Some(settings);
                 }
                 Ok(settings) => {
                     findings.extend(pod::findings(pod, &settings));
@@ -327,11 +352,22 @@ pub fn related_objects(
     inventory: &Inventory,
     post_stop: PostStop,
 ) -> Vec<Finding> {
-    let mut findings = volumes::token(subject, inventory)
-        .into_iter()
-        .collect::<Vec<_>>();
-    findings.push(grace::finding(subject, settings, post_stop, inventory));
-    findings.extend(objects::findings(subject, settings, namespace, inventory));
+    let mut findings = Vec::new();
+    if injected::uses_api_server(settings) {
+        findings.extend(missing_token(subject, &inventory.accounts));
+    }
+    // An injected kubesup leaves the shutdown to the kubelet.
+    if settings.injection.is_none() {
+        findings.push(grace::finding(subject, settings, post_stop, inventory));
+    }
+    findings.extend(injected::mounted_config_maps(
+        settings, namespace, inventory,
+    ));
+    if let Some(missing) = injected::missing_canary_objects(settings, namespace, inventory) {
+        findings.push(missing);
+    } else if injected::uses_api_server(settings) {
+        findings.extend(objects::findings(subject, settings, namespace, inventory));
+    }
     subject.attach_to(&mut findings);
     findings
 }

@@ -3,7 +3,9 @@
 use k8s_openapi::api::core::v1::Pod;
 use kubesup_settings::keys::{self, ANNOTATION_PREFIX};
 use kubesup_settings::names::HEALTHY_GATE;
-use kubesup_settings::{Key, Layer, Layers, Origin, PodField, RoleLabel, Settings, Topology};
+use kubesup_settings::{
+    Key, Layer, Layers, Origin, PodField, RoleLabel, Settings, Topology, injection,
+};
 use kubesup_state::LocalPod;
 use kubesup_state::pod::{gates, owner};
 
@@ -43,6 +45,7 @@ pub(super) fn unknown_container_annotations(pod: &Pod, own_pod: &LocalPod) -> Ve
     own_pod
         .annotations
         .keys()
+        .filter(|annotation| *annotation != injection::ANNOTATION)
         .filter_map(|annotation| Some((annotation, annotation.split_once(&marker)?.0)))
         .filter(|(_, container)| !names.contains(container))
         .map(|(annotation, container)| {

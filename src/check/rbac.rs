@@ -8,5 +8,5 @@ mod tests;
 
 pub use grants::{Granted, Grants};
 pub use kubesup_state::rbac::*;
-pub use manifest::{Subject, manifest};
+pub use manifest::{MANAGED_BY, Subject, manifest, peer_service, roles, rollout_state};
 pub use policy::{ACCOUNT, Policy, policies};

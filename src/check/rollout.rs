@@ -68,7 +68,7 @@ pub(super) fn verification(
         return findings;
     }
     let container = subject.manifest();
-    let has_health_check = settings.health_check.is_some()
+    let has_health_check = settings.has_health_check()
         || package.hooks.contains_key(&Hook::HealthCheck)
         || container.is_some_and(|container| probes::readiness_tests_program(container, settings));
     if !has_health_check {
@@ -83,14 +83,18 @@ pub(super) fn verification(
         );
     }
     let is_signal = matches!(settings.reconfigure, Some(Reconfigure::Signal(_)));
+    let has_check = settings.check.is_some() || package.hooks.contains_key(&Hook::Check);
     // In a larger group, the canary restarts to prove that the program accepts the edit.
-    if is_signal && !subject.is_replicated && !package.hooks.contains_key(&Hook::Check) {
+    if is_signal && !subject.is_replicated && !has_check {
         let text = "reload by signal without a check hook: the only member of a group does not restart, so if the \
                     program ignores an invalid configuration, the rollout completes and new Pods start with it";
         findings.push(
             Finding::violation(Rule::RolloutUncheckedReload, text)
                 .with_field("/metadata/annotations/kubesup.dev~1reconfigure")
-                .with_suggestion(&["add a check hook that validates the files, such as nginx -t"]),
+                .with_suggestion(&[
+                    "kubesup.dev/check: COMMAND   # such as nginx -t",
+                    "or add a check hook that validates the files",
+                ]),
         );
     }
     findings

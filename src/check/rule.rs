@@ -40,6 +40,11 @@ rules! {
     MisplacedAnnotation "misplaced-annotation" Error "A setting is ignored because it is on the workload instead of the Pod template, is a label, or has another \
      prefix";
     InvalidSetting "invalid-setting" Error "A setting has an invalid value";
+    NotInjected "not-injected" Error "The policy cannot inject kubesup into a labeled Pod, or the Pod template lacks the label";
+    MountNotUpdated "mount-not-updated" Warning "A labeled container mounts a ConfigMap with `subPath`, or has no mount that kubesup can update or watch";
+    Checksum "checksum" Warning "A checksum annotation replaces the labeled Pods after each edit, or is removed without a canary rollout";
+    CanaryObjects "canary-objects" Warning "A labeled workload has a canary rollout, but the manifests lack the output of kubesup rbac";
+    CanaryNoDrain "canary-no-drain" Warning "A labeled container keeps its own readiness probe, so the canary cannot drain";
     NoService "no-service" Warning "A Service selects the Pod, but the service setting is unset, so the group contains only this Pod";
     UnusedRoleLabel "unused-role-label" Warning "role-label is set, but the topology is not leader";
     NoToken "no-token" Error "The container has no service account token, which kubesup needs to call the API server";

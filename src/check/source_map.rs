@@ -108,7 +108,7 @@ impl Manifests {
     }
 
     /// Returns the last object with this name.
-    pub(super) fn find(&self, name: &str) -> Option<&SourceObject> {
+    pub fn find(&self, name: &str) -> Option<&SourceObject> {
         self.objects.get(*self.by_name.get(name)?)
     }
 

@@ -1,6 +1,7 @@
 //! Selects the Pods and containers that use kubesup from the manifests.
 
 use k8s_openapi::api::core::v1::{Container, Pod};
+use kubesup_manifests::inject::{self, NotInjected, injected_container};
 use kubesup_settings::keys::{ANNOTATION_PREFIX, ENVIRONMENT_PREFIX};
 use kubesup_settings::names::DEFAULT_CONTAINER;
 
@@ -20,6 +21,8 @@ pub struct Subject {
     pub container: Option<String>,
     /// Whether the Pod's workload is known to run several Pods.
     pub is_replicated: bool,
+    /// The reason why an injection that the manifest requests does not happen.
+    pub not_injected: Option<NotInjected>,
 }
 
 impl Subject {
@@ -29,6 +32,7 @@ impl Subject {
         Subject {
             object: format!("Pod {}", name_of(&pod)),
             template_pointer: "",
+            not_injected: not_injected(&pod, None),
             pod,
             container,
             is_replicated: false,
@@ -89,16 +93,33 @@ pub fn subjects(
 ) -> Result<Vec<Subject>, Finding> {
     let is_single = pods.len() == 1;
     let names: Vec<String> = pods.iter().map(name_of).collect();
+    let has_server = pods.iter().any(is_labeled_server);
     let subjects_for = |pod: Pod| {
         let (object, template_pointer) = owning_workload(&pod, manifests);
         let marked = manifests.find(&object).is_some_and(has_setting_annotation);
+        let not_injected = not_injected(&pod, manifests.find(&object));
         let subject = |container| Subject {
+            not_injected: not_injected.clone(),
             object: object.clone(),
             template_pointer,
             pod: pod.clone(),
             container,
             is_replicated: manifests.find(&object).is_some_and(is_replicated),
         };
+        if let Some(container) = injected_container(&pod) {
+            return vec![subject(Some(container.name.clone()))];
+        }
+        // A chart's Jobs and test Pods often inherit the labels and annotations of its server.
+        let is_inherited = has_server && is_task(&pod);
+        if (is_inherited || has_opted_out(&pod))
+            && !containers(&pod).any(mentions_kubesup)
+            && !runs_kubesup(&pod)
+        {
+            return Vec::new();
+        }
+        if not_injected.is_some() {
+            return vec![subject(None)];
+        }
         let running: Vec<String> = containers(&pod)
             .filter(|container| {
                 Entrypoint::from_container(container, uses_kubesup(&pod)).is_supervisor()
@@ -134,6 +155,44 @@ pub fn subjects(
         return Err(Finding::violation(Rule::AmbiguousPod, text).with_suggestion(&lines));
     }
     Ok(subjects)
+}
+
+fn not_injected(pod: &Pod, workload: Option<&SourceObject>) -> Option<NotInjected> {
+    let reason = inject::inject(&mut pod.clone()).err()?;
+    let is_relevant = match reason {
+        NotInjected::InvalidPatch(_) => true,
+        _ if runs_kubesup(pod) => false,
+        NotInjected::Unlabeled => {
+            let label =
+                workload.and_then(|object| object.at("/metadata/labels")?.text(inject::LABEL));
+            label.is_some_and(|value| value != "false")
+                || !inject::annotation(&pod.metadata, inject::ENTRYPOINT).is_empty()
+        }
+        _ => true,
+    };
+    is_relevant.then_some(reason)
+}
+
+/// Returns whether a container's command line starts kubesup, regardless of the Pod's metadata.
+fn runs_kubesup(pod: &Pod) -> bool {
+    containers(pod).any(|container| Entrypoint::from_container(container, false).is_supervisor())
+}
+
+fn is_labeled_server(pod: &Pod) -> bool {
+    injected_container(pod).is_some() || (inject::label(&pod.metadata).is_some() && !is_task(pod))
+}
+
+fn is_task(pod: &Pod) -> bool {
+    let policy = pod
+        .spec
+        .as_ref()
+        .and_then(|spec| spec.restart_policy.as_deref());
+    matches!(policy, Some("Never" | "OnFailure"))
+}
+
+fn has_opted_out(pod: &Pod) -> bool {
+    let mut labels = pod.metadata.labels.iter().flatten();
+    labels.any(|(name, value)| name == inject::LABEL && value == "false")
 }
 
 /// Returns the workload that creates the Pod and the pointer to its template. Defaults to the Pod itself.
@@ -183,19 +242,20 @@ fn uses_kubesup(pod: &Pod) -> bool {
         .iter()
         .filter_map(|spec| spec.readiness_gates.as_ref());
     let mut gates = gates.flatten().map(|gate| &gate.condition_type);
-    let mentions_kubesup = |container: &Container| {
-        let image = container.image.as_deref().unwrap_or_default();
-        let image = image.rsplit('/').next().unwrap_or_default();
-        let mut variables = container.env.iter().flatten();
-        let mut words = container.command.iter().chain(&container.args).flatten();
-        image.contains("kubesup")
-            || variables.any(|variable| variable.name.starts_with(ENVIRONMENT_PREFIX))
-            || words.any(|word| shell_line_runs_kubesup(word))
-    };
     let mut names = annotations.chain(labels);
     names.any(|name| is_kubesup_name(name))
         || gates.any(|gate| is_kubesup_name(gate))
         || containers(pod).any(mentions_kubesup)
+}
+
+fn mentions_kubesup(container: &Container) -> bool {
+    let image = container.image.as_deref().unwrap_or_default();
+    let image = image.rsplit('/').next().unwrap_or_default();
+    let mut variables = container.env.iter().flatten();
+    let mut words = container.command.iter().chain(&container.args).flatten();
+    image.contains("kubesup")
+        || variables.any(|variable| variable.name.starts_with(ENVIRONMENT_PREFIX))
+        || words.any(|word| shell_line_runs_kubesup(word))
 }
 
 /// Returns whether a shell command line invokes kubesup.
@@ -208,6 +268,9 @@ fn shell_line_runs_kubesup(text: &str) -> bool {
 /// Selects the container by, in order: a `kubesup run` command, `KUBESUP_CONTAINER`, an annotation prefix, being the
 /// only container, or kubectl's default container.
 fn select_container(pod: &Pod) -> Option<String> {
+    if let Some(container) = injected_container(pod) {
+        return Some(container.name.clone());
+    }
     let all = || containers(pod).map(|container| &container.name);
     let running = containers(pod).filter(|container| {
         Entrypoint::from_container(container, uses_kubesup(pod)).is_supervisor()

@@ -2,10 +2,10 @@
 
 use std::path::Path;
 
-use k8s_openapi::api::core::v1::Volume;
+use k8s_openapi::api::core::v1::{ServiceAccount, Volume};
 use kubesup_settings::{Key, ObjectKind, Settings};
 
-use super::{Finding, Inventory, Rule, Subject};
+use super::{Finding, Rule, Subject};
 
 /// The standard mount path of the service account token.
 const TOKEN: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
@@ -112,12 +112,12 @@ fn is_read_only_type(volume: &Volume) -> bool {
 }
 
 /// Checks that the container has a service account token, either automounted or from an explicit volume.
-pub(super) fn token(subject: &Subject, inventory: &Inventory) -> Option<Finding> {
+pub fn missing_token(subject: &Subject, accounts: &[ServiceAccount]) -> Option<Finding> {
     let spec = subject.pod.spec.as_ref()?;
     let account = super::pod::service_account(&subject.pod);
     let (by, suggestion) = match spec.automount_service_account_token {
         Some(false) => ("the Pod", "  automountServiceAccountToken: true"),
-        None if account_automount(inventory, &account) == Some(false) => (
+        None if account_automount(accounts, &account) == Some(false) => (
             "the ServiceAccount",
             "  automountServiceAccountToken: true   # the Pod's value overrides the ServiceAccount's",
         ),
@@ -159,8 +159,9 @@ fn has_token(volume: &Volume) -> bool {
     sources.any(|source| source.service_account_token.is_some()) || volume.secret.is_some()
 }
 
-fn account_automount(inventory: &Inventory, name: &str) -> Option<bool> {
-    let mut accounts = inventory.accounts.iter();
-    let account = accounts.find(|account| account.metadata.name.as_deref() == Some(name))?;
+fn account_automount(accounts: &[ServiceAccount], name: &str) -> Option<bool> {
+    let account = accounts
+        .iter()
+        .find(|account| account.metadata.name.as_deref() == Some(name))?;
     account.automount_service_account_token
 }

@@ -6,6 +6,7 @@
 pub mod arguments;
 mod cluster;
 mod version;
+mod watched;
 
 use std::fmt::Write as _;
 use std::path::PathBuf;
@@ -45,7 +46,7 @@ pub async fn diff(arguments: Arguments, process_env: ProcessEnv) -> Result<i32, 
     }
     let mut code = 0;
     for after in &after {
-        let index = before.iter().position(|old| old.name() == after.name());
+        let index = before.iter().position(|old| old.is_same_container(after));
         let before = index.map(|index| before.remove(index));
         let (status, text) = compare(before.as_ref(), after);
         print(&format!("{}: {text}\n", after.name()))?;
@@ -115,7 +116,7 @@ fn compare(before: Option<&Version>, after: &Version) -> (i32, String) {
             .then_some("restart\n  the Pod template changes, so only new Pods get the change"),
     };
     let unchanged = || {
-        if after.watches_mounts() {
+        if watched::sources(&after.user).is_none() {
             let action = "unknown\n  the container watches mounted files, which kubesup diff does not compare";
             result(EXIT_CHANGED, action, &[])
         } else {
@@ -150,7 +151,9 @@ fn compare(before: Option<&Version>, after: &Version) -> (i32, String) {
     };
     let mut details = Vec::new();
     let previous = before.and_then(|before| before.observed.as_ref().ok());
-    if previous.is_some_and(|previous| previous.revision() != observed.revision()) {
+    let has_new_revision =
+        previous.is_some_and(|previous| previous.revision() != observed.revision());
+    if has_new_revision {
         details.push(format!("revision {}", observed.revision()));
     }
     let action = if let (None, Some(old)) = (pod_action, &old) {
@@ -177,8 +180,16 @@ fn compare(before: Option<&Version>, after: &Version) -> (i32, String) {
     } else {
         unpredicted
     };
-    if new.config.package.hooks.contains_key(&Hook::Check) {
-        details.push("the check hook did not run, and can still reject the change".to_owned());
+    if new.settings.check.is_some() {
+        details.push("the check command did not run, and can still reject the change".to_owned());
+    } else if new.config.package.hooks.contains_key(&Hook::Check) {
+        details.push("the check did not run, and can still reject the change".to_owned());
+    }
+    if action == "reload" && has_new_revision && after.restarts_canary() {
+        details.push(
+            "the canary restarts its program instead, because a signal cannot confirm the reload"
+                .to_owned(),
+        );
     }
     let (status, text) = result(EXIT_CHANGED, action, &details);
     let text = format!("{text}\n{}", new.differences(old.as_ref()));

@@ -1,10 +1,12 @@
 //! Connects to the cluster of the service group that `kubesup leader` or `kubesup rollout` acts on.
 
 use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kubesup_check::{CheckInput, EffectiveSetting, Subject};
 use kubesup_cluster::port_forward::{self, ClusterTarget, KubeconfigOptions};
-use kubesup_cluster::workload::Workloads;
+use kubesup_cluster::workload::{WorkloadObject, Workloads};
 use kubesup_cluster::{client, timeouts::Timeouts};
+use kubesup_manifests::inject::{NotInjected, inject};
 use kubesup_rollout::{ErrorKind, RolloutError, WorkloadRef};
 use kubesup_settings::{Key, Layer, Layers, Origin, Settings, load};
 use kubesup_state::PodIdentity;
@@ -36,12 +38,16 @@ impl GroupTarget {
         group: Option<&str>,
     ) -> Result<GroupName, RolloutError> {
         let workloads = Workloads::new(self.client.clone(), &self.namespace);
-        let settings = PodSettings::of(workloads.find(reference).await?.pod);
+        let mut pod = template_pod(&workloads.find(reference).await?);
+        let settings = PodSettings::of(pod.clone());
         let Some(service) = settings.get(Key::Service) else {
-            let message = format!(
-                "cannot determine the group of {reference}: its Pod template sets no Service for kubesup; add the \
-                 annotation kubesup.dev/service, or pass --service instead"
-            );
+            let cause = match inject(&mut pod) {
+                Ok(_) => "its Pods apply edits independently; add the annotation kubesup.dev/rollout: canary, or run kubesup status".to_owned(),
+                Err(NotInjected::Unlabeled) => "its Pod template sets no Service for kubesup; add the annotation \
+                    kubesup.dev/service, or pass --service instead".to_owned(),
+                Err(reason) => format!("kubesup is not injected: {reason}"),
+            };
+            let message = format!("cannot determine the group of {reference}: {cause}");
             return Err(RolloutError::new(ErrorKind::Rejected, message));
         };
         let group = group.or(settings.get(Key::Group)).unwrap_or("default");
@@ -58,6 +64,20 @@ impl GroupTarget {
             other => other,
         }
     }
+}
+
+/// Returns the Pod that a workload creates, after any injection.
+pub(super) fn template_pod(object: &WorkloadObject) -> Pod {
+    let reference = &object.workload.reference;
+    let mut pod = object.pod.clone();
+    pod.metadata.owner_references = Some(vec![OwnerReference {
+        api_version: "apps/v1".to_owned(),
+        kind: format!("{:?}", reference.kind),
+        name: reference.name.clone(),
+        ..OwnerReference::default()
+    }]);
+    let _unchanged_on_error = inject(&mut pod);
+    pod
 }
 
 /// The unparsed settings in a Pod's manifest. Ignores the image and the caller's environment.

@@ -11,6 +11,7 @@ use kubesup_check::{
 use kubesup_cluster::access::{self, AccessError};
 use kubesup_cluster::port_forward::{self, ClusterTarget};
 use kubesup_cluster::{client, timeouts::Timeouts};
+use kubesup_manifests::inject::inject;
 use kubesup_manifests::{FieldError, LoadError, Objects, ScanResult};
 use kubesup_render::package::problems::Problems;
 use kubesup_settings::printable;
@@ -227,7 +228,9 @@ pub(super) async fn in_cluster(
         .await
         .map_err(|error| StartError::Usage(vec![error.to_string()]))?;
     let client = connection.client();
-    let pod = read_pod(&client, &identity, &server).await?;
+    let mut pod = read_pod(&client, &identity, &server).await?;
+    // A labeled Pod can be older than the policy.
+    let _reported_by_subject = inject(&mut pod);
     let subject = Subject::in_cluster(pod, identity.container.clone());
     let base = layers(arguments, process_env, None, &process_env.environment)?;
     let inspected = inspected(
@@ -255,9 +258,9 @@ async fn read_pod(
     let problem = match access::pod(client.clone(), namespace, name).await {
         Ok(Some(pod)) => return Ok(pod),
         Ok(None) => format!("not found on {server}; set POD_NAME and POD_NAMESPACE, or pass --pod"),
-        Err(error @ AccessError::Forbidden(_)) => {
+        Err(AccessError::Forbidden(_)) => {
             let grant = kubesup_check::rbac::PODS.grant(&[]);
-            format!("{error}; {grant}; kubesup rbac -f MANIFESTS works without a cluster")
+            format!("403 forbidden; {grant}; kubesup rbac -f MANIFESTS works without a cluster")
         }
         Err(error) => format!("{error} (server: {server})"),
     };

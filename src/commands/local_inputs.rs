@@ -1,15 +1,19 @@
 //! Loads the package and the manifests once, in the same way as `kubesup run`, for commands that only render or print.
 
 use std::collections::BTreeSet;
+use std::ffi::OsString;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use kubesup_check::Subject;
 use kubesup_manifests::Objects;
+use kubesup_manifests::inject::injected_container;
 use kubesup_render::package::Package;
 use kubesup_render::package::problems::Problems;
 use kubesup_settings::{Settings, resolve};
 use kubesup_state::{ClusterState, ObservedState, PodIdentity, Store, WatchKey};
 
+use super::container;
 use crate::app::source::{PackageSource, load_options, local_identity, merge_environment};
 use crate::app::{self, ProcessEnv, StartError, layers, package_directory, usage};
 
@@ -67,7 +71,7 @@ pub(super) fn gather(
     let mut package = PackageSource {
         directory,
         config_from: settings.config_from.clone(),
-        command: arguments.command.clone(),
+        command: command(arguments, &objects),
         environment: environment.clone(),
         ..PackageSource::default()
     };
@@ -85,6 +89,12 @@ pub(super) fn gather(
         environment,
         &kubesup_service::user_toml(&settings),
     );
+    let mounts: Vec<String> = settings.mounts().iter().map(|mount| {
+        format!(
+            "the output omits ConfigMap {}, which kubesup writes unchanged to {}; use kubesup diff to preview an edit",
+            mount.config_map.name, mount.mount_path
+        )
+    }).collect();
     match (observed.state, base) {
         (Some(state), Ok(base)) => Ok(LocalInputs {
             state,
@@ -94,12 +104,25 @@ pub(super) fn gather(
                 .warnings()
                 .into_iter()
                 .chain(observed.warnings.into_iter().map(|warning| warning.message))
+                .chain(mounts)
                 .collect(),
         }),
         (_, base) => {
             problems.extend(base.err().unwrap_or_default().lines());
             Err(StartError::Problems(problems))
         }
+    }
+}
+
+/// Returns the command after `--`. An injected container needs no package, so its own command is the default.
+fn command(arguments: &app::Arguments, objects: &Objects) -> Vec<OsString> {
+    match &objects.local_pod {
+        Some(pod) if arguments.command.is_empty() && injected_container(pod).is_some() => {
+            container::read(&Subject::in_cluster(pod.clone(), None))
+                .program
+                .command
+        }
+        _ => arguments.command.clone(),
     }
 }
 

@@ -1,50 +1,78 @@
 //! Implements `kubesup rbac`: prints the Roles and bindings that the Pods need.
 
 pub mod arguments;
+mod injected;
+
+use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::ConfigMap;
 use kubesup_check::Finding;
 use kubesup_check::rbac::{self, Rule, Subject};
 use kubesup_cluster::access;
+use kubesup_manifests::Objects;
 use kubesup_render::package::problems::Problems;
 use kubesup_settings::Settings;
+use serde_json::Value;
 
 use super::check::stateful_set_rule;
 use super::inspect::{Inspected, in_cluster, load_manifests, print};
+use super::live::print_error;
 use crate::app::{ProcessEnv, StartError};
 use crate::commands::rbac::arguments::Arguments;
 
 /// The default service account of a Pod.
 const DEFAULT: &str = "default";
 
-/// Prints the Roles and their bindings.
+/// The containers that use kubesup, and their related objects.
+#[derive(Default)]
+struct Input {
+    users: Vec<Inspected>,
+    objects: Objects,
+    /// The manifest of each user's workload, by the name of the user's object.
+    workloads: BTreeMap<String, Value>,
+    /// Whether the cluster or the caller determines the namespace of a manifest that has none.
+    has_default_namespace: bool,
+}
+
+/// Prints the Roles and their bindings, and the other objects that an injected workload lacks.
 pub async fn rbac(arguments: Arguments, process_env: ProcessEnv) -> Result<i32, StartError> {
-    let (users, config_maps) = if arguments.run.manifests.is_empty() {
-        let pod = in_cluster(&arguments.run, &process_env).await?;
-        let user = pod.inspected;
-        let config_maps = match &user.resolved.settings {
-            Some(settings) => overlay_config_maps(&pod.client, &user.namespace, settings).await,
-            None => Vec::new(),
-        };
-        (vec![user], config_maps)
+    let input = if arguments.run.manifests.is_empty() {
+        Box::pin(from_cluster(&arguments, &process_env)).await?
     } else {
-        let loaded = load_manifests(&arguments.run, &process_env)?;
-        if !loaded.errors.is_empty() {
-            let problems = Problems::of(loaded.errors);
-            return Err(StartError::Problems(problems.into_lines()));
-        }
-        let no_subject = |no_subject: Finding| StartError::Problems(vec![no_subject.line()]);
-        (
-            loaded.users.map_err(no_subject)?,
-            loaded.objects.config_maps,
-        )
+        from_manifests(&arguments, &process_env)?
     };
+    let has_valid_user = input
+        .users
+        .iter()
+        .any(|user| user.resolved.settings.is_some());
     let mut granted: Vec<(Subject, Vec<Rule>)> = Vec::new();
+    let mut additions = Vec::new();
     let mut problems = Problems::default();
-    for user in &users {
-        match rules(user, &config_maps, arguments.force) {
-            Ok((subject, rules)) => grant(&mut granted, subject, rules),
-            Err(lines) => problems.extend(lines),
+    for user in &input.users {
+        match &user.resolved.settings {
+            // A chart can apply one set of labels to all of its workloads.
+            None if has_valid_user && user.subject.not_injected.is_some() => {
+                for problem in user.problems() {
+                    warn(&problem);
+                }
+            }
+            None => problems.extend(user.problems()),
+            Some(settings) if settings.injection.is_some() => {
+                match injected::documents(user, settings, &input, arguments.force) {
+                    Ok(mut documents) => {
+                        // Workloads that share a Service also share the rollout state.
+                        documents.retain(|document| !additions.contains(document));
+                        additions.extend(documents);
+                    }
+                    Err(line) => problems.extend([line]),
+                }
+            }
+            Some(settings) => {
+                match rules(user, settings, &input.objects.config_maps, arguments.force) {
+                    Ok((subject, rules)) => grant(&mut granted, subject, rules),
+                    Err(line) => problems.extend([line]),
+                }
+            }
         }
     }
     if !problems.is_empty() {
@@ -53,8 +81,67 @@ pub async fn rbac(arguments: Arguments, process_env: ProcessEnv) -> Result<i32, 
     let manifests = granted
         .iter()
         .map(|(subject, rules)| rbac::manifest(rules, subject));
-    print(&manifests.collect::<Vec<_>>().join("---\n"))?;
+    print(&manifests.chain(additions).collect::<Vec<_>>().join("---\n"))?;
     Ok(0)
+}
+
+fn warn(text: &str) {
+    print_error(&format!("warning: {text}"));
+}
+
+fn from_manifests(arguments: &Arguments, process_env: &ProcessEnv) -> Result<Input, StartError> {
+    let loaded = load_manifests(&arguments.run, process_env)?;
+    if !loaded.errors.is_empty() {
+        let problems = Problems::of(loaded.errors);
+        return Err(StartError::Problems(problems.into_lines()));
+    }
+    let no_subject = |no_subject: Finding| StartError::Problems(vec![no_subject.line()]);
+    let users = loaded.users.map_err(no_subject)?;
+    let workload = |user: &Inspected| {
+        let name = &user.subject.object;
+        Some((
+            name.clone(),
+            loaded.manifests.find(name)?.node.clone().into(),
+        ))
+    };
+    Ok(Input {
+        workloads: users.iter().filter_map(workload).collect(),
+        users,
+        objects: loaded.objects,
+        has_default_namespace: arguments.run.namespace.is_some()
+            || process_env.environment.contains_key("POD_NAMESPACE"),
+    })
+}
+
+async fn from_cluster(
+    arguments: &Arguments,
+    process_env: &ProcessEnv,
+) -> Result<Input, StartError> {
+    let pod = in_cluster(&arguments.run, process_env).await?;
+    let user = pod.inspected;
+    let mut input = Input {
+        has_default_namespace: true,
+        ..Input::default()
+    };
+    if let Some(settings) = &user.resolved.settings {
+        input.objects.config_maps =
+            overlay_config_maps(&pod.client, &user.namespace, settings).await;
+        if injected::generated_service(settings).is_some()
+            && let Some(owner) = &user.resolved.features.owner
+        {
+            let kind = format!("{:?}", owner.kind);
+            let workload = access::get(pod.client, "apps/v1", &kind, &user.namespace, &owner.name)
+                .await
+                .map_err(|error| {
+                    StartError::Problems(vec![format!("cannot read {owner}: {error}")])
+                })?;
+            input
+                .workloads
+                .insert(user.subject.object.clone(), workload.unwrap_or_default());
+        }
+    }
+    input.users.push(user);
+    Ok(input)
 }
 
 /// Reads the ConfigMaps that the `hooks` and `templates` settings name. Skips missing and unreadable ConfigMaps.
@@ -89,19 +176,17 @@ fn grant(granted: &mut Vec<(Subject, Vec<Rule>)>, subject: Subject, rules: Vec<R
 
 fn rules(
     user: &Inspected,
+    settings: &Settings,
     config_maps: &[ConfigMap],
     force: bool,
-) -> Result<(Subject, Vec<Rule>), Vec<String>> {
+) -> Result<(Subject, Vec<Rule>), String> {
     let resolved = &user.resolved;
-    let Some(settings) = &resolved.settings else {
-        return Err(user.problems());
-    };
     if resolved.service_account == DEFAULT && !force {
-        return Err(vec![format!(
+        return Err(format!(
             "{} uses the service account {DEFAULT} in namespace {}, so every Pod without a dedicated account \
              would get these permissions; set spec.serviceAccountName or pass --force",
             user.subject.object, user.namespace
-        )]);
+        ));
     }
     let subject = Subject {
         namespace: user.namespace.clone(),

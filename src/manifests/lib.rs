@@ -3,6 +3,7 @@
 mod deserialize;
 mod error;
 pub mod files;
+pub mod inject;
 mod kinds;
 mod kustomize;
 pub mod load;

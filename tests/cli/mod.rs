@@ -4,6 +4,7 @@ mod check;
 mod diff;
 mod flags;
 mod group;
+mod labeled;
 mod live;
 mod local_mode;
 mod mistakes;

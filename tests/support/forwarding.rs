@@ -123,7 +123,7 @@ fn respond(mut stream: TcpStream, body: &str) {
 }
 
 /// The path of kubesup in the container `app` of each Pod.
-const BINARY: &str = "/injected/kubesup";
+const BINARY: &str = "/kubesup-image/bin/kubesup";
 
 /// Runs a kubesup command, and sends stdout on channel 1, stderr on channel 2 and the status on channel 3.
 fn exec(mut stream: TcpStream, head: &str, target: &str, pod: &ForwardedPod) {

@@ -6,10 +6,13 @@ use std::fmt::Write as _;
 
 use super::{ACCOUNT, Need, Rule, policies, quoted};
 
+/// The label of the generated Service and ConfigMap.
+pub const MANAGED_BY: (&str, &str) = ("app.kubernetes.io/managed-by", "kubesup");
+
 /// The recipient of the permissions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Subject {
-    /// The Pod's namespace.
+    /// The Pod's namespace. If it is empty, the manifests omit it.
     pub namespace: String,
     /// The Pod's service account.
     pub service_account: String,
@@ -21,6 +24,19 @@ pub struct Subject {
 
 /// Returns the Roles and bindings as YAML documents, followed by the service account and policies if required.
 pub fn manifest(rules: &[Rule], subject: &Subject) -> String {
+    let mut documents = roles(rules, subject);
+    let policy_documents: Vec<String> = policies(rules)
+        .map(|policy| policy.text.to_owned())
+        .collect();
+    if !policy_documents.is_empty() {
+        documents.push(account(subject));
+    }
+    documents.extend(policy_documents);
+    documents.join("---\n")
+}
+
+/// Returns only the Roles and bindings, as one YAML document each.
+pub fn roles(rules: &[Rule], subject: &Subject) -> Vec<String> {
     let mut namespaces: BTreeMap<Option<&str>, Vec<&Rule>> = BTreeMap::new();
     for rule in rules {
         let namespace = rule.namespace.as_deref();
@@ -40,15 +56,34 @@ pub fn manifest(rules: &[Rule], subject: &Subject) -> String {
         let metadata = metadata(&name, namespace);
         [role(&metadata, &rules), binding(&metadata, &name, subject)]
     });
-    let mut documents: Vec<String> = documents.collect();
-    let policy_documents: Vec<String> = policies(rules)
-        .map(|policy| policy.text.to_owned())
-        .collect();
-    if !policy_documents.is_empty() {
-        documents.push(account(subject));
+    documents.collect()
+}
+
+/// Returns the headless Service whose endpoints are the members of an injected workload.
+///
+/// kubesup reads only the EndpointSlices, so the Service needs no ports.
+pub fn peer_service(name: &str, namespace: &str, selector: &BTreeMap<String, String>) -> String {
+    let (key, value) = MANAGED_BY;
+    let mut text = format!(
+        "# The Pods find each other through this Service.\napiVersion: v1\nkind: Service\n{}  \
+         labels: {{{key}: {value}}}\nspec:\n  clusterIP: None\n  publishNotReadyAddresses: true\n  selector:\n",
+        metadata(name, namespace)
+    );
+    for (key, value) in selector {
+        // Writing to a String cannot fail.
+        let _ = writeln!(text, "    {}: {}", quoted(key), quoted(value));
     }
-    documents.extend(policy_documents);
-    documents.join("---\n")
+    text
+}
+
+/// Returns the ConfigMap for a group's rollout state.
+pub fn rollout_state(name: &str, namespace: &str) -> String {
+    let (key, value) = MANAGED_BY;
+    format!(
+        "# The Pods store the rollout state here. Applying this manifest again keeps the state.\napiVersion: v1\n\
+         kind: ConfigMap\n{}  labels: {{{key}: {value}}}\n",
+        metadata(name, namespace)
+    )
 }
 
 fn account(subject: &Subject) -> String {
@@ -61,8 +96,19 @@ fn account(subject: &Subject) -> String {
 }
 
 fn metadata(name: &str, namespace: &str) -> String {
-    let (name, namespace) = (quoted(name), quoted(namespace));
-    format!("metadata:\n  name: {name}\n  namespace: {namespace}\n")
+    format!(
+        "metadata:\n  name: {}\n{}",
+        quoted(name),
+        namespace_line("  ", namespace)
+    )
+}
+
+/// Without this line, an object is in kubectl's namespace, and a subject is in the namespace of its binding.
+fn namespace_line(indent: &str, namespace: &str) -> String {
+    if namespace.is_empty() {
+        return String::new();
+    }
+    format!("{indent}namespace: {}\n", quoted(namespace))
 }
 
 fn role(metadata: &str, rules: &[&Rule]) -> String {
@@ -94,9 +140,9 @@ fn binding(metadata: &str, name: &str, subject: &Subject) -> String {
     format!(
         "apiVersion: rbac.authorization.k8s.io/v1\nkind: RoleBinding\n{metadata}roleRef:\n  \
          apiGroup: rbac.authorization.k8s.io\n  kind: Role\n  name: {}\nsubjects:\n  - kind: ServiceAccount\n    \
-         name: {}\n    namespace: {}\n",
+         name: {}\n{}",
         quoted(name),
         quoted(&subject.service_account),
-        quoted(&subject.namespace)
+        namespace_line("    ", &subject.namespace)
     )
 }

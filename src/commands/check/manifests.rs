@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kubesup_check::rbac::{self, Grants};
-use kubesup_check::{Finding, Inventory, Manifests, PostStop, Report};
+use kubesup_check::{Finding, Inventory, Manifests, PostStop, Report, injected};
 use kubesup_manifests::Objects;
 use kubesup_settings::{Label, Settings, is_of_other_group};
 use serde_json::Value;
@@ -66,15 +66,20 @@ fn check_subject(user: &Inspected, objects: &Objects, grants: &Grants) -> Vec<Fi
     let mut rules = scan.rules(settings, &user.resolved.features);
     rules.extend(stateful_set_rule(user, settings, &objects.config_maps));
     let account = (namespace, user.resolved.service_account.as_str());
-    findings.extend(kubesup_check::granted(subject, &rules, grants, account));
+    let available = Inventory {
+        required_exports: scan.required_exports,
+        ..inventory(user, objects, settings)
+    };
+    // The warning about the canary's objects also covers its Role.
+    if injected::uses_api_server(settings)
+        && injected::missing_canary_objects(settings, namespace, &available).is_none()
+    {
+        findings.extend(kubesup_check::granted(subject, &rules, grants, account));
+    }
     findings.extend(scan.findings);
     let post_stop = match scan.post_stop {
         PostStop::Present => PostStop::Present,
         PostStop::NotFound => package::post_stop(&objects.config_maps, settings),
-    };
-    let available = Inventory {
-        required_exports: scan.required_exports,
-        ..inventory(user, objects, settings)
     };
     let related =
         kubesup_check::related_objects(subject, settings, namespace, &available, post_stop);

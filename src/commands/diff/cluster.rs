@@ -9,14 +9,15 @@ use kubesup_cluster::access::{self, AccessError};
 use kubesup_cluster::port_forward::{self, KubeconfigOptions};
 use kubesup_cluster::{client, timeouts::Timeouts};
 use kubesup_manifests::Objects;
+use kubesup_manifests::inject::inject;
 use kubesup_settings::keys::ANNOTATION_PREFIX;
-use kubesup_settings::quantity;
+use kubesup_settings::{ObjectKind, quantity};
 use kubesup_state::{WatchKey, WatchSpec};
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 
-use super::load;
 use super::version::Version;
+use super::{load, watched};
 use crate::app::{self, ProcessEnv, StartError};
 use crate::commands::inspect::{Inspected, inspect_outside};
 
@@ -45,8 +46,11 @@ pub(super) async fn versions(
     let (mut before, mut after) = (Vec::new(), Vec::new());
     for user in users {
         if let Some(pod) = live_pod(&client, &user).await? {
+            let live = Subject::in_cluster(pod, user.subject.container.clone());
             let subject = Subject {
-                pod,
+                pod: live.pod,
+                container: live.container,
+                not_injected: live.not_injected,
                 ..user.subject.clone()
             };
             let old = inspect_outside(subject, &run, process_env)?;
@@ -89,7 +93,17 @@ async fn live_pod(client: &Client, user: &Inspected) -> Result<Option<Pod>, Star
         .pointer(subject.template_pointer)
         .and_then(|template| PodTemplateSpec::deserialize(template).ok());
     let PodTemplateSpec { metadata, spec } = live.unwrap_or_default();
-    let (metadata, mut spec) = (metadata.unwrap_or_default(), spec.unwrap_or_default());
+    let mut live = Pod {
+        metadata: metadata.unwrap_or_default(),
+        spec,
+        status: None,
+    };
+    live.metadata
+        .owner_references
+        .clone_from(&pod.metadata.owner_references);
+    // The policy changes only Pods, so a template in the cluster lacks the injection.
+    let _unchanged_on_error = inject(&mut live);
+    let (metadata, mut spec) = (live.metadata, live.spec.unwrap_or_default());
     let replace = |own: &mut BTreeMap<String, String>, live: Option<BTreeMap<String, String>>| {
         let mut live = live.unwrap_or_default();
         live.retain(|name, _| own.contains_key(name) || name.contains(ANNOTATION_PREFIX));
@@ -141,7 +155,18 @@ async fn live_objects(
     for update in objects.watch_updates(&BTreeSet::from([WatchKey::Pod])) {
         store.apply(update);
     }
-    for watch in store.required_watches() {
+    let mut watches = store.required_watches();
+    // Only the objects in the manifests can change, so the user needs no access to other mounted Secrets.
+    for source in watched::sources(user).unwrap_or_default() {
+        if source.content(manifests).is_some() {
+            let name = source.name.to_owned();
+            watches.insert(match source.kind {
+                ObjectKind::ConfigMap => WatchKey::ConfigMap { name },
+                ObjectKind::Secret => WatchKey::Secret { name },
+            });
+        }
+    }
+    for watch in watches {
         let spec = watch.spec(&user.identity());
         let read = match spec.resource.split('.').next() {
             Some("configmaps") => add(client, &spec, &mut objects.config_maps).await,

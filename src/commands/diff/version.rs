@@ -17,10 +17,11 @@ use kubesup_render::template::undefined::UndefinedValue;
 use kubesup_render::template::{Bound, Reach};
 use kubesup_settings::Files;
 use kubesup_settings::paths::Paths;
-use kubesup_settings::{Keys, ObjectKind, OnExit, Settings};
+use kubesup_settings::{Keys, ObjectKind, OnExit, Reconfigure, Rollout, Settings};
 use kubesup_state::{ClusterState, Inputs, References, Sensitivity};
 use similar::TextDiff;
 
+use super::watched::WatchedFiles;
 use crate::app::source::PackageSource;
 use crate::commands::container::{self, Image};
 use crate::commands::inspect::Inspected;
@@ -50,6 +51,7 @@ pub(super) struct Observed {
     state: Arc<ClusterState>,
     settings: Arc<Settings>,
     package: Package,
+    watched: WatchedFiles,
     /// The parts of the context that the templates read, or `None` if the templates do not parse.
     reach: Option<Reach>,
 }
@@ -60,8 +62,13 @@ impl Observed {
         objects: Objects,
         assumptions: &mut Vec<String>,
     ) -> Result<Observed, Vec<String>> {
+        if user.subject.not_injected.is_some() {
+            return Err(user.problems());
+        }
         let container = container::read(&user.subject);
-        let observed = observe(user.store(), objects.scoped_to(user.subject.pod.clone()));
+        let objects = objects.scoped_to(user.subject.pod.clone());
+        let watched = WatchedFiles::new(user, &objects);
+        let observed = observe(user.store(), objects);
         let mut problems = observed.problem_lines();
         problems.extend(container.findings.into_iter().map(|error| error.message));
         if !problems.is_empty() {
@@ -123,6 +130,7 @@ impl Observed {
             state,
             settings,
             package,
+            watched,
             reach,
         })
     }
@@ -226,6 +234,13 @@ impl Version {
         self.user.name()
     }
 
+    /// Returns whether both versions describe one container. An unknown container matches any in its workload.
+    pub(super) fn is_same_container(&self, other: &Version) -> bool {
+        let (one, other) = (&self.user.subject, &other.user.subject);
+        let names = one.container.as_ref().zip(other.container.as_ref());
+        one.object == other.object && names.is_none_or(|(one, other)| one == other)
+    }
+
     /// Returns whether the Pod changes in a way that requires a new Pod.
     pub(super) fn replaces_pods_of(&self, before: &Version) -> bool {
         let (old, new) = (&before.user.subject.pod, &self.user.subject.pod);
@@ -240,11 +255,17 @@ impl Version {
         old.spec != new.spec || (is_workload && !has_same_metadata)
     }
 
-    /// Returns whether files outside the cluster state can also reload the program.
-    pub(super) fn watches_mounts(&self) -> bool {
-        let label = self.user.subject.pod.labels().get("kubesup.dev/inject");
-        let watches = |observed: &Observed| !observed.settings.watch.is_empty();
-        label.is_some_and(|value| value != "false") || self.observed.as_ref().is_ok_and(watches)
+    /// Returns whether the first Pod of a rollout restarts its program for an edit that the other Pods reload.
+    pub(super) fn restarts_canary(&self) -> bool {
+        self.user
+            .resolved
+            .settings
+            .as_ref()
+            .is_some_and(|settings| {
+                self.user.subject.is_replicated
+                    && settings.rollout == Rollout::Canary
+                    && matches!(settings.reconfigure, Some(Reconfigure::Signal(_)))
+            })
     }
 
     /// Returns whether a real Pod can select template branches that the preview does not select.
@@ -270,6 +291,8 @@ impl Version {
             && one.package_content() == other.package_content()
             && (&ours.config, &ours.overlay) == (&theirs.config, &theirs.overlay)
             && (&ours.files, &ours.env) == (&theirs.files, &theirs.env)
+            && ours.mounted == theirs.mounted
+            && one.watched.real == other.watched.real
     }
 
     /// Returns whether the image may contain a package that is not available locally.
@@ -277,7 +300,7 @@ impl Version {
         self.user.package.is_none() && self.user.program.image != Image::Unused
     }
 
-    /// Returns a warning for each undefined value that the templates print.
+    /// Returns a warning for each undefined value that the templates print, and for each ignored annotation.
     ///
     /// An input that a placeholder replaces can define values. With placeholders, only new references are reported.
     pub(super) fn warnings(&self, before: Option<&Version>) -> Vec<String> {
@@ -289,7 +312,21 @@ impl Version {
             values.retain(|value| previous.iter().all(|old| old.path != value.path));
         }
         let warning = |value: &UndefinedValue| format!("warning: {value}");
-        values.iter().map(warning).collect()
+        let mut warnings: Vec<String> = values.iter().map(warning).collect();
+        // An injected kubesup ignores invalid annotations.
+        if self
+            .observed
+            .as_ref()
+            .is_ok_and(|observed| observed.settings.injection.is_some())
+        {
+            warnings.extend(
+                self.user
+                    .problems()
+                    .iter()
+                    .map(|line| format!("warning: {line}")),
+            );
+        }
+        warnings
     }
 
     fn undefined_values(&self) -> Vec<UndefinedValue> {
@@ -306,13 +343,16 @@ impl Version {
             state,
             settings,
             package,
+            watched,
             ..
         } = self.observed.as_ref().map_err(Clone::clone)?;
         let paths = kubesup_service::paths(settings, address(settings));
-        let config = Renderer::default()
+        let mut config = Renderer::default()
             .make(state, package, settings, &paths)
             .map_err(|errors| errors.lines())?;
+        Arc::make_mut(&mut config.tracked).extend(watched.real.clone());
         Ok(Render {
+            watched,
             state,
             settings,
             paths,
@@ -323,6 +363,7 @@ impl Version {
 
 /// A valid version and its rendered files.
 pub(super) struct Render<'a> {
+    watched: &'a WatchedFiles,
     state: &'a ClusterState,
     pub(super) settings: &'a Settings,
     paths: Paths,
@@ -346,7 +387,10 @@ impl Render<'_> {
             // Returns the header and the text of one side. The text is `None` if it cannot be redacted.
             let side = |name: &str, real: &Files, shown: &Files| {
                 if real.contains_key(path) {
-                    (format!("{name}/{path}"), shown.get(path).cloned())
+                    (
+                        format!("{name}/{}", path.trim_start_matches('/')),
+                        shown.get(path).cloned(),
+                    )
                 } else {
                     ("/dev/null".to_owned(), Some(String::new()))
                 }
@@ -409,11 +453,21 @@ impl Render<'_> {
         };
         let rendered = Renderer::preview(&self.config, &cfg, &state, self.settings, &self.paths);
         let mut files = rendered.map(Arc::unwrap_or_clone).unwrap_or_default();
+        files.extend(self.watched.printable.clone());
+        let mut verbatim = Vec::new();
         for (name, file) in &state.inputs.files {
-            let path = format!("files/{name}");
+            verbatim.push((format!("files/{name}"), &file.content));
+        }
+        for (mount, mounted) in self.settings.mounts().iter().zip(&*self.config.mounts) {
+            let directory = mount.mount_path.trim_end_matches('/');
+            for (name, file) in mounted {
+                verbatim.push((format!("{directory}/{name}"), &file.content));
+            }
+        }
+        for (path, content) in verbatim {
             let digest = self.config.tracked.get(&path).map_or("", String::as_str);
             let binary = |_| format!("<binary data with SHA-256 {digest}>\n");
-            let text = String::from_utf8(file.content.to_vec()).unwrap_or_else(binary);
+            let text = String::from_utf8(content.to_vec()).unwrap_or_else(binary);
             files.insert(path, text);
         }
         let environment = Environment::new(&state.inputs.env, &state.pod.container.variables);

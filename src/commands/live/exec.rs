@@ -4,17 +4,27 @@
 
 use std::io::Write as _;
 
+use futures::future::OptionFuture;
+use k8s_openapi::api::core::v1::Pod;
+use kube::ResourceExt as _;
+use kube::api::AttachedProcess;
 use kubesup_check::{Entrypoint, Subject};
 use kubesup_cluster::port_forward::{self, Cluster, SelectedPod};
 use kubesup_settings::printable;
-use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader};
+use serde::de::IgnoredAny;
+use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, BufReader};
+use tokio::time::timeout;
 
 use super::arguments::{RemoteTarget, Subcommand};
+use super::client::RESPONSE_TIMEOUT;
 use super::{EXIT_QUERY_FAILED, Failure, group, print_error, print_escaped, print_output};
 use crate::app::ProcessEnv;
 
 /// The maximum size of the error output that a command shows from a remote Pod, in bytes.
 const MAX_ERROR_BYTES: u64 = 4096;
+
+/// The maximum size of the status or the history of a remote Pod, in bytes. A larger response is an error.
+const MAX_RESPONSE_BYTES: u64 = 16 * 1024 * 1024;
 
 /// Runs the command in each selected Pod in turn, and returns the highest exit status.
 pub(super) async fn run(
@@ -60,6 +70,54 @@ fn words(subcommand: &Subcommand) -> Vec<&str> {
     }
 }
 
+/// Starts kubesup with these arguments in the container of the Pod's supervisor.
+async fn start(cluster: &Cluster, pod: &Pod, words: &[&str]) -> Result<AttachedProcess, String> {
+    let subject = Subject::in_cluster(pod.clone(), None);
+    let binary = match subject.entrypoint() {
+        Entrypoint::Kubesup(argv) => argv.into_iter().next(),
+        Entrypoint::Other | Entrypoint::ImageDefault => None,
+    };
+    let command = [&[binary.as_deref().unwrap_or("kubesup")], words].concat();
+    cluster
+        .exec(&pod.name_any(), subject.container, command)
+        .await
+}
+
+/// Returns the response for `/v1/status` or `/v1/history` from the command of the same name.
+pub(super) async fn query(cluster: &Cluster, pod: &Pod, path: &str) -> Result<String, String> {
+    let words = [path.trim_start_matches("/v1/"), "--output", "json"];
+    let mut process = start(cluster, pod, &words).await?;
+    let (stdout, stderr, status) = (process.stdout(), process.stderr(), process.take_status());
+    let response = async {
+        let (output, errors) = tokio::join!(
+            read(stdout, MAX_RESPONSE_BYTES),
+            read(stderr, MAX_ERROR_BYTES)
+        );
+        // The exit status is also 1 for a valid response from a Pod that is not ready.
+        if serde_json::from_str::<IgnoredAny>(&output).is_ok() {
+            return Ok(output);
+        }
+        if !errors.is_empty() {
+            return Err(errors.trim().to_owned());
+        }
+        let status = OptionFuture::from(status).await.flatten();
+        Err(status
+            .and_then(|status| status.message)
+            .unwrap_or_else(|| "the response is incomplete".to_owned()))
+    };
+    timeout(RESPONSE_TIMEOUT, response)
+        .await
+        .map_err(|_| format!("no response within {RESPONSE_TIMEOUT:?}"))?
+}
+
+async fn read(stream: Option<impl AsyncRead + Unpin>, limit: u64) -> String {
+    let mut bytes = Vec::new();
+    if let Some(stream) = stream {
+        let _incomplete = stream.take(limit).read_to_end(&mut bytes).await;
+    }
+    String::from_utf8_lossy(&bytes).into_owned()
+}
+
 async fn in_pod(cluster: &Cluster, selected: &SelectedPod, words: &[&str]) -> Result<i32, Failure> {
     let not_found =
         || Failure::Query("Pod not found; list the Pods with kubectl get pods".to_owned());
@@ -67,16 +125,7 @@ async fn in_pod(cluster: &Cluster, selected: &SelectedPod, words: &[&str]) -> Re
     if let Some(reason) = port_forward::unavailable_reason(pod) {
         return Err(Failure::Query(reason));
     }
-    let subject = Subject::in_cluster(pod.clone(), None);
-    let binary = match subject.entrypoint() {
-        Entrypoint::Kubesup(argv) => argv.into_iter().next(),
-        Entrypoint::Other | Entrypoint::ImageDefault => None,
-    };
-    let command = [&[binary.as_deref().unwrap_or("kubesup")], words].concat();
-    let mut process = cluster
-        .exec(&selected.name, subject.container, command)
-        .await
-        .map_err(Failure::Query)?;
+    let mut process = start(cluster, pod, words).await.map_err(Failure::Query)?;
     let (stdout, stderr, status) = (process.stdout(), process.stderr(), process.take_status());
     let copy_output = async {
         let Some(mut stdout) = stdout.map(BufReader::new) else {

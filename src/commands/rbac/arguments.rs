@@ -20,13 +20,16 @@ cluster by default. Elsewhere, kubesup uses the kubeconfig.
 
 Examples:
   # Print the permissions for the workloads in a directory
-  kubesup rbac -f manifests/";
+  kubesup rbac -f manifests/
+
+  # Read the output of helm template, and print the objects for the canary of a labeled chart
+  kubesup rbac -n shop -f -";
 
 #[derive(Args)]
 #[command(after_help = HELP)]
 pub(in crate::commands) struct RbacFlags {
     /// Print RBAC manifests even for Pods that use the shared "default" service account. Without this flag, kubesup
-    /// rejects those Pods
+    /// rejects those Pods, or warns if they are labeled and need only the canary
     #[arg(long)]
     force: bool,
     #[command(flatten)]

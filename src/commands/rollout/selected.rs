@@ -6,6 +6,7 @@ use kubesup_cluster::access;
 use kubesup_cluster::port_forward::{self, Cluster};
 use kubesup_cluster::rollout::{ErrorKind, GroupRollout, RolloutError};
 use kubesup_cluster::workload::{self, Workloads};
+use kubesup_manifests::inject::injected_container;
 use kubesup_rollout::{Phase, Problem, SnapshotId, State, Summary, WorkloadRef};
 use kubesup_settings::{Key, Reconfigure, Settings};
 use kubesup_state::rbac::{self, PodFeatures, ROLLOUT_WRITES};
@@ -97,6 +98,15 @@ impl<'a> SelectedGroup<'a> {
     async fn explain_missing(&self, error: RolloutError) -> RolloutError {
         let hint = if let Some(reference) = &self.arguments.workload {
             let workload = workload::argument(reference);
+            if let Ok(object) = self.workloads.read(reference).await
+                && injected_container(&group_target::template_pod(&object)).is_some()
+            {
+                let message = format!(
+                    "the canary of {workload} is off: {} does not exist; apply the output of kubesup rbac",
+                    self.rollout.object()
+                );
+                return RolloutError::new(error.kind, message);
+            }
             format!("also check that {workload} sets rollout to canary")
         } else if self.arguments.service.is_some() {
             let groups = self.workloads.suggestion().await;
@@ -175,7 +185,7 @@ impl<'a> SelectedGroup<'a> {
     /// Returns how the members reload, according to the Pod template or else a member's Pod.
     async fn reload(&self, report: &Report) -> Reload {
         let pod = match (report.owner.object(), report.summary.members.first()) {
-            (Some(object), _) => Some(object.pod.clone()),
+            (Some(object), _) => Some(group_target::template_pod(object)),
             (None, Some(member)) => {
                 let (client, namespace) = (self.target.client.clone(), &self.target.namespace);
                 let pod = access::pod(client, namespace, &member.name).await;

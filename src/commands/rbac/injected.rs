@@ -1,0 +1,153 @@
+//! Generates the objects that an injected workload lacks.
+//!
+//! Helm rejects an object of its chart that already exists, so the output has no service account. It also has no
+//! admission policies, so that a namespace's administrator can apply it.
+
+use std::collections::BTreeMap;
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
+use kube::ResourceExt;
+use kubesup_check::injected::uses_api_server;
+use kubesup_check::rbac::{self, ACCOUNT, MANAGED_BY, ROLLOUT_WRITES, Rule};
+use kubesup_manifests::inject::{LABEL, label};
+use kubesup_settings::Settings;
+use kubesup_settings::injection::peer_service;
+use serde::Deserialize as _;
+use serde_json::Value;
+
+use super::{DEFAULT, Input, Inspected, print_error, rules, warn};
+
+/// Returns the YAML documents for one workload, and prints warnings.
+pub(super) fn documents(
+    user: &Inspected,
+    settings: &Settings,
+    input: &Input,
+    force: bool,
+) -> Result<Vec<String>, String> {
+    let object = &user.subject.object;
+    for problem in user.problems() {
+        warn(&problem);
+    }
+    if !uses_api_server(settings) {
+        print_error(&format!(
+            "{object} needs no permissions; to add the canary, set the annotation kubesup.dev/rollout: canary"
+        ));
+        return Ok(Vec::new());
+    }
+    // Many charts cannot set a service account. The canary alone needs no access to Secrets.
+    let allows_default = force || settings.needs_api_server().is_empty();
+    let (mut subject, rules) = rules(user, settings, &input.objects.config_maps, allows_default)?;
+    warn_about_account(user, input, &rules, force);
+    let workload = input.workloads.get(object).unwrap_or_default();
+    let field = |pointer| workload.pointer(pointer).and_then(Value::as_str);
+    // The default name would be the container's, which all releases of a chart share.
+    subject.service = match &user.resolved.features.owner {
+        Some(owner) => owner.name.clone(),
+        None => user.subject.pod.name_any(),
+    };
+    if !input.has_default_namespace && field("/metadata/namespace").is_none_or(str::is_empty) {
+        if rules.iter().any(|rule| rule.namespace.is_some()) {
+            return Err(format!(
+                "cannot grant {object} access to another namespace: its own namespace is unknown; pass --namespace"
+            ));
+        }
+        print_error(&format!(
+            "the manifest of {} has no namespace; apply the output in the namespace of the release",
+            subject.service
+        ));
+        subject.namespace.clear();
+    }
+    let mut documents = rbac::roles(&rules, &subject);
+    if let Some(name) = generated_service(settings)
+        && !is_in_chart(&input.objects.services, &name, user)
+    {
+        let selector = selector(workload, user.subject.pod.labels()).ok_or_else(|| {
+            format!("cannot generate Service {name}: {object} has no selector; pass the workload's manifest with -f")
+        })?;
+        documents.push(rbac::peer_service(&name, &subject.namespace, &selector));
+    }
+    if let Some(name) = settings.rollout_state_name()
+        && !is_in_chart(&input.objects.config_maps, &name, user)
+    {
+        documents.push(rbac::rollout_state(&name, &subject.namespace));
+    }
+    Ok(documents)
+}
+
+/// Returns the name of the peer Service, unless the Pod needs none or names its own.
+pub(super) fn generated_service(settings: &Settings) -> Option<String> {
+    let name = peer_service(settings.injection.as_ref()?.workload.as_ref()?);
+    (settings.service.as_ref() == Some(&name)).then_some(name)
+}
+
+/// Returns whether the input defines an object, other than as earlier output of this command.
+fn is_in_chart<K: ResourceExt>(objects: &[K], name: &str, user: &Inspected) -> bool {
+    let (key, value) = MANAGED_BY;
+    objects.iter().any(|object| {
+        object.name_any() == name
+            && is_in_namespace(object, user)
+            && object
+                .labels()
+                .get(key)
+                .is_none_or(|manager| manager != value)
+    })
+}
+
+fn is_in_namespace(object: &impl ResourceExt, user: &Inspected) -> bool {
+    object
+        .namespace()
+        .is_none_or(|namespace| namespace == user.namespace)
+}
+
+/// Returns the Pod's labels that the workload selects by, and the injection label. Other labels can change in an
+/// upgrade.
+fn selector(
+    workload: &Value,
+    labels: &BTreeMap<String, String>,
+) -> Option<BTreeMap<String, String>> {
+    let of_workload = LabelSelector::deserialize(workload.pointer("/spec/selector")?).ok()?;
+    let label = |key: String| labels.get(&key).map(|value| (key, value.clone()));
+    let mut selector = of_workload.match_labels.unwrap_or_default();
+    // A Service cannot select by expression.
+    let expressions = of_workload.match_expressions.into_iter().flatten();
+    selector.extend(expressions.filter_map(|expression| label(expression.key)));
+    if selector.is_empty() {
+        return None;
+    }
+    selector.extend(label(LABEL.to_owned()));
+    Some(selector)
+}
+
+fn warn_about_account(user: &Inspected, input: &Input, rules: &[Rule], force: bool) {
+    let (object, account) = (&user.subject.object, &user.resolved.service_account);
+    let mut accounts = input.objects.accounts.clone();
+    accounts.retain(|account| is_in_namespace(account, user));
+    if let Some(finding) = kubesup_check::missing_token(&user.subject, &accounts) {
+        warn(&format!(
+            "{object}: {}; set automountServiceAccountToken: true",
+            finding.message
+        ));
+    }
+    if account == DEFAULT && !force {
+        warn(&format!(
+            "{object} uses the service account {DEFAULT}, so every Pod without a dedicated account can read its \
+             ConfigMaps and change its rollout state; set serviceAccountName"
+        ));
+    }
+    // The installation for labeled Pods includes the policy for the rollout state.
+    if label(&user.subject.pod.metadata).is_none()
+        && rules.iter().any(|rule| rule.permission == ROLLOUT_WRITES)
+    {
+        print_error(&format!(
+            "to restrict how {object} can change its rollout state, also apply manifests/rollout/policy.yaml"
+        ));
+    }
+    for policy in rbac::policies(rules).filter(|policy| policy.permission != ROLLOUT_WRITES) {
+        let (key, value) = ACCOUNT;
+        warn(&format!(
+            "{object}: the output omits the admission policy that restricts writes to {}; install it, and label \
+             the service account {account} with {key}={value}",
+            policy.permission.resource
+        ));
+    }
+}
