@@ -54,6 +54,8 @@ spec:
           readinessProbe:
             httpGet: {path: /, port: http}
             periodSeconds: 2
+          livenessProbe:
+            tcpSocket: {port: http}
           securityContext:
             allowPrivilegeEscalation: false
             runAsNonRoot: true

@@ -31,7 +31,7 @@ patches:
                   allowPrivilegeEscalation: false
                   readOnlyRootFilesystem: true
                   runAsNonRoot: true
-                  runAsUser: 65532
+                  runAsUser: 65534
                   capabilities: {drop: [ALL]}
                   seccompProfile: {type: RuntimeDefault}
                 volumeMounts:

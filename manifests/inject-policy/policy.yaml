@@ -100,7 +100,8 @@ items:
           variables.reconfigure == '' ? variables.hasHooks :
           variables.reconfigure.matches(r'^(restart|none|signal:\s*' + variables.signalPattern +
           r'|exec:\s*' + variables.commandPattern +
-          r'|https?://(localhost|\d+(\.\d+){3}|\[[0-9a-fA-F:.]+\])?(:' + variables.portPattern + r')?(/\S*)?)$')
+          r'|https?://(localhost|[\d.]+|\[[0-9a-fA-F:]+\])?(:' + variables.portPattern + r')?(/\S*)?)$') &&
+          variables.reconfigure.findAll(r'^https?://([\d.]+|\[[^\]]+)').all(start, isIP(start.find(r'[^/\[]+$')))
 
       # The mounts. Lookups in a map or a string replace nested loops, which would exceed the CEL cost limit.
       - name: volumes
@@ -118,16 +119,16 @@ items:
           variables.container.?lifecycle.?postStart.?exec.?command.orValue([]).map(word, string(word)).join('\n')
       # The treatment of each mount. The kubelet never updates a subPath mount. A postStart hook runs before kubesup has
       # written the managed files. A token would cause a reload at each rotation. The watch setting cannot express a
-      # comma or a relative path, and rejects paths in kubesup's root directory. The sources of `projected: {}` are null.
+      # comma or a relative path. The sources of `projected: {}` are null.
       - name: treatments
         expression: >-
           variables.mounts.transformList(i, m, variables.volumes[?m.name].optMap(v,
           !has(v.configMap) && !has(v.secret) && !has(v.projected) ? 'other' :
           m.?subPath.orValue('') != '' || m.?subPathExpr.orValue('') != '' ? 'subPath' :
           has(v.configMap) && m.mountPath.startsWith('/') && !variables.postStart.contains(variables.paths[i]) ? 'managed' :
-          m.name.startsWith('kube-api-access-') || dyn(v.?projected.?sources.orValue([])) != null &&
+          dyn(v.?projected.?sources.orValue([])) != null &&
           v.?projected.?sources.orValue([]).exists(s, has(s.serviceAccountToken)) ? 'other' :
-          m.mountPath.matches('^/[^,]+$') && !m.mountPath.startsWith('/kubesup/') ? 'watched' : 'other').orValue('other'))
+          m.mountPath.matches('^/[^,]+$') ? 'watched' : 'other').orValue('other'))
       # The indexes of the managed mounts in volumeMounts.
       - name: managed
         expression: "variables.treatments.transformList(i, treatment, treatment == 'managed', i)"
@@ -179,6 +180,22 @@ items:
         expression: >-
           variables.canary && variables.port > 0 && (variables.runsProbe || !has(variables.container.readinessProbe))
 
+      # A canary restarts its program unless the reload reports a result. The liveness probe must allow for that restart.
+      - name: extendsLiveness
+        expression: >-
+          variables.canary && has(variables.container.livenessProbe) && !variables.reconfigure.matches('^(https?://|exec:)')
+      - name: gracePeriod
+        expression: "[[int(variables.pod.spec.?terminationGracePeriodSeconds.orValue(30)), 0].max(), 4294967295].min()"
+      - name: restartSeconds
+        expression: >-
+          variables.gracePeriod + variables.container.livenessProbe.?initialDelaySeconds.orValue(0) +
+          variables.container.?startupProbe
+          .optMap(p, p.?initialDelaySeconds.orValue(0) + p.periodSeconds * p.failureThreshold).orValue(0)
+      - name: livenessThreshold
+        expression: >-
+          variables.container.?livenessProbe.optMap(p, [2147483647,
+          int(p.failureThreshold + (variables.restartSeconds + p.periodSeconds - 1) / p.periodSeconds)].min()).value()
+
       # The annotation that describes the original container. src/settings/injection.rs defines its fields.
       - name: mountsYaml
         expression: >-
@@ -204,8 +221,7 @@ items:
         expression: >-
           ['name: ' + strings.quote(variables.name),
           variables.workload == '' ? '' : 'workload: ' + strings.quote(variables.workload),
-          'terminationGracePeriodSeconds: ' +
-          string([0, int(variables.pod.spec.?terminationGracePeriodSeconds.orValue(30)), 4294967295].sort()[1]),
+          'terminationGracePeriodSeconds: ' + string(variables.gracePeriod),
           variables.container.?tty.orValue(false) ? 'tty: true' : '',
           'mounts: [%s]'.format([variables.mountsYaml]),
           'watch: [%s]'.format([variables.watched.map(path, strings.quote(path)).join(', ')]),
@@ -219,9 +235,9 @@ items:
         expression: >-
           (variables.volumes.map(name, name) +
           dyn(object).spec.?volumeClaimTemplates.orValue([]).map(claim, string(claim.metadata.name)))
-          .filter(name, name.matches('^kubesup(-image|-pod|-source-[0-9]+)?$')) +
+          .filter(name, name.matches('^kubesup(-image|-pod|-source-.*)?$')) +
           (variables.paths + variables.container.?volumeDevices.orValue([]).map(d, string(d.devicePath)))
-          .filter(path, path.matches('^/*kubesup(/*$|(-image|-inject|/mount-[0-9]+)(/|$))'))
+          .filter(path, path.matches('^/*kubesup(-image|-inject)?(/|$)'))
       # The first three limits keep each expression under the CEL cost limit. The annotations of a Pod must not exceed
       # 256 KiB, and the last limit leaves room for those that controllers add.
       - name: tooLarge
@@ -235,6 +251,9 @@ items:
         expression: >-
           variables.label == '' ?
             'the Pod has no value for the label kubesup.dev/inject; set the label to a container name in the Pod template' :
+          variables.pod.spec.containers.filter(c, c.name == variables.name)[?0].?restartPolicy
+          .orValue(variables.pod.spec.?restartPolicy.orValue('Always')) != 'Always' ?
+            'the restart policy is not Always, and a reload could interrupt a task; remove the label kubesup.dev/inject' :
           variables.name == '' ?
             'the Pod has several containers; set the label kubesup.dev/inject to one of ' + variables.containerNames.join(', ') :
           variables.index < 0 ?
@@ -243,8 +262,6 @@ items:
           variables.pod.spec.?os.?name.orValue('linux') != 'linux' ||
           variables.pod.spec.?nodeSelector[?'kubernetes.io/os'].orValue('linux') != 'linux' ?
             'kubesup runs only on Linux; remove the label kubesup.dev/inject' :
-          variables.container.?restartPolicy.orValue(variables.pod.spec.?restartPolicy.orValue('Always')) != 'Always' ?
-            'the restart policy is not Always, and a reload could interrupt a task; remove the label kubesup.dev/inject' :
           variables.command.size() == 0 && variables.entrypoint == '' ?
             'container ' + variables.name + ' has no command, and admission cannot read the ENTRYPOINT of its image; ' +
             'set command, or the annotation kubesup.dev/entrypoint' :
@@ -310,6 +327,8 @@ items:
               op: 'replace', path: variables.containerPath + '/volumeMounts/' + string(i),
               value: {'name': dyn('kubesup'), 'subPath': dyn('mount-' + string(n)),
                 'mountPath': dyn(variables.mounts[i].mountPath), 'readOnly': dyn(variables.readOnly[n])}}) +
+            (!variables.extendsLiveness ? [] : [JSONPatch{
+              op: 'add', path: variables.containerPath + '/livenessProbe/failureThreshold', value: variables.livenessThreshold}]) +
             (!variables.replacesProbe ? [] : [JSONPatch{
               op: 'add', path: variables.containerPath + '/readinessProbe',
               value: {'httpGet': dyn({'path': dyn('/readyz'), 'port': dyn(variables.port)}),

@@ -5,6 +5,7 @@
 
 mod half_written;
 mod help;
+mod injection;
 mod kubectl;
 mod lease;
 mod rbac;

@@ -77,6 +77,8 @@ fn files_are_reproducible_and_name_configured_image() {
 
     let policy = shell(&dir, "cat out/install.yaml");
     assert!(policy.contains(&format!("'{image}'")), "{policy}");
+    let state_policy = "policyName: kubesup-inject-rollout";
+    assert!(policy.contains(state_policy), "{policy}");
 
     let krew = document(&dir, "cat out/krew.yaml");
     let text = |pointer: &str| {

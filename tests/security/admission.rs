@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::coordination::v1::Lease;
-use k8s_openapi::api::core::v1::{ConfigMap, Pod};
+use k8s_openapi::api::core::v1::{ConfigMap, Pod, ServiceAccount};
 use k8s_openapi::api::rbac::v1::{Role, RoleBinding};
 use kube::api::{Patch, PatchParams, PostParams};
 use kube::{Api, Client, Resource};
@@ -560,4 +560,52 @@ fn pod_may_change_only_rollout_annotations_and_snapshots() {
     wait_for("the Role is in effect", Duration::from_secs(30), || {
         patch_as(&shop.web, "shop-config", &label)
     });
+}
+
+#[test]
+#[ignore = "needs an API server and kubectl: run make test"]
+fn rollout_policy_restricts_only_pods_of_same_namespace() {
+    let shop = Shop::new();
+    let (own, other) = (&shop.namespace, &Namespace::new(ApiServer::shared()));
+    let account = |namespace: &Namespace<'_>| json!({"kind": "ServiceAccount", "name": "unlabeled", "namespace": namespace.name});
+    own.put::<RoleBinding>(json!({
+        "metadata": {"name": "unlabeled"},
+        "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "Role", "name": "shop-kubesup-rollout"},
+        "subjects": [account(own), account(other)],
+    }));
+    own.put::<Role>(
+        json!({"metadata": {"name": "shop-kubesup-rollout"}, "rules": [
+            {"apiGroups": [""], "resources": ["configmaps"], "verbs": ["get", "patch"]},
+        ]}),
+    );
+    let [member, controller] = [own, other].map(|namespace| {
+        namespace.put::<ServiceAccount>(json!({"metadata": {"name": "unlabeled"}}));
+        namespace.put::<Pod>(json!({
+            "metadata": {"name": "client"},
+            "spec": {"serviceAccountName": "unlabeled", "containers": [{"name": "main", "image": "nginx"}]},
+        }));
+        format!("--token={}", token_of(namespace, "unlabeled", "Pod", "client"))
+    });
+    let label = |identity: &str| {
+        let state = "configmap/kubesup.shop-peers.default.rollout";
+        in_namespace(
+            own,
+            &["label", "--dry-run=server", identity, state, "a=b"],
+            "",
+        )
+    };
+    wait_for(
+        "the policy rejects the Pod",
+        Duration::from_secs(30),
+        || match label(&member) {
+            Err(rejection) if rejection.contains("kubesup cannot change the labels") => Ok(()),
+            other => Err(other),
+        },
+    );
+    label(&controller).expect("a Pod of another namespace, such as Argo CD");
+    label(&format!(
+        "--as=system:serviceaccount:{}:unlabeled",
+        own.name
+    ))
+    .expect("impersonation, as by Flux");
 }

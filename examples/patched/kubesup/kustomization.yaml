@@ -36,6 +36,8 @@ patches:
                   periodSeconds: 1
                   timeoutSeconds: 3
                   failureThreshold: 2
+                # Only with the canary. Three more periods of 10 seconds allow for a restart of the program.
+                livenessProbe: {failureThreshold: 6}
                 # Two mounts and one volume for each entry in `mounts`, numbered from 0.
                 volumeMounts:
                   - {name: kubesup, subPath: mount-0, mountPath: /usr/local/etc/haproxy, readOnly: true}

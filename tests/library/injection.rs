@@ -1,0 +1,216 @@
+//! Tests `manifests/inject-policy` with server-side dry runs, and runs the command line that the policy produces.
+
+mod mutation;
+mod patch;
+mod removal;
+mod warnings;
+
+use kubesup_settings::injection::{ANNOTATION, Injection};
+use serde::Deserialize as _;
+use serde_json::{Value, json};
+
+use crate::support::api_server::ApiServer;
+use crate::support::kubectl::{dry_run_create, in_namespace};
+use crate::support::namespace::Namespace;
+use crate::support::package::TestDir;
+use crate::support::{block_on, wait_until};
+
+const POLICY: &str = "manifests/inject-policy/policy.yaml";
+
+/// A namespace that enforces the `restricted` Pod Security Standard.
+struct Admission(Namespace<'static>);
+
+impl Admission {
+    /// Returns the admitted object and the warnings. Compares each Pod with the prediction of the commands.
+    fn admit(&self, object: &Value) -> (Value, String) {
+        let (admitted, warnings) = self.admit_in(&self.0.name, object);
+        // The commands do not model the limits of CEL.
+        let exceeds_limit =
+            warnings.contains("too large") || warnings.contains("control character");
+        if object["kind"] == "Pod" && !exceeds_limit {
+            assert_predicted(object, &admitted);
+        }
+        if object["kind"] == "Deployment" {
+            let template = object["spec"]["template"].clone();
+            let mut predicted = serde_json::from_value(template).expect("a template");
+            kubesup_manifests::inject::remove_annotations(&mut predicted);
+            assert_eq!(
+                json!(predicted)["metadata"],
+                admitted["spec"]["template"]["metadata"]
+            );
+        }
+        (admitted, warnings)
+    }
+
+    fn admit_in(&self, namespace: &str, object: &Value) -> (Value, String) {
+        let mut object = object.clone();
+        object["metadata"]["namespace"] = json!(namespace);
+        let dir = TestDir::new();
+        dir.write("object.json", &object.to_string());
+        let (mut objects, warnings) = dry_run_create(self.0.server, dir.path());
+        let admitted = objects.pop();
+        (admitted.unwrap_or_else(|| panic!("{warnings}")), warnings)
+    }
+}
+
+fn assert_predicted(original: &Value, admitted: &Value) {
+    let mut predicted = serde_json::from_value(original.clone()).expect("a Pod");
+    let description = kubesup_manifests::inject::inject(&mut predicted).ok();
+    assert_eq!(description, injection(admitted), "{original}");
+    let predicted = json!(predicted);
+    for index in 0..2 {
+        for field in ["command", "readinessProbe/httpGet/port"] {
+            let path = format!("/spec/containers/{index}/{field}");
+            assert_eq!(
+                predicted.pointer(&path),
+                admitted.pointer(&path),
+                "{original}"
+            );
+        }
+    }
+}
+
+fn container(name: &str) -> Value {
+    json!({
+        "name": name, "image": name,
+        "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}},
+    })
+}
+
+/// Returns a labeled Pod with every kind of volume, and these changes at JSON paths.
+fn pod(changes: &[(&str, Value)]) -> Value {
+    let mut pod = json!({
+        "apiVersion": "v1", "kind": "Pod",
+        "metadata": {
+            "name": "web", "labels": {"app": "web", "kubesup.dev/inject": "web", "pod-template-hash": "5d8f"},
+            "ownerReferences": owner("ReplicaSet", "web-5d8f"),
+            "annotations": {"kubesup.dev/reconfigure": "signal:HUP"},
+        },
+        "spec": {
+            "securityContext": {"runAsNonRoot": true, "seccompProfile": {"type": "RuntimeDefault"}},
+            "serviceAccountName": "default", "terminationGracePeriodSeconds": 600,
+            "containers": [container("web"), container("proxy")],
+            "volumes": [
+                {"name": "config", "configMap": {"name": "web"}},
+                {"name": "tls", "secret": {"secretName": "web"}},
+                {"name": "bundle", "projected": {"sources": [{"configMap": {"name": "ca"}}]}},
+                {"name": "token", "projected": {"sources": [{"serviceAccountToken": {"path": "token"}}]}},
+                {"name": "kube-api-access-x", "projected": {"sources": [{"serviceAccountToken": {"path": "token"}}]}},
+                {"name": "tmp", "emptyDir": {}},
+            ],
+        },
+    });
+    let web = &mut pod["spec"]["containers"][0];
+    (web["command"], web["args"]) = (json!(["nginx"]), json!(["-g", "daemon off;"]));
+    web["ports"] = json!([{"name": "http", "containerPort": 8080}]);
+    web["readinessProbe"] = json!({"tcpSocket": {"port": "http"}});
+    web["volumeMounts"] = json!([
+        {"name": "config", "mountPath": "/etc/web"},
+        {"name": "tls", "mountPath": "/etc/tls"},
+        {"name": "bundle", "mountPath": "/etc/ca"},
+        {"name": "token", "mountPath": "/token"},
+        {"name": "kube-api-access-x", "mountPath": "/var/run/secrets/kubernetes.io/serviceaccount"},
+        {"name": "tmp", "mountPath": "/tmp"},
+    ]);
+    for (path, value) in changes {
+        let (parent, key) = path.split_once(' ').expect("a pointer and a key");
+        let parent = pod.pointer_mut(parent).and_then(Value::as_object_mut);
+        let parent = parent.expect("an object");
+        if value.is_null() {
+            parent.remove(key);
+        } else {
+            parent.insert(key.to_owned(), value.clone());
+        }
+    }
+    pod
+}
+
+fn owner(kind: &str, name: &str) -> Value {
+    json!([{"apiVersion": "apps/v1", "kind": kind, "name": name, "uid": "1", "controller": true}])
+}
+
+fn template(pod: &Value) -> Value {
+    let metadata = &pod["metadata"];
+    json!({"metadata": {"labels": metadata["labels"], "annotations": metadata["annotations"]}, "spec": pod["spec"]})
+}
+
+fn workload(kind: &str, pod: &Value) -> Value {
+    json!({
+        "apiVersion": "apps/v1", "kind": kind, "metadata": {"name": "web"},
+        "spec": {"selector": {"matchLabels": {"app": "web"}}, "template": template(pod)},
+    })
+}
+
+/// Returns a Pod with a correct canary setup, and these changes.
+fn canary(changes: &[(&str, Value)]) -> Value {
+    pod(&[&[(ROLLOUT, json!("canary"))], changes].concat())
+}
+
+fn documents(text: &str) -> Vec<Value> {
+    let documents = serde_yaml::Deserializer::from_str(text).map(Value::deserialize);
+    documents.map(|object| object.expect("YAML")).collect()
+}
+
+const WORKLOADS: [&str; 3] = ["Deployment", "StatefulSet", "DaemonSet"];
+
+const LABEL: &str = "/metadata/labels kubesup.dev/inject";
+const ENTRYPOINT: &str = "/metadata/annotations kubesup.dev/entrypoint";
+const RECONFIGURE: &str = "/metadata/annotations kubesup.dev/reconfigure";
+const ROLLOUT: &str = "/metadata/annotations kubesup.dev/rollout";
+const LISTEN: &str = "/metadata/annotations kubesup.dev/listen-http";
+const REMOVE: &str = "/metadata/annotations kubesup.dev/remove-annotations";
+const CHECKSUM: &str = "/metadata/annotations checksum/config";
+const OWNERS: &str = "/metadata ownerReferences";
+const MOUNTS: &str = "/spec/containers/0 volumeMounts";
+const PROBE: &str = "/spec/containers/0 readinessProbe";
+const COMMAND: &str = "/spec/containers/0 command";
+
+fn command(pod: &Value, container: usize) -> Vec<String> {
+    let command = pod["spec"]["containers"][container]["command"].clone();
+    serde_json::from_value(command).unwrap_or_default()
+}
+
+/// Returns the description of the original container, if the Pod has one.
+fn injection(pod: &Value) -> Option<Injection> {
+    let text = pod["metadata"]["annotations"][ANNOTATION].as_str()?;
+    Some(Injection::parse(text).expect(text))
+}
+
+#[test]
+#[ignore = "needs an API server and kubectl: run make test"]
+fn policy_injects_since_1_36_and_is_unknown_before() {
+    let namespace = Namespace::new(ApiServer::shared());
+    let version = block_on(namespace.client().apiserver_version()).expect("a version");
+    let minor: u32 = version
+        .minor
+        .trim_end_matches('+')
+        .parse()
+        .expect("a number");
+    if minor < 36 {
+        let apply = ["apply", "--dry-run=server", "-f", POLICY];
+        let error = in_namespace(&namespace, &apply, "").expect_err("the API is absent");
+        let unknown = r#"no matches for kind "MutatingAdmissionPolicy""#;
+        assert!(error.contains(unknown), "{error}");
+        return;
+    }
+    // The policies affect only objects with the label, which no other test uses.
+    in_namespace(&namespace, &["apply", "-f", POLICY], "").expect("valid policies");
+    let enforce = "pod-security.kubernetes.io/enforce=restricted";
+    let label = ["label", "namespace", &namespace.name, enforce];
+    in_namespace(&namespace, &label, "").expect("a label");
+    let admission = Admission(namespace);
+    wait_until(
+        "the policies are active",
+        || {
+            admission.admit_in(
+                &admission.0.name,
+                &pod(&[("/metadata annotations", Value::Null)]),
+            )
+        },
+        |(pod, warnings)| command(pod, 0).len() > 1 && !warnings.is_empty(),
+    );
+    mutation::assert_all(&admission);
+    warnings::assert_all(&admission);
+    removal::assert_all(&admission);
+    patch::assert_all(&admission);
+}
