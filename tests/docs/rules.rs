@@ -81,12 +81,6 @@ const COMMANDS: &[(&str, Mode)] = &[
     ("cargo run -- rollout ", Mode::Cluster),
     ("kubesup status -l ", Mode::Skip(NEEDS_PORT_FORWARD)),
     ("kubesup history --service ", Mode::Skip(NEEDS_PORT_FORWARD)),
-    (
-        "helm install kubesup-inject ",
-        Mode::Skip(
-            "requires Kubernetes 1.36; the injection tests render the chart and apply its policies",
-        ),
-    ),
     ("helm install ", Mode::ClusterDry),
     (
         "kubectl apply -f manifests/role-label/policy.yaml",
