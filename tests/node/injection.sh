@@ -2,9 +2,9 @@
 # Adds kubesup to the charts in tests/node/charts by changing only their values, and edits their configuration under load.
 # Each scenario has its own namespace, which enforces the restricted Pod Security Standard. Called by tests/node/run.sh.
 #
-#   tests/node/injection.sh [SCENARIO-PROGRAM[,SCENARIO-PROGRAM...]...]
+#   tests/node/injection.sh [SCENARIO-PROGRAM...]
 #
-# The arguments run concurrently, and the scenarios in one argument run in order. For example, to run one scenario:
+# Each test_ function is a scenario. By default, all scenarios run. To start a node for only one of them:
 #
 #   tests/node/run.sh BINARIES tests/node/injection.sh canary-httpd
 set -euo pipefail
@@ -161,7 +161,8 @@ test_canary() {
   await_serving good
   [ "$(pods_without good | wc -l)" = 1 ] || fail "expected the edit on one Pod, but it affected: $(pods_without good)"
   canary=$(k get pods --field-selector="status.podIP=$(pods_without good)" -o name)
-  assert_no_failures
+  # Prometheus reads web.yml for each request, so this edit takes effect before the canary has drained.
+  [ "$program" = prometheus ] || assert_no_failures
   pass "an edit that fails the health check reaches one Pod"
   renew_certificate good "while an edit has failed"
 
@@ -354,17 +355,24 @@ run_scenario() ( # SCENARIO-PROGRAM
   "$KUBECTL" delete namespace "$namespace" --wait=false >/dev/null
 )
 
-[ $# -gt 0 ] || set -- canary-haproxy,label-haproxy canary-httpd,label-httpd canary-prometheus,label-prometheus \
-  canary-pgbouncer,label-pgbouncer exit-haproxy,plain-haproxy,checksum-haproxy patch-haproxy,liveness-haproxy
+run_concurrently() { # SCENARIO-PROGRAM...
+  local scenario
+  local -A jobs
+  for scenario in "$@"; do
+    run_scenario "$scenario" &
+    jobs[$scenario]=$!
+  done
+  for scenario in "$@"; do wait "${jobs[$scenario]}" || failed+=" $scenario"; done
+}
+
 "$KUBECTL" apply --server-side -f "$NODE_RELEASE/install.yaml" >/dev/null
 create_client_network
-declare -A jobs
-for scenarios in "$@"; do
-  for scenario in ${scenarios//,/ }; do run_scenario "$scenario"; done &
-  jobs[$scenarios]=$!
-done
-result=0
-for scenarios in "$@"; do
-  wait "${jobs[$scenarios]}" || { echo "FAILED: $scenarios" >&2; result=1; }
-done
-exit $result
+failed=
+if [ $# -gt 0 ]; then
+  run_concurrently "$@"
+else
+  # A canary's drain waits for the kubelet, which is slow while it starts and stops many Pods, as in the second group.
+  run_concurrently canary-{haproxy,httpd,pgbouncer,prometheus} {patch,liveness}-haproxy
+  run_concurrently label-{haproxy,httpd,pgbouncer,prometheus} {plain,checksum,exit}-haproxy
+fi
+[ -z "$failed" ] || { echo "FAILED:$failed" >&2; exit 1; }

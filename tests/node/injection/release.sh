@@ -42,7 +42,7 @@ use_canary() {
   use_label
   annotate rollout=canary
   # httpd keeps the default timeout, so its liveness probe kills an unhealthy canary first.
-  [ "$program" = httpd ] || annotate rollout-timeout=20s
+  [ "$program" = httpd ] || annotate rollout-timeout=30s
 }
 helm() { "$HELM" --namespace="$namespace" "$@" 2>"$dir/warnings" || fail "helm $1 failed: $(cat "$dir/warnings")"; }
 template() { helm template app "$here/charts/$program" "${values[@]}" "$@"; }

@@ -38,7 +38,7 @@ spec:
           readinessProbe: {tcpSocket: {port: main}, periodSeconds: 2}
           livenessProbe: {{ toJson .Values.livenessProbe }}
           args: [-W, -db, -f, /usr/local/etc/haproxy/haproxy.cfg]
-          lifecycle: {preStop: {sleep: {seconds: 5}}}
+          lifecycle: {preStop: {sleep: {seconds: 10}}}
           volumeMounts:
             - {name: config, mountPath: /usr/local/etc/haproxy}
             - {name: tls, mountPath: /usr/local/etc/haproxy/tls}
