@@ -85,7 +85,7 @@ fn oom_kill_is_reported_in_all_outputs() {
     assert_eq!(kubesup.wait_exit(), 137);
     let termination_log = fs::read_to_string(termination_log).expect("a termination log");
     assert!(
-        termination_log.starts_with(&format!("the main process {reason}")),
+        termination_log.starts_with(&format!("the program {reason}")),
         "{termination_log}"
     );
     drop(kubesup);
