@@ -446,7 +446,8 @@ items:
         messageExpression: >-
           'an edit still replaces the Pods if it changes the annotation ' +
           variables.annotations.filter(key, key.matches('(?i)checksum')).map(key, string(key)).sort().join(' or ') +
-          '; if a checksum covers only mounted directories, add its name to kubesup.dev/remove-annotations'
+          '; if a checksum covers only mounted directories, add its name to kubesup.dev/remove-annotations' +
+          (variables.canary ? '' : ' after you set kubesup.dev/rollout to canary')
       - expression: "!variables.supervisedCanary || request.kind.kind != 'Pod' || variables.workload != ''"
         message: "the canary is off: no workload owns the Pod; use a Deployment, StatefulSet or DaemonSet"
       - expression: >-

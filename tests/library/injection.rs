@@ -49,7 +49,7 @@ impl Admission {
         dir.write("object.json", &object.to_string());
         let (mut objects, warnings) = dry_run_create(self.0.server, dir.path());
         let admitted = objects.pop();
-        (admitted.unwrap_or_else(|| panic!("{warnings}")), warnings)
+        (admitted.expect(&warnings), warnings)
     }
 }
 

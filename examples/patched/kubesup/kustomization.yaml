@@ -15,6 +15,7 @@ patches:
               kubesup.dev/reconfigure: signal:USR2
               kubesup.dev/check: haproxy -c -f /usr/local/etc/haproxy/haproxy.cfg
               kubesup.dev/stop-signal: USR1
+              kubesup.dev/shutdown-timeout: 10s
               kubesup.dev/rollout: canary
               checksum/config: null
               # The container as the chart defines it, with port numbers instead of names.
