@@ -9,7 +9,7 @@ use kubesup_cluster::access::{self, AccessError};
 use kubesup_cluster::port_forward::{self, KubeconfigOptions};
 use kubesup_cluster::{client, timeouts::Timeouts};
 use kubesup_manifests::Objects;
-use kubesup_manifests::inject::inject;
+use kubesup_manifests::inject::{inject, injected_container};
 use kubesup_settings::keys::ANNOTATION_PREFIX;
 use kubesup_settings::{ObjectKind, quantity};
 use kubesup_state::{WatchKey, WatchSpec};
@@ -103,6 +103,8 @@ async fn live_pod(client: &Client, user: &Inspected) -> Result<Option<Pod>, Star
         .clone_from(&pod.metadata.owner_references);
     // The policy changes only Pods, so a template in the cluster lacks the injection.
     let _unchanged_on_error = inject(&mut live);
+    let changes_injection =
+        injected_container(&live).is_some() != injected_container(&pod).is_some();
     let (metadata, mut spec) = (live.metadata, live.spec.unwrap_or_default());
     let replace = |own: &mut BTreeMap<String, String>, live: Option<BTreeMap<String, String>>| {
         let mut live = live.unwrap_or_default();
@@ -115,7 +117,7 @@ async fn live_pod(client: &Client, user: &Inspected) -> Result<Option<Pod>, Star
     let subdomain = pod.spec.as_ref().and_then(|own| own.subdomain.clone());
     spec.subdomain = spec.subdomain.or(subdomain);
     // Applying a manifest does not replace a bare Pod.
-    if is_workload && !includes(&json!(spec), &json!(pod.spec), false) {
+    if changes_injection || (is_workload && !includes(&json!(spec), &json!(pod.spec), false)) {
         pod.spec = Some(spec);
     }
     Ok(Some(pod))
