@@ -123,7 +123,10 @@ pub async fn run(
     let directory = directory::change_to_root(directory);
 
     let mut tasks = Tasks::new(CancellationToken::new());
-    let store = Store::new(source.identity(), layers);
+    let address_in = |name| variables.get(name).and_then(|ip| ip.parse().ok());
+    let injected_ip = address_in(source::POD_IP_VARIABLE);
+    let pod_ip = injected_ip.or(address_in("POD_IP"));
+    let store = Store::new(source.identity(), layers).with_address(injected_ip);
     let metrics = Metrics::new();
     let (supervisor, channels) = Handle::new(store.watches().clone(), metrics.clone());
     let http = listen(&settings)?;
@@ -178,10 +181,6 @@ pub async fn run(
         .await?;
     let base = base_rx.borrow_and_update().clone();
 
-    let pod_ip = variables
-        .get(source::POD_IP_VARIABLE)
-        .or(variables.get("POD_IP"))
-        .and_then(|ip| ip.parse().ok());
     let service = kubesup_supervisor::run(
         channels,
         Dependencies {

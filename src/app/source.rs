@@ -241,7 +241,7 @@ impl StateSource {
                 tasks.spawn("cluster", watches);
             }
             StateSource::Injected(injected) => {
-                Box::pin(injected.start(tasks, supervisor, settings)).await?
+                Box::pin(injected.start(tasks, supervisor, settings)).await?;
             }
             StateSource::NoCluster { identity } => {
                 no_cluster::validate(settings)?;

@@ -50,18 +50,10 @@ pub async fn read(
             return Err(missing(key.to_string()));
         }
     }
-    // The kubelet reports the address only after a postStart hook has ended, and that hook can wait for the program.
-    let has_address = |pod: &Pod| {
-        pod.metadata.uid == identity.pod_uid
-            && pod
-                .status
-                .as_ref()
-                .is_some_and(|status| status.pod_ip.is_some())
-    };
-    if !pods.iter().any(has_address) {
+    if !pods.iter().any(|pod| pod.metadata.uid == identity.pod_uid) {
         return Err(RolloutError::new(
             ErrorKind::Unknown,
-            "the kubelet has not reported this Pod's address yet",
+            "the API server does not list this Pod yet",
         ));
     }
     Ok([

@@ -13,6 +13,7 @@ mod restored;
 
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use build::CollectedInputs;
@@ -38,6 +39,8 @@ use super::{
 pub struct Store {
     identity: PodIdentity,
     layers: Layers,
+    /// See [`Store::with_address`].
+    address: Option<IpAddr>,
     pod: PodState,
     /// Whether the Pod has the kubesup readiness gate, even if the Pod is invalid.
     gated: bool,
@@ -107,6 +110,7 @@ impl Store {
         let mut store = Store {
             identity,
             layers,
+            address: None,
             pod: PodState::Unknown,
             gated: false,
             slices: BTreeMap::new(),
@@ -132,6 +136,13 @@ impl Store {
         };
         store.update_watches();
         store
+    }
+
+    /// Sets the address to use until the Pod's status has one. A busy kubelet reports it seconds after the container has
+    /// started, and never before a `postStart` hook has ended, which can wait for the program.
+    #[must_use]
+    pub fn with_address(self, address: Option<IpAddr>) -> Self {
+        Store { address, ..self }
     }
 
     /// Returns this Pod's UID, if known.

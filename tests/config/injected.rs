@@ -42,6 +42,7 @@ fn run(pod: &InjectedPod, builder: Builder, script: &str) -> Kubesup {
     let directory = pod.dir.path().display().to_string();
     builder
         .env("DIR", &directory)
+        .env("KUBESUP_POD_IP", "127.0.0.1")
         .command(&["sh", "-c", script])
         .start()
 }
@@ -224,15 +225,12 @@ fn pod_joins_rollout_late_and_never_returns_to_volumes() {
     pod.annotations["kubesup.dev/rollout"] = json!("canary");
     pod.annotations["kubesup.dev/service"] = json!(SERVICE);
     pod.annotations["kubesup.dev/stability-window"] = json!("1s");
-    namespace.put::<Pod>(json!({
+    // The kubelet has not reported an address.
+    let object = namespace.put::<Pod>(json!({
         "metadata": {"name": "demo-0", "annotations": pod.all_annotations()},
         "spec": {"containers": [{"name": "demo", "image": "demo", "command": ["kubesup", "run", "--injected=/x"]}]},
     }));
-    let uid = namespace
-        .address("demo-0", "10.0.0.1")
-        .metadata
-        .uid
-        .expect("a UID");
+    let uid = object.metadata.uid.expect("a UID");
     pod.dir
         .write("pod/uid", &uid)
         .write("pod/namespace", namespace.name());

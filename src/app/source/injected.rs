@@ -31,7 +31,7 @@ pub(crate) use metadata::POD_IP_VARIABLE;
 
 /// The interval between attempts to join the rollout while the program waits for its first start.
 ///
-/// The kubelet reports the Pod's address within about a second.
+/// The network of a new Pod, or its service mesh proxy, is usually ready within seconds.
 const STARTUP_RETRY: Duration = Duration::from_millis(250);
 
 /// The interval between later attempts.

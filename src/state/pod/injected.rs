@@ -76,8 +76,6 @@ fn with_defaults(mut layer: Layer, injection: &Injection, is_probed: bool) -> La
         (Key::TerminationLog, "none".to_owned()),
         (Key::Tty, injection.tty.to_string()),
         (Key::Watch, injection.watch.join(",")),
-        // The container's liveness probe does not allow for a long wait.
-        (Key::OfflineTimeout, "5s".to_owned()),
     ];
     if !layer.values.contains_key(&Key::Hooks) && !layer.values.contains_key(&Key::Package) {
         defaults.push((Key::Reconfigure, "none".to_owned()));

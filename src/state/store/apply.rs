@@ -112,7 +112,13 @@ impl Store {
         }
         self.gated = pod::gates(pod).any(|gate| gate == HEALTHY_GATE);
         self.pod = match LocalPod::from_api(pod, &self.identity) {
-            Ok(own) => {
+            Ok(mut own) => {
+                if own.ip.is_empty()
+                    && let Some(address) = self.address
+                {
+                    own.ip = address.to_string();
+                    own.ips = vec![own.ip.clone()];
+                }
                 let (layer, ignored) = pod::layer(pod, &own, &self.layers.below_pod);
                 let labels = pod.metadata.labels.as_ref();
                 let source = restored::reduced(pod);
