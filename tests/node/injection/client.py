@@ -56,11 +56,14 @@ def request(address, source):
 
 
 def poll(name, address, source, interval):
-    while address == service or address in pods:
+    while True:
         try:
             result = request(address, source)
         except (OSError, HTTPException, ValueError, struct.error) as error:
             result = f"failed at {time.strftime('%T')}: {error}"
+        # A request to a deleted Pod can time out during a later measurement.
+        if address != service and address not in pods:
+            return
         os.write(1, f"{name} {result}\n".encode())
         time.sleep(interval)
 
