@@ -196,6 +196,17 @@ items:
           variables.container.?livenessProbe.optMap(p, [2147483647,
           int(p.failureThreshold + (variables.restartSeconds + p.periodSeconds - 1) / p.periodSeconds)].min()).value()
 
+      # Without KILL, kubesup cannot signal a program that has switched users. SETUID already lets a process become any
+      # user and signal that user's processes, so the container gains no privilege.
+      - name: capabilities
+        expression: >-
+          ['add', 'drop'].transformMapEntry(i, list, {list: variables.container.?securityContext.?capabilities
+          .optFlatMap(c, list == 'add' ? c.?add : c.?drop).orValue([]).map(name, string(name).upperAscii())})
+      - name: addsKill
+        expression: >-
+          'ALL' in variables.capabilities.drop && 'SETUID' in variables.capabilities.add &&
+          !('KILL' in variables.capabilities.add)
+
       # The annotation that describes the original container. src/settings/injection.rs defines its fields.
       - name: mountsYaml
         expression: >-
@@ -327,6 +338,8 @@ items:
               op: 'replace', path: variables.containerPath + '/volumeMounts/' + string(i),
               value: {'name': dyn('kubesup'), 'subPath': dyn('mount-' + string(n)),
                 'mountPath': dyn(variables.mounts[i].mountPath), 'readOnly': dyn(variables.readOnly[n])}}) +
+            (!variables.addsKill ? [] : [JSONPatch{
+              op: 'add', path: variables.containerPath + '/securityContext/capabilities/add/-', value: 'KILL'}]) +
             (!variables.extendsLiveness ? [] : [JSONPatch{
               op: 'add', path: variables.containerPath + '/livenessProbe/failureThreshold', value: variables.livenessThreshold}]) +
             (!variables.replacesProbe ? [] : [JSONPatch{

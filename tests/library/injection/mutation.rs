@@ -18,6 +18,7 @@ pub fn assert_all(admission: &Admission) {
     // The `restricted` standard forbids a probe with a host.
     canary_replaces_readiness_probe(&Admission(Namespace::new(admission.0.server)));
     canary_extends_liveness_probe(admission);
+    container_that_switches_users_gets_kill(&Admission(Namespace::new(admission.0.server)));
     large_pods_are_admitted(admission);
     system_namespaces_are_skipped(admission);
     injected_command_runs(admission);
@@ -220,6 +221,23 @@ fn canary_extends_liveness_probe(admission: &Admission) {
         assert_eq!(
             injected["spec"]["containers"][0]["livenessProbe"]["failureThreshold"],
             threshold
+        );
+    }
+}
+
+fn container_that_switches_users_gets_kill(admission: &Admission) {
+    for (add, expected) in [
+        (json!(["SETUID"]), json!(["SETUID", "KILL"])),
+        (json!(["KILL", "SETUID"]), json!(["KILL", "SETUID"])),
+        (json!(["CHOWN"]), json!(["CHOWN"])),
+    ] {
+        let context = json!({"capabilities": {"drop": ["ALL"], "add": add}});
+        let (injected, _) =
+            admission.admit(&pod(&[("/spec/containers/0 securityContext", context)]));
+        assert!(injection(&injected).is_some());
+        assert_eq!(
+            injected["spec"]["containers"][0]["securityContext"]["capabilities"]["add"],
+            expected
         );
     }
 }
