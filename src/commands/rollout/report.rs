@@ -73,7 +73,23 @@ impl Report {
     pub(super) fn lines(&self) -> Vec<String> {
         let warnings = self.warnings().into_iter();
         let warnings = warnings.map(|warning| format!("warning: {warning}"));
-        warnings.chain([self.progress()]).collect()
+        warnings
+            .chain(self.join_hint())
+            .chain([self.progress()])
+            .collect()
+    }
+
+    /// Names a Pod that serves without having joined. Only that Pod knows the cause, such as a missing permission.
+    fn join_hint(&self) -> Option<String> {
+        if self.phase() != Phase::Progressing {
+            return None;
+        }
+        let mut members = self.summary.members.iter();
+        let member = members.find(|it| it.available && it.row.is_none())?;
+        let pod = printable::line(&member.name);
+        Some(format!(
+            "{pod} is ready, but has not joined; if this lasts, see kubectl logs {pod}"
+        ))
     }
 
     /// Returns one line with the result of the latest revision, or with the next step.

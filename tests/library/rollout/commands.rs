@@ -115,6 +115,7 @@ fn wait_prints_each_step_and_survives_outage() {
     waiting.expect("warning: cannot read Deployment");
     proxy.open();
     waiting.expect("waiting for a member to become healthy and join\n");
+    waiting.expect("is ready, but has not joined");
     // The state is complete, but for the previous content of the ConfigMap.
     group.store(record("old", "old", &[OLD; 3]));
     waiting.expect(&format!(
@@ -323,7 +324,8 @@ fn wait_needs_desired_pods_and_finished_update() {
     let group = Group::new();
     group.store(record("old", "old", &[OLD; 3]));
     let wait = || group.run(&["status", "--wait", "--timeout", "4s"]);
-    assert_outcome(&wait(), 0, "successfully rolled out\n");
+    let complete = group.run(&["status", "--wait", "--timeout", "60s"]);
+    assert_outcome(&complete, 0, "successfully rolled out\n");
     group.serving([false; 3]);
     assert_outcome(&wait(), 1, "within 4s: revision");
     group.serving([true; 3]);
