@@ -13,53 +13,94 @@ use super::rollout::{ErrorKind, RolloutError, call};
 
 const FIX: &str = "apply the output of kubesup rbac";
 
-/// Returns this Pod and the EndpointSlices of the peer Service, or the first missing prerequisite.
+/// The reason why a Pod cannot join its rollout.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum Unmet {
+    /// A request failed for a reason that can end without any action by the user.
+    #[error("{0}")]
+    Temporary(RolloutError),
+    /// A permission or an object is missing.
+    #[error("{0}")]
+    Missing(RolloutError),
+    /// The rollout is set up, but the Role predates one of the mounts. The user relies on the canary in that case.
+    #[error("{0}; edits wait until then")]
+    OutdatedRole(RolloutError),
+}
+
+impl From<RolloutError> for Unmet {
+    fn from(error: RolloutError) -> Unmet {
+        match error.kind {
+            ErrorKind::Unknown => Unmet::Temporary(error),
+            _ => Unmet::Missing(error),
+        }
+    }
+}
+
+/// Returns this Pod and the EndpointSlices of the peer Service, or the first unmet prerequisite.
 ///
-/// Each request needs the same permission as its watch. An error of the kind [`ErrorKind::Unknown`] can end without
-/// any action by the user.
+/// Each request needs the same permission as its watch.
 pub async fn read(
     client: &Client,
     identity: &PodIdentity,
     settings: &Settings,
-) -> Result<[WatchUpdate; 2], RolloutError> {
-    let missing = |object: String| {
-        RolloutError::new(
-            ErrorKind::Missing,
-            format!("{object} does not exist; {FIX}"),
-        )
-    };
+) -> Result<[WatchUpdate; 2], Unmet> {
     let pods: Vec<Pod> = list(client, identity, &WatchKey::Pod).await?;
+    if !pods.iter().any(|pod| pod.metadata.uid == identity.pod_uid) {
+        return Err(RolloutError::new(
+            ErrorKind::Unknown,
+            "the API server does not list this Pod yet",
+        )
+        .into());
+    }
     let service = settings.service.clone().unwrap_or_default();
     let peers = WatchKey::EndpointSlices {
         service: service.clone(),
     };
     let slices: Vec<EndpointSlice> = list(client, identity, &peers).await?;
     if slices.is_empty() {
-        return Err(missing(format!("Service {service}")));
+        return Err(missing("Service", &service, FIX));
     }
-    let mounted = settings
-        .mounts()
-        .iter()
-        .map(|mount| (mount.config_map.name.clone(), mount.config_map.optional));
-    let mut config_maps: Vec<_> = mounted.collect();
-    config_maps.push((rollout_state_name(&service, &settings.group), false));
-    for (name, is_optional) in config_maps {
-        let key = WatchKey::ConfigMap { name };
-        let found: Vec<PartialObjectMeta<ConfigMap>> = list(client, identity, &key).await?;
-        if found.is_empty() && !is_optional {
-            return Err(missing(key.to_string()));
+    let state = rollout_state_name(&service, &settings.group);
+    if !config_map_exists(client, identity, &state).await? {
+        return Err(missing("ConfigMap", &state, FIX));
+    }
+    for mount in settings.mounts() {
+        let volume = &mount.config_map;
+        match config_map_exists(client, identity, &volume.name).await {
+            Ok(false) if !volume.optional => {
+                return Err(missing("ConfigMap", &volume.name, "create it"));
+            }
+            Ok(_) => {}
+            Err(error) if error.kind == ErrorKind::Rejected => {
+                return Err(Unmet::OutdatedRole(error));
+            }
+            Err(error) => return Err(error.into()),
         }
-    }
-    if !pods.iter().any(|pod| pod.metadata.uid == identity.pod_uid) {
-        return Err(RolloutError::new(
-            ErrorKind::Unknown,
-            "the API server does not list this Pod yet",
-        ));
     }
     Ok([
         WatchKey::Pod.update(Change::Pods(Delta::Reset(pods))),
         peers.update(Change::EndpointSlices(Delta::Reset(slices))),
     ])
+}
+
+fn missing(kind: &str, name: &str, fix: &str) -> Unmet {
+    RolloutError::new(
+        ErrorKind::Missing,
+        format!("{kind} {name} does not exist; {fix}"),
+    )
+    .into()
+}
+
+async fn config_map_exists(
+    client: &Client,
+    identity: &PodIdentity,
+    name: &str,
+) -> Result<bool, RolloutError> {
+    let key = WatchKey::ConfigMap {
+        name: name.to_owned(),
+    };
+    let found: Vec<PartialObjectMeta<ConfigMap>> = list(client, identity, &key).await?;
+    Ok(!found.is_empty())
 }
 
 /// Lists from the API server's cache, because every Pod repeats the requests until they succeed.

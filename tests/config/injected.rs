@@ -251,18 +251,26 @@ fn pod_joins_rollout_late_and_never_returns_to_volumes() {
     pod.source.update(&[("app", b"second")]);
     kubesup.wait_printed("first\nsecond\n");
 
-    namespace.role(minimal_rules(&[json!({"apiGroups": [""], "resources": ["configmaps"], "verbs": ["list", "watch", "patch"]})]));
+    let grant = |names: &[&str]| {
+        let verbs = ["list", "watch", "patch"];
+        let rule = json!({"apiGroups": [""], "resources": ["configmaps"], "resourceNames": names, "verbs": verbs});
+        namespace.role(minimal_rules(&[rule]));
+    };
+    grant(&["kubesup.demo.default.rollout"]);
     kubesup.wait_readyz("the canary is off: Service demo does not exist");
     namespace.endpoints(&[]);
     kubesup.wait_readyz("kubesup.demo.default.rollout does not exist");
     namespace.put::<ConfigMap>(json!({"metadata": {"name": "kubesup.demo.default.rollout"}}));
+    // A chart gains a mount, and the user forgets to update the Role.
+    kubesup.wait_readyz("edits wait until then");
+    pod.source.update(&[("app", b"typo")]);
+    grant(&["kubesup.demo.default.rollout", "demo-config"]);
     let status = || serde_json::from_str::<Value>(&kubesup.get("/v1/status").1).expect("JSON");
     wait_until("the Pod joins", status, |status| {
         status["rollout"]["revision"].is_string()
     });
     assert_eq!(kubesup.output(), "first\nsecond\n");
 
-    pod.source.update(&[("app", b"typo")]);
     let next = next_container(&pod, kubesup).flag("--kubeconfig", &kubeconfig);
     proxy.close();
     let kubesup = run(&pod, next, PROGRAM);

@@ -14,8 +14,7 @@ use std::time::Duration;
 use k8s_openapi::api::core::v1::Pod;
 use kubesup_cluster::client::{self, Access, ClientError};
 use kubesup_cluster::freshness::Freshness;
-use kubesup_cluster::prerequisites;
-use kubesup_cluster::rollout::ErrorKind;
+use kubesup_cluster::prerequisites::{self, Unmet};
 use kubesup_cluster::timeouts::Timeouts;
 use kubesup_settings::{Layer, Layers, Rollout, Settings};
 use kubesup_state::{LocalPod, PodIdentity, WatchError, WatchUpdate, pod};
@@ -84,11 +83,13 @@ impl Injected {
         settings: &Settings,
     ) -> Result<(), StartError> {
         let updates = supervisor.updates_tx.clone();
+        let edits = CancellationToken::new();
         let volumes = volumes::publish(
             self.pod,
             self.directory,
             settings.mounts().to_vec(),
             updates.clone(),
+            edits.clone(),
         );
         if !uses_api_server(settings) {
             tasks.spawn_until("volumes", volumes);
@@ -136,7 +137,7 @@ impl Injected {
                 volumes.await;
             };
             let objects = tokio::select! {
-                objects = await_prerequisites(&client, &self.identity, &settings, &updates, &fallback) => objects,
+                objects = await_prerequisites(&client, &self.identity, &settings, &updates, &fallback, &edits) => objects,
                 () = reading_volumes => return,
             };
             // The rollout needs the Pod's owner and its peers, and must control the first ConfigMap from a watch.
@@ -162,13 +163,15 @@ fn has_joined(identity: &PodIdentity, settings: &Settings) -> bool {
         .is_some_and(|cached| cached.pod.metadata.resource_version.is_some())
 }
 
-/// Reports each missing prerequisite until all exist. Cancels `fallback` as soon as the program should not wait.
+/// Reports each missing prerequisite until all exist. Cancels `fallback` as soon as the program should not wait, and
+/// `edits` if the volumes must deliver no further edits.
 async fn await_prerequisites(
     client: &kube::Client,
     identity: &PodIdentity,
     settings: &Settings,
     updates: &mpsc::Sender<WatchUpdate>,
     fallback: &CancellationToken,
+    edits: &CancellationToken,
 ) -> [WatchUpdate; 2] {
     let mut logged = None;
     loop {
@@ -177,8 +180,13 @@ async fn await_prerequisites(
             Err(cause) => cause,
         };
         report(updates, Some(cause.to_string())).await;
-        if cause.kind != ErrorKind::Unknown {
-            fallback.cancel();
+        match cause {
+            Unmet::Temporary(_) => {}
+            Unmet::Missing(_) => fallback.cancel(),
+            Unmet::OutdatedRole(_) => {
+                fallback.cancel();
+                edits.cancel();
+            }
         }
         if !fallback.is_cancelled() {
             sleep(STARTUP_RETRY).await;

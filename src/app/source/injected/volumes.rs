@@ -14,6 +14,7 @@ use kubesup_settings::injection::Mount;
 use kubesup_state::{Change, Delta, WatchError, WatchKey, WatchUpdate};
 use tokio::sync::mpsc;
 use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
 
 /// The delay between a change or an error and the next read.
 ///
@@ -27,12 +28,13 @@ struct Source {
     is_optional: bool,
 }
 
-/// Sends the Pod, and then the ConfigMaps whenever the kubelet updates them. Never returns.
+/// Sends the Pod, and then the ConfigMaps whenever the kubelet updates them, until `edits` is canceled. Never returns.
 pub(super) async fn publish(
     pod: Pod,
     directory: PathBuf,
     mounts: Vec<Mount>,
     updates: mpsc::Sender<WatchUpdate>,
+    edits: CancellationToken,
 ) {
     let mut sources = BTreeMap::new();
     for (index, mount) in mounts.into_iter().enumerate() {
@@ -75,6 +77,9 @@ pub(super) async fn publish(
         }
         if !has_failed {
             changes.changed().await;
+            if edits.is_cancelled() {
+                return std::future::pending().await;
+            }
         }
         sleep(READ_DELAY).await;
     }
