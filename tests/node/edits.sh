@@ -103,7 +103,7 @@ deploy_backend
   confirmed_edit
   harmless_failure rejected "no-such-directive;" "check hook"
   # The check passes, but nginx cannot listen on kubesup's port.
-  harmless_failure busy-port "listen 9631;" reconfigure
+  harmless_failure busy-port "listen 9631;" "the reload failed"
   unhealthy_reload
   stop_load
 ) &
