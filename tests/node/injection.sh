@@ -77,6 +77,9 @@ test_label() {
   upgrade unhealthy
   sync_volumes
   await_latest failed
+  # A slow kubelet can report the failed probes after the rollback.
+  await "every Pod is ready again" three_pods_are_ready
+  await "the Service has three endpoints" service_has_three_endpoints
   await_serving good
   [ -z "$(pods_with failed | comm -13 - "$dir/pods")" ] || fail "the unhealthy edit did not reach every Pod"
   assert_same_containers

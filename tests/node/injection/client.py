@@ -6,6 +6,7 @@ PODS_FILE lists the addresses of the Pods, and can change. For each request, the
 address, and then the edit that the program reported, or "failed" and the cause.
 """
 
+import itertools
 import os
 import re
 import socket
@@ -42,7 +43,12 @@ def postgres_exchange(stream, kind, body):
 
 
 def request(address, source):
-    with socket.create_connection((address, 8080), 10, (source, 0)) as connection, connection.makefile("rwb") as stream:
+    with socket.socket() as connection, connection.makefile("rwb") as stream:
+        # Connections to other addresses use the same source ports.
+        connection.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        connection.settimeout(10)
+        connection.bind(source)
+        connection.connect((address, 8080))
         if program == "pgbouncer":
             # The admin console needs no database. If a typo resets the settings, the edit disappears from the response.
             postgres_exchange(stream, b"", b"\0\3\0\0user\0app\0database\0pgbouncer\0\0")
@@ -56,9 +62,11 @@ def request(address, source):
 
 
 def poll(name, address, source, interval):
-    while True:
+    # An unanswered SYN, such as one to a deleted Pod, stays in conntrack for two minutes. If the kernel chose its source
+    # port again, that request would follow the old entry and fail, although every endpoint of the Service works.
+    for port in itertools.cycle(range(1024, 65536)):
         try:
-            result = request(address, source)
+            result = request(address, (source, port))
         except (OSError, HTTPException, ValueError, struct.error) as error:
             result = f"failed at {time.strftime('%T')}: {error}"
         # A request to a deleted Pod can time out during a later measurement.
