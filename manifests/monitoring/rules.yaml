@@ -61,7 +61,7 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: "Hook {{ $labels.hook }} in {{ $labels.namespace }}/{{ $labels.pod }} is failing repeatedly"
-            description: The hook failed more than three times in 15 minutes. Run kubesup history to see its output.
+            description: The hook or command failed more than three times in 15 minutes. Run kubesup history to see its output.
             runbook_url: docs/how-to/alerts.md#kubesuphookfailing
         - alert: KubesupWatchStale
           expr: max by (namespace, pod, container) (kubesup_watch_age_seconds) > 600

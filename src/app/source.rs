@@ -187,7 +187,7 @@ impl StateSource {
     pub(crate) fn is_cluster(&self, settings: &Settings) -> bool {
         match self {
             StateSource::Cluster { .. } => true,
-            StateSource::Injected(_) => injected::uses_api_server(settings),
+            StateSource::Injected(_) => settings.uses_api_server(),
             StateSource::Manifests { .. } | StateSource::NoCluster { .. } => false,
         }
     }

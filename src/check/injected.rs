@@ -8,13 +8,6 @@ use kubesup_settings::{Key, Layer, PodField, Reconfigure, Rollout, Settings};
 
 use super::{Finding, Inventory, Rule, Subject, pod, probes};
 
-/// Returns whether kubesup contacts the API server. With the label alone, it reads only volumes.
-pub fn uses_api_server(settings: &Settings) -> bool {
-    settings.injection.is_none()
-        || settings.rollout == Rollout::Canary
-        || !settings.needs_api_server().is_empty()
-}
-
 /// Runs the checks that need only the Pod.
 pub(super) fn findings(subject: &Subject, settings: &Settings, pod_layer: &Layer) -> Vec<Finding> {
     let mut findings = vec![Finding::ok(Rule::NotInjected, "kubesup can be injected")];

@@ -353,7 +353,7 @@ pub fn related_objects(
     post_stop: PostStop,
 ) -> Vec<Finding> {
     let mut findings = Vec::new();
-    if injected::uses_api_server(settings) {
+    if settings.uses_api_server() {
         findings.extend(missing_token(subject, &inventory.accounts));
     }
     // An injected kubesup leaves the shutdown to the kubelet.
@@ -365,7 +365,7 @@ pub fn related_objects(
     ));
     if let Some(missing) = injected::missing_canary_objects(settings, namespace, inventory) {
         findings.push(missing);
-    } else if injected::uses_api_server(settings) {
+    } else if settings.uses_api_server() {
         findings.extend(objects::findings(subject, settings, namespace, inventory));
     }
     subject.attach_to(&mut findings);

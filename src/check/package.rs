@@ -149,10 +149,10 @@ fn check_contents(subject: &Subject, package: &Package, input: &PackageInput<'_>
 
 fn no_program(package: &Package, subject: &Subject) -> Finding {
     let path = &package.metadata.path;
-    let text = "no program to run: the package has no run hook, and no command follows --";
+    let text = "no program to run: no command follows --";
     let finding = Finding::violation(Rule::NoProgram, text).with_field(subject.field()).with_suggestion(&[
-        "add hooks/run to the package, or add the key run to a ConfigMap listed in kubesup.dev/hooks",
-        "or specify a command: args: [run, --, PROGRAM, …]",
+        "specify a command: args: [run, --, PROGRAM, …]",
+        "or add hooks/run to the package, or the key run to a ConfigMap listed in kubesup.dev/hooks",
     ]);
     if path.is_empty() {
         finding

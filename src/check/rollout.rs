@@ -86,7 +86,7 @@ pub(super) fn verification(
     let has_check = settings.check.is_some() || package.hooks.contains_key(&Hook::Check);
     // In a larger group, the canary restarts to prove that the program accepts the edit.
     if is_signal && !subject.is_replicated && !has_check {
-        let text = "reload by signal without a check hook: the only member of a group does not restart, so if the \
+        let text = "reload by signal without a check: the only member of a group does not restart, so if the \
                     program ignores an invalid configuration, the rollout completes and new Pods start with it";
         findings.push(
             Finding::violation(Rule::RolloutUncheckedReload, text)

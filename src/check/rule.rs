@@ -34,7 +34,7 @@ rules! {
     AmbiguousContainer "ambiguous-container" Error "The container that runs kubesup cannot be determined or does not exist";
     UnknownField "unknown-field" Warning "An object has a field that kubesup does not recognize, such as a typo or a field from a newer Kubernetes version";
     CommandLine "command-line" Error "The container's command and args are not a valid kubesup command line";
-    NoProgram "no-program" Error "The package has no run hook, and no command follows --";
+    NoProgram "no-program" Error "No command follows --, and the package specifies no program";
     UnknownVariable "unknown-variable" Error "A KUBESUP_ environment variable is not a known setting";
     UnknownAnnotation "unknown-annotation" Error "A kubesup.dev/ annotation is not a known setting, or names an unknown container";
     MisplacedAnnotation "misplaced-annotation" Error "A setting is ignored because it is on the workload instead of the Pod template, is a label, or has another \
@@ -83,7 +83,7 @@ rules! {
     RolloutStateMissing "rollout-state-missing" Error "The ConfigMap for the group's rollout state does not exist, and kubesup does not create ConfigMaps";
     RolloutUnset "rollout-unset" Warning "A workload has several replicas but does not set rollout, so a bad edit reaches all replicas together";
     RolloutNoHealthCheck "rollout-no-health-check" Warning "A canary rollout has no health check, so it detects a bad edit only if the program exits or rejects the edit";
-    RolloutUncheckedReload "rollout-unchecked-reload" Warning "A group of one reloads by signal without a check hook, so its canary rollout can complete with an edit that the program ignored";
+    RolloutUncheckedReload "rollout-unchecked-reload" Warning "A group of one reloads by signal without a check, so its canary rollout can complete with an edit that the program ignored";
     SharedService "shared-service" Warning "Another group has a Lease for the same Service";
     PermissionMissing "permission-missing" Error "A required permission is not granted";
     PermissionUnknown "permission-unknown" Warning "A permission cannot be verified, because the manifests contain no Role for the service account";

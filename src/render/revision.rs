@@ -112,9 +112,8 @@ impl Renderer {
             return Err(ConfigErrors::of(
                 Kind::Package,
                 [format!(
-                    "package {} has no run hook: add hooks/run, list a ConfigMap with a run key in the \
-                 kubesup.dev/hooks annotation, or pass a command after -- (the container command in manifests is \
-                 not used)",
+                    "no program to run: pass a command after -- (the container command in manifests is not used), \
+                     add hooks/run to package {}, or list a ConfigMap with a run key in kubesup.dev/hooks",
                     package.metadata.name
                 )],
             ));

@@ -75,9 +75,11 @@ impl RejectionLog {
         let errors = errors.into_iter();
         let errors = errors.map(|line| format!("configuration rejected: {line}"));
         let logged = std::mem::replace(&mut self.0, rollbacks.chain(errors).collect());
-        // A failed revision that is retried is not known to work yet.
+        // A newer edit can still be untested, so the message does not call it valid. A retry can fail again.
         if self.0.is_empty() && !logged.is_empty() && !is_retrying {
-            return vec![LogRecord::info("configuration is valid again")];
+            return vec![LogRecord::info(
+                "the previous configuration error no longer applies",
+            )];
         }
         let new = self.0.iter().filter(|message| !logged.contains(message));
         new.cloned().map(LogRecord::warn).collect()

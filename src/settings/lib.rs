@@ -131,6 +131,13 @@ impl Settings {
         self.health_check.is_some() || self.readiness_probe().is_some()
     }
 
+    /// Returns whether kubesup contacts the API server from a Pod. With the label alone, it reads only volumes.
+    pub fn uses_api_server(&self) -> bool {
+        self.injection.is_none()
+            || self.rollout == Rollout::Canary
+            || !self.needs_api_server().is_empty()
+    }
+
     /// Returns the settings with which the program cannot start without the API server.
     pub fn needs_api_server(&self) -> Vec<Key> {
         let needs_server = |key: &Key| match key {

@@ -16,7 +16,7 @@ use kubesup_cluster::client::{self, Access, ClientError};
 use kubesup_cluster::freshness::Freshness;
 use kubesup_cluster::prerequisites::{self, Unmet};
 use kubesup_cluster::timeouts::Timeouts;
-use kubesup_settings::{Layer, Layers, Rollout, Settings};
+use kubesup_settings::{Layer, Layers, Settings};
 use kubesup_state::{LocalPod, PodIdentity, WatchError, WatchUpdate, pod};
 use kubesup_supervisor::Handle;
 use kubesup_supervisor::cache_dir::Cache;
@@ -45,11 +45,6 @@ pub(crate) struct Injected {
     directory: PathBuf,
     pod: Pod,
     access: Result<Access, ClientError>,
-}
-
-/// Returns whether an injected kubesup contacts the API server.
-pub(super) fn uses_api_server(settings: &Settings) -> bool {
-    settings.rollout == Rollout::Canary || !settings.needs_api_server().is_empty()
 }
 
 impl Injected {
@@ -91,7 +86,7 @@ impl Injected {
             updates.clone(),
             edits.clone(),
         );
-        if !uses_api_server(settings) {
+        if !settings.uses_api_server() {
             tasks.spawn_until("volumes", volumes);
             return Ok(());
         }

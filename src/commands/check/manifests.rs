@@ -71,7 +71,7 @@ fn check_subject(user: &Inspected, objects: &Objects, grants: &Grants) -> Vec<Fi
         ..inventory(user, objects, settings)
     };
     // The warning about the canary's objects also covers its Role.
-    if injected::uses_api_server(settings)
+    if settings.uses_api_server()
         && injected::missing_canary_objects(settings, namespace, &available).is_none()
     {
         findings.extend(kubesup_check::granted(subject, &rules, grants, account));

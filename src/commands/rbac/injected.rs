@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use kube::ResourceExt;
-use kubesup_check::injected::uses_api_server;
 use kubesup_check::rbac::{self, ACCOUNT, MANAGED_BY, ROLLOUT_WRITES, Rule};
 use kubesup_manifests::inject::{LABEL, label};
 use kubesup_settings::Settings;
@@ -28,7 +27,7 @@ pub(super) fn documents(
     for problem in user.problems() {
         warn(&problem);
     }
-    if !uses_api_server(settings) {
+    if !settings.uses_api_server() {
         print_error(&format!(
             "{object} needs no permissions; to add the canary, set the annotation kubesup.dev/rollout: canary"
         ));

@@ -130,7 +130,7 @@ fn probes(builder: &mut DocumentBuilder) {
         json!({"type": "string"}),
     )];
     let page = either(PLAIN, "text/html; charset=utf-8");
-    let summary = "Get a one-line service status, or the web page if the client accepts text/html";
+    let summary = "Get a one-line status, or the web page if the client accepts text/html";
     builder.route("/", summary, &[], &[(200, "Always", page)]);
     let works = (
         200,
@@ -144,16 +144,16 @@ fn probes(builder: &mut DocumentBuilder) {
         &[works],
     );
     let specs = [
-        (200, "The service is ready", text(PLAIN)),
+        (200, "The program is ready", text(PLAIN)),
         (
             503,
-            "The service is not ready. The body lists the reasons, unless a required token is missing.",
+            "The program is not ready. The body lists the reasons, unless a required token is missing.",
             text(PLAIN),
         ),
     ];
     builder.route(
         "/readyz",
-        "Check whether the service is ready",
+        "Check whether the program is ready",
         &verbose,
         &specs,
     );

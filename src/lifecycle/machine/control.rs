@@ -13,12 +13,12 @@ use crate::action;
 const NOT_STARTED: &str = "the program has not started yet; see kubesup status for the reason";
 const NOT_UP: &str = "the program is not running; see kubesup status for the reason";
 const DEMOTING: &str = "a demotion is in progress; retry in a moment";
-const NO_RECONFIGURE: &str = "cannot reload the program: no reconfigure hook or reconfigure setting is configured; use kubesup restart instead";
+const NO_RECONFIGURE: &str = "cannot reload the program: no reload method is configured; set kubesup.dev/reconfigure, or use kubesup restart";
 const RESTART_DUE: &str = "a restart is pending and will apply all changes";
 const HOOK_STILL_RUNNING: &str =
     "the reload of the previous process is still running; retry in a moment";
 const NO_CHECK: &str =
-    "cannot check health: no health-check hook or health-check setting is configured";
+    "cannot check health: no health check is configured; set kubesup.dev/health-check";
 
 impl Lifecycle {
     pub(super) fn on_control_request(

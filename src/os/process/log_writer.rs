@@ -74,7 +74,7 @@ impl LogWriter {
         let file = path.to_owned();
         LogWriter::of(path, move |chunks, waiting| {
             if let Err(error) = write(&file, access, chunks, waiting) {
-                warn!(%error, path = %file.display(), "cannot write hook log file");
+                warn!(%error, path = %file.display(), "cannot write log file");
             }
         })
     }
@@ -85,7 +85,7 @@ impl LogWriter {
         write: impl FnOnce(&Receiver<Vec<u8>>, &AtomicUsize) + Send + 'static,
     ) -> Option<LogWriter> {
         let Some(open) = WriterSlot::acquire() else {
-            warn!(path = %path.display(), "cannot write hook log file: too many log files are waiting for the disk");
+            warn!(path = %path.display(), "cannot write log file: too many log files are waiting for the disk");
             return None;
         };
         let (chunks, written) = channel();
@@ -100,7 +100,7 @@ impl LogWriter {
             let _result = end.send(());
         });
         if let Err(error) = thread {
-            warn!(%error, path = %path.display(), "cannot write hook log file: cannot start the writer thread");
+            warn!(%error, path = %path.display(), "cannot write log file: cannot start the writer thread");
             return None;
         }
         Some(LogWriter {
@@ -123,7 +123,7 @@ impl LogWriter {
         {
             if !self.has_lost {
                 self.has_lost = true;
-                warn!(path = %self.path.display(), "dropping output from hook log file: the disk is too slow");
+                warn!(path = %self.path.display(), "dropping output from log file: the disk is too slow");
             }
             self.dropped = self.dropped.saturating_add(bytes.len());
             return;

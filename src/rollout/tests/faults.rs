@@ -37,7 +37,13 @@ fn revert_ends_crash_loop_of_stable_edit() {
     let mut world = after(Change::Edit(New));
     world.assert_settles(Complete, New);
     world.change(Change::Overload(New));
+    let stable = world.group().stable;
     world.run(60);
+    // A complete rollout is final.
+    assert_eq!(
+        (world.group().phase(), world.group().stable),
+        (Complete, stable)
+    );
     world.change(Change::Edit(Old));
     // The containers exit again before the first slot, and the kubelet's backoff has reached 40 s.
     world.within(50, |it| it.all_run(Old));

@@ -120,7 +120,11 @@ impl Member {
         self.run(2);
         assert_eq!(self.loaded, expected, "{:?}", self.errors());
         assert_ne!(self.errors(), [""; 0]);
-        assert_eq!(self.shell.logged("configuration is valid again"), [""; 0]);
+        assert_eq!(
+            self.shell
+                .logged("the previous configuration error no longer applies"),
+            [""; 0]
+        );
     }
 }
 

@@ -130,7 +130,7 @@ tests:
           - exp_labels: {severity: warning, namespace: shop, pod: db-0, container: db, hook: post-run}
             exp_annotations:
               summary: Hook post-run in shop/db-0 is failing repeatedly
-              description: The hook failed more than three times in 15 minutes. Run kubesup history to see its output.
+              description: The hook or command failed more than three times in 15 minutes. Run kubesup history to see its output.
               runbook_url: docs/how-to/alerts.md#kubesuphookfailing
       - {eval_time: 9m, alertname: KubesupOutOfMemory}
       - eval_time: 15m

@@ -113,7 +113,7 @@ fn impossible_request_is_rejected_with_reason() {
     assert_eq!(life.request(ControlRequest::Reconfigure), [""; 0]);
     assert!(life.rejection().contains("kubesup restart"));
     assert_eq!(life.request(ControlRequest::HealthCheck), [""; 0]);
-    assert!(life.rejection().contains("no health-check hook"));
+    assert!(life.rejection().contains("set kubesup.dev/health-check"));
     life.stop();
     for request in [ControlRequest::Restart, ControlRequest::Reconfigure] {
         assert_eq!(life.request(request), [""; 0], "{request}");
