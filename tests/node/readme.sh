@@ -45,6 +45,34 @@ test_readme() {
   pass "the README's edit fails with nginx's error, and a new Pod starts. $(count_requests)"
 }
 
+# nginx accepts this edit, so only the readiness probe can detect it.
+test_unhealthy() {
+  enter_page unhealthy README.md
+  start_load unhealthy
+  trap 'kill $load' EXIT
+  expect 0 "${commands[0]}"
+  expect 0 "${commands[1]}"
+  expect 0 "${commands[2]/oops/500}"
+  await "the canary is unhealthy" eval 'kubectl logs --selector=app=web | grep "readiness probe.*500"'
+  expect 0 "$scale_up"
+  expect 1 "${commands[3]}" 'rolled back: .*health'
+  [ "$(sort -u requests)" = "ok Hello" ] || fail "expected only successful requests: $(uniq -c requests)"
+  pass "an unhealthy edit is rolled back, also on a Pod that started with it. $(count_requests)"
+}
+
+# The other side of the README's comparison.
+test_checksum() {
+  local old
+  enter_page checksum README.md
+  : >values.yaml
+  expect 0 "${commands[1]}"
+  old=$(each_pod '{.metadata.labels.pod-template-hash}' | uniq)
+  expect 0 "${commands[2]}"
+  expect 0 "kubectl scale deployment/web --replicas=5"
+  await "a new Pod of the old ReplicaSet fails" eval 'kubectl logs --selector=pod-template-hash=$old | grep "$nginx_error"'
+  pass "without kubesup, a Pod that starts after the edit fails"
+}
+
 test_guide() {
   local page=docs/how-to/add-kubesup-to-a-chart.md steps step
   enter_page guide $page
@@ -88,7 +116,7 @@ eval "${printed[0]}; ${printed[1]}"
 pass "the demo starts"
 
 tests=()
-for name in readme guide demo; do
+for name in readme unhealthy checksum guide demo; do
   "test_$name" &
   tests+=($!)
 done
