@@ -241,7 +241,7 @@ impl Supervisor {
         }
         if is_empty {
             print_error(
-                "no output: the program has not printed any, or its output bypasses kubesup (output: inherit or tty)",
+                "no output: the program has not printed any, or its output bypasses kubesup (output: inherit or tty); use kubectl logs",
             );
         }
         Ok(0)

@@ -153,6 +153,8 @@ test_canary() {
   upgrade typo
   sync_volumes
   await_rollout 1 'rolled back: .*(check|exit)'
+  [ "$program" != pgbouncer ] || grep -q 'run kubectl logs' "$dir/rollout" ||
+    fail "the failure does not refer to the program's log: $(cat "$dir/rollout")"
   await_serving good
   assert_same_containers
   assert_no_failures

@@ -153,6 +153,10 @@ fn failure_leads_with_outcome_and_shows_error_only_to_permitted_caller() {
             lines[2],
             "All 2 Pods run the previous configuration, and new Pods start with it. Fix or revert the ConfigMap."
         );
+        assert!(
+            lines[3].contains("rollout retry deployment/demo "),
+            "{outcome:?}"
+        );
         assert!(!outcome.log.contains("<hidden"), "{outcome:?}");
         if reason.contains("check hook") {
             let documented = "nginx: [emerg] unknown directive \"sever\"";

@@ -30,17 +30,7 @@ pub(super) fn lines(report: &Report) -> Option<Vec<String>> {
     let mut lines = vec![format!(
         "The edit to {edited} failed on {pod} and {outcome}: {reason}."
     )];
-    let error = &report.details.program_error;
-    let repeated = format!("{reason}: ");
-    for line in error {
-        let line = line.strip_prefix(&repeated).unwrap_or(line);
-        lines.push(format!("  {line}"));
-    }
-    if error.is_empty() {
-        lines.push(format!(
-            "  To see the program's own error, run kubectl logs {pod}."
-        ));
-    }
+    lines.extend(error_lines(&report.details.program_error, &reason, pod));
     let returned = rows().filter(|row| row.revision != group.target && row.slot.is_none());
     let running = match (returned.count(), members.len()) {
         (_, 0) => "No Pod is left to run".to_owned(),
@@ -57,12 +47,34 @@ pub(super) fn lines(report: &Report) -> Option<Vec<String>> {
     lines.push(format!(
         "{running} the previous configuration{new_pods}. Fix or revert the ConfigMap."
     ));
+    let workload = match &group.workload {
+        Some(workload) => format!(" {:?}/{}", workload.kind, workload.name).to_lowercase(),
+        None => String::new(),
+    };
     lines.push(format!(
-        "If the cause was temporary, run kubesup rollout retry to try revision {} again.",
+        "If the cause was temporary, run kubesup rollout retry{workload} to try revision {} again.",
         group.target
     ));
     let escape = |line: &String| printable::line(line).into_owned();
     Some(lines.iter().map(escape).collect())
+}
+
+/// Returns the indented lines of the error that add something to the reason, or a reference to the Pod's log.
+fn error_lines(error: &[String], reason: &str, pod: &str) -> Vec<String> {
+    // If kubesup does not capture the program's output, as in a labeled Pod, the history has only this message.
+    let rollback = format!("failed: {reason}; rolling back");
+    let prefix = format!("{reason}: ");
+    let lines: Vec<String> = error
+        .iter()
+        .filter(|line| !line.contains(&rollback))
+        .map(|line| format!("  {}", line.strip_prefix(&prefix).unwrap_or(line)))
+        .collect();
+    if lines.is_empty() {
+        return vec![format!(
+            "  To see the program's own error, run kubectl logs {pod}."
+        )];
+    }
+    lines
 }
 
 /// Removes the placeholders for output from a reason. The next lines show that output, or how to get it.
