@@ -65,6 +65,11 @@ test_checksum() {
   local old
   enter_page checksum README.md
   : >values.yaml
+  # The image with Debian's nginx lacks the CMD of the official image.
+  rm examples
+  mkdir examples
+  cp -r "$root/examples/chart" examples
+  sed -i 's/^\( *\)image: .*/&\n\1args: [-g, "daemon off;"]/' examples/chart/templates/deployment.yaml
   expect 0 "${commands[1]}"
   old=$(each_pod '{.metadata.labels.pod-template-hash}' | uniq)
   expect 0 "${commands[2]}"
