@@ -14,8 +14,10 @@ if [ ! -e "$archive" ]; then
   work=$(mktemp -d)
   trap 'rm -rf "$work"' EXIT
   mkdir -p "$work"/{debs/partial,root/etc,root/tmp}
-  # An empty dpkg status file makes apt download all dependencies.
-  apt-get install -y -qq --no-install-recommends --download-only -o Dir::State::status=/dev/null -o Dir::Cache::archives="$work/debs" \
+  # An empty dpkg status file makes apt download all dependencies. apt locks the directory of that file, so each build
+  # needs its own.
+  : >"$work/status"
+  apt-get install -y -qq --no-install-recommends --download-only -o Dir::State::status="$work/status" -o Dir::Cache::archives="$work/debs" \
     -o APT::Sandbox::User=root "$@" dash coreutils >&2
   for package in "$work"/debs/*.deb; do dpkg-deb -x "$package" "$work/root"; done
   ln -sf dash "$work/root/bin/sh"
