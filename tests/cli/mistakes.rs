@@ -281,7 +281,7 @@ const PROGRAMS: &[Mistake] = &[
         code: Some(0),
     },
     Mistake {
-        description: "A one-time task runs as a service.",
+        description: "The program is a one-time task.",
         scenario: InPod(Setup {
             command: &["true"],
             ..Setup::GOOD
