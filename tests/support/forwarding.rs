@@ -180,7 +180,7 @@ fn forward(mut stream: TcpStream, head: &str, pod: &ForwardedPod) {
         .and_then(|address| TcpStream::connect(address).ok())
     else {
         send(&mut stream, 1, b"connection refused");
-        return;
+        return close(stream);
     };
     let (mut from, mut to) = (stream.try_clone().unwrap(), upstream.try_clone().unwrap());
     std::thread::spawn(move || {
@@ -195,6 +195,12 @@ fn forward(mut stream: TcpStream, head: &str, pod: &ForwardedPod) {
     while let Ok(length @ 1..) = upstream.read(&mut chunk) {
         send(&mut stream, 0, &chunk[..length]);
     }
+}
+
+/// Performs the WebSocket closing handshake. After an abrupt close, kube discards the messages that it has not delivered.
+fn close(mut stream: TcpStream) {
+    let _ = stream.write_all(&[0x88, 0]);
+    while receive(&mut stream).is_some() {}
 }
 
 fn send(stream: &mut TcpStream, channel: u8, bytes: &[u8]) {
