@@ -45,11 +45,14 @@ jobs+=($!)
 set +m
 trap 'kill -- "${jobs[@]/#/-}" 2>/dev/null || true; rm -rf "$logs"' EXIT
 
+# Unlike a pipeline, a process substitution does not wait for a process that a failed test left behind.
 status=0
-grep -Ev "/deps/($computing|$black_box)" <<<"$executables" | run || status=$?
-grep "/deps/$black_box" <<<"$executables" | run "${waiting[@]/#/--skip=}" || status=$?
+grep -Ev "/deps/($computing|$black_box)" <<<"$executables" | run > >(tee "$logs/main") || status=$?
+grep "/deps/$black_box" <<<"$executables" | run "${waiting[@]/#/--skip=}" > >(tee -a "$logs/main") || status=$?
 for job in "${jobs[@]}"; do
   wait "$job" || status=$?
 done
-cat "$logs"/*
+cat "$logs"/{computing,waiting}
+# Repeat the failures, because a truncated log may show only its end.
+sed -n '/^failures:$/,/^test result:/p' "$logs"/*
 exit "$status"
