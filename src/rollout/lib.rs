@@ -56,6 +56,8 @@
 //! - **Ask before every planned restart**, including one that applies the permitted revision: set
 //!   [`Local::wants_restart`], and wait for [`Member::may_restart`]. Then step down if necessary, drain and restart,
 //!   even if the permission ends. A restart after an exit, or for a change of leadership, needs no permission.
+//! - **Keep the container running while [`Member::awaits_verdict`]**, even if the program keeps exiting. Otherwise, this
+//!   unavailable Pod can block the canary's restart, and no member fails the edit.
 //! - **Send [`Input::Tick`]** at [`Member::next_deadline`].
 //! - **Log each new element of [`Member::problems`].** [`Member::summary`] provides the status.
 //! - **Keep stepping while the Pod terminates**, so that the member can remove its row.

@@ -93,7 +93,8 @@ pub struct Row {
     pub slot: Option<Slot>,
     /// Whether `revision` is the member's [own copy](crate::Member::own_copy).
     pub is_own_copy: bool,
-    /// Whether an exit of the container fails `revision`: the program worked before it applied the revision in place.
+    /// Whether an exit of the container fails `revision`: the program worked before it applied the revision in place,
+    /// or the container started with the revision and takes the place of the canary.
     pub exit_fails: bool,
     /// The workload's Pod template at the time that the Pod first read it.
     pub template: Option<TemplateId>,
@@ -203,10 +204,14 @@ impl State {
     /// Returns the state after `kubesup rollout retry`, which gives a failed or undone target a canary.
     pub fn retry(&self) -> Result<State, CommandError> {
         let mut group = self.group.clone().ok_or(CommandError::NoMembers)?;
-        if group.failure().is_none() && !group.is_release {
+        if group.failure().is_some() {
+            group.begin();
+        } else if group.is_release {
+            // A canary that has already begun must remain the only one.
+            group.is_release = false;
+        } else {
             return Err(CommandError::NotFailed(group.target));
         }
-        group.begin();
         Ok(State::new(Some(group)))
     }
 

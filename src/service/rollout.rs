@@ -309,6 +309,7 @@ impl Rollout {
         let grant = Grant {
             permission: member.permission().cloned(),
             own_copy: member.own_copy().cloned(),
+            awaits_verdict: member.awaits_verdict(),
         };
         if grant == self.grant {
             return None;

@@ -194,6 +194,21 @@ test_canary() {
   pass "an upgrade changes the image and the configuration together"
 }
 
+# A Pod that starts with a typo is unavailable, so no other Pod can restart as the canary.
+test_replacement() {
+  use_canary
+  apply_rbac
+  upgrade first
+  start_load
+  await_rollout 0
+  upgrade typo
+  k delete pod "${pods[0]}" --wait=false >/dev/null
+  await_rollout 1 'rolled back: .*exit'
+  await_pods
+  await_serving first
+  pass "a typo is rolled back although a Pod was replaced before the canary began"
+}
+
 # The chart's checksum replaces the Pods. The same assertions hold without kubesup and with the canary.
 test_plain() {
   local edit
@@ -378,6 +393,6 @@ if [ $# -gt 0 ]; then
 else
   # A canary's drain waits for the kubelet, which is slow while it starts and stops many Pods, as in the second group.
   run_concurrently canary-{haproxy,httpd,pgbouncer,prometheus} {patch,liveness}-haproxy
-  run_concurrently label-{haproxy,httpd,pgbouncer,prometheus} {plain,checksum,exit}-haproxy
+  run_concurrently label-{haproxy,httpd,pgbouncer,prometheus} {plain,checksum,exit}-haproxy replacement-pgbouncer
 fi
 [ -z "$failed" ] || { echo "FAILED:$failed" >&2; exit 1; }

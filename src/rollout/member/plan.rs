@@ -111,7 +111,7 @@ impl Member {
         {
             has_begun |= group.propose(latest);
         }
-        self.record_release(group);
+        self.record_release(group, now);
         self.report_result(group);
         self.update_row(group, now);
         self.complete(group, now);
@@ -149,10 +149,14 @@ impl Member {
     }
 
     /// Records that the target belongs to a new Pod template, if no member has tried it with the previous one.
-    fn record_release(&self, group: &mut Group) {
+    fn record_release(&self, group: &mut Group, now: Duration) {
         let Some(workload) = self.workload() else {
             return;
         };
+        // The template that belongs to the edit may not have arrived yet.
+        if now < self.since.latest + RELEASE_DELAY {
+            return;
+        }
         let is_new_template = group.workload.as_ref() == Some(&workload.reference)
             && group.template.is_some_and(|it| it != workload.template);
         if is_new_template && group.stage == Stage::Canary && group.canary.is_none() {
@@ -195,9 +199,12 @@ impl Member {
             return;
         };
         let old = group.rows.get(&me).copied();
+        let is_new = self.history == ContainerHistory::New;
+        // A liveness probe can kill the container before it reports a failure. The row then tells the next container.
+        let replaces_canary = is_new && self.replaces_canary(group, now);
         let (revision, slot) = match self.claim(group, now) {
             Some((revision, slot)) => (revision, Some(slot)),
-            None if old.is_none() && self.history == ContainerHistory::New => return,
+            None if old.is_none() && is_new && !replaces_canary => return,
             None => {
                 let held = old.and_then(|row| row.slot);
                 (
@@ -212,12 +219,13 @@ impl Member {
         } else {
             !self.was_down()
         };
+        // A container that keeps exiting never passes the stability window.
+        let is_verified = self.history == ContainerHistory::Verified;
         let row = Row {
             revision,
             slot,
             is_own_copy,
-            // A container that keeps exiting never passes the stability window.
-            exit_fails: is_witness && !is_own_copy && self.history == ContainerHistory::Verified,
+            exit_fails: !is_own_copy && (replaces_canary || (is_witness && is_verified)),
             template: self.template,
             settings: self.config.settings,
         };

@@ -148,18 +148,48 @@ impl Member {
         if self.is_workload_updating() {
             return None;
         }
-        let is_untested = group.stage == Stage::Canary
-            && (self.is_canary(group) || group.canary.is_none_or(|it| it.was_down));
-        let has_waited = |delay| attempt.since.saturating_add(delay) <= now;
+        let timeout = self.config.settings.timeout;
         let counts = match attempt.reason {
             Reason::Edit if *cause == Cause::Rejected => true,
-            Reason::Edit => is_untested && has_waited(self.config.settings.timeout),
-            Reason::Start => {
-                is_untested && has_waited(CANARY_DELAY) && self.has_working_peer(group)
-            }
+            Reason::Edit => self.is_untested(group) && attempt.since.saturating_add(timeout) <= now,
+            Reason::Start => self.replaces_canary(group, now),
             Reason::Retry | Reason::Return => false,
         };
         counts.then_some(reason)
+    }
+
+    /// Returns whether no other member that worked before is testing the target.
+    fn is_untested(&self, group: &Group) -> bool {
+        group.stage == Stage::Canary
+            && (self.is_canary(group) || group.canary.is_none_or(|it| it.was_down))
+    }
+
+    /// Returns whether a failure of this container counts against the target, because no working canary has begun.
+    pub(super) fn replaces_canary(&self, group: &Group, now: Duration) -> bool {
+        let since = self.attempt.as_ref().map(|attempt| attempt.since);
+        self.has_started_with_edit(group)
+            && self.is_untested(group)
+            && since.is_some_and(|since| since + CANARY_DELAY <= now)
+            && !self.is_workload_updating()
+            && self.has_working_peer(group)
+    }
+
+    /// Returns whether this container started with a target that no member has proven.
+    fn has_started_with_edit(&self, group: &Group) -> bool {
+        group.stage == Stage::Canary
+            && self.attempt.as_ref().is_some_and(|attempt| {
+                attempt.reason == Reason::Start && group.can_fail(attempt.revision())
+            })
+    }
+
+    /// Returns whether this container started with an edit that it or a canary is about to judge.
+    pub fn awaits_verdict(&self) -> bool {
+        self.usable_group().is_some_and(|group| {
+            // A program can exit before the workload has been read.
+            let has_judge = self.owner.is_none()
+                || (!self.is_workload_updating() && self.has_working_peer(group));
+            has_judge && self.has_started_with_edit(group)
+        })
     }
 
     /// Returns whether a health failure is ignored only because another member is restarting.

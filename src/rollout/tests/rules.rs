@@ -119,6 +119,17 @@ fn undone_release_completes_with_next_template() {
 }
 
 #[test]
+fn edit_that_arrives_with_undo_gets_canary() {
+    let mut world = after(Change::Image(Image::Broken));
+    world.run(100);
+    world.change(Change::Edit(New));
+    world.run(3);
+    world.change(Change::Image(Image::V1));
+    world.within(120, |it| it.all_run(New));
+    world.assert_settles(Complete, New);
+}
+
+#[test]
 fn outage_does_not_give_stalled_release_to_old_pods() {
     let mut world = after(Change::Release(NeedsV2, Image::Missing));
     world.run(30);
@@ -376,6 +387,20 @@ fn member_that_was_down_returns_from_bad_edit() {
         world.within(315, |it| it.gate() == Failed && it.all_run(Old));
         world.assert_settles(Failed, Old);
     }
+}
+
+#[test]
+fn killed_new_container_fails_edit_that_it_blocks() {
+    let mut world = group(3, Reload::Signal);
+    world.change(Change::Edit(Unhealthy));
+    world.change(Change::ForceDelete(0));
+    world.run(30);
+    assert_eq!(world.gate(), Progressing);
+    // The liveness probe fails before `rollout-timeout`.
+    world.change(Change::Crash(3));
+    world.within(30, |it| it.gate() == Failed && it.all_run(Old));
+    world.assert_settles(Failed, Old);
+    assert_eq!(world.log.fewest_working, Some(2));
 }
 
 #[test]

@@ -50,6 +50,8 @@ pub(crate) struct Grant {
     pub(crate) permission: Option<Permission>,
     /// The ConfigMaps that this member returns to after a failure.
     pub(crate) own_copy: Option<ConfigMapSnapshot>,
+    /// Whether the container started with an edit that the rollout may soon roll back.
+    pub(crate) awaits_verdict: bool,
 }
 
 /// An event that the configuration lifecycle handles.

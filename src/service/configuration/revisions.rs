@@ -193,6 +193,11 @@ impl Revisions {
         both.is_some_and(|(own_copy, permission)| *own_copy != permission.config_maps)
     }
 
+    /// Returns whether the container started with an edit that the rollout may soon roll back.
+    pub(crate) fn awaits_verdict(&self) -> bool {
+        self.grant.as_ref().is_some_and(|it| it.awaits_verdict)
+    }
+
     /// Returns whether this is the ID of the wanted revision.
     pub(crate) fn is_wanted(&self, id: &RevisionId) -> bool {
         self.wanted.as_ref().is_some_and(|wanted| wanted.id() == id)

@@ -256,7 +256,8 @@ impl Configuration {
         let is_decided =
             self.verifier.is_verified() || self.program_state() == ProgramState::Failing;
         // If the rollout keeps the ConfigMaps after the first exit, no rollback follows the next one either.
-        let rollout_may_return = self.revisions.has_left_own_copy() && !self.verifier.has_exited();
+        let rollout_may_return = self.revisions.awaits_verdict()
+            || (self.revisions.has_left_own_copy() && !self.verifier.has_exited());
         Verification {
             checks_often: !is_decided && !is_frozen,
             can_roll_back: self.can_roll_back() || rollout_may_return,

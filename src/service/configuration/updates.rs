@@ -216,8 +216,9 @@ impl Configuration {
         if self.applier.written().is_some() || has_cached_revision {
             return false;
         }
-        let line =
-            LogRecord::warn("the check failed, starting anyway because no other revision exists");
+        let line = LogRecord::warn(
+            "the check failed, starting anyway because this Pod has no previous files",
+        );
         self.outputs
             .push(Output::Log(line.with("error", error.lines().join("; "))));
         true
