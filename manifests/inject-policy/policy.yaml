@@ -459,8 +459,9 @@ items:
         messageExpression: >-
           'an edit still replaces the Pods if it changes the annotation ' +
           variables.annotations.filter(key, key.matches('(?i)checksum')).map(key, string(key)).sort().join(' or ') +
-          '; if a checksum covers only mounted directories, add its name to kubesup.dev/remove-annotations' +
-          (variables.canary ? '' : ' after you set kubesup.dev/rollout to canary')
+          (variables.canary ?
+          '; if a checksum covers only mounted directories, add its name to kubesup.dev/remove-annotations' :
+          '; the old Pods now load the edit too, even if it stalls the update, so set kubesup.dev/rollout to canary')
       - expression: "!variables.supervisedCanary || request.kind.kind != 'Pod' || variables.workload != ''"
         message: "the canary is off: no workload owns the Pod; use a Deployment, StatefulSet or DaemonSet"
       - expression: >-

@@ -111,7 +111,7 @@ fn simultaneous_mistakes_all_warn(admission: &Admission) {
         "rollout is invalid",
         "restart every replica",
         "a bad edit reaches every replica",
-        "annotation checksum/config;",
+        "annotation checksum/config; the old Pods now load the edit too",
     ];
     assert_warns(admission, &workload("StatefulSet", &parallel), &expected);
 
