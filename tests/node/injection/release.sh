@@ -75,7 +75,8 @@ await_pods() {
   mv "$dir/pods.new" "$dir/pods"
 }
 # A Pod update makes the kubelet refresh the volumes. Without an update, the kubelet takes up to 90 s.
-sync_volumes() { k annotate pods --all --overwrite "sync=$EPOCHREALTIME" >/dev/null; }
+# Only the recorded Pods are updated, because a rolling update can delete any other Pod at any time.
+sync_volumes() { k annotate pods "${pods[@]}" --overwrite "sync=$EPOCHREALTIME" >/dev/null; }
 containerd() { CONTAINERD_SUPPRESS_DEPRECATION_WARNINGS=1 ctr --address /run/containerd/containerd.sock --namespace k8s.io "$@"; }
 kill_container() { # POD
   local id
