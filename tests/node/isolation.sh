@@ -4,7 +4,7 @@
 # itself must not be able to change any file outside var/. Called by tests/node/run.sh.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-: "${KUBECTL:?}" "${KUBECONFIG:?}" "${NODE_WORK:?}" "${KUBESUP_VERSION:?}"
+: "${KUBECTL:?}" "${KUBECONFIG:?}" "${NODE_WORK:?}" "${NODE_KUBESUP_TAG:?}"
 k() { "$KUBECTL" "$@"; }
 pod=hostile-it-0
 fail() {
@@ -51,7 +51,7 @@ namespace: default
 namePrefix: hostile-
 resources: [$manifests/base, workload.yaml]
 components: [$components]
-images: [{name: kubesup, newTag: $KUBESUP_VERSION}]
+images: [{name: kubesup, newTag: $NODE_KUBESUP_TAG}]
 configMapGenerator: [{name: program, files: [hostile-program.sh]}]
 patches: [{patch: '{apiVersion: v1, kind: ConfigMap, metadata: {name: config}, data: {app.conf: text}}'}]
 KUSTOMIZATION

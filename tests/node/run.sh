@@ -50,8 +50,8 @@ assert_no_leaks() { # DESCRIPTION of the previous step
   echo "ok - the machine state is unchanged after $1"
 }
 
-KUBESUP_VERSION=$(sed -n 's/^version = "\(.*\)"/\1/p' "$root/Cargo.toml" | head -1)
-export KUBESUP_VERSION
+NODE_KUBESUP_TAG=$(sed -n 's/^version = "\(.*\)"/\1/p' "$root/Cargo.toml" | head -1)
+export NODE_KUBESUP_TAG
 started=$SECONDS
 "$root/image/make.sh" "$binaries" "$images"
 # Install kubesup from the files of a release, as in docs/how-to/install.md. The tests expect the default image name.

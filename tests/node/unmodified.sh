@@ -5,7 +5,7 @@
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 root=$here/../..
-: "${KUBECTL:?}" "${KUBECONFIG:?}" "${NODE_WORK:?}" "${KUBESUP_VERSION:?}" "${POSTGRESQL:?}"
+: "${KUBECTL:?}" "${KUBECONFIG:?}" "${NODE_WORK:?}" "${NODE_KUBESUP_TAG:?}" "${POSTGRESQL:?}"
 k() { "$KUBECTL" --namespace=restricted "$@"; }
 fail() {
   echo "FAILED: $*" >&2
@@ -35,7 +35,7 @@ overlay() { # DIRECTORY RESOURCES EXTRA_YAML
   cat >"$1/kustomization.yaml" <<KUSTOMIZATION
 namespace: restricted
 resources: [$2]
-images: [{name: kubesup, newTag: $KUBESUP_VERSION}, {name: nginx, newTag: node}]
+images: [{name: kubesup, newTag: $NODE_KUBESUP_TAG}, {name: nginx, newTag: node}]
 $3
 KUSTOMIZATION
 }
@@ -129,7 +129,7 @@ deploy() { # NAME ARGS TEMPLATE_FILE HOOK_FILES INJECTION_COMPONENT
       spec:
         template:
           spec:
-            volumes: [{name: kubesup-image, image: {reference: 'kubesup:$KUBESUP_VERSION'}}]"
+            volumes: [{name: kubesup-image, image: {reference: 'kubesup:$NODE_KUBESUP_TAG'}}]"
   manifests=$(realpath --relative-to="$(realpath "$dir")" "$(realpath "$root")/manifests")
   overlay "$dir" "$manifests/base, workload.yaml" "components: [$manifests/$5, $manifests/restricted]
 namePrefix: $1-

@@ -80,6 +80,3 @@ start_load() { # NAMESPACE
 count_requests() {
   awk '{ count[$1]++ } END { printf "Requests through the Service: %d succeeded, %d failed\n", count["ok"], count["failed"] }' requests
 }
-
-# run.sh exports this variable for other tests. The kubesup commands would warn that it is not a setting.
-unset KUBESUP_VERSION
