@@ -43,8 +43,8 @@ impl GroupTarget {
         let Some(service) = settings.get(Key::Service) else {
             let cause = match inject(&mut pod) {
                 Ok(_) => "its Pods apply edits independently; add the annotation kubesup.dev/rollout: canary, or run kubesup status".to_owned(),
-                Err(NotInjected::Unlabeled) => "its Pod template sets no Service for kubesup; add the annotation \
-                    kubesup.dev/service, or pass --service instead".to_owned(),
+                Err(NotInjected::Unlabeled) => "its Pod template has neither the label kubesup.dev/inject nor the annotation \
+                    kubesup.dev/service; add one of them, or pass --service instead".to_owned(),
                 Err(reason) => format!("kubesup is not injected: {reason}"),
             };
             let message = format!("cannot determine the group of {reference}: {cause}");

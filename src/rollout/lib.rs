@@ -26,9 +26,9 @@
 //!    available member can replace a canary that was down. If the edit repairs such a canary, the other members that
 //!    are down follow immediately.
 //! 4. **The program must prove that it accepts the edit.** See [`Permission::needs_proof`].
-//! 5. **The other members follow once any member has passed the stability window.** Each change and each planned
-//!    restart needs a slot, which the member frees when it is healthy and ready. A member that is not down restarts
-//!    only if enough other members are available.
+//! 5. **The other members follow once any member has passed the stability window.** The first of them goes alone. Each
+//!    change and each planned restart needs a slot, which the member frees when it is healthy and ready. A member that
+//!    is not down restarts only if enough other members are available.
 //! 6. **A member that worked before it applied the edit can fail it**, until the rollout is complete. It returns to its
 //!    own copy immediately, and the others follow with slots. A member that was down fails the edit only in place of a
 //!    working canary, and only after `rollout-timeout`. A new container also does so only in place of a working canary,

@@ -79,7 +79,8 @@ pub struct Permission {
 pub enum Progress {
     /// The service is validating or applying the revision, or is waiting for a health check.
     Applying,
-    /// The program has passed a health check that began after it loaded the revision.
+    /// The program has passed a health check that began after it loaded the revision. If the reload reports no result,
+    /// the check must begin late enough for the program to have reloaded.
     Healthy,
     /// The program stayed healthy for the stability window. A later planned restart does not reset this.
     Verified,

@@ -293,7 +293,8 @@ impl Member {
             return None;
         }
         let may_apply = match (&group.stage, group.canary) {
-            (Stage::Proven, _) | (Stage::Canary, None) => true,
+            (Stage::Canary, None) => true,
+            (Stage::Proven, _) => !self.awaits_second_member(group),
             (Stage::Repairing, _) => self.is_down(),
             (Stage::Canary, Some(other)) => other.was_down && !self.is_down(),
             (Stage::Promoted | Stage::Failed(_), _) => false,
@@ -302,6 +303,23 @@ impl Member {
             group.canary = canary;
         }
         may_apply.then_some((goal, slot))
+    }
+
+    /// Returns whether the first member after the canary is applying the target. It goes alone, because a canary that
+    /// restarted has not tested the reload.
+    fn awaits_second_member(&self, group: &Group) -> bool {
+        let (mut applying, mut finished) = (0, 0);
+        for (id, row) in &group.rows {
+            if row.revision != group.target || row.is_own_copy {
+                continue;
+            }
+            if row.slot.is_some() {
+                applying += 1;
+            } else if self.roster.is_available(*id) {
+                finished += 1;
+            }
+        }
+        applying > 0 && finished < 2
     }
 
     /// Returns the slot that this member should have if it keeps its revision. `held` is its current slot.

@@ -75,7 +75,7 @@ impl Configuration {
     /// Returns when the verification or a retry is next due.
     pub(super) fn verification_deadline(&self, facts: &Facts<'_>) -> Option<Duration> {
         let verifies = if self.may_verify(facts) {
-            self.verifier.next_deadline()
+            self.verifier.next_deadline(facts.now())
         } else {
             None
         };

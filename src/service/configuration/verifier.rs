@@ -22,6 +22,12 @@ const MAX_EXITS: u32 = 2;
 /// A single failure can have another cause, such as a program that is busy.
 const MAX_RELOAD_FAILURES: u32 = 2;
 
+/// The time after a reload without a result before a health check counts for the rollout's attempt.
+///
+/// The program answers with its previous configuration until it handles the signal or notices the files. Most
+/// programs have then reloaded or exited.
+const UNCONFIRMED_RELOAD_DELAY: Duration = Duration::from_secs(2);
+
 /// How long a restarted program can take to become healthy with an unverified revision, unless `rollout-timeout`
 /// applies.
 ///
@@ -99,6 +105,7 @@ pub(crate) struct VerifierInput<'a> {
 /// The moment at which the program loaded a change.
 #[derive(Debug, Clone, Copy)]
 struct Loaded {
+    /// An estimate in the future, if the program does not confirm its reloads.
     at: Duration,
     /// The number of failed health checks that preceded the change.
     earlier_failures: u32,
@@ -272,7 +279,9 @@ impl Verifier {
         // The last result can precede the change, which is not enough to let the next member follow.
         let has_passed = is_healthy
             && self.loaded.is_some_and(|loaded| {
-                !self.is_applying() || input.program.has_passed_check_since(loaded.at)
+                let is_checked =
+                    loaded.at <= now && input.program.has_passed_check_since(loaded.at);
+                is_checked || !self.is_applying()
             });
         let is_written = self.milestone() != Some(Milestone::Permitted);
         if has_passed && is_written && input.has_applied {
@@ -339,8 +348,13 @@ impl Verifier {
             self.reload_failures = None;
             if self.loaded.is_none() {
                 self.wants_check = self.milestone() == Some(Milestone::Written);
+                let is_confirmed = !input.program.status().signaled;
                 self.loaded = Some(Loaded {
-                    at: now,
+                    at: if is_confirmed {
+                        now
+                    } else {
+                        now + UNCONFIRMED_RELOAD_DELAY
+                    },
                     earlier_failures: failures,
                 });
             }
@@ -382,10 +396,11 @@ impl Verifier {
     }
 
     /// Returns when the next step can have a different result without a new observation.
-    pub(crate) fn next_deadline(&self) -> Option<Duration> {
+    pub(crate) fn next_deadline(&self, now: Duration) -> Option<Duration> {
+        let loaded = self.loaded.map(|it| it.at).filter(|at| now < *at);
         let is_waiting = self.state == ProgramState::Healthy && !self.awaits_check;
         let window_end = self.window_end.filter(|_| is_waiting);
         let deadline = self.deadline.filter(|_| self.health_error.is_none());
-        window_end.into_iter().chain(deadline).min()
+        [loaded, window_end, deadline].into_iter().flatten().min()
     }
 }

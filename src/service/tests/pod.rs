@@ -102,6 +102,9 @@ pub struct Pod {
     pub outage: Option<Outage>,
     /// A greeting that has become harmful, so that the program exits with it.
     pub crashes_with: Option<String>,
+    /// A greeting with which the program can start, but which makes it exit a second after a reload.
+    pub breaks_reload: Option<String>,
+    exits_at: Option<Duration>,
     /// Whether the program reloads its files on its own.
     pub watches_files: bool,
     /// The content that the running program has loaded.
@@ -143,6 +146,8 @@ impl Pod {
             is_api_down: false,
             outage: None,
             crashes_with: None,
+            breaks_reload: None,
+            exits_at: None,
             watches_files: false,
             loaded: None,
             starts: Vec::new(),
@@ -310,7 +315,7 @@ impl Pod {
         let is_running = |pod: &Pod, hook| pod.shell.program.running.contains(&hook);
         self.load_at_start();
         if self.watches_files && self.loaded.is_some() {
-            self.loaded = self.disk();
+            self.reload(self.disk());
         }
         let is_stopped = std::mem::take(&mut self.shell.signalled).contains(&(Hook::Run, 15));
         let exits = self.loaded.as_ref().is_some_and(|loaded| {
@@ -318,13 +323,14 @@ impl Pod {
                 || loaded.is(Edit::Unloadable)
                 || self.outage == Some(Outage::Exits)
                 || self.crashes_with.as_ref() == Some(&loaded.greeting)
+                || self.exits_at.is_some_and(|at| at <= self.shell.now)
         });
         if is_running(self, Hook::Run) && (is_stopped || exits) {
             self.shell.end(Hook::Run, i32::from(!is_stopped));
         } else if is_running(self, Hook::Reconfigure) {
             let disk = self.disk().filter(|disk| !disk.is(Edit::Unloadable));
             let code = i32::from(disk.is_none());
-            self.loaded = disk.or(self.loaded.take());
+            self.reload(disk);
             self.shell.end(Hook::Reconfigure, code);
         } else if is_running(self, Hook::HealthCheck) {
             let code = if self.is_healthy() { 0 } else { 2 };
@@ -345,12 +351,23 @@ impl Pod {
         }
     }
 
+    /// Loads content in the running program. `None` keeps the previous content.
+    fn reload(&mut self, content: Option<Content>) {
+        let Some(content) = content else { return };
+        if self.breaks_reload.as_ref() == Some(&content.greeting)
+            && self.running() != content.greeting
+        {
+            self.exits_at = Some(self.shell.now + Duration::from_secs(1));
+        }
+        self.loaded = Some(content);
+    }
+
     fn load_at_start(&mut self) {
         let starts = &self.shell.writes_at_start;
         for writes in &starts[std::mem::replace(&mut self.handled[1], starts.len())..] {
             let content = Content::of(&self.shell.writes[writes - 1]);
             self.starts.push(content.clone());
-            self.loaded = Some(content);
+            (self.loaded, self.exits_at) = (Some(content), None);
         }
         if !self.shell.program.running.contains(&Hook::Run) {
             self.loaded = None;

@@ -287,6 +287,34 @@ fn unconfirmed_reload_restarts_only_canary() {
 }
 
 #[test]
+fn edit_that_breaks_only_reload_stops_one_program() {
+    for max_unavailable in ["1", "3"] {
+        let flags = [
+            (Key::Reconfigure, "signal:HUP"),
+            (Key::RolloutMaxUnavailable, max_unavailable),
+        ];
+        let mut group = Group::with_flags(5, true, &flags);
+        let bad = group.edit(Edit::Good, 1);
+        group.each(|pod| pod.breaks_reload = Some(bad.clone()));
+        group.settle(Failed, OLD);
+        assert_eq!(group.reached(&bad).len(), 2, "{max_unavailable}");
+        assert_eq!(group.max_unavailable, 1, "{max_unavailable}");
+    }
+}
+
+#[test]
+fn edit_that_breaks_watching_program_stops_at_that_member() {
+    let mut group = Group::with_flags(4, true, &[(Key::Reconfigure, "none")]);
+    group.each(|pod| pod.watches_files = true);
+    let bad = group.edit(Edit::Good, 1);
+    let canary = group.canary();
+    group.each(|pod| pod.breaks_reload = Some(bad.clone()));
+    group.pods[canary].breaks_reload = None;
+    group.settle(Failed, OLD);
+    assert_eq!(group.reached(&bad).len(), 2);
+}
+
+#[test]
 fn program_that_never_became_healthy_restarts_instead_of_waiting_for_signal() {
     let mut group = Group::with_flags(3, true, &[(Key::Reconfigure, "signal:HUP")]);
     let bad = group.edit(Edit::Unhealthy, 1);
