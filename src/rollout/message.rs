@@ -68,7 +68,8 @@ pub struct Permission {
     /// A number that changes with each selection. The service then starts to judge the program again.
     pub attempt: u64,
     /// Whether the program must restart if its reload reports no result. That is the case if no member of a group of
-    /// several has accepted the revision yet, or if the program never worked with the previous revision.
+    /// several has accepted the revision yet, if the revision takes back an edit with which such a member started, or
+    /// if the program never worked with the previous revision.
     pub needs_proof: bool,
     /// Whether the content comes from the state object, and not from the ConfigMaps.
     pub is_stored: bool,

@@ -53,9 +53,10 @@ impl Member {
         // A program that has never worked may not handle signals yet, and a restart costs nothing.
         let is_stuck = self.local.health != Health::Healthy
             && self.attempt.as_ref().is_some_and(|it| !it.has_worked);
+        let needs_start = is_untried || self.undoes_start(revision);
         let permission = Permission {
             attempt: self.permission().map_or(1, |it| it.attempt + 1),
-            needs_proof: is_stuck || (is_untried && self.desired_replicas() > 1),
+            needs_proof: is_stuck || (needs_start && self.desired_replicas() > 1),
             is_stored: self.latest() != Some(revision)
                 && !self.is_own_copy(revision)
                 && matches!(self.client.stored(), Some(Ok(stored)) if *stored == config_maps),
@@ -73,6 +74,18 @@ impl Member {
         });
         // The slot's time limits begin again.
         self.since.slot = self.since.slot.map(|_| (now, was_down));
+    }
+
+    /// Returns whether this revision takes back an edit with which the program may have started. A signal would not
+    /// undo the settings that the program reads only at startup.
+    fn undoes_start(&self, revision: SnapshotId) -> bool {
+        let (Some(attempt), Some(group)) = (&self.attempt, self.group()) else {
+            return false;
+        };
+        let has_started = attempt.permission.needs_proof || attempt.reason == Reason::Start;
+        let was_stable = self.is_own_copy(attempt.revision())
+            && self.own_copy.as_ref().is_some_and(|own| own.is_stable);
+        has_started && !was_stable && (revision == group.stable || self.is_own_copy(revision))
     }
 
     /// Returns the permitted revision, unless it was refused and the program still has the previous revision.

@@ -288,7 +288,8 @@ fn unconfirmed_reload_restarts_only_canary() {
 
 #[test]
 fn edit_that_breaks_only_reload_stops_one_program() {
-    for max_unavailable in ["1", "3"] {
+    // With room for it, the canary's rollback begins while the second member recovers.
+    for (max_unavailable, unavailable) in [("1", 1), ("3", 2)] {
         let flags = [
             (Key::Reconfigure, "signal:HUP"),
             (Key::RolloutMaxUnavailable, max_unavailable),
@@ -298,7 +299,8 @@ fn edit_that_breaks_only_reload_stops_one_program() {
         group.each(|pod| pod.breaks_reload = Some(bad.clone()));
         group.settle(Failed, OLD);
         assert_eq!(group.reached(&bad).len(), 2, "{max_unavailable}");
-        assert_eq!(group.max_unavailable, 1, "{max_unavailable}");
+        assert_eq!(group.max_unavailable, unavailable, "{max_unavailable}");
+        assert_eq!(started_with(&group), [OLD; 5], "{max_unavailable}");
     }
 }
 
@@ -312,6 +314,38 @@ fn edit_that_breaks_watching_program_stops_at_that_member() {
     group.pods[canary].breaks_reload = None;
     group.settle(Failed, OLD);
     assert_eq!(group.reached(&bad).len(), 2);
+}
+
+/// Returns the greeting with which each program last started.
+fn started_with(group: &Group) -> Vec<&str> {
+    let starts = group.pods.iter().filter_map(|pod| pod.starts.last());
+    starts.map(|content| &*content.greeting).collect()
+}
+
+#[test]
+fn revert_restarts_programs_that_started_with_edit() {
+    let mut group = Group::with_flags(3, true, &[(Key::Reconfigure, "signal:HUP")]);
+    let new = group.edit(Edit::Good, 1);
+    let canary = group.canary();
+    group.until(|group| group.running()[canary] == new);
+    let added = group.add(|_| {});
+    group.run(5);
+    assert_eq!(group.running()[added], new);
+    group.edit(Edit::Good, 0);
+    group.settle(Complete, OLD);
+    assert_eq!(started_with(&group), [OLD; 4]);
+    let restarted = group.pods.iter().filter(|pod| pod.starts.len() > 1);
+    assert_eq!(restarted.count(), 2);
+}
+
+#[test]
+fn revert_of_rejected_edit_restarts_nothing() {
+    let mut group = Group::with_flags(3, true, &[(Key::Reconfigure, "signal:HUP")]);
+    group.edit(Edit::Refused, 1);
+    group.settle(Failed, OLD);
+    group.edit(Edit::Good, 0);
+    group.settle(Complete, OLD);
+    assert!(group.pods.iter().all(|pod| pod.starts.len() == 1));
 }
 
 #[test]
