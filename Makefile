@@ -18,7 +18,7 @@ endif
 # Stops a target whose tests need root, before it builds anything.
 require_root = [ "$$(id -u)" = 0 ] || { echo "cannot run make $@: its tests need root; run it as root, or run cargo test for the tests that do not" >&2; exit 1; }
 
-.PHONY: help demo demo-cluster build dist demo-program manual-program image release docs test test-versions test-node test-node-rollout compare compare-short recording soak attack fuzz lint lint-release audit format bench fleet growth guard
+.PHONY: help demo demo-cluster build dist demo-program manual-program image release docs test test-versions test-node test-node-short test-node-rollout compare compare-short recording soak attack fuzz lint lint-release audit format bench fleet growth guard
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -81,6 +81,11 @@ test-versions: ## Run the API server tests with the oldest and the newest suppor
 test-node: build demo-program manual-program ## Run the tests on a real node with containerd, kubelet and kube-proxy (needs root; installs missing packages with apt-get)
 	@tests/tools/kubernetes/toolchain.sh
 	tests/node/run.sh target/$(host)/release
+
+test-node-short: build demo-program manual-program ## Run the README's example and the labeled charts on a real node, as CI does
+	@tests/tools/kubernetes/toolchain.sh
+	tests/node/run.sh target/$(host)/release tests/node/readme.sh
+	tests/node/run.sh target/$(host)/release tests/node/injection.sh
 
 test-node-rollout: build demo-program manual-program ## Run ten rolling updates under load on a real node, to verify a change to draining
 	@tests/tools/kubernetes/toolchain.sh

@@ -19,7 +19,7 @@ jobs:
     container:
       image: rust:1-bookworm
       options: --privileged --init
-    timeout-minutes: 150
+    timeout-minutes: 180
     env:
       KUBESUP_CACHE: /var/cache/kubesup
     steps:
@@ -37,6 +37,7 @@ jobs:
           restore-keys: test-
       - run: rustup component add clippy rustfmt && apt-get update
       - run: .ci/run
+      - run: make test-node
 
   lint-release:
     runs-on: ubuntu-24.04
