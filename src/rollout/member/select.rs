@@ -76,8 +76,8 @@ impl Member {
         self.since.slot = self.since.slot.map(|_| (now, was_down));
     }
 
-    /// Returns whether this revision takes back an edit with which the program may have started. A signal would not
-    /// undo the settings that the program reads only at startup.
+    /// Returns whether a restart must take back an edit with which the program may have started. A signal would not
+    /// undo the settings that the program reads only at startup, but it is better than waiting for unavailable members.
     fn undoes_start(&self, revision: SnapshotId) -> bool {
         let (Some(attempt), Some(group)) = (&self.attempt, self.group()) else {
             return false;
@@ -85,7 +85,8 @@ impl Member {
         let has_started = attempt.permission.needs_proof || attempt.reason == Reason::Start;
         let was_stable = self.is_own_copy(attempt.revision())
             && self.own_copy.as_ref().is_some_and(|own| own.is_stable);
-        has_started && !was_stable && (revision == group.stable || self.is_own_copy(revision))
+        let is_return = revision == group.stable || self.is_own_copy(revision);
+        has_started && !was_stable && is_return && self.can_spare(group)
     }
 
     /// Returns the permitted revision, unless it was refused and the program still has the previous revision.

@@ -24,7 +24,7 @@ const MAX_RELOAD_FAILURES: u32 = 2;
 
 /// The time after a reload without a result before a health check counts for the rollout's attempt.
 ///
-/// The program answers with its previous configuration until it handles the signal or notices the files. Most
+/// The program responds with its previous configuration until it handles the signal or notices the files. Most
 /// programs have then reloaded or exited.
 const UNCONFIRMED_RELOAD_DELAY: Duration = Duration::from_secs(2);
 

@@ -339,6 +339,21 @@ fn revert_restarts_programs_that_started_with_edit() {
 }
 
 #[test]
+fn revert_does_not_wait_for_unavailable_member() {
+    let mut group = Group::with_flags(3, true, &[(Key::Reconfigure, "signal:HUP")]);
+    let new = group.edit(Edit::Good, 1);
+    let canary = group.canary();
+    group.until(|group| group.running()[canary] == new);
+    group.run(2);
+    group.pods[(canary + 1) % 3].outage = Some(Outage::Unhealthy);
+    group.run(2);
+    group.edit(Edit::Good, 0);
+    group.run(10);
+    assert_eq!(group.running(), [OLD; 3]);
+    assert_eq!(group.max_unavailable, 1);
+}
+
+#[test]
 fn revert_of_rejected_edit_restarts_nothing() {
     let mut group = Group::with_flags(3, true, &[(Key::Reconfigure, "signal:HUP")]);
     group.edit(Edit::Refused, 1);
