@@ -1,11 +1,12 @@
 //! `make bench`: measures kubesup against its performance budgets and prints the table for `benches/README.md`.
 //!
 //! The benchmark uses the release binary, a real API server and real processes. Timings are medians, and ratios compare
-//! interleaved measurements.
+//! interleaved measurements. The exit status is 1 if a budget is missed.
 #![expect(
     unreachable_pub,
     clippy::panic,
     clippy::print_stdout,
+    clippy::print_stderr,
     clippy::indexing_slicing,
     clippy::disallowed_methods,
     clippy::disallowed_macros,
@@ -53,6 +54,14 @@ fn main() {
         ("idle", footprint::idle_requests),
         ("rollout", rollout::measure),
     ];
+    let known = parts.map(|(name, _)| name);
+    if let Some(unknown) = filter.filter(|name| !known.contains(name)) {
+        eprintln!(
+            "unknown part {unknown}: expected one of {}",
+            known.join(", ")
+        );
+        std::process::exit(2);
+    }
     let selected = parts
         .into_iter()
         .filter(|(name, _)| filter.is_none_or(|filter| name == filter));
@@ -72,4 +81,7 @@ fn main() {
         missed += u32::from(!row.meets_budget());
     }
     println!("\n{missed} budgets missed");
+    if missed > 0 {
+        std::process::exit(1);
+    }
 }

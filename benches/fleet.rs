@@ -1,5 +1,5 @@
 //! `make fleet`: runs many supervisors as local processes against one real API server and prints the table for
-//! `benches/README.md`. The baselines come from the same run.
+//! `benches/README.md`. The baselines come from the same run. The exit status is 1 if a budget is missed.
 #![expect(
     unreachable_pub,
     clippy::panic,
@@ -66,7 +66,12 @@ fn main() {
             std::process::exit(1);
         }
         raise_open_files();
-        println!("\n{}", measure_all(supervisors, &parts));
+        let table = measure_all(supervisors, &parts);
+        let missed = table.missed_budgets();
+        println!("\n{table}\n{missed} budgets missed");
+        if missed > 0 {
+            std::process::exit(1);
+        }
     });
 }
 

@@ -105,6 +105,26 @@ pub struct Table {
     pub columns: Vec<(&'static str, Vec<Measurement>)>,
 }
 
+impl Table {
+    /// Returns the number of rows in which any column misses the budget.
+    pub fn missed_budgets(&self) -> usize {
+        let rows = self.baseline.iter().enumerate();
+        rows.filter(|(row, baseline)| !self.meets_budget(*row, baseline))
+            .count()
+    }
+
+    fn meets_budget(&self, row: usize, baseline: &Measurement) -> bool {
+        self.measurements(row)
+            .all(|measurement| measurement.meets_budget(baseline.value, self.supervisors))
+    }
+
+    fn measurements(&self, row: usize) -> impl Iterator<Item = &Measurement> {
+        self.columns
+            .iter()
+            .filter_map(move |(_, column)| column.get(row))
+    }
+}
+
 impl fmt::Display for Table {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut rule = "|---|---|".to_owned();
@@ -121,16 +141,11 @@ impl fmt::Display for Table {
                 baseline.label,
                 format_value(baseline.value, baseline.unit)
             )?;
-            let mut within_budget = true;
-            let measurements = self
-                .columns
-                .iter()
-                .filter_map(|(_, column)| column.get(row));
-            for measurement in measurements {
+            let within_budget = self.meets_budget(row, baseline);
+            for measurement in self.measurements(row) {
                 let (derived, unit) = measurement.derived(baseline.value, self.supervisors);
                 let value = format_value(measurement.value, measurement.unit);
                 write!(f, " {value} | {} |", format_value(derived, unit))?;
-                within_budget &= measurement.meets_budget(baseline.value, self.supervisors);
             }
             let unit = baseline.derived(baseline.value, self.supervisors).1;
             match baseline.budget {

@@ -76,6 +76,14 @@ const WARMUP_CHANGES: usize = 100;
 
 /// Measures all series, or only the series named `filter`.
 pub fn measure(filter: Option<&str>) -> Vec<Section> {
+    if let Some(name) = filter {
+        let known: Vec<_> = SERIES.iter().map(|series| series.name).collect();
+        assert!(
+            known.contains(&name),
+            "unknown series {name}: expected one of {}",
+            known.join(", ")
+        );
+    }
     let selected = SERIES
         .iter()
         .filter(|series| filter.is_none_or(|filter| filter == series.name));

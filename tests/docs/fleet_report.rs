@@ -80,7 +80,7 @@ fn table_shows_baseline_results_and_missed_budgets() {
             Measurement::new("fresh", "s", fresh).at_most(5.0),
         ]
     };
-    let table = Table {
+    let mut table = Table {
         supervisors: 100,
         baseline: column(0.05, 300.0, 4.0, f64::NAN),
         columns: vec![
@@ -96,6 +96,9 @@ fn table_shows_baseline_results_and_missed_budgets() {
 | fresh | – | 2 s | – | 2.25 s | – | 5 s | met |
 ";
     assert_eq!(table.to_string(), expected);
+    assert_eq!(table.missed_budgets(), 1);
+    table.columns.pop();
+    assert_eq!(table.missed_budgets(), 0);
 }
 
 #[test]
