@@ -10,7 +10,7 @@ seconds=$1
 shift
 [ $# -gt 0 ] || set -- corpus/*
 read -ra flags <<<"${FUZZ_FLAGS:-}"
-fuzz=$(../cargo-install.sh cargo-fuzz 0.13.2)
+fuzz=$(../tools/cargo-install.sh cargo-fuzz 0.13.2)
 # Fuzz the dependency versions that kubesup ships. Cargo adds libFuzzer to the copy.
 cp ../../Cargo.lock targets/
 for target in "${@#corpus/}"; do

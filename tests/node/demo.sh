@@ -36,8 +36,9 @@ addresses() { k get pods -l app.kubernetes.io/name=demo -o 'jsonpath={range .ite
 get() { curl -sS --fail --max-time 5 "$1"; }
 members() { get "http://$1:9631/census" | grep -o '"alive":true' | wc -l; }
 each() { # CONDITION, which must be true for each Pod's $address
-  local address
-  for address in $(addresses); do eval "$1" || return 1; done
+  local address all
+  all=$(addresses) && [ -n "$all" ] || return 1
+  for address in $all; do eval "$1" || return 1; done
 }
 
 # Prints the StatefulSet. If DEMO_RESTRICTED is set, applies the `restricted` component. The component patches a container
@@ -70,7 +71,7 @@ k apply -f "$root/examples/demo/rbac.yaml" -f "$root/examples/demo/config-map.ya
   -f "$root/examples/demo/rollout-state.yaml" >/dev/null
 for policy in OrderedReady Parallel; do
   k delete statefulset demo --ignore-not-found --wait >/dev/null
-  await "the previous Pods are deleted" 60 '[ -z "$(k get pods -l app.kubernetes.io/name=demo -o name)" ]'
+  await "the previous Pods are deleted" 60 'remaining=$(k get pods -l app.kubernetes.io/name=demo -o name) && [ -z "$remaining" ]'
   # The first pass rolls out edits, as the example does. The later checks measure how fast each Pod applies an edit.
   rollout=$([ $policy = OrderedReady ] && echo canary || echo parallel)
   k apply -f "$root/examples/demo/config-map.yaml" >/dev/null

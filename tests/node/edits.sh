@@ -7,9 +7,10 @@ set -euo pipefail
 
 # The nginx example confirms its reloads, so no Pod restarts the program, and a download from each Pod continues.
 confirmed_edit() {
-  local pod size
+  local all pod size
   local -A downloads
-  for pod in $(pods); do
+  all=$(pods) || fail "cannot list the Pods"
+  for pod in $all; do
     curl --silent --fail --no-buffer --output "$work/$pod.download" "http://$(address_of "$pod"):8080/stream" &
     downloads[$pod]=$!
   done
@@ -64,26 +65,29 @@ new_pod() { # FAILED_EDIT
 }
 
 backend_rollout() {
-  local old pod
+  local all backends old pod
   old=$(k get pods -l app=web -o name)
   k rollout restart deployment/web >/dev/null
   k rollout status deployment/web --timeout=120s >/dev/null || fail "the backend rollout did not finish"
   # shellcheck disable=SC2086
   k wait --for=delete $old --timeout=60s >/dev/null
   await_serving good
-  for pod in $(pods); do
+  all=$(pods) || fail "cannot list the Pods"
+  for pod in $all; do
     address=$(address_of "$pod")
-    await "$pod uses both new backends" 30 '[ "$(curl -s --max-time 5 -w "\n" "http://$address:8080/?[1-10]" | sort -u)" = "$(k get pods -l app=web -o name | cut -d/ -f2 | sort)" ]'
+    await "$pod uses both new backends" 30 'backends=$(k get pods -l app=web -o name | cut -d/ -f2 | sort | grep .) &&
+      [ "$(curl -s --max-time 5 -w "\n" "http://$address:8080/?[1-10]" | sort -u)" = "$backends" ]'
   done
   assert_no_failures "a backend rollout"
   pass "a backend rollout causes no failed request"
 }
 
 certificate_renewal() {
-  local before pod
+  local all before pod
   before=$(containers)
   install_certificate renewed
-  for pod in $(pods); do
+  all=$(pods) || fail "cannot list the Pods"
+  for pod in $all; do
     address=$(address_of "$pod")
     await "$pod serves the renewed certificate" 30 'curl --fail --max-time 5 --cacert "$work/renewed.crt" --connect-to "::$address:8443" https://haproxy/'
   done

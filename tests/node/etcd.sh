@@ -78,9 +78,10 @@ values() { grep -o "\"$1\":\"[^\"]*" | cut -d'"' -f4 | sort; }          # FIELD
 # Succeeds if exactly this many Pods exist, all are ready, and each lists the same Pods as the voting members of the
 # original cluster.
 has_members() { # COUNT
-  local address list
+  local address all list
   [ "$(k get pods -o 'jsonpath={range .items[*]}{.metadata.deletionTimestamp}{.status.containerStatuses[0].ready}{"\n"}{end}')" = "$(seq "$1" | sed 's/.*/true/')" ] || return 1
-  for address in $(addresses); do
+  all=$(addresses) && [ -n "$all" ] || return 1
+  for address in $all; do
     list=$(call "$address" cluster/member/list '{}') || return 1
     [ "$(values cluster_id <<<"$list")" = "$cluster" ] && [[ $list != *isLearner* ]] || return 1
     [ "$(values name <<<"$list")" = "$(seq -f etcd-%g 0 $(($1 - 1)))" ] || return 1
@@ -107,10 +108,11 @@ longest_gap() { # FIRST_WRITE
   tail -n "+$1" "$work/writes" | sort -n | awk 'NR > 1 && $1 - last > max { max = $1 - last } { last = $1 } END { print int(max / 1000) }'
 }
 assert_no_lost_keys() {
-  local address lost
+  local address all lost
   await_write
   cut -d' ' -f2 "$work/writes" | sort >"$work/acknowledged"
-  for address in $(addresses); do
+  all=$(addresses) && [ -n "$all" ] || fail "cannot list the Pods"
+  for address in $all; do
     await "$address returns its keys" 30 'call "$address" kv/range "{\"key\": \"AA==\", \"range_end\": \"AA==\"}" >"$work/range"'
     lost=$(values key <"$work/range" | comm -13 - "$work/acknowledged" | wc -l)
     [ "$lost" = 0 ] || fail "the member at $address lacks $lost acknowledged keys"
@@ -184,7 +186,8 @@ first=$(wc -l <"$work/writes")
 k scale statefulset etcd --replicas=5 >/dev/null
 await "the cluster has five members" 120 'has_members 5'
 assert_no_lost_keys
-! grep -l "received terminated signal" "$NODE_WORK"/logs/pods/default_etcd-*/etcd/*.log || fail "a member stopped during the scale-up"
+cat "$NODE_WORK"/logs/pods/default_etcd-*/etcd/*.log >"$work/scale-up.log" || fail "cannot read the logs of the members"
+! grep "received terminated signal" "$work/scale-up.log" || fail "a member stopped during the scale-up"
 gap=$(longest_gap "$first")
 # A busy machine can cause an election, which takes up to twice etcd's election timeout of 1 s.
 [ "$gap" -le 3000 ] || fail "the scale-up stopped writes for $gap ms"

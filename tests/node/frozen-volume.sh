@@ -51,7 +51,7 @@ program=$(cat "$volume/svc/frozen/PID")
 probe() { # SECONDS
   local until=$((SECONDS + $1)) latency
   while [ $SECONDS -lt $until ]; do
-    latency=$(curl -s --max-time 2 -o "$work/response" -w '%{time_total}' "$address/livez") || fail "no response to a probe"
+    latency=$(curl -sS --fail --max-time 2 -o "$work/response" -w '%{time_total}' "$address/livez") || fail "a probe failed"
     awk -v latency="$latency" 'BEGIN { exit !(latency < 0.1) }' || fail "a probe took $latency s"
     sleep 0.02
   done

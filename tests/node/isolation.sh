@@ -126,6 +126,6 @@ for variant in "inject switched" "shared switched" "inject dropped" "shared drop
     passed=$((passed + 1))
     echo "ok $passed - a hostile program gains nothing in two containers ($layout, $user, securityContext: $context)"
     k delete -k "$dir" --wait >/dev/null
-    await "the Pod is deleted" 90 '[ -z "$(k get pods -o name)" ]'
+    await "the Pod is deleted" 90 'remaining=$(k get pods -o name) && [ -z "$remaining" ]'
   done
 done

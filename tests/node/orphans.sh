@@ -12,6 +12,8 @@ fail() {
 script='i=0
 while [ $i -lt 10000 ]; do (sleep 0.01 &); i=$((i + 1)); done
 sleep 1
+# The count would also be 0 if grep could not read the states.
+grep -q "^State:.[A-Z]" /proc/1/status || exit 1
 echo "$(grep -l "^State:.Z" /proc/[0-9]*/status | wc -l) zombies"'
 k run orphans --image=orphans:node --image-pull-policy=IfNotPresent --restart=Never --command -- \
   /bin/kubesup run -f /none --once --listen-http none --root /root -- /bin/sh -c "$script" >/dev/null

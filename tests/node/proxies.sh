@@ -104,7 +104,8 @@ edit() { # NAME [RULE]
   k patch configmap "$proxy-config" --type=merge -p "{\"data\": {\"config.yaml\": \"edit: $1\\nrules: |\\n  $header\\n  ${2:-}\\n\"}}" >/dev/null
 }
 await_rollout() { "$NODE_KUBESUP" rollout status "deployment/$proxy" --wait --timeout 2m >"$work/$proxy.status" 2>&1; }
-pods() { k get pods -l "app.kubernetes.io/name=$proxy" -o 'jsonpath={range .items[*]}{.metadata.name}{"\n"}{end}'; }
+# Fails if no Pod exists. Assign the output to a variable, because `for` and `[` ignore the failure.
+pods() { k get pods -l "app.kubernetes.io/name=$proxy" -o 'jsonpath={range .items[*]}{.metadata.name}{"\n"}{end}' | grep .; }
 address_of() { k get pod "$1" -o 'jsonpath={.status.podIP}'; }
 
 # Copies the example to $work/$proxy, where a test can change it.
@@ -167,16 +168,20 @@ start_load() { # COMMAND..., each of which starts a client
   for command in "$@"; do $command; done
   await "the clients send requests" 30 '[ "$(requests | wc -l)" -ge 10 ]'
 }
-stop_load() { kill "${clients[@]}" || fail "a client exited early"; }
+stop_load() {
+  local client
+  # With several PIDs, kill succeeds if any of the processes exists.
+  for client in "${clients[@]}"; do kill "$client" || fail "a client exited early"; done
+}
 
 pass() { echo "ok - $proxy: $* ($(requests | wc -l) requests, $(failures | wc -l) failed)"; mark; }
 pods_with() { requests | awk -v edit="$1" '$4 == edit { print $3 }' | sort -u; } # EDIT
 containers() { k get pods -l "app.kubernetes.io/name=$proxy" -o 'jsonpath={range .items[*]}{.metadata.uid} {.status.containerStatuses[0].restartCount}{"\n"}{end}'; }
 # Waits until new requests have reached every Pod, and every Pod has responded with the edit.
 await_serving() { # EDIT
-  local marked
+  local marked all
   mark
-  await "every Pod serves the edit $1" 60 '[ "$(pods_with '"$1"')" = "$(pods | sort)" ]'
+  await "every Pod serves the edit $1" 60 'all=$(pods | sort) && [ "$(pods_with '"$1"')" = "$all" ]'
 }
 assert_no_failures() { [ -z "$(failures)" ] || fail "requests failed during $1: $(failures | sort | uniq -c)"; }
 assert_rollout_fails() { # REASON

@@ -84,7 +84,7 @@ for round in $(seq "$times"); do
   [ "$times" = 1 ] || echo "rollout $round of $times took $((SECONDS - started)) s"
 done
 rm "$results/running"
-wait "${clients[@]}"
+for pid in "${clients[@]}"; do wait "$pid" || echo "a client exited with status $?" >>"$results/failed"; done
 [ ! -e "$results/failed" ] || fail "a request failed: $(cat "$results/failed")"
 succeeded=$(cat "$results"/count.* | awk '{ sum += $1 } END { print sum }')
 [ "$succeeded" -gt $((300 * times)) ] || fail "only $succeeded requests were made during the rollouts"

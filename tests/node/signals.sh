@@ -67,14 +67,16 @@ CLIENT
 
 # Prints the Pods that have started their program more than once.
 restarted_pods() {
-  local pod
-  for pod in $(pods); do
-    if [ "$(k logs "$pod" | grep -c 'main process started')" != 1 ]; then echo "$pod"; fi
+  local all log pod
+  all=$(pods) || fail "cannot list the Pods"
+  for pod in $all; do
+    log=$(k logs "$pod") || fail "cannot read the log of $pod"
+    if [ "$(grep -c 'main process started' <<<"$log")" != 1 ]; then echo "$pod"; fi
   done
 }
 
 refused_edit() { # NAME RULE
-  local canary
+  local canary restarted
   edit "$1" "$2"
   assert_rollout_fails "rolled back"
   await_serving first
@@ -86,13 +88,16 @@ refused_edit() { # NAME RULE
 
   # The ConfigMap still contains the edit.
   replace_pod "$canary" first
-  [ -z "$(restarted_pods)" ] || fail "$(restarted_pods) did not start with the stable revision"
+  restarted=$(restarted_pods)
+  [ -z "$restarted" ] || fail "$restarted did not start with the stable revision"
   pass "a Pod that is created after the $1 edit starts with the stable revision"
 }
 
 signaled_edit() {
+  local restarted
   good_edit
-  [ "$(restarted_pods | wc -l)" = 1 ] || fail "expected only the canary to restart, but these Pods did: $(restarted_pods)"
+  restarted=$(restarted_pods)
+  [ "$(wc -w <<<"$restarted")" = 1 ] || fail "expected only the canary to restart, but these Pods did: $restarted"
 }
 
 test_nginx() {

@@ -107,14 +107,13 @@ old_holder=$(holder)
 pod=${old_holder%%/*}
 deleted=$(date +%s%N)
 k delete pod "$pod" --wait=false >/dev/null
-await "another Pod is the leader" 10 '[ -n "$(holder)" ] && [ "$(holder | cut -d/ -f1)" != "$pod" ]'
+await "another Pod is the leader" 10 'new_holder=$(holder) && [ -n "$new_holder" ] && [ "${new_holder%%/*}" != "$pod" ]'
 elapsed_ms=$((($(date +%s%N) - deleted) / 1000000))
-new_holder=$(holder)
 await "the previous leader is ready again" 60 '[ "$(k get pod "$pod" -o "jsonpath={.metadata.deletionTimestamp}{.status.containerStatuses[0].ready}")" = true ]'
 [ "$(holder)" = "$new_holder" ] || fail "leadership moved from $new_holder to $(holder) when $pod was recreated"
 pass "${new_holder%%/*} becomes the leader $elapsed_ms ms after $pod is deleted, and remains the leader"
 k delete -k "$dir" --wait >/dev/null
-await "the nginx Pods are deleted" 60 '[ -z "$(k get pods -o name)" ]'
+await "the nginx Pods are deleted" 60 'remaining=$(k get pods -o name) && [ -z "$remaining" ]'
 
 # Deploys a single replica of an image, with the image's standard command as args.
 deploy() { # NAME ARGS TEMPLATE_FILE HOOK_FILES INJECTION_COMPONENT
@@ -192,7 +191,7 @@ for component in inject image-volume; do
   grep -q "Redis is now ready to exit, bye bye" "$NODE_WORK/redis-it-0.log" || fail "Redis did not shut down gracefully: $(tail -n 20 "$NODE_WORK/redis-it-0.log")"
   pass "unmodified Redis starts, reloads, survives an invalid edit and stops gracefully in a restricted Pod ($component component)"
   k delete -k "$NODE_WORK/redis" --wait >/dev/null
-  await "the redis Pods are deleted" 60 '[ -z "$(k get pods -o name)" ]'
+  await "the redis Pods are deleted" 60 'remaining=$(k get pods -o name) && [ -z "$remaining" ]'
 done
 
 # An init hook creates the PostgreSQL database, which is usually the job of an entrypoint script.

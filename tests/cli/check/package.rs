@@ -128,6 +128,8 @@ fn examples_print_no_undefined_values() {
     for example in examples {
         let path = example.expect("an example").path().display().to_string();
         let outcome = command(&["check", "-f", &path], &[]);
+        // Some examples are incomplete on their own, so other findings are acceptable. A crash is not.
+        assert!(matches!(outcome.code, Some(0 | 1)), "{outcome:?}");
         assert!(!outcome.stdout.contains("[undefined-value]"), "{outcome:?}");
     }
 }

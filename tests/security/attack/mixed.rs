@@ -223,7 +223,7 @@ fn memory(pid: u32, line: &str) -> u64 {
     let digits = found.and_then(|rest| rest.trim_start_matches(':').split_whitespace().next());
     digits
         .and_then(|digits| digits.parse().ok())
-        .unwrap_or_default()
+        .expect("the process is running and reports its memory")
 }
 
 /// Starts a member behind a proxy, with its log going to a pipe that is never read.
