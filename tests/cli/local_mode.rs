@@ -183,3 +183,32 @@ fn new_subdirectory_is_read_when_recursive() {
         |greeting| greeting == "below",
     );
 }
+
+#[test]
+fn canary_annotation_is_ignored_with_one_warning() {
+    for (strategy, warnings) in [("canary", 1), ("parallel", 0)] {
+        let dir = demo_package();
+        manifests(&dir, "hi");
+        let manifest = fs::read_to_string(dir.path().join("demo.yaml")).expect("a manifest");
+        let annotations = format!("annotations: {{kubesup.dev/rollout: {strategy}, ");
+        let manifest = manifest.replace("annotations: {", &annotations);
+        dir.write("demo.yaml", &manifest);
+        let mut kubesup = local(&dir).start();
+        kubesup.wait_ready();
+
+        dir.write("demo.yaml", &manifest.replace("\"hi\"", "\"hey\""));
+        wait_until(
+            "the edit is applied",
+            || kubesup.config()["greeting"].clone(),
+            |greeting| greeting == "hey",
+        );
+        kubesup.signal(15);
+        kubesup.wait_exit();
+
+        let log = kubesup.log();
+        let matching = log
+            .lines()
+            .filter(|line| line.contains("WARN") && line.contains("ignoring rollout: canary"));
+        assert_eq!(matching.count(), warnings, "{log}");
+    }
+}

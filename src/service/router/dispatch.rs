@@ -102,6 +102,13 @@ impl Service {
         let observed = Arc::clone(self.observer.observed());
         self.recorder.await_record();
         self.join_rollout();
+        if settings.rollout == kubesup_settings::Rollout::Canary
+            && matches!(self.election_mode, ElectionMode::Standalone)
+        {
+            self.log(LogRecord::warn(
+                "ignoring rollout: canary, which needs a cluster; edits apply immediately",
+            ));
+        }
         let outputs = &mut self.outputs;
         outputs.push(Output::WatchUserToml(user_toml(&settings)));
         if !settings.watch.is_empty() {
