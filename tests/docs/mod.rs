@@ -6,6 +6,7 @@ mod blocks;
 mod cluster;
 mod controllers;
 mod demo;
+mod demo_cluster;
 mod diagnostics;
 mod files;
 mod fleet_report;
