@@ -138,38 +138,38 @@ fn assert_caught(rule: &'static str, bounds: Bounds) {
 }
 
 #[test]
-#[ignore = "needs minutes of CPU time: run make test"]
-fn single_leader_with_delays_and_watch_gap() {
+#[ignore = "needs seconds of CPU time: run make soak"]
+fn soak_single_leader_with_delays_and_watch_gap() {
     explore(bounds(Faults { gaps: 1, ..NONE }));
 }
 
 #[test]
-#[ignore = "needs minutes of CPU time: run make test"]
+#[ignore = "needs seconds of CPU time: run make test"]
 fn single_leader_with_crash_and_restart() {
     assert_holds(bounds(Faults { crashes: 1, ..NONE }));
 }
 
 #[test]
-#[ignore = "needs minutes of CPU time: run make test"]
-fn single_leader_with_process_pause() {
+#[ignore = "needs seconds of CPU time: run make soak"]
+fn soak_single_leader_with_process_pause() {
     assert_holds(tight(Faults { pauses: 1, ..NONE }));
 }
 
 #[test]
-#[ignore = "needs minutes of CPU time: run make test"]
+#[ignore = "needs seconds of CPU time: run make test"]
 fn single_leader_with_clock_drift() {
     assert_holds(tight(Faults { drifts: 1, ..NONE }));
 }
 
 #[test]
-#[ignore = "needs minutes of CPU time: run make test"]
+#[ignore = "needs seconds of CPU time: run make test"]
 fn single_leader_with_lost_message() {
     assert_holds(bounds(Faults { losses: 1, ..NONE }));
 }
 
 #[test]
-#[ignore = "needs minutes of CPU time: run make test"]
-fn single_leader_with_duplicate_request() {
+#[ignore = "needs seconds of CPU time: run make soak"]
+fn soak_single_leader_with_duplicate_request() {
     assert_holds(bounds(Faults {
         duplicates: 1,
         ..NONE
@@ -177,8 +177,8 @@ fn single_leader_with_duplicate_request() {
 }
 
 #[test]
-#[ignore = "needs minutes of CPU time: run make test"]
-fn single_leader_with_cleared_or_deleted_lease() {
+#[ignore = "needs seconds of CPU time: run make soak"]
+fn soak_single_leader_with_cleared_or_deleted_lease() {
     assert_holds(bounds(Faults { edits: 1, ..NONE }));
     assert_holds(bounds(Faults {
         deletions: 1,
@@ -187,8 +187,8 @@ fn single_leader_with_cleared_or_deleted_lease() {
 }
 
 #[test]
-#[ignore = "needs minutes of CPU time: run make test"]
-fn single_leader_with_leader_shutdown() {
+#[ignore = "needs seconds of CPU time: run make soak"]
+fn soak_single_leader_with_leader_shutdown() {
     assert_holds(bounds(Faults { leaves: 1, ..NONE }));
     assert_holds(Bounds {
         hooks: true,
@@ -210,8 +210,8 @@ const ONE_CONFLICT: Faults = Faults {
 };
 
 #[test]
-#[ignore = "needs minutes of CPU time: run make test"]
-fn elects_leader_after_spurious_conflict() {
+#[ignore = "needs seconds of CPU time: run make soak"]
+fn soak_elects_leader_after_spurious_conflict() {
     check_properties(single_candidate(ONE_CONFLICT));
     assert_holds(bounds(ONE_CONFLICT));
 }
@@ -222,7 +222,7 @@ const RESTORE: Faults = Faults {
 };
 
 #[test]
-#[ignore = "needs minutes of CPU time: run make test"]
+#[ignore = "needs seconds of CPU time: run make test"]
 fn elects_leader_after_undetected_etcd_restore() {
     check_properties(single_candidate(RESTORE));
     explore(bounds(RESTORE));
@@ -235,7 +235,7 @@ const MISS: Faults = Faults {
 };
 
 #[test]
-#[ignore = "needs minutes of CPU time: run make test"]
+#[ignore = "needs seconds of CPU time: run make test"]
 fn single_leader_when_kill_misses_process() {
     assert_holds(bounds(MISS));
 }
@@ -243,7 +243,7 @@ fn single_leader_when_kill_misses_process() {
 const STALL: Faults = Faults { stalls: 1, ..NONE };
 
 #[test]
-#[ignore = "needs minutes of CPU time: run make test"]
+#[ignore = "needs seconds of CPU time: run make test"]
 fn single_leader_with_stalled_log_reader() {
     explore(bounds(STALL));
 }
@@ -251,7 +251,7 @@ fn single_leader_with_stalled_log_reader() {
 const LAG: Faults = Faults { lags: 1, ..NONE };
 
 #[test]
-#[ignore = "needs minutes of CPU time: run make test"]
+#[ignore = "needs seconds of CPU time: run make test"]
 fn elects_leader_when_deadline_expires_before_sleep() {
     check_properties(single_candidate(LAG));
     check_properties(single_bidder(LAG));
@@ -272,13 +272,13 @@ const STUCK_PROMOTION: Faults = Faults {
 };
 
 #[test]
-#[ignore = "needs minutes of CPU time: run make test"]
+#[ignore = "needs seconds of CPU time: run make test"]
 fn single_leader_with_stuck_promotion() {
     explore(bounds(STUCK_PROMOTION));
 }
 
 #[test]
-#[ignore = "needs minutes of CPU time: run make test"]
+#[ignore = "needs seconds of CPU time: run make test"]
 fn single_leader_with_three_candidates() {
     explore(Bounds {
         candidates: 3,
@@ -327,7 +327,7 @@ const LOSS_AND_PAUSE: Faults = Faults {
 };
 
 #[test]
-#[ignore = "needs minutes of CPU time: run make test"]
+#[ignore = "needs seconds of CPU time: run make test"]
 fn pause_without_margin_causes_two_leaders() {
     assert_caught(
         "one leader",
@@ -339,7 +339,7 @@ fn pause_without_margin_causes_two_leaders() {
 }
 
 #[test]
-#[ignore = "needs minutes of CPU time: run make test"]
+#[ignore = "needs seconds of CPU time: run make test"]
 fn demotion_without_kill_causes_two_leaders() {
     assert_caught(
         "one leader",
@@ -351,7 +351,7 @@ fn demotion_without_kill_causes_two_leaders() {
 }
 
 #[test]
-#[ignore = "needs minutes of CPU time: run make test"]
+#[ignore = "needs seconds of CPU time: run make test"]
 fn deadline_from_response_causes_two_leaders() {
     assert_caught(
         "one leader",
@@ -363,7 +363,7 @@ fn deadline_from_response_causes_two_leaders() {
 }
 
 #[test]
-#[ignore = "needs minutes of CPU time: run make test"]
+#[ignore = "needs seconds of CPU time: run make test"]
 fn acquiring_cleared_lease_causes_two_leaders() {
     assert_caught(
         "one leader",
@@ -375,7 +375,7 @@ fn acquiring_cleared_lease_causes_two_leaders() {
 }
 
 #[test]
-#[ignore = "needs minutes of CPU time: run make test"]
+#[ignore = "needs seconds of CPU time: run make test"]
 fn reused_term_has_two_leaders() {
     assert_caught(
         "one leader",
@@ -387,7 +387,7 @@ fn reused_term_has_two_leaders() {
 }
 
 #[test]
-#[ignore = "needs minutes of CPU time: run make test"]
+#[ignore = "needs seconds of CPU time: run make test"]
 fn unconditional_writes_cause_two_leaders() {
     assert_caught(
         "one leader",
@@ -399,7 +399,7 @@ fn unconditional_writes_cause_two_leaders() {
 }
 
 #[test]
-#[ignore = "needs minutes of CPU time: run make test"]
+#[ignore = "needs seconds of CPU time: run make test"]
 fn missing_read_after_conflict_blocks_election() {
     let flawed = |faults| Bounds {
         flaw: Some(Flaw::NeverReads),
@@ -410,7 +410,7 @@ fn missing_read_after_conflict_blocks_election() {
 }
 
 #[test]
-#[ignore = "needs minutes of CPU time: run make test"]
+#[ignore = "needs seconds of CPU time: run make test"]
 fn rejecting_lower_versions_blocks_election_after_restore() {
     assert_caught(
         "a leader in time",
@@ -422,7 +422,7 @@ fn rejecting_lower_versions_blocks_election_after_restore() {
 }
 
 #[test]
-#[ignore = "needs minutes of CPU time: run make test"]
+#[ignore = "needs seconds of CPU time: run make test"]
 fn unrepeated_kill_causes_two_leaders() {
     assert_caught(
         "one leader",
@@ -434,7 +434,7 @@ fn unrepeated_kill_causes_two_leaders() {
 }
 
 #[test]
-#[ignore = "needs minutes of CPU time: run make test"]
+#[ignore = "needs seconds of CPU time: run make test"]
 fn blocking_log_write_causes_two_leaders() {
     assert_caught(
         "one leader",
@@ -446,7 +446,7 @@ fn blocking_log_write_causes_two_leaders() {
 }
 
 #[test]
-#[ignore = "needs minutes of CPU time: run make test"]
+#[ignore = "needs seconds of CPU time: run make test"]
 fn dropping_expired_deadline_blocks_election() {
     assert_caught(
         "a leader in time",
@@ -458,7 +458,7 @@ fn dropping_expired_deadline_blocks_election() {
 }
 
 #[test]
-#[ignore = "needs minutes of CPU time: run make test"]
+#[ignore = "needs seconds of CPU time: run make test"]
 fn ignoring_stuck_promotion_leaves_no_leader() {
     assert_caught(
         "a leader in time",
@@ -470,7 +470,7 @@ fn ignoring_stuck_promotion_leaves_no_leader() {
 }
 
 #[test]
-#[ignore = "needs minutes of CPU time: run make test"]
+#[ignore = "needs seconds of CPU time: run make test"]
 fn accepting_stale_list_loses_leadership() {
     assert_caught(
         "a leader in time",
