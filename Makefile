@@ -15,10 +15,18 @@ linked += -C link-arg=-Wl,--undefined=posix_spawn_file_actions_addchdir_np
 ifeq ($(host),x86_64-unknown-linux-gnu)
 linked += -C link-arg=-Wl,--icf=all
 endif
-# Stops a target whose tests need root, before it builds anything.
-require_root = [ "$$(id -u)" = 0 ] || { echo "cannot run make $@: its tests need root; run it as root, or run cargo test for the tests that do not" >&2; exit 1; }
+# Stops a target before it builds anything, if a prerequisite is missing.
+require = tests/tools/require.sh "$(MAKECMDGOALS)"
+# Installs tools before the tests start, so that a failure gets one message.
+install := tests/tools/install.py >/dev/null
+control_plane := etcd kube-apiserver kube-controller-manager kubectl
+node := tests/node/run.sh target/$(host)/node
+# Follows a command on the node, prints its summary line, and keeps its exit status. The argument lists the other tiers.
+summary = status=$$?; [ $$status = 0 ] && result=ok || result=FAILED; echo "make $@: $$result after $$SECONDS s. Not run: $(1)."; exit $$status
+other_tiers := make test, make test-system, make soak
+rest_of_node := $(other_tiers), the rest of make test-node
 
-.PHONY: help demo demo-cluster build dist demo-program manual-program image release docs test test-versions test-node test-node-short test-node-rollout compare compare-short recording soak attack fuzz lint lint-release audit format bench fleet growth guard
+.PHONY: help demo demo-cluster demo-node node-programs build dist demo-program manual-program image release docs test test-system test-versions test-node test-node-short test-node-rollout compare compare-short recording soak attack fuzz lint lint-release audit format bench fleet growth guard
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -26,11 +34,14 @@ help: ## List the targets
 demo: ## Run the demo locally, without a cluster
 	cargo run --locked -- run -f examples/demo
 
-demo-cluster: ## Run the README's example under load on a local node, until Ctrl-C (needs root; installs missing packages with apt-get)
-	@[ "$$(id -u)" = 0 ] || { echo "cannot run make $@: the node needs root; run it as root, or run make demo" >&2; exit 1; }
-	@tests/tools/kubernetes/toolchain.sh
-	@$(MAKE) --no-print-directory build demo-program manual-program
-	tests/node/run.sh target/$(host)/release tests/node/demo-cluster.sh
+demo-cluster: ## Run three supervisors with a real API server and a simulated kubelet, until Ctrl-C
+	@$(require) utilities
+	@$(install) $(control_plane)
+	cargo build --locked
+	@KUBESUP=target/debug/kubesup exec tests/compare/demo.py
+
+demo-node: node-programs ## Run the README's example under load on a real node, until Ctrl-C (needs root and Go; installs missing packages with apt-get)
+	$(node) tests/node/demo-node.sh
 
 build: ## Build the static binary: target/<host>/release/kubesup
 	$(static) $(program) --release $(linked)
@@ -46,8 +57,14 @@ demo-program: ## Build the static demo program: target/<host>/release/examples/d
 
 manual-program: ## Build the generator of completions and man pages: target/<host>/release/examples/manual
 	@# The generator is not released, so reuse the debug build of the tests.
-	cargo build --locked --example manual
+	cargo build --locked --workspace --example manual
 	install -D target/debug/examples/manual target/$(host)/release/examples/manual
+
+node-programs: ## Build the programs for the test node, without link-time optimization: target/<host>/node
+	@$(require) utilities root debian go
+	@$(MAKE) --no-print-directory demo-program manual-program
+	$(static) $(program) --profile node $(linked)
+	install -D -t target/$(host)/node/examples target/$(host)/release/examples/{demo,manual}
 
 image: build demo-program ## Build the kubesup and demo OCI archives and the SBOM in target/image, without a container daemon
 	image/make.sh target/$(host)/release target/image
@@ -61,59 +78,52 @@ release: build manual-program ## Write all files of a release to target/artifact
 docs: ## Build the documentation site in target/book, and check its links
 	release/book.sh target/book
 
-test: ## Run all tests except the soak tests (needs root; builds the Kubernetes control plane once and caches it outside the checkout)
-	@$(require_root)
-	@tests/tools/kubernetes/toolchain.sh
-	@# Prepare the tools first so that they do not compete with the tests for CPU. If a tool is unavailable, the tests that need it report the error.
-	-@tests/tools/programs.sh >/dev/null && tests/tools/browser.sh >/dev/null && tests/tools/blackbox/exporter.sh >/dev/null && tests/tools/monitoring/operator.sh >/dev/null && tests/tools/openapi/schemathesis.sh >/dev/null
-	KUBESUP_TEST_ASSETS="$$(tests/tools/kubernetes/build.sh)" && export KUBESUP_TEST_ASSETS && \
-	KUBECTL="$$(tests/tools/kubernetes/kubectl.sh)" && export KUBECTL && HELM="$$(tests/tools/kubernetes/helm.sh)" && export HELM && \
-	PROMTOOL="$$(tests/tools/monitoring/promtool.sh)" && export PROMTOOL && tests/run.sh
+test: ## Run the unit tests, and the black-box tests with a real API server
+	@$(require) utilities
+	@$(install) $(control_plane) helm schemathesis
+	@tests/run.py $@
 
-test-versions: ## Run the API server tests with the oldest and the newest supported Kubernetes version
-	@$(require_root)
-	@tests/tools/kubernetes/toolchain.sh
-	unset KUBEBUILDER_ASSETS && KUBECTL="$$(tests/tools/kubernetes/kubectl.sh)" && export KUBECTL && HELM="$$(tests/tools/kubernetes/helm.sh)" && export HELM && for version in 1.34 ""; do \
-	  KUBESUP_TEST_ASSETS="$$(KUBESUP_TEST_KUBERNETES=$$version tests/tools/kubernetes/build.sh)" && export KUBESUP_TEST_ASSETS && \
-	  "$$KUBESUP_TEST_ASSETS/kube-apiserver" --version && cargo test --locked --workspace --test library --test capabilities -- --include-ignored --skip soak_ || exit 1; \
-	done
+test-system: ## Run the tests that need root, a browser or Debian's programs
+	@$(require) utilities root debian go npm
+	@$(install) $(control_plane) helm
+	@{ tests/tools/programs.sh && tests/tools/browser.sh && tests/tools/monitoring/operator.sh; } >/dev/null
+	@tests/run.py $@
 
-test-node: build demo-program manual-program ## Run the tests on a real node with containerd, kubelet and kube-proxy (needs root; installs missing packages with apt-get)
-	@tests/tools/kubernetes/toolchain.sh
-	tests/node/run.sh target/$(host)/release
+test-versions: ## Repeat make test and make test-system with the newest supported Kubernetes, which is compiled
+	@$(require) utilities root debian go npm
+	KUBEBUILDER_ASSETS= TEST_KUBERNETES=newest $(MAKE) --no-print-directory -j1 test test-system
 
-test-node-short: build demo-program manual-program ## Run the README's example and the labeled charts on a real node, as CI does
-	@tests/tools/kubernetes/toolchain.sh
-	tests/node/run.sh target/$(host)/release tests/node/readme.sh
-	tests/node/run.sh target/$(host)/release tests/node/injection.sh
+test-node: export TEST_KUBERNETES ?= newest
+test-node: node-programs ## Run the tests on a real node with the newest supported Kubernetes (needs root and Go; installs missing packages with apt-get)
+	@$(node); $(call summary,$(other_tiers))
 
-test-node-rollout: build demo-program manual-program ## Run ten rolling updates under load on a real node, to verify a change to draining
-	@tests/tools/kubernetes/toolchain.sh
-	ROLLOUT_ALONE=1 tests/node/run.sh target/$(host)/release tests/node/rollout.sh 10
+test-node-short: node-programs ## Run the README's example and the labeled charts on a real node with prebuilt Kubernetes, as CI does
+	@$(node) tests/node/readme.sh && $(node) tests/node/injection.sh; $(call summary,$(rest_of_node))
+
+test-node-rollout: node-programs ## Run ten rolling updates under load on a real node, to verify a change to draining
+	@ROLLOUT_ALONE=1 $(node) tests/node/rollout.sh 10; $(call summary,$(rest_of_node))
 
 compare: build ## Compare canary rollouts with plain rolling updates under the real controllers: [SCENARIOS=good-edit] [JOBS=8]
-	@tests/tools/kubernetes/toolchain.sh
+	@$(require)
 	KUBESUP=target/$(host)/release/kubesup tests/compare/compare.py $(if $(JOBS),--jobs $(JOBS)) $(SCENARIOS)
 
 compare-short: ## Run four scenarios of the comparison with the debug binary, as CI does
-	@tests/tools/kubernetes/toolchain.sh
+	@$(require)
 	@# Reuse the build of `make test`. `cargo build` would select other features and rebuild the dependencies.
 	cargo test --locked --workspace --no-run
 	KUBESUP=target/debug/kubesup tests/compare/compare.py good-edit unhealthy-edit env-secret-with-edit signal-refused-edit
 
-recording: build demo-program manual-program ## Record the README's terminal session on a real node (needs root)
-	@tests/tools/kubernetes/toolchain.sh
-	tests/node/run.sh target/$(host)/release tests/node/record.sh $(CURDIR)/docs/images/canary.svg
+recording: node-programs ## Record the README's terminal session on a real node (needs root)
+	$(node) tests/node/record.sh $(CURDIR)/docs/images/canary.svg
 
 soak: ## Run the soak tests: ten-minute runs, hundreds of rounds and larger models
-	@$(require_root)
-	@tests/tools/kubernetes/toolchain.sh
-	KUBESUP_TEST_ASSETS="$$(tests/tools/kubernetes/build.sh)" && export KUBESUP_TEST_ASSETS && \
-	KUBESUP_SOAK=1 cargo test --locked --workspace --profile bench -- --include-ignored
+	@$(require) utilities root debian go npm
+	@$(install) $(control_plane)
+	KUBESUP_SOAK=1 cargo test --locked --workspace --profile bench --no-fail-fast -- --include-ignored
 
 attack: build ## Send floods and hostile input to a release binary over loopback, for a minute each (`make test` runs a short version)
-	@tests/tools/kubernetes/toolchain.sh
-	KUBESUP_TEST_ASSETS="$$(tests/tools/kubernetes/build.sh)" && export KUBESUP_TEST_ASSETS && \
+	@$(require)
+	@$(install) $(control_plane)
 	KUBESUP_ATTACK=1 KUBESUP_BINARY="$(CURDIR)/target/$(host)/release/kubesup" cargo test --locked --workspace --test capabilities -- --include-ignored attack:: --test-threads=1
 
 fuzz: ## Fuzz the properties in tests/fuzz with cargo-fuzz: [TARGET=templates] [SECONDS=600] for each target
@@ -124,25 +134,25 @@ lint: ## Check formatting and lints, treating warnings as errors
 	cargo clippy --locked --workspace --all-targets --features kubesup/guard -- -D warnings
 
 lint-release: ## Check the workflows, and the licenses, sources and duplicates of the dependencies
-	actionlint="$$(tests/tools/tool.sh actionlint)" && "$$actionlint" .github/workflows/*.yaml
-	deny="$$(tests/tools/tool.sh cargo-deny)" && "$$deny" --locked check licenses bans sources
+	actionlint="$$(tests/tools/install.py actionlint)" && "$$actionlint" .github/workflows/*.yaml
+	deny="$$(tests/tools/install.py cargo-deny)" && "$$deny" --locked check licenses bans sources
 
 audit: ## Check the dependencies for security advisories (downloads the RustSec database)
-	deny="$$(tests/tools/tool.sh cargo-deny)" && "$$deny" --locked check advisories
+	deny="$$(tests/tools/install.py cargo-deny)" && "$$deny" --locked check advisories
 
 format: ## Format the code
 	cargo fmt --all
 
 bench: build ## Run the benchmarks and print the table for benches/README.md: [PART=start] [COMPARE=another/kubesup]
-	@tests/tools/kubernetes/toolchain.sh
-	KUBESUP_TEST_ASSETS="$$(tests/tools/kubernetes/build.sh)" && export KUBESUP_TEST_ASSETS && \
+	@$(require)
+	@$(install) $(control_plane)
 	inits="$$(tests/tools/programs.sh tini dumb-init)" && export PATH="$$inits:$$PATH" && \
 	KUBESUP_BINARY="$(CURDIR)/target/$(host)/release/kubesup" KUBESUP_COMPARE="$(COMPARE)" cargo bench --locked --bench budgets -- $(PART)
 
 fleet: build ## Run many supervisors against one API server and print the table for benches/README.md: [N=1000] [PART=edit]
 	@# Use the default GOGC, as in a real cluster, instead of the higher value for tests.
-	@tests/tools/kubernetes/toolchain.sh
-	KUBESUP_TEST_ASSETS="$$(tests/tools/kubernetes/build.sh)" && export KUBESUP_TEST_ASSETS && \
+	@$(require)
+	@$(install) $(control_plane)
 	GOGC=100 KUBESUP_BINARY="$(CURDIR)/target/$(host)/release/kubesup" cargo bench --locked --profile dev --bench fleet -- $(or $(N),1000) $(PART)
 
 growth: ## Measure how the cost of a change scales and update benches/README.md, or print one result: [NAME=members]

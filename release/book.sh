@@ -8,8 +8,8 @@ set -euo pipefail
 export LC_ALL=C
 out=$(realpath -m "$1")
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
-mdbook=$(tests/tools/tool.sh mdbook)
-lychee=$(tests/tools/tool.sh lychee)
+mdbook=$(tests/tools/install.py mdbook)
+lychee=$(tests/tools/install.py lychee)
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 mkdir "$work/src"

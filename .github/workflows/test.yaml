@@ -33,9 +33,9 @@ jobs:
       - uses: actions/cache@v4
         with:
           path: /var/cache/kubesup
-          key: test-${{ hashFiles('tests/**/go.sum', 'tests/**/*.sh') }}
+          key: test-${{ hashFiles('tests/**/go.sum', 'tests/**/*.sh', 'tests/tools/*.py') }}
           restore-keys: test-
-      - run: rustup component add clippy rustfmt && apt-get update
+      - run: rustup component add clippy rustfmt && apt-get update && apt-get install -y iproute2 npm python3-venv
       - run: .ci/run
       - run: make test-node
 
@@ -49,6 +49,6 @@ jobs:
       - uses: actions/cache@v4
         with:
           path: ~/.cache/kubesup
-          key: tools-${{ hashFiles('tests/tools/tool.sh') }}
+          key: tools-${{ hashFiles('tests/tools/install.py') }}
       - run: rustup update stable
       - run: make lint-release audit docs

@@ -319,7 +319,7 @@ mod tests {
     }
 
     #[test]
-    #[ignore = "needs a disk at /var/tmp and a tmpfs at /dev/shm: run make test"]
+    #[ignore = "needs a disk at /var/tmp and a tmpfs at /dev/shm: run make test-system"]
     fn secrets_are_cached_only_in_memory_by_default() {
         let secret = state(Sensitivity::Secret);
         for (parent, is_memory) in [("/var/tmp", false), ("/dev/shm", true)] {
@@ -344,7 +344,7 @@ mod tests {
     }
 
     #[test]
-    #[ignore = "needs root: run make test"]
+    #[ignore = "needs root: run make test-system"]
     fn cache_in_shared_directory_is_rejected() {
         let dir = tempfile::tempdir().expect("a directory");
         let cache = cache(dir.path());

@@ -227,18 +227,20 @@ const CONFIGURATION: &[Mistake] = &[
         channels: REJECTED,
         code: None,
     },
-    Mistake {
-        description: "The user does not exist in the image.",
-        scenario: InPod(Setup {
-            annotations: &[("user", "nobdy")],
-            ..Setup::GOOD
-        }),
-        cause: "cannot run as nobdy: no such user in /etc/passwd",
-        suggestion: "add the user to the image, or use a numeric ID",
-        channels: REJECTED,
-        code: None,
-    },
 ];
+
+/// Mistakes that occur only if kubesup is permitted to switch users.
+const USERS: &[Mistake] = &[Mistake {
+    description: "The user does not exist in the image.",
+    scenario: InPod(Setup {
+        annotations: &[("user", "nobdy")],
+        ..Setup::GOOD
+    }),
+    cause: "cannot run as nobdy: no such user in /etc/passwd",
+    suggestion: "add the user to the image, or use a numeric ID",
+    channels: REJECTED,
+    code: None,
+}];
 
 /// Mistakes in the program or its health check.
 const PROGRAMS: &[Mistake] = &[
@@ -486,7 +488,7 @@ const INVOCATIONS: &[Mistake] = &[
     },
 ];
 
-const ALL: [&[Mistake]; 4] = [CLUSTER, CONFIGURATION, PROGRAMS, INVOCATIONS];
+const ALL: [&[Mistake]; 5] = [CLUSTER, CONFIGURATION, USERS, PROGRAMS, INVOCATIONS];
 
 #[test]
 #[ignore = "needs an API server: run make test"]
@@ -498,6 +500,12 @@ fn cluster_mistakes_report_cause_and_fix() {
 #[ignore = "needs an API server: run make test"]
 fn configuration_mistakes_report_cause_and_fix() {
     reproduce(CONFIGURATION);
+}
+
+#[test]
+#[ignore = "needs an API server and root: run make test-system"]
+fn user_mistakes_report_cause_and_fix() {
+    reproduce(USERS);
 }
 
 #[test]

@@ -384,7 +384,7 @@ fn number(variable: &str) -> Option<u64> {
 }
 
 #[test]
-#[ignore = "needs an API server and root: run make test"]
+#[ignore = "needs an API server and root: run make test-system"]
 fn group_keeps_invariants_and_converges_after_random_faults() {
     /// A dedicated API server, because this test kills it.
     static DEDICATED_SERVER: OnceLock<ApiServer> = OnceLock::new();

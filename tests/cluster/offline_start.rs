@@ -379,7 +379,7 @@ fn offline_start_records_event_after_reconnect() {
 }
 
 #[test]
-#[ignore = "needs an API server and root: run make test"]
+#[ignore = "needs an API server and root: run make test-system"]
 fn follower_remains_follower_after_offline_restart() {
     let group = Group::new(Timing::Defaults);
     let members = group.members(2);

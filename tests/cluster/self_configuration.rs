@@ -62,7 +62,7 @@ fn service(namespace: &Namespace<'_>, uid: &str) {
 }
 
 #[test]
-#[ignore = "needs an API server and root: run make test"]
+#[ignore = "needs an API server and root: run make test-system"]
 fn stateful_set_pod_needs_only_account_and_annotations() {
     let namespace = Namespace::new(ApiServer::shared());
     namespace.grant(&["demo-config", "demo-hooks"]);

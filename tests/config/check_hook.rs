@@ -99,7 +99,7 @@ fn hook_sees_only_staged_files_which_are_removed() {
 }
 
 #[test]
-#[ignore = "needs root and util-linux: run make test"]
+#[ignore = "needs root and util-linux: run make test-system"]
 fn misbehaving_hook_is_killed_and_rejects_revision() {
     let package = demo_package();
     let kubesup = start(
@@ -162,7 +162,7 @@ fn edit_or_shutdown_cancels_running_hook() {
 }
 
 #[test]
-#[ignore = "needs root: run make test"]
+#[ignore = "needs root: run make test-system"]
 fn startup_removes_staged_files_left_by_crash() {
     let package = demo_package();
     package.write(

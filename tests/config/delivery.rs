@@ -35,8 +35,12 @@ pub fn package(command: &str, template: &str) -> TestDir {
 }
 
 pub fn kubesup(namespace: &Namespace<'_>, package: &TestDir) -> Builder {
-    let builder = namespace.kubesup().package(package.path());
-    builder.env("PATH", &network::path())
+    namespace.kubesup().package(package.path())
+}
+
+/// Like [`kubesup`], with Debian's programs in `PATH`.
+pub fn with_programs(namespace: &Namespace<'_>, package: &TestDir) -> Builder {
+    kubesup(namespace, package).env("PATH", &network::path())
 }
 
 pub fn get_json(kubesup: &Kubesup, path: &str) -> Value {
@@ -58,7 +62,7 @@ fn in_parallel(threads: usize, test: impl Fn() + Sync) {
 }
 
 #[test]
-#[ignore = "needs an API server and HAProxy: run make test"]
+#[ignore = "needs an API server and HAProxy: run make test-system"]
 fn haproxy_loads_last_of_two_rapid_edits_30_times() {
     in_parallel(6, || {
         let namespace = namespace(
@@ -79,7 +83,7 @@ fn haproxy_loads_last_of_two_rapid_edits_30_times() {
             wait_until(text, get, |reply| *reply == Some((200, text.to_owned())));
         };
         edit("initial");
-        let kubesup = kubesup(&namespace, &package).start();
+        let kubesup = with_programs(&namespace, &package).start();
         wait_served("initial");
         let pid = kubesup.main_pid();
         // Both edits of each trial must arrive after the hold that follows the start.
@@ -112,7 +116,7 @@ fn assert_prometheus_survives_edit_during_startup(has_check: bool) {
         "global: {external_labels: {text: {{cfg.text}} } }\n",
     );
     edit("initial");
-    let mut builder = kubesup(&namespace, &package).flag("--debounce", "1ms");
+    let mut builder = with_programs(&namespace, &package).flag("--debounce", "1ms");
     if has_check {
         let check = format!("http://{}/-/ready", port.address());
         builder = builder.flag("--health-check", &check);
@@ -133,7 +137,7 @@ fn assert_prometheus_survives_edit_during_startup(has_check: bool) {
 }
 
 #[test]
-#[ignore = "needs an API server and Prometheus: run make test"]
+#[ignore = "needs an API server and Prometheus: run make test-system"]
 fn prometheus_survives_10_startup_edits_with_check() {
     in_parallel(2, || {
         (0..5).for_each(|_| assert_prometheus_survives_edit_during_startup(true));
@@ -141,7 +145,7 @@ fn prometheus_survives_10_startup_edits_with_check() {
 }
 
 #[test]
-#[ignore = "needs an API server and Prometheus: run make test"]
+#[ignore = "needs an API server and Prometheus: run make test-system"]
 fn prometheus_survives_10_startup_edits_without_check() {
     in_parallel(2, || {
         (0..5).for_each(|_| assert_prometheus_survives_edit_during_startup(false));
@@ -187,7 +191,7 @@ pub fn handshake(address: &str, client: &Arc<ClientConfig>) -> std::io::Result<(
 }
 
 #[test]
-#[ignore = "needs an API server and nginx: run make test"]
+#[ignore = "needs an API server and nginx: run make test-system"]
 fn nginx_serves_renewed_certificate() {
     let namespace = namespace(
         json!({"kubesup.dev/files": "secret/tls", "kubesup.dev/reconfigure": "signal:HUP"}),
@@ -210,7 +214,7 @@ fn nginx_serves_renewed_certificate() {
         wait_for(description, WAIT_TIMEOUT, || handshake(&address, client));
     };
     let first = renew(&namespace);
-    let kubesup = kubesup(&namespace, &package).start();
+    let kubesup = with_programs(&namespace, &package).start();
     wait_served(&first);
     let pid = kubesup.main_pid();
 

@@ -13,7 +13,7 @@ use kube::api::ListParams;
 use serde_json::{Value, json};
 
 use crate::cluster::chaos::volume::Volume;
-use crate::config::delivery::{get_json, handshake, kubesup, package, renew};
+use crate::config::delivery::{get_json, handshake, kubesup, package, renew, with_programs};
 use crate::support::kubesup::{Builder, Kubesup, http_get, signal_process};
 use crate::support::namespace::{Namespace, POD};
 use crate::support::package::{RECONFIGURE, TestDir, demo_package};
@@ -160,7 +160,7 @@ fn nginx(address: &str, directory: &str, directives: &str) -> TestDir {
 }
 
 #[test]
-#[ignore = "needs an API server and nginx: run make test"]
+#[ignore = "needs an API server and nginx: run make test-system"]
 fn nginx_serves_renewed_certificate_while_edit_is_pending() {
     let namespace = namespace(
         json!({"kubesup.dev/config": CONFIG, "kubesup.dev/files": "secret/tls", "kubesup.dev/reconfigure": "signal:HUP"}),
@@ -169,7 +169,7 @@ fn nginx_serves_renewed_certificate_while_edit_is_pending() {
     let address = port.address();
     let package = nginx(&address, "{{pkg.svc_files_path}}", "");
     let first = renew(&namespace);
-    let kubesup = kubesup(&namespace, &package).start();
+    let kubesup = with_programs(&namespace, &package).start();
     wait_for("nginx serves", WAIT_TIMEOUT, || handshake(&address, &first));
     let pid = kubesup.main_pid();
 
@@ -186,7 +186,7 @@ fn nginx_serves_renewed_certificate_while_edit_is_pending() {
 }
 
 #[test]
-#[ignore = "needs an API server and nginx: run make test"]
+#[ignore = "needs an API server and nginx: run make test-system"]
 fn first_check_can_use_links_and_init_files() {
     let etc = TestDir::new();
     let directory = etc.path().display().to_string();
@@ -202,7 +202,7 @@ fn first_check_can_use_links_and_init_files() {
     );
     let client = renew(&namespace);
 
-    let kubesup = kubesup(&namespace, &package).start();
+    let kubesup = with_programs(&namespace, &package).start();
 
     kubesup.wait_ready();
     wait_for("nginx serves", WAIT_TIMEOUT, || {
@@ -211,7 +211,7 @@ fn first_check_can_use_links_and_init_files() {
 }
 
 #[test]
-#[ignore = "needs an API server and HAProxy: run make test"]
+#[ignore = "needs an API server and HAProxy: run make test-system"]
 fn unhealthy_haproxy_rolls_back_within_15_seconds() {
     let port = Port::reserve();
     let address = port.address();
@@ -231,7 +231,7 @@ fn unhealthy_haproxy_rolls_back_within_15_seconds() {
         wait_until("HAProxy responds", get, |status| *status == Some(expected));
     };
     edit(&namespace, "200");
-    let kubesup = kubesup(&namespace, &package).start();
+    let kubesup = with_programs(&namespace, &package).start();
     kubesup.wait_ready();
 
     edit(&namespace, "503");
@@ -460,7 +460,7 @@ impl Drop for FrozenVolume {
 }
 
 #[test]
-#[ignore = "needs an API server and root: run make test"]
+#[ignore = "needs an API server and root: run make test-system"]
 fn unkillable_check_does_not_block_later_edits() {
     let namespace =
         namespace(json!({"kubesup.dev/config": CONFIG, "kubesup.dev/check-timeout": "3s"}));
@@ -482,7 +482,7 @@ fn unkillable_check_does_not_block_later_edits() {
 }
 
 #[test]
-#[ignore = "needs an API server and root: run make test"]
+#[ignore = "needs an API server and root: run make test-system"]
 fn container_starts_with_last_revision_on_full_disk() {
     let namespace = namespace(json!({"kubesup.dev/config": CONFIG}));
     let volume = Volume::mount();

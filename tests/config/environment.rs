@@ -72,7 +72,7 @@ fn assert_not_exposed(kubesup: &Kubesup, secret: &str) {
 }
 
 #[test]
-#[ignore = "needs an API server: run make test"]
+#[ignore = "needs an API server and root: run make test-system"]
 fn value_change_restarts_program_without_exposing_secret() {
     let rule = |resource: &str, name: &str| json!({"apiGroups": [""], "resources": [resource], "resourceNames": [name], "verbs": ["list", "watch"]});
     let namespace =
@@ -183,7 +183,7 @@ fn local(dir: &TestDir, package: &TestDir) -> Builder {
 }
 
 #[test]
-#[ignore = "needs root: run make test"]
+#[ignore = "needs root: run make test-system"]
 fn invalid_environment_is_rejected_without_restart() {
     let (package, dir) = (package(), TestDir::new());
     let empty = json!({});

@@ -3,13 +3,12 @@
 
 use std::io::Write as _;
 use std::net::{TcpListener, TcpStream};
-use std::path::Path;
 
 use serde_json::{Value, json};
 
 use crate::support::kubesup::{Builder, Kubesup, command, http_get};
 use crate::support::package::{RECONFIGURE, TestDir, demo_package};
-use crate::support::{repository, wait_until};
+use crate::support::{network, repository, wait_until};
 
 /// A program that prints its configuration at startup and on each SIGHUP. If SIGHUP also reaches its child, the child
 /// exits and the program prints `missed`.
@@ -297,15 +296,15 @@ fn exit_status_3_restarts_once_per_change() {
     }
 }
 
-/// Uses an unmodified static program with the ConfigMap from its example.
+/// Uses an unmodified program with the ConfigMap from its example.
 #[test]
-#[ignore = "needs Go: run make test"]
-fn static_program_reloads_and_rejection_is_recorded() {
+#[ignore = "needs the blackbox exporter: run make test-system"]
+fn exporter_reloads_and_rejection_is_recorded() {
     let top = repository();
     let example = top.join("examples/blackbox");
     let checked = command(&["check", "-f", &example.display().to_string()], &[]);
     assert_eq!(checked.code, Some(0), "{checked:?}");
-    let exporter = script_output(&top.join("tests/tools/blackbox/exporter.sh"));
+    let exporter = network::programs().join("prometheus-blackbox-exporter");
 
     let manifest = std::fs::read_to_string(example.join("exporter.yaml")).expect("the example");
     let dir = TestDir::new();
@@ -321,7 +320,7 @@ fn static_program_reloads_and_rejection_is_recorded() {
         .flag("--reconfigure", &format!("http://:{port}/-/reload"))
         .root(root)
         .command(&[
-            &exporter,
+            &exporter.display().to_string(),
             &format!("--config.file={}", config.display()),
             &format!("--web.listen-address=127.0.0.1:{port}"),
         ])
@@ -347,15 +346,4 @@ fn static_program_reloads_and_rejection_is_recorded() {
     });
     has("timeout: 7s");
     assert_eq!(kubesup.main_pid(), pid);
-}
-
-/// Runs a script and returns its stdout.
-#[expect(clippy::disallowed_methods, reason = "no kubesup runs in this process")]
-fn script_output(script: &Path) -> String {
-    let mut built = std::process::Command::new(script);
-    let built = built.stderr(std::process::Stdio::inherit()).output();
-    let built = built.expect("the script runs");
-    assert!(built.status.success(), "{}", script.display());
-    let text = String::from_utf8(built.stdout).expect("a path");
-    text.trim().to_owned()
 }

@@ -27,14 +27,14 @@ fn printing_changes(builder: Builder) -> Builder {
 }
 
 #[test]
-#[ignore = "needs nginx: run make test"]
+#[ignore = "needs nginx: run make test-system"]
 fn nginx_loads_edit_and_certificate_without_token() {
     assert_nginx_reloads("nginx");
 }
 
 /// tini waits in `sigtimedwait`, so it has no signal handler.
 #[test]
-#[ignore = "needs nginx and tini: run make test"]
+#[ignore = "needs nginx and tini: run make test-system"]
 fn nginx_behind_tini_loads_edit_and_certificate() {
     assert_nginx_reloads("tini -s -- nginx");
 }
@@ -90,7 +90,7 @@ fn assert_nginx_reloads(nginx: &str) {
 
 /// BIND waits in `sigwait`, so it has no signal handler.
 #[test]
-#[ignore = "needs BIND: run make test"]
+#[ignore = "needs BIND: run make test-system"]
 #[expect(clippy::disallowed_methods, reason = "dig is a child of the test")]
 fn bind_serves_edited_zone_after_signal() {
     let (port, work) = (Port::reserve(), TestDir::new());

@@ -44,7 +44,7 @@ fn drifted(kubesup: &Kubesup) -> Value {
 
 /// Requires root for `chown`.
 #[test]
-#[ignore = "needs root: run make test"]
+#[ignore = "needs root: run make test-system"]
 fn mode_and_owner_from_init_survive_rewrite() {
     let package = package();
     package.write(

@@ -242,7 +242,7 @@ impl Fixture {
 }
 
 #[test]
-#[ignore = "needs an API server, root, kubectl and helm: run make test"]
+#[ignore = "needs an API server, root, kubectl and helm: run make test-system"]
 fn cluster_commands_succeed_in_documented_order() {
     let needs_cluster = |mode: &Mode| {
         use Mode::{Cluster, ClusterDry, Entrypoint, InPod, TargetExists, Watch};

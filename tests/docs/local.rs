@@ -27,7 +27,7 @@ fn run_all(mode: Mode, mut run: impl FnMut(&str) -> Result<String, String>) {
 }
 
 #[test]
-#[ignore = "needs root and Debian programs: run make test"]
+#[ignore = "needs root and Debian programs: run make test-system"]
 fn demo_starts_and_serves_documented_requests() {
     // The documented ports, 8080 and 9631, require a separate network namespace.
     let test = "docs::local::demo_starts_and_serves_documented_requests";

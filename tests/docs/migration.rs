@@ -60,7 +60,7 @@ fn wait_for_output(workdir: &Workdir, command: &str, expected: &str) {
 const MAXMEMORY: &str = "redis-cli config get maxmemory";
 
 #[test]
-#[ignore = "needs root and Debian programs: run make test"]
+#[ignore = "needs root and Debian programs: run make test-system"]
 fn entrypoint_guide_configures_redis_and_applies_edit() {
     let test = "docs::migration::entrypoint_guide_configures_redis_and_applies_edit";
     in_own_network(test, || {
@@ -80,7 +80,7 @@ const WEB: &str = "apiVersion: v1\nkind: Service\nmetadata: {name: web}\nspec: {
     ports: [{port: 9631}]\nendpoints: [{addresses: [10.213.0.1]}]\n---\n";
 
 #[test]
-#[ignore = "needs root and Debian programs: run make test"]
+#[ignore = "needs root and Debian programs: run make test-system"]
 fn consul_template_guide_updates_nginx_upstreams() {
     let test = "docs::migration::consul_template_guide_updates_nginx_upstreams";
     in_own_network(test, || {
@@ -110,7 +110,7 @@ printf '#!/bin/sh\nexec redis-server {{pkg.svc_config_path}}/redis.config\n' >$p
 ";
 
 #[test]
-#[ignore = "needs root and Debian programs: run make test"]
+#[ignore = "needs root and Debian programs: run make test-system"]
 fn habitat_guide_runs_redis_with_config_map_values() {
     let test = "docs::migration::habitat_guide_runs_redis_with_config_map_values";
     in_own_network(test, || {

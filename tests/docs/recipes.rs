@@ -52,7 +52,7 @@ macro_rules! programs {
     ($($test:ident: $program:expr,)*) => {
         $(
             #[test]
-            #[ignore = "needs the recipe's program: run make test"]
+            #[ignore = "needs the recipe's program: run make test-system"]
             fn $test() {
                 verify_recipe(&$program);
                 verify_invalid_file_without_check(&$program);

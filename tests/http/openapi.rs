@@ -4,25 +4,16 @@
     reason = "the test spawns schemathesis outside of kubesup"
 )]
 
-use std::process::{Command, Stdio};
+use std::process::Command;
 
 use crate::support::kubesup::Kubesup;
 use crate::support::package::{TestDir, demo_package};
-use crate::support::repository;
+use crate::support::tools;
 
 #[test]
 #[ignore = "needs Schemathesis: run make test"]
 fn schemathesis_finds_no_violations() {
-    let script = repository().join("tests/tools/openapi/schemathesis.sh");
-    let installed = Command::new(script)
-        .stderr(Stdio::inherit())
-        .output()
-        .expect("bash");
-    assert!(
-        installed.status.success(),
-        "cannot install schemathesis; see the output above"
-    );
-    let program = String::from_utf8(installed.stdout).expect("a path");
+    let program = tools::install("schemathesis");
     let package = demo_package();
     let kubesup = Kubesup::builder()
         .manifests(package.path())
@@ -36,7 +27,7 @@ fn schemathesis_finds_no_violations() {
         "[parameters]\n\"path.svc\" = \"demo\"\n\"path.group\" = \"default\"\n",
     );
     let schema_url = format!("http://{}/openapi.json", kubesup.address());
-    let output = Command::new(program.trim())
+    let output = Command::new(program)
         .args([
             "run",
             &schema_url,

@@ -78,7 +78,7 @@ fn assert_accessible(browser: &Browser) {
 }
 
 #[test]
-#[ignore = "needs a browser: run make test"]
+#[ignore = "needs a browser: run make test-system"]
 fn page_shows_status_and_escapes_untrusted_text() {
     let dir = demo(HTML_INJECTION, 2);
     let (kubesup, browser) = open(local(&dir));
@@ -156,7 +156,7 @@ fn members(namespace: &Namespace<'_>, annotations: &[Value]) {
 }
 
 #[test]
-#[ignore = "needs an API server and a browser: run make test"]
+#[ignore = "needs an API server and a browser: run make test-system"]
 fn page_shows_command_to_compare_revisions() {
     let namespace = Namespace::new(ApiServer::shared());
     namespace.grant(&[]);
@@ -174,7 +174,7 @@ fn page_shows_command_to_compare_revisions() {
 
 /// If `KUBESUP_WRITE_DOCS` is set, this test also writes the screenshots for the documentation.
 #[test]
-#[ignore = "needs an API server, root and Debian programs: run make test"]
+#[ignore = "needs an API server, root and Debian programs: run make test-system"]
 fn cluster_page_shows_leader_and_watch_ages() {
     let test = "http::page::cluster_page_shows_leader_and_watch_ages";
     in_own_network_with_the_api_server(test, check_group_with_leader);
@@ -282,7 +282,7 @@ fn check_group_with_leader() {
 }
 
 #[test]
-#[ignore = "needs a browser: run make test"]
+#[ignore = "needs a browser: run make test-system"]
 fn edits_and_rejections_appear_without_page_reload() {
     let dir = demo("hi", 0);
     let (kubesup, browser) = open(local(&dir).flag("--health-check-interval", "1s"));
@@ -315,7 +315,7 @@ fn edits_and_rejections_appear_without_page_reload() {
 }
 
 #[test]
-#[ignore = "needs a browser: run make test"]
+#[ignore = "needs a browser: run make test-system"]
 fn lost_connection_is_shown_until_reconnected() {
     let dir = demo("hi", 0);
     let port = Port::reserve();
@@ -350,7 +350,7 @@ fn lost_connection_is_shown_until_reconnected() {
 }
 
 #[test]
-#[ignore = "needs a browser: run make test"]
+#[ignore = "needs a browser: run make test-system"]
 fn page_follows_system_color_scheme() {
     let dir = demo("Hello from a ConfigMap", 2);
     let (_kubesup, browser) = open(local(&dir));
@@ -367,7 +367,7 @@ fn page_follows_system_color_scheme() {
 }
 
 #[test]
-#[ignore = "needs a browser: run make test"]
+#[ignore = "needs a browser: run make test-system"]
 fn large_group_fits_narrow_window() {
     let dir = demo(&"long".repeat(200), 299);
     let (_kubesup, browser) = open(local(&dir));
@@ -389,7 +389,7 @@ fn large_group_fits_narrow_window() {
 }
 
 #[test]
-#[ignore = "needs a browser: run make test"]
+#[ignore = "needs a browser: run make test-system"]
 fn page_without_token_shows_only_readiness_and_prompt() {
     let dir = demo("hi", 1);
     let kubesup = local(&dir).env(TOKEN, "geheim-0815ü").start();
@@ -425,7 +425,7 @@ fn page_without_token_shows_only_readiness_and_prompt() {
 }
 
 #[test]
-#[ignore = "needs a browser: run make test"]
+#[ignore = "needs a browser: run make test-system"]
 fn redacted_data_is_not_shown() {
     let dir = demo("hi", 1);
     let (_kubesup, browser) = open(local(&dir).env("HAB_FEAT_REDACT_HTTP", "1"));
@@ -478,7 +478,7 @@ fn rolled_back_edit(output: &str) -> String {
 }
 
 #[test]
-#[ignore = "needs a browser: run make test"]
+#[ignore = "needs a browser: run make test-system"]
 fn rollback_shows_captured_output_or_refers_to_log() {
     let command = "kubectl logs -n default demo-0";
     let captured = rolled_back_edit("pipe");
@@ -491,7 +491,7 @@ fn rollback_shows_captured_output_or_refers_to_log() {
 }
 
 #[test]
-#[ignore = "needs a browser: run make test"]
+#[ignore = "needs a browser: run make test-system"]
 fn consecutive_endpoint_changes_share_one_row() {
     let dir = demo("hi", 0);
     let (_kubesup, browser) = open(local(&dir));

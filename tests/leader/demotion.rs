@@ -229,7 +229,7 @@ fn hanging_demotion_kills_program_before_next_leader() {
 }
 
 #[test]
-#[ignore = "needs an API server and root: run make test"]
+#[ignore = "needs an API server and root: run make test-system"]
 fn detached_descendants_are_killed_before_next_leader() {
     assert_killed_before_failover(
         3,

@@ -64,7 +64,7 @@ fn assert_all_have(group: &Group, keys: &[u64]) {
 }
 
 #[test]
-#[ignore = "needs an API server, root and Debian programs: run make test"]
+#[ignore = "needs an API server, root and Debian programs: run make test-system"]
 fn replicated_writes_survive_killed_leaders() {
     run_serially(
         "leader::example_redis::replicated_writes_survive_killed_leaders",
@@ -122,7 +122,7 @@ fn replicated_writes_survive_killed_leaders() {
 }
 
 #[test]
-#[ignore = "needs an API server, root and Debian programs: run make test"]
+#[ignore = "needs an API server, root and Debian programs: run make test-system"]
 fn unreplicated_writes_do_not_replace_newer_data() {
     run_serially(
         "leader::example_redis::unreplicated_writes_do_not_replace_newer_data",
@@ -182,7 +182,7 @@ fn unreplicated_writes_do_not_replace_newer_data() {
 }
 
 #[test]
-#[ignore = "needs an API server, root and Debian programs: run make test"]
+#[ignore = "needs an API server, root and Debian programs: run make test-system"]
 fn loading_replica_does_not_become_leader() {
     run_serially(
         "leader::example_redis::loading_replica_does_not_become_leader",
@@ -245,7 +245,7 @@ fn loading_replica_does_not_become_leader() {
 }
 
 #[test]
-#[ignore = "needs an API server, root and Debian programs: run make test"]
+#[ignore = "needs an API server, root and Debian programs: run make test-system"]
 fn graceful_stop_keeps_writes_and_edit_avoids_restart() {
     run_serially(
         "leader::example_redis::graceful_stop_keeps_writes_and_edit_avoids_restart",
@@ -331,7 +331,7 @@ fn graceful_stop_keeps_writes_and_edit_avoids_restart() {
 }
 
 #[test]
-#[ignore = "needs an API server, root and Debian programs: run make test"]
+#[ignore = "needs an API server, root and Debian programs: run make test-system"]
 #[expect(
     clippy::disallowed_methods,
     reason = "the failover is measured in real time"

@@ -69,7 +69,7 @@ fn restarted_container_acquires_lease_in_new_term() {
 }
 
 #[test]
-#[ignore = "needs an API server and root: run make test"]
+#[ignore = "needs an API server and root: run make test-system"]
 fn transfer_annotation_changes_leader_and_census() {
     let group = Group::new(Timing::Short);
     let members = group.members(2);

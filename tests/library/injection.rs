@@ -5,22 +5,24 @@ mod patch;
 mod removal;
 mod warnings;
 
+use std::process::Command;
+
 use kubesup_settings::injection::{ANNOTATION, Injection};
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 
-use crate::support::api_server::ApiServer;
+use crate::support::api_server::{ApiServer, minor_version};
 use crate::support::kubectl::{dry_run_create, in_namespace};
 use crate::support::namespace::Namespace;
 use crate::support::package::TestDir;
-use crate::support::{block_on, wait_until};
+use crate::support::{repository, wait_until};
 
 const POLICY: &str = "manifests/inject-policy/policy.yaml";
 
 /// A namespace that enforces the `restricted` Pod Security Standard.
-struct Admission(Namespace<'static>);
+struct Admission<'a>(Namespace<'a>);
 
-impl Admission {
+impl Admission<'_> {
     /// Returns the admitted object and the warnings. Compares each Pod with the prediction of the commands.
     fn admit(&self, object: &Value) -> (Value, String) {
         let (admitted, warnings) = self.admit_in(&self.0.name, object);
@@ -176,25 +178,32 @@ fn injection(pod: &Value) -> Option<Injection> {
     Some(Injection::parse(text).expect(text))
 }
 
+/// Starts an API server that has `MutatingAdmissionPolicy`, and returns it with the policy for its version.
+///
+/// `make test` uses the beta API. `make test-versions` applies the unchanged file.
+#[expect(clippy::disallowed_methods, reason = "no kubesup runs in this process")]
+fn server_and_policy() -> (ApiServer, String) {
+    let path = repository().join(POLICY);
+    if minor_version() >= 36 {
+        let policy = std::fs::read_to_string(path).expect("the policy");
+        return (ApiServer::start(), policy);
+    }
+    let server = ApiServer::with_flags(&[
+        "--feature-gates=MutatingAdmissionPolicy=true,ImageVolume=true,ContainerRestartRules=true",
+        "--runtime-config=admissionregistration.k8s.io/v1beta1=true",
+    ]);
+    let script = repository().join("tests/tools/kubernetes/beta-policy.sed");
+    let adapted = Command::new("sed").arg("-f").args([script, path]).output();
+    let policy = String::from_utf8(adapted.expect("sed").stdout).expect("text");
+    (server, policy)
+}
+
 #[test]
 #[ignore = "needs an API server and kubectl: run make test"]
-fn policy_injects_since_1_36_and_is_unknown_before() {
-    let namespace = Namespace::new(ApiServer::shared());
-    let version = block_on(namespace.client().apiserver_version()).expect("a version");
-    let minor: u32 = version
-        .minor
-        .trim_end_matches('+')
-        .parse()
-        .expect("a number");
-    if minor < 36 {
-        let apply = ["apply", "--dry-run=server", "-f", POLICY];
-        let error = in_namespace(&namespace, &apply, "").expect_err("the API is absent");
-        let unknown = r#"no matches for kind "MutatingAdmissionPolicy""#;
-        assert!(error.contains(unknown), "{error}");
-        return;
-    }
-    // The policies affect only objects with the label, which no other test uses.
-    in_namespace(&namespace, &["apply", "-f", POLICY], "").expect("valid policies");
+fn policy_injects_and_warns() {
+    let (server, policy) = &server_and_policy();
+    let namespace = Namespace::new(server);
+    in_namespace(&namespace, &["apply", "-f", "-"], policy).expect("valid policies");
     let enforce = "pod-security.kubernetes.io/enforce=restricted";
     let label = ["label", "namespace", &namespace.name, enforce];
     in_namespace(&namespace, &label, "").expect("a label");

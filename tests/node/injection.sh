@@ -29,7 +29,7 @@ assert_rules_are_unchanged() {
 
 # Adds the label to a running release, without any permissions, and finally removes the label.
 test_label() {
-  local original files pod
+  local original files pod manifests
   upgrade first
   start_load
   original=$(k get "$workload" -o 'jsonpath={.spec}')
@@ -91,14 +91,19 @@ test_label() {
   await_pods
   await_serving first
   [ "$(k get "$workload" -o 'jsonpath={.spec}')" = "$original" ] || fail "the workload differs from the original: $original"
-  ! prints kubesup each_pod '{.metadata.annotations}{.spec}' || fail "the Pods still refer to kubesup"
+  manifests=$(each_pod '{.metadata.annotations}{.spec}') && [ -n "$manifests" ] || fail "cannot list the Pods"
+  ! grep kubesup <<<"$manifests" || fail "the Pods still refer to kubesup"
   pass "removing the label and the annotations restores the original workload"
 }
+
+# Checks only the latest Helm command, because each command overwrites the warnings.
+assert_no_warnings() { ! grep -i kubesup "$dir/warnings" || fail "the policy warns about correct values"; }
 
 # Installs a release before its permissions, and waits until its Pods join the rollout.
 install_before_rbac() {
   local pod
   upgrade first
+  assert_no_warnings
   start_load
   for pod in "${pods[@]}"; do
     await "$pod reports the missing protection" prints 'the canary is off: .*(Role|Service|ConfigMap|rbac)' status "$pod"
@@ -132,10 +137,10 @@ test_canary() {
   else
     apply_rbac
     upgrade first
+    assert_no_warnings
     start_load
     await_rollout 0
   fi
-  ! grep -i kubesup "$dir/warnings" || fail "the policy warns about correct values"
 
   upgrade good
   started=$(date +%s%3N)
@@ -219,7 +224,8 @@ test_plain() {
     upgrade $edit
     sync_volumes
     # Observe the stalled update for longer than a canary would need to apply the edit.
-    ! k rollout status "$workload" --timeout=20s >/dev/null 2>&1 || fail "the update with the $edit edit completed"
+    ! k rollout status "$workload" --timeout=20s >"$dir/update" 2>&1 && grep -q 'timed out waiting' "$dir/update" ||
+      fail "the update with the $edit edit did not stall: $(cat "$dir/update")"
     await_serving first
     [ "$(containers | grep -cxF "$recorded")" = 3 ] && [ "$(containers | wc -l)" -gt 3 ] || fail "expected the old Pods and a new Pod"
     [ -z "$(pods_without first)" ] || fail "the $edit edit affected $(pods_without first)"
@@ -385,7 +391,7 @@ run_concurrently() { # SCENARIO-PROGRAM...
   for scenario in "$@"; do wait "${jobs[$scenario]}" || failed+=" $scenario"; done
 }
 
-"$KUBECTL" apply --server-side -f "$NODE_RELEASE/install.yaml" >/dev/null
+"$KUBECTL" apply --server-side -f "$NODE_POLICY" >/dev/null
 create_client_network
 failed=
 if [ $# -gt 0 ]; then

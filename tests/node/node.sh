@@ -18,10 +18,13 @@ if [ "${1:-}" != --inside ]; then
     flock --nonblock 8 || { echo "waiting for another test node on this machine to stop" >&2; flock 8; }
   fi
   "$here/install.sh"
-  NODE_ASSETS=$("$here/../tools/kubernetes/build.sh" etcd kube-apiserver kube-controller-manager kube-scheduler kubelet kube-proxy)
+  programs=$("$here/../tools/install.py" etcd kube-apiserver kube-controller-manager kube-scheduler kubelet kube-proxy)
   NODE_CONTAINERD=$("$here/containerd.sh")
-  KUBECTL=$("$here/../tools/kubernetes/kubectl.sh")
+  KUBECTL=$("$here/../tools/install.py" kubectl)
   NODE_WORK=$(mktemp -d "${TMPDIR:-/tmp}/kubesup-node.XXXXXX")
+  NODE_ASSETS=$NODE_WORK/assets
+  mkdir "$NODE_ASSETS"
+  xargs -d '\n' ln -st "$NODE_ASSETS" <<<"$programs"
   NODE_CGROUP=$(basename "$NODE_WORK" | tr . -)
   export NODE_ASSETS NODE_CONTAINERD KUBECTL NODE_WORK NODE_CGROUP
   # The kubelet changes these machine-wide sysctls.
@@ -100,6 +103,18 @@ await() { # DESCRIPTION SECONDS COMMAND...
   exit 1
 }
 
+# Before Kubernetes 1.36, the label needs beta features. NODE_POLICY is the release's policy for this node's version.
+gates=() apis=() adapt=(cat)
+if [ "$("$NODE_ASSETS/kube-apiserver" --version | cut -d. -f2)" -lt 36 ]; then
+  gates=(--feature-gates=MutatingAdmissionPolicy=true,ImageVolume=true)
+  apis=(--runtime-config=admissionregistration.k8s.io/v1beta1=true)
+  adapt=(sed -f "$here/../tools/kubernetes/beta-policy.sed")
+fi
+if [ -n "${NODE_RELEASE:-}" ]; then
+  export NODE_POLICY=$work/conf/install.yaml
+  "${adapt[@]}" "$NODE_RELEASE/install.yaml" >"$NODE_POLICY"
+fi
+
 echo 'node-admin,admin,admin,system:masters' >"$work/conf/tokens.csv"
 start etcd "$NODE_ASSETS/etcd" --data-dir "$work/etcd" --unsafe-no-fsync --log-level=error \
   --listen-client-urls http://127.0.0.1:2379 --advertise-client-urls http://127.0.0.1:2379 --listen-peer-urls http://127.0.0.1:2380
@@ -107,7 +122,7 @@ key=$work/conf/pki/apiserver.key certificate=$work/conf/pki/apiserver.crt
 start kube-apiserver "$NODE_ASSETS/kube-apiserver" --etcd-servers=http://127.0.0.1:2379 --secure-port=6443 \
   --advertise-address=192.168.199.1 --cert-dir="$work/conf/pki" --authorization-mode=RBAC --token-auth-file="$work/conf/tokens.csv" \
   --service-account-issuer=https://kubernetes.default.svc --service-account-signing-key-file="$key" --service-account-key-file="$key" \
-  --service-cluster-ip-range=10.96.0.0/16 --kubelet-preferred-address-types=InternalIP --allow-privileged=true
+  --service-cluster-ip-range=10.96.0.0/16 --kubelet-preferred-address-types=InternalIP --allow-privileged=true "${gates[@]}" "${apis[@]}"
 export KUBECONFIG=$work/conf/kubeconfig
 await "the API server's certificate exists" 60 test -s "$certificate"
 cat >"$KUBECONFIG" <<CONFIG
@@ -188,7 +203,7 @@ if [ -e "/sys/fs/cgroup/cpuset/$NODE_CGROUP" ]; then
   done
 fi
 start kubelet "$NODE_ASSETS/kubelet" --config="$work/conf/kubelet.yaml" --kubeconfig="$KUBECONFIG" --root-dir="$work/kubelet" \
-  --hostname-override=node --node-ip=192.168.199.1 --cert-dir="$work/conf/kubelet-pki"
+  --hostname-override=node --node-ip=192.168.199.1 --cert-dir="$work/conf/kubelet-pki" "${gates[@]}"
 cat >"$work/conf/proxy.yaml" <<CONFIG
 apiVersion: kubeproxy.config.k8s.io/v1alpha1
 kind: KubeProxyConfiguration

@@ -26,7 +26,7 @@ enter_page() { # NAMESPACE PAGE
 each_pod() { kubectl get pods -o "jsonpath={range .items[*]}$1{'\n'}{end}"; } # TEMPLATE
 
 test_readme() {
-  local address before
+  local address addresses before
   enter_page readme README.md
   start_load readme
   trap 'kill $load' EXIT
@@ -39,7 +39,8 @@ test_readme() {
   expect 0 "kubectl get configmap web -o yaml" 'return oops'
   [ "$(kubectl get replicasets -o name | wc -l)" = 1 ] || fail "the edit started a rolling update"
   [ "$(each_pod '{..restartCount}' | xargs)" = "0 0 0 0" ] || fail "expected four Pods without restarts"
-  for address in $(each_pod '{.status.podIP}'); do expect 0 "on-node curl -fsS $address:8080" '^Hello$'; done
+  addresses=$(each_pod '{.status.podIP}') && [ -n "$addresses" ] || fail "cannot list the Pods"
+  for address in $addresses; do expect 0 "on-node curl -fsS $address:8080" '^Hello$'; done
   [ "$(sort -u requests)" = "ok Hello" ] && [ "$(wc -l <requests)" -gt $((before + 20)) ] ||
     fail "expected continuous, successful requests: $(uniq -c requests)"
   pass "the README's edit fails with nginx's error, and a new Pod starts. $(count_requests)"
@@ -82,6 +83,7 @@ test_guide() {
   local page=docs/how-to/add-kubesup-to-a-chart.md steps step
   enter_page guide $page
   mapfile -t steps < <(blocks $page sh)
+  grep -q '^kubectl exec ' < <(printf '%s\n' "${steps[@]:1}") || fail "$page has no step that shows the status"
   expect 0 "${steps[0]}" 'Warning: .*checksum/config'
   expect 0 "kubectl exec deployment/web -- cat /proc/1/comm" '^kubesup$'
   # The text names the annotations for the canary.
@@ -108,7 +110,7 @@ test_demo() {
 
 work=$(mktemp -d)
 # A background job ignores SIGINT by default, so env restores the default action.
-setsid env --default-signal=INT "$here/node.sh" "$here/demo-cluster.sh" >"$work/demo.log" 2>&1 &
+setsid env --default-signal=INT "$here/node.sh" "$here/demo-node.sh" >"$work/demo.log" 2>&1 &
 demo=$!
 trap 'kill $(jobs -p) 2>/dev/null || true; wait; rm -rf "$work"' EXIT
 # Each step of the demo has its own timeout.

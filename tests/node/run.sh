@@ -28,7 +28,7 @@ machine_state() {
   echo "# mounts"
   grep kubesup-node /proc/self/mountinfo || true
   echo "# links, routes and rules"
-  { ip -o link; ip route; iptables-save; } 2>/dev/null | grep -E '\bnode[01]\b|192\.168\.199\.' | sort || true
+  { ip -o link && ip route && iptables-save; } | { grep -E '\bnode[01]\b|192\.168\.199\.' || true; } | sort
   echo "# cgroups"
   find /sys/fs/cgroup -type d | grep -i kubesup-node || true
   echo "# settings"
@@ -76,7 +76,7 @@ for applet in awk cat chmod chown grep id ln mkdir mv rm sleep start-stop-daemon
 export NODE_IMAGES="$images/kubesup.tar $images/kubesup-demo.tar $images/next.tar $images/orphans.tar"
 # Builds Helm and the images for tests/node/charts. A node cannot download them.
 prepare_charts() {
-  HELM=$("$root/tests/tools/kubernetes/helm.sh")
+  HELM=$("$root/tests/tools/install.py" helm)
   export HELM
   # This image takes about as long to compress as the others together.
   "$here/rootfs.sh" prometheus SIGTERM /usr/bin/prometheus prometheus >"$images/prometheus" &
@@ -88,7 +88,7 @@ prepare_charts() {
 }
 # Builds Helm and the image for examples/chart.
 prepare_example() {
-  HELM=$("$root/tests/tools/kubernetes/helm.sh")
+  HELM=$("$root/tests/tools/install.py" helm)
   export HELM
   example_images="$images/kubesup.tar $("$here/rootfs.sh" nginx SIGQUIT /usr/sbin/nginx nginx)"
 }
@@ -98,7 +98,7 @@ if [ $# -gt 1 ]; then
   if [ "$1" -ef "$here/injection.sh" ]; then
     prepare_charts
     NODE_IMAGES=$chart_images
-  elif [[ $1 -ef $here/demo-cluster.sh || $1 -ef $here/record.sh || $1 -ef $here/readme.sh ]]; then
+  elif [[ $1 -ef $here/demo-node.sh || $1 -ef $here/record.sh || $1 -ef $here/readme.sh ]]; then
     prepare_example
     NODE_IMAGES=$example_images
   fi
@@ -117,11 +117,8 @@ DEMO_RESTRICTED=yes "$here/node.sh" "$here/demo.sh"
 assert_no_leaks "the restricted demo tests"
 
 echo "# frozen volume"
-if [ -e /dev/loop-control ]; then
-  unshare --mount "$here/frozen-volume.sh" "$binaries/kubesup"
-else
-  echo "NOT TESTED with a frozen volume: this machine has no loop devices" >&2
-fi
+[ -e /dev/loop-control ] || { echo "cannot test a frozen volume: /dev/loop-control does not exist; run modprobe loop" >&2; exit 1; }
+unshare --mount "$here/frozen-volume.sh" "$binaries/kubesup"
 assert_no_leaks "the frozen volume test"
 
 echo "# unmodified images, restricted"

@@ -176,7 +176,7 @@ fn listed(kubesup: &Kubesup) -> BTreeSet<u8> {
 }
 
 #[test]
-#[ignore = "needs an API server, root and Debian programs: run make test"]
+#[ignore = "needs an API server, root and Debian programs: run make test-system"]
 fn no_request_fails_during_endpoint_churn() {
     in_own_network_with_the_api_server(
         "packaging::example_nginx::no_request_fails_during_endpoint_churn",
@@ -257,7 +257,7 @@ fn no_request_fails_during_endpoint_churn() {
 }
 
 #[test]
-#[ignore = "needs an API server, root and Debian programs: run make test"]
+#[ignore = "needs an API server, root and Debian programs: run make test-system"]
 fn invalid_nginx_configuration_is_never_loaded() {
     in_own_network_with_the_api_server(
         "packaging::example_nginx::invalid_nginx_configuration_is_never_loaded",
@@ -310,7 +310,7 @@ fn invalid_nginx_configuration_is_never_loaded() {
 }
 
 #[test]
-#[ignore = "needs an API server, root and Debian programs: run make test"]
+#[ignore = "needs an API server, root and Debian programs: run make test-system"]
 fn follows_backend_rollout_while_edit_is_pending() {
     in_own_network_with_the_api_server(
         "packaging::example_nginx::follows_backend_rollout_while_edit_is_pending",

@@ -150,7 +150,7 @@ fn missing_file_is_reported() {
 }
 
 #[test]
-#[ignore = "installs cargo-cyclonedx, which is too slow for CI; `make soak` runs it"]
+#[ignore = "needs minutes to install cargo-cyclonedx: run make soak"]
 fn soak_sbom_lists_licenses_and_checksums() {
     let output = Command::new(repository().join("image/cyclonedx.sh"))
         .output()

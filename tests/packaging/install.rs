@@ -101,7 +101,7 @@ fn missing_directory_argument_is_reported() {
 
 /// Runs as in the image: with UID 65534 and only the mount writable. Requires root, like the PID 1 tests.
 #[test]
-#[ignore = "needs root: run make test"]
+#[ignore = "needs root: run make test-system"]
 fn unprivileged_user_installs_into_world_writable_directory() {
     let temp_dir = tempfile::tempdir().expect("a directory");
     // The kubelet creates an `emptyDir` with mode 0777.

@@ -8,3 +8,4 @@ pub mod kustomize;
 mod manifests;
 mod monitoring;
 mod release;
+mod tools;

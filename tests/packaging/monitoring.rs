@@ -32,16 +32,7 @@ fn root(path: &str) -> PathBuf {
 
 /// Runs promtool, and returns whether promtool succeeded and its output.
 fn promtool(arguments: &[&str], directory: &Path, input: &str) -> (bool, String) {
-    let built = Command::new(root("tests/tools/monitoring/promtool.sh"))
-        .stderr(Stdio::inherit())
-        .output()
-        .expect("bash");
-    assert!(
-        built.status.success(),
-        "cannot build promtool; see the output above"
-    );
-    let program = String::from_utf8(built.stdout).expect("a path");
-    let mut child = Command::new(program.trim())
+    let mut child = Command::new(programs().join("promtool"))
         .args(arguments)
         .current_dir(directory)
         .stdin(Stdio::piped())
@@ -173,7 +164,7 @@ fn collect_strings(value: &Value, key: &str, found: &mut Vec<String>) {
 }
 
 #[test]
-#[ignore = "needs an API server and promtool: run make test"]
+#[ignore = "needs an API server and promtool: run make test-system"]
 fn metrics_pass_promtool_check() {
     // These two metrics keep their Habitat names for compatibility with existing dashboards.
     let habitat = [
@@ -198,7 +189,7 @@ fn metrics_pass_promtool_check() {
 }
 
 #[test]
-#[ignore = "needs kubectl and promtool: run make test"]
+#[ignore = "needs kubectl and promtool: run make test-system"]
 fn each_alert_fires_on_its_condition() {
     let rules = one(&objects(), "PrometheusRule");
     let dir = TestDir::new();
@@ -256,7 +247,7 @@ fn assert_expressions_parse(dashboard: &Value) {
 }
 
 #[test]
-#[ignore = "needs an API server, kubectl, promtool and Debian programs: run make test"]
+#[ignore = "needs an API server, kubectl, promtool and Debian programs: run make test-system"]
 fn rules_and_dashboard_query_existing_metrics() {
     let objects = objects();
     let dashboard = one(&objects, "ConfigMap");

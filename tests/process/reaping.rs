@@ -177,7 +177,7 @@ fn zombies_are_rare_while_hooks_run_continuously() {
 /// The script makes the kernel reuse the PID of the exited program. If a kubesup thread gets that PID first, the
 /// program exits and tries again.
 #[test]
-#[ignore = "needs root: run make test"]
+#[ignore = "needs root: run make test-system"]
 fn reused_pid_belongs_to_new_program() {
     // Each failed run resets the PID counter to the same value, because kubesup's threads also use PIDs.
     let script = "trap 'echo told; exit 0' TERM; rm -f left; \
@@ -206,7 +206,7 @@ fn reused_pid_belongs_to_new_program() {
 
 /// Creates orphans in batches of 100 that exit at the same time.
 #[test]
-#[ignore = "needs root: run make test"]
+#[ignore = "needs root: run make test-system"]
 fn pid_1_reaps_every_orphan_in_burst() {
     let batches = orphans() / 100;
     let script = format!(

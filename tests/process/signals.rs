@@ -166,7 +166,7 @@ fn parent_of(pid: &str) -> u32 {
 }
 
 #[test]
-#[ignore = "needs root: run make test"]
+#[ignore = "needs root: run make test-system"]
 fn pid_1_forwards_signals_and_stops_on_sigterm() {
     let mut kubesup = AsPid1::start(&["--signal-target", "group"], LISTENER);
     let pid = kubesup.pid();

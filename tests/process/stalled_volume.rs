@@ -68,7 +68,7 @@ fn assert_supervises(kubesup: &Kubesup) {
 }
 
 #[test]
-#[ignore = "needs root and FUSE: run make test"]
+#[ignore = "needs root and FUSE: run make test-system"]
 fn health_output_is_served_while_logs_are_stalled() {
     let package = demo_package();
     let kubesup = builder(&package).start();
@@ -80,7 +80,7 @@ fn health_output_is_served_while_logs_are_stalled() {
 }
 
 #[test]
-#[ignore = "needs root and FUSE: run make test"]
+#[ignore = "needs root and FUSE: run make test-system"]
 fn stalled_hook_directory_only_fails_hook() {
     let package = demo_package();
     let kubesup = builder(&package)
@@ -94,7 +94,7 @@ fn stalled_hook_directory_only_fails_hook() {
 }
 
 #[test]
-#[ignore = "needs root and FUSE: run make test"]
+#[ignore = "needs root and FUSE: run make test-system"]
 fn stalled_watched_directories_do_not_block_supervision() {
     let (package, user) = (demo_package(), TestDir::new());
     let kubesup = builder(&package)
@@ -112,7 +112,7 @@ fn stalled_watched_directories_do_not_block_supervision() {
 }
 
 #[test]
-#[ignore = "needs root and FUSE: run make test"]
+#[ignore = "needs root and FUSE: run make test-system"]
 fn stalled_termination_log_does_not_block_exit() {
     let (package, volume) = (demo_package(), TestDir::new());
     let mut kubesup = builder(&package)

@@ -36,7 +36,7 @@ fn run(dir: &TestDir, flags: &[&str], command: &[&str]) -> String {
 }
 
 #[test]
-#[ignore = "needs root: run make test"]
+#[ignore = "needs root: run make test-system"]
 fn command_inherits_stdin_depending_on_settings() {
     let stdout_with = |flags: &[&str]| run(&TestDir::new(), flags, &["cat"]);
     assert_eq!(stdout_with(&["--once"]), "x\n");

@@ -103,7 +103,7 @@ fn connect(address: &str) -> io::Result<(TcpStream, String)> {
 }
 
 #[test]
-#[ignore = "needs PostgreSQL: run make test"]
+#[ignore = "needs PostgreSQL: run make test-system"]
 #[expect(clippy::disallowed_methods, reason = "initdb is a child of the test")]
 fn postgresql_with_idle_client_restarts_without_recovery() {
     let (dir, work, port) = (TestDir::new(), TestDir::new(), Port::reserve());

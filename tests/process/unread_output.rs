@@ -254,7 +254,7 @@ fn full_inherited_pipe_does_not_block_kubesup() {
 }
 
 #[test]
-#[ignore = "needs root: run make test"]
+#[ignore = "needs root: run make test-system"]
 fn full_sockets_and_foreign_pipes_do_not_block() {
     run_scenario(Destination::Sockets, &[]);
     run_scenario(Destination::ForeignPipes, &[]);
@@ -309,7 +309,7 @@ fn lost_lines_are_reported_when_output_resumes() {
 }
 
 #[test]
-#[ignore = "needs root: run make test"]
+#[ignore = "needs root: run make test-system"]
 fn startup_error_exits_when_stderr_is_full() {
     for destination in [
         Destination::OnePipe,

@@ -22,7 +22,7 @@ fn start(package: &TestDir, user: &str) -> Kubesup {
 }
 
 #[test]
-#[ignore = "needs root: run make test"]
+#[ignore = "needs root: run make test-system"]
 fn program_has_user_ids_and_can_reopen_stdout() {
     let package = demo_package();
     package.write("hooks/run", PRINT_IDS);
@@ -33,7 +33,7 @@ fn program_has_user_ids_and_can_reopen_stdout() {
 }
 
 #[test]
-#[ignore = "needs root: run make test"]
+#[ignore = "needs root: run make test-system"]
 fn user_without_passwd_entry_is_not_in_root_group() {
     let package = demo_package();
     package.write("hooks/run", PRINT_IDS);
@@ -41,7 +41,7 @@ fn user_without_passwd_entry_is_not_in_root_group() {
 }
 
 #[test]
-#[ignore = "needs root: run make test"]
+#[ignore = "needs root: run make test-system"]
 fn unknown_user_is_reported_and_blocks_startup() {
     let package = demo_package();
     package.write("hooks/run", PRINT_IDS);
@@ -52,7 +52,7 @@ fn unknown_user_is_reported_and_blocks_startup() {
 
 /// Runs as root with a capability dropped, as a Pod can. UID 0 alone is not sufficient to switch users.
 #[test]
-#[ignore = "needs root: run make test"]
+#[ignore = "needs root: run make test-system"]
 fn missing_capabilities_keep_current_user_with_warning() {
     for dropped in ["-setuid", "-setgid", "-chown"] {
         let package = demo_package();
@@ -83,7 +83,7 @@ fn missing_capabilities_keep_current_user_with_warning() {
 
 /// The service user could stop, kill or limit such a thread, and therefore kubesup.
 #[test]
-#[ignore = "needs root: run make test"]
+#[ignore = "needs root: run make test-system"]
 fn no_kubesup_thread_runs_as_service_user() {
     let package = demo_package();
     package.write("hooks/run", "#!/bin/sh\nexit 3\n");
@@ -124,7 +124,7 @@ fn no_kubesup_thread_runs_as_service_user() {
 }
 
 #[test]
-#[ignore = "needs root: run make test"]
+#[ignore = "needs root: run make test-system"]
 fn exec_failure_as_user_reports_status_and_cause() {
     let dir = TestDir::new();
     std::fs::set_permissions(dir.path(), std::fs::Permissions::from_mode(0o755)).expect("a mode");
@@ -155,7 +155,7 @@ fn exec_failure_as_user_reports_status_and_cause() {
 }
 
 #[test]
-#[ignore = "needs root: run make test"]
+#[ignore = "needs root: run make test-system"]
 fn user_switch_works_after_binary_is_deleted() {
     let dir = demo_package();
     let script =
@@ -207,7 +207,7 @@ fn user_switch_works_after_binary_is_deleted() {
 }
 
 #[test]
-#[ignore = "needs root: run make test"]
+#[ignore = "needs root: run make test-system"]
 fn service_user_keeps_pod_groups_except_root() {
     for fs_group in [2000, 0] {
         let package = demo_package();

@@ -8,7 +8,7 @@ use crate::support::package::{TestDir, demo_package};
 use crate::support::{WAIT_TIMEOUT, wait_for};
 
 #[test]
-#[ignore = "needs root: run make test"]
+#[ignore = "needs root: run make test-system"]
 fn children_and_relative_paths_use_initial_directory() {
     let dir = demo_package();
     dir.write(

@@ -268,7 +268,7 @@ fn signal_to_only_member_is_reported_as_unconfirmed() {
 }
 
 #[test]
-#[ignore = "needs an API server and a browser: run make test"]
+#[ignore = "needs an API server and a browser: run make test-system"]
 fn page_shows_revision_and_progress_of_each_member() {
     let mut group = Group::new(1);
     let stable = group.latest.clone();
@@ -298,7 +298,7 @@ fn page_shows_revision_and_progress_of_each_member() {
 
 /// If `KUBESUP_WRITE_DOCS` is set, this test also writes the screenshot for the README.
 #[test]
-#[ignore = "needs an API server and a browser: run make test"]
+#[ignore = "needs an API server and a browser: run make test-system"]
 fn page_and_status_report_failed_canary_once() {
     let group = Group::in_namespace(Namespace::named(ApiServer::shared(), "prod".to_owned()));
     group.grant(ALL_VERBS);

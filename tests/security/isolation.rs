@@ -28,13 +28,13 @@ fn as_other_user(package: &TestDir) -> Builder {
 }
 
 #[test]
-#[ignore = "needs root: run make test"]
+#[ignore = "needs root: run make test-system"]
 fn hostile_program_gains_nothing_across_container_restarts() {
     assert_attack_fails(as_other_user, "", "");
 }
 
 #[test]
-#[ignore = "needs root: run make test"]
+#[ignore = "needs root: run make test-system"]
 fn hostile_program_that_drops_privileges_itself_gains_nothing() {
     // The entrypoint of an image prepares its data directory in this way before it runs `gosu`.
     // The program stays in the group of the volume.
@@ -127,7 +127,7 @@ fn assert_attack_fails(builder: fn(&TestDir) -> Builder, prologue: &str, option:
 }
 
 #[test]
-#[ignore = "needs root: run make test"]
+#[ignore = "needs root: run make test-system"]
 fn program_does_not_start_if_it_can_modify_trusted_paths() {
     let (package, shared) = (demo_package(), TestDir::new());
     set_mode(shared.path(), 0o777);
@@ -157,7 +157,7 @@ fn program_does_not_start_if_it_can_modify_trusted_paths() {
 }
 
 #[test]
-#[ignore = "needs root: run make test"]
+#[ignore = "needs root: run make test-system"]
 fn root_program_starts_if_root_directory_cannot_be_protected() {
     let (package, shared) = (demo_package(), TestDir::in_tmp());
     set_mode(shared.path(), 0o777);
@@ -169,7 +169,7 @@ fn root_program_starts_if_root_directory_cannot_be_protected() {
 }
 
 #[test]
-#[ignore = "needs root: run make test"]
+#[ignore = "needs root: run make test-system"]
 fn root_does_not_send_credentials_from_writable_directory() {
     let (package, shared, private) = (demo_package(), TestDir::in_tmp(), TestDir::new());
     set_mode(shared.path(), 0o777);
@@ -187,7 +187,7 @@ fn root_does_not_send_credentials_from_writable_directory() {
 }
 
 #[test]
-#[ignore = "needs root: run make test"]
+#[ignore = "needs root: run make test-system"]
 fn watch_follows_links_only_inside_writable_directory() {
     let (package, shared, private) = (demo_package(), TestDir::in_tmp(), TestDir::new());
     set_mode(shared.path(), 0o777);

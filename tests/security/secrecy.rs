@@ -33,7 +33,7 @@ fn package() -> TestDir {
 }
 
 #[test]
-#[ignore = "needs root: run make test"]
+#[ignore = "needs root: run make test-system"]
 fn hooks_with_secrets_and_logs_are_not_world_readable() {
     let dir = package();
     dir.write("pod.yaml", SECRET);
@@ -350,7 +350,7 @@ fn render_output_with_secrets_is_not_world_readable() {
 }
 
 #[test]
-#[ignore = "needs root: run make test"]
+#[ignore = "needs root: run make test-system"]
 fn root_owned_by_another_user_is_rejected() {
     let dir = package();
     let root = tempfile::tempdir().expect("a root directory");
@@ -367,7 +367,7 @@ fn root_owned_by_another_user_is_rejected() {
 
 /// Files in `/proc/PID` belong to the user of the process if the process is dumpable, and to root otherwise.
 #[test]
-#[ignore = "needs root: run make test"]
+#[ignore = "needs root: run make test-system"]
 fn kubesup_is_not_dumpable() {
     let dir = TestDir::new();
     chown(dir.path(), Some(65534), Some(65534)).expect("root");

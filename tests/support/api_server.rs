@@ -10,18 +10,18 @@ use std::fs::{self, File};
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::sync::{Mutex, OnceLock};
+use std::sync::{LazyLock, Mutex, OnceLock};
 use std::time::Duration;
 
 use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::{Client, Config};
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal, kill_process, setpriority_process};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use super::kubesup::http_post;
 use super::port::Port;
-use super::{audit, block_on, network, repository, wait_for};
+use super::{audit, block_on, network, tools, wait_for};
 
 /// A user of the API server, authenticated by a static token.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -58,9 +58,8 @@ pub struct ApiServer {
     dir: PathBuf,
     /// Removes the directory on drop, if this process created it.
     _temp_dir: Option<TempDir>,
-    assets: PathBuf,
-    /// The `nice` value of both servers.
-    niceness: i8,
+    /// Additional arguments of the API server.
+    flags: Vec<String>,
     /// The ports stay reserved so that both servers can restart at the same addresses.
     port: Port,
     etcd_port: Port,
@@ -76,7 +75,7 @@ struct Guarded {
 }
 
 impl Guarded {
-    fn start(program: &Path, arguments: &[String], log: &Path, niceness: i8) -> Guarded {
+    fn start(program: &Path, arguments: &[String], log: &Path) -> Guarded {
         let pid_file = log.with_extension("pid");
         let log = File::create(log).expect("a log file");
         let shell = Command::new("/bin/sh")
@@ -85,8 +84,6 @@ impl Guarded {
                 r#""$@" & pid=$!; echo $pid >"$0"; cat >/dev/null; kill -9 $pid; wait"#,
             ])
             .arg(&pid_file)
-            // Without the privilege to set the priority, `nice` prints a warning and still runs the program.
-            .args(["nice", "-n", &niceness.to_string()])
             .arg(program)
             .args(arguments)
             // With a single thread, Lease writes would queue behind large responses.
@@ -113,24 +110,24 @@ impl Drop for Guarded {
     }
 }
 
-/// Returns the directory with `etcd` and `kube-apiserver`, and builds them if `make test` has not.
-fn assets() -> &'static Path {
-    static ASSETS: OnceLock<PathBuf> = OnceLock::new();
-    ASSETS.get_or_init(|| {
-        if let Some(directory) = std::env::var_os("KUBESUP_TEST_ASSETS") {
-            return directory.into();
-        }
-        let script = repository().join("tests/tools/kubernetes/build.sh");
-        let built = Command::new(script)
-            .stderr(Stdio::inherit())
-            .output()
-            .expect("bash");
-        assert!(
-            built.status.success(),
-            "cannot build the control plane; see the output above and `make test`"
-        );
-        PathBuf::from(String::from_utf8(built.stdout).expect("a path").trim())
-    })
+static ETCD: LazyLock<PathBuf> = LazyLock::new(|| tools::install("etcd"));
+static KUBE_APISERVER: LazyLock<PathBuf> = LazyLock::new(|| tools::install("kube-apiserver"));
+
+/// Returns the minor version of the API server, such as 34.
+pub fn minor_version() -> u32 {
+    let output = Command::new(&*KUBE_APISERVER).arg("--version").output();
+    let text = String::from_utf8(output.expect("the API server starts").stdout).expect("text");
+    let minor = text.split('.').nth(1).and_then(|minor| minor.parse().ok());
+    minor.expect(&text)
+}
+
+/// Lowers the priority of this process and its future children. On Linux, each thread has its own priority.
+fn lower_priority() {
+    for thread in fs::read_dir("/proc/self/task").expect("/proc").flatten() {
+        let id = thread.file_name().to_string_lossy().parse();
+        // The thread may have exited, or may already have a lower priority.
+        let _ = setpriority_process(Pid::from_raw(id.expect("a thread ID")), 10);
+    }
 }
 
 /// Returns whether this process is the executable of the black-box tests.
@@ -146,13 +143,15 @@ impl ApiServer {
     pub fn shared() -> &'static ApiServer {
         static SHARED: OnceLock<ApiServer> = OnceLock::new();
         SHARED.get_or_init(|| match network::outer_api_server() {
-            // Tests allow 300 ms for a Lease write, and a real API server does not share CPUs with its clients, so
-            // raise the priority. Benchmarks and tests that mostly wait keep the default priority, because server
-            // startup would starve concurrent tests.
-            None if is_black_box_test() && std::env::var_os("KUBESUP_TEST_PATIENT").is_none() => {
-                ApiServer::with_niceness(-15)
+            None => {
+                let server = ApiServer::start();
+                // Tests allow 300 ms for a Lease write, and a real API server does not share CPUs with its clients.
+                // Only root could raise the priority of the server.
+                if is_black_box_test() {
+                    lower_priority();
+                }
+                server
             }
-            None => ApiServer::start(),
             Some((dir, port)) => ApiServer::attach(dir, port),
         })
     }
@@ -162,8 +161,7 @@ impl ApiServer {
         ApiServer {
             dir,
             _temp_dir: None,
-            assets: PathBuf::new(),
-            niceness: 0,
+            flags: Vec::new(),
             port,
             etcd_port: Port::reserve(),
             peer_port: Port::reserve(),
@@ -174,11 +172,11 @@ impl ApiServer {
 
     /// Starts a dedicated API server, which the test may kill.
     pub fn start() -> ApiServer {
-        ApiServer::with_niceness(0)
+        ApiServer::with_flags(&[])
     }
 
-    fn with_niceness(niceness: i8) -> ApiServer {
-        let assets = assets().to_owned();
+    /// Starts a dedicated API server with additional arguments.
+    pub fn with_flags(flags: &[&str]) -> ApiServer {
         let temp_dir = tempfile::tempdir().expect("a directory");
         let dir = temp_dir.path().to_owned();
         let line = |user: User, group: &str| {
@@ -196,8 +194,7 @@ impl ApiServer {
         let server = ApiServer {
             dir,
             _temp_dir: Some(temp_dir),
-            assets,
-            niceness,
+            flags: flags.iter().map(ToString::to_string).collect(),
             port: Port::reserve(),
             etcd_port: Port::reserve(),
             peer_port: Port::reserve(),
@@ -224,7 +221,7 @@ impl ApiServer {
             "--log-level=error".to_owned(),
         ];
         let log = dir.join("etcd.log");
-        let etcd = Guarded::start(&self.assets.join("etcd"), &arguments, &log, self.niceness);
+        let etcd = Guarded::start(&ETCD, &arguments, &log);
         *self.etcd.lock().expect("the lock is not poisoned") = Some(etcd);
     }
 
@@ -328,12 +325,8 @@ impl ApiServer {
             format!("--audit-log-path={}", self.audit_log().display()),
         ];
         let log = dir.join("kube-apiserver.log");
-        let started = Guarded::start(
-            &self.assets.join("kube-apiserver"),
-            &arguments,
-            &log,
-            self.niceness,
-        );
+        let arguments = [arguments.as_slice(), &self.flags].concat();
+        let started = Guarded::start(&KUBE_APISERVER, &arguments, &log);
         *self.program.lock().expect("the lock is not poisoned") = Some(started);
         wait_for("the API server is ready", Duration::from_secs(60), || {
             let tail = || {

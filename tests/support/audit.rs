@@ -31,7 +31,7 @@ struct Event {
 
 /// Returns the requests of `user` in the namespace in order, such as `list leases`, `update leases` or `watch pods`.
 pub fn requests(namespace: &Namespace<'_>, user: User) -> Vec<String> {
-    let log = fs::read_to_string(namespace.server.audit_log()).unwrap_or_default();
+    let log = fs::read_to_string(namespace.server.audit_log()).expect("the audit log");
     let events = log
         .lines()
         // Most lines belong to other tests.

@@ -13,35 +13,21 @@ use serde_json::Value;
 
 use super::api_server::{ApiServer, User};
 use super::namespace::Namespace;
-use super::repository;
+use super::{repository, tools};
 
 /// The stdout of a command on success, or its stderr on failure.
 pub type ToolResult = Result<String, String>;
 
-/// Returns the path of a tool, and builds the tool if `make test` has not.
-fn built(name: &str) -> PathBuf {
-    let script = format!("tests/tools/kubernetes/{name}.sh");
-    let built = Command::new(repository().join(script))
-        .stderr(Stdio::inherit())
-        .output()
-        .expect("bash");
-    assert!(
-        built.status.success(),
-        "cannot build {name}; see the output above"
-    );
-    PathBuf::from(String::from_utf8(built.stdout).expect("a path").trim())
-}
-
 /// Returns the path of kubectl.
 pub fn kubectl_program() -> &'static Path {
     static PROGRAM: OnceLock<PathBuf> = OnceLock::new();
-    PROGRAM.get_or_init(|| built("kubectl"))
+    PROGRAM.get_or_init(|| tools::install("kubectl"))
 }
 
 /// Returns the path of helm.
 pub fn helm_program() -> &'static Path {
     static PROGRAM: OnceLock<PathBuf> = OnceLock::new();
-    PROGRAM.get_or_init(|| built("helm"))
+    PROGRAM.get_or_init(|| tools::install("helm"))
 }
 
 /// Runs helm without an API server.

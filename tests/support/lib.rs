@@ -31,6 +31,7 @@ pub mod port;
 pub mod rbac;
 pub mod tcp_proxy;
 pub mod timing;
+pub mod tools;
 
 use std::fmt::Debug;
 use std::path::Path;

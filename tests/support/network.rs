@@ -7,8 +7,8 @@ use std::sync::OnceLock;
 
 use super::api_server::ApiServer;
 use super::port::Port;
-use super::repository;
 use super::tcp_proxy::{ProxyAddress, TcpProxy};
+use super::tools;
 
 /// The environment variable that marks a process inside the network namespace.
 const INSIDE: &str = "TESTS_OWN_NETWORK";
@@ -100,26 +100,13 @@ fn rerun_in_namespace(test: &str, environment: &[(&str, &str)]) {
 }
 
 /// Returns the directory that contains the default programs of `tests/tools/programs.sh`.
-#[expect(
-    clippy::disallowed_methods,
-    reason = "the test waits for its own children"
-)]
 pub fn programs() -> &'static Path {
     static PROGRAMS_DIR: OnceLock<PathBuf> = OnceLock::new();
     PROGRAMS_DIR.get_or_init(|| {
         if let Some(directory) = std::env::var_os(PROGRAMS) {
             return directory.into();
         }
-        let script = repository().join("tests/tools/programs.sh");
-        let output = Command::new(script)
-            .stderr(Stdio::inherit())
-            .output()
-            .expect("bash");
-        assert!(
-            output.status.success(),
-            "cannot install the third-party programs; see the output above"
-        );
-        PathBuf::from(String::from_utf8(output.stdout).expect("a path").trim())
+        tools::run_installer("programs.sh", &[])
     })
 }
 

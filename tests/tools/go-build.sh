@@ -47,7 +47,9 @@ if [ ${#missing[@]} -gt 0 ]; then
     program=${pair%%=*}
     [ -x "$cache/$program" ] && continue
     echo "building $program ($name $version) for the first time, which takes several minutes" >&2
-    (cd "$dir" && CGO_ENABLED=0 GOFLAGS='-mod=readonly -trimpath -buildvcs=false' go build -ldflags "$flags" -o "$cache/$program.part" "${pair#*=}") >&2
+    # Inlining and debug information take much of the build time, and the tests need neither.
+    (cd "$dir" && CGO_ENABLED=0 GOFLAGS='-mod=readonly -trimpath -buildvcs=false' \
+      go build -gcflags='all=-l -dwarf=false' -ldflags "$flags" -o "$cache/$program.part" "${pair#*=}") >&2
     mv "$cache/$program.part" "$cache/$program"
   done
 fi

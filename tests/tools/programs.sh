@@ -10,7 +10,7 @@ set -euo pipefail
 programs=("$@")
 [ ${#programs[@]} -gt 0 ] || programs=(
   redis-server redis-cli redis-check-rdb nginx haproxy prometheus promtool ip tini named dig postgres initdb psql
-  apache2 pgbouncer php-fpm caddy
+  apache2 pgbouncer php-fpm caddy prometheus-blackbox-exporter
 )
 # The PATH of a regular user may lack the sbin directories.
 PATH=$PATH:/usr/sbin:/sbin
@@ -19,7 +19,7 @@ packages_of() { # PROGRAM
   case $1 in
     redis-server) echo redis-server ;;
     redis-cli | redis-check-rdb) echo redis-tools ;;
-    nginx | haproxy | prometheus | pgbouncer | caddy | tini | dumb-init) echo "$1" ;;
+    nginx | haproxy | prometheus | prometheus-blackbox-exporter | pgbouncer | caddy | tini | dumb-init) echo "$1" ;;
     promtool) echo "prometheus $(apt-cache pkgnames promtool)" ;; # Newer releases have a separate package.
     apache2) echo apache2-bin ;;
     php-fpm) apt-cache depends php-fpm | grep -oE 'php[0-9.]+-fpm$' ;;
@@ -74,10 +74,15 @@ if [ ${#missing[@]} -gt 0 ]; then
       done
   )
   echo "unpacking ${missing[*]} from Debian packages (first run only)" >&2
-  mkdir -p "$cache/packages"
+  # An interrupted run may have left a partial download.
+  rm -rf "$cache/packages"
+  mkdir "$cache/packages"
   download() { (cd "$cache/packages" && apt-get download -q "$@" >&2); }
   # Stale package lists can name removed versions, because Chromium is updated weekly.
-  download "${packages[@]}" || { apt-get update >&2 && download "${packages[@]}"; }
+  download "${packages[@]}" || { apt-get update >&2 && download "${packages[@]}"; } || {
+    echo "cannot download the Debian packages ${packages[*]}; check the network, and run the command again" >&2
+    exit 1
+  }
   # A virtual package fails the whole download, so retry individually. The list also contains its provider.
   download "${libraries[@]}" || for package in "${libraries[@]}"; do download "$package" || true; done
   for package in "$cache"/packages/*.deb; do dpkg-deb -x "$package" "$cache/root"; done
@@ -97,6 +102,10 @@ if [ ${#missing[@]} -gt 0 ]; then
     if [[ $needs != *"not found"* ]]; then # A wrapper script would distort benchmarks.
       ln -sf "$file" "$bin/$program"
       continue
+    fi
+    if [[ $(LC_ALL=C LD_LIBRARY_PATH=$paths ldd "$file" 2>&1) == *"not found"* ]]; then
+      echo "cannot download the libraries of $program; check the network, run apt-get update, and run the command again" >&2
+      exit 1
     fi
     printf '#!/bin/bash\nLD_LIBRARY_PATH=%q${LD_LIBRARY_PATH:+:$LD_LIBRARY_PATH} exec %q "$@"\n' "$paths" "$file" >"$bin/$program.part"
     chmod +x "$bin/$program.part"

@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    #[ignore = "needs root: run make test"]
+    #[ignore = "needs root: run make test-system"]
     fn stages_only_new_files_and_preserves_current() {
         let owner = Owner { uid: 42, gid: 43 };
         let (_dir, svc, mut files) = service(Some(owner));

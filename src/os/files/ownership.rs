@@ -37,7 +37,7 @@ mod tests {
     use super::*;
 
     #[test]
-    #[ignore = "needs root: run make test"]
+    #[ignore = "needs root: run make test-system"]
     fn rejects_untrusted_owner_with_suggested_fix() {
         let dir = tempfile::tempdir().unwrap();
         let root = dir.path().join("root");

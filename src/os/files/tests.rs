@@ -407,7 +407,7 @@ fn secret_hooks_become_private_without_content_change() {
 
 /// Requires root, as kubesup does to switch users.
 #[test]
-#[ignore = "needs root: run make test"]
+#[ignore = "needs root: run make test-system"]
 fn service_group_can_execute_but_not_modify_hooks() {
     let root = tempfile::tempdir().unwrap();
     let svc = root.path().join("svc/demo");
@@ -495,7 +495,7 @@ fn applies_configured_mode_without_content_change() {
 
 /// Requires root to change file ownership.
 #[test]
-#[ignore = "needs root: run make test"]
+#[ignore = "needs root: run make test-system"]
 fn preserves_group_of_shared_volume() {
     let root = tempfile::tempdir().unwrap();
     std::os::unix::fs::chown(root.path(), None, Some(2000)).unwrap();

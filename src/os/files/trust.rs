@@ -241,7 +241,7 @@ mod tests {
     use super::*;
 
     #[test]
-    #[ignore = "needs root: run make test"]
+    #[ignore = "needs root: run make test-system"]
     fn reports_each_path_that_user_can_modify() {
         let dir = tempfile::tempdir().unwrap();
         let at = |path: &str| dir.path().canonicalize().unwrap().join(path);

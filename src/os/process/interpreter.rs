@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    #[ignore = "needs root: run make test"]
+    #[ignore = "needs root: run make test-system"]
     fn reports_missing_irregular_or_non_executable_interpreter() {
         let dir = tempfile::tempdir().expect("a directory");
         std::fs::set_permissions(dir.path(), std::fs::Permissions::from_mode(0o755))

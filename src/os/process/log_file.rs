@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    #[ignore = "needs root: run make test"]
+    #[ignore = "needs root: run make test-system"]
     fn device_is_written_but_not_modified() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("null");

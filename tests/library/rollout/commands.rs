@@ -504,7 +504,7 @@ fn invalid_state_and_missing_permissions_name_fix() {
 }
 
 #[test]
-#[ignore = "needs an API server and root: run make test"]
+#[ignore = "needs an API server and root: run make test-system"]
 #[expect(
     clippy::disallowed_methods,
     reason = "the command is a child of the test, not of kubesup"

@@ -1,4 +1,4 @@
-# Runs the README's example under load. Sourced by demo-cluster.sh, readme.sh and record.sh.
+# Runs the README's example under load. Sourced by demo-node.sh, readme.sh and record.sh.
 # The functions use the current directory for their files, and the namespace of the current context.
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../../.." && pwd)
 
@@ -60,7 +60,7 @@ SCRIPT
   local -x CONTAINERD_SUPPRESS_DEPRECATION_WARNINGS=true
   image=$(ctr --namespace k8s.io images list --quiet | grep '/nginx:node$')
   ctr --namespace k8s.io images tag "$image" "${image%/*}/$(sed -n 's/^image: //p' "$root/examples/chart/values.yaml")" >/dev/null
-  kubectl apply -f "$NODE_RELEASE/install.yaml" >/dev/null
+  kubectl apply -f "$NODE_POLICY" >/dev/null
   await "the policy is active" policy_is_active
 }
 policy_is_active() {

@@ -2,36 +2,23 @@
 //!
 //! Kustomize and Helm must render the same objects. The API server must accept them, and reject unknown fields and
 //! wrong types.
-#![expect(
-    clippy::disallowed_methods,
-    reason = "the test spawns the script outside of kubesup"
-)]
 
-use std::process::{Command, Stdio};
 use std::sync::OnceLock;
 
 use serde_json::{Value, json};
 
-use super::{documents, objects, one, root};
+use super::{documents, objects, one};
 use crate::packaging::kustomize::{pathdiff, render_chart};
 use crate::support::api_server::ApiServer;
 use crate::support::kubectl::{ToolResult, in_namespace, kubectl};
 use crate::support::namespace::Namespace;
 use crate::support::package::TestDir;
-use crate::support::{WAIT_TIMEOUT, repository, wait_for};
+use crate::support::{WAIT_TIMEOUT, repository, tools, wait_for};
 
 /// Returns the path of the CRDs.
 fn crd_path() -> String {
-    let fetched = Command::new(root("tests/tools/monitoring/operator.sh"))
-        .stderr(Stdio::inherit())
-        .output()
-        .expect("bash");
-    assert!(
-        fetched.status.success(),
-        "cannot fetch the operator's CRDs; see the output above"
-    );
-    let text = String::from_utf8(fetched.stdout).expect("a path");
-    text.trim().to_owned()
+    let path = tools::run_installer("monitoring/operator.sh", &[]);
+    path.display().to_string()
 }
 
 /// Returns a namespace on an API server that has the CRDs installed.
@@ -58,7 +45,7 @@ fn apply(namespace: &Namespace<'_>, objects: &[Value]) -> ToolResult {
 }
 
 #[test]
-#[ignore = "needs an API server, kubectl and the Prometheus operator CRDs: run make test"]
+#[ignore = "needs an API server, kubectl and the Prometheus operator CRDs: run make test-system"]
 fn api_server_accepts_monitoring_component() {
     let (namespace, all) = (namespace(), objects());
     let printed = apply(&namespace, &all).expect("accepted");
@@ -72,7 +59,7 @@ fn api_server_accepts_monitoring_component() {
 }
 
 #[test]
-#[ignore = "needs an API server, kubectl and the Prometheus operator CRDs: run make test"]
+#[ignore = "needs an API server, kubectl and the Prometheus operator CRDs: run make test-system"]
 fn unknown_field_and_wrong_type_are_rejected() {
     let (namespace, all) = (namespace(), objects());
     let monitor = one(&all, "PodMonitor");
@@ -123,7 +110,7 @@ fn overlaid() -> Vec<Value> {
 }
 
 #[test]
-#[ignore = "needs an API server, kubectl, helm and the Prometheus operator CRDs: run make test"]
+#[ignore = "needs an API server, kubectl, helm and the Prometheus operator CRDs: run make test-system"]
 fn chart_and_kustomize_render_same_valid_monitoring() {
     let (chart, overlay) = (
         monitoring_of(render_chart(&[ALL]).expect("the chart renders")),

@@ -136,7 +136,7 @@ fn hooks_inherit_directory_and_environment_with_overrides() {
 }
 
 #[test]
-#[ignore = "needs root: run make test"]
+#[ignore = "needs root: run make test-system"]
 fn hooks_and_program_run_as_configured_user() {
     let root = tempfile::tempdir().expect("a root");
     std::fs::set_permissions(root.path(), std::fs::Permissions::from_mode(0o755)).expect("a mode");

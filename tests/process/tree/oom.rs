@@ -41,7 +41,7 @@ impl Drop for Cgroup {
 }
 
 #[test]
-#[ignore = "needs root and cgroups: run make test"]
+#[ignore = "needs root and cgroups: run make test-system"]
 fn oom_kill_is_reported_in_all_outputs() {
     let cgroup = Cgroup::new().expect("a cgroup with a memory limit");
     let package = demo_package();

@@ -41,7 +41,7 @@ impl Drop for Cgroup {
 }
 
 #[test]
-#[ignore = "needs root and cgroups: run make test"]
+#[ignore = "needs root and cgroups: run make test-system"]
 fn process_limit_is_reported_and_program_recovers() {
     let cgroup = Cgroup::new().expect("a cgroup with a process limit");
     let enter = format!("echo $$ > {}/cgroup.procs; exec \"$@\"", cgroup.0.display());

@@ -71,7 +71,7 @@ fn cleanup_reaps_zombies_without_polling_sigchld() {
 }
 
 #[test]
-#[ignore = "needs root and util-linux: run make test"]
+#[ignore = "needs root and util-linux: run make test-system"]
 fn kill_reaches_other_groups_sessions_and_users() {
     with_processes(async |processes| {
         let script = "sleep 600 & echo $!\n\

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the README's example under load until it is interrupted. `make demo-cluster` calls this script on a node.
+# Runs the README's example under load until it is interrupted. `make demo-node` calls this script on a node.
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/readme/example.sh"
 

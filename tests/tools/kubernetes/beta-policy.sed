@@ -1,0 +1,7 @@
+# Adapts the injection policy to the beta API of Kubernetes 1.34 and 1.35, for the tests.
+/^- apiVersion: admissionregistration/ {
+  N
+  /kind: MutatingAdmissionPolicy/ s|/v1|/v1beta1|
+}
+# Kubernetes 1.34 rejects this CEL function in a new policy. It only orders the names in one warning.
+s/\.sort()//
