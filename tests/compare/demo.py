@@ -3,8 +3,6 @@
 
 import sys
 
-if sys.version_info < (3, 10) or sys.platform != "linux":
-    sys.exit("cannot run the demo: it needs Linux and Python 3.10 or later; put a newer python3 first in PATH")
 # Do not leave __pycache__ behind.
 sys.dont_write_bytecode = True
 
@@ -222,16 +220,12 @@ def print_commands(directory: Path, ports: Ports) -> None:
     def edit(key: str, value: str) -> str:
         return f"{prefix}/kubectl patch configmap demo-config -p {shlex.quote(json.dumps({'data': {key: value}}))}"
 
-    if shutil.which("curl"):
-        query = f"curl -sS --noproxy '*' http://{FIRST_HOST}:{ports.api}/services"
-    else:
-        query = f"{prefix}/demo get {FIRST_HOST}:{ports.api} /services"
     print(f"""
 The demo is ready. demo-0 serves http://{FIRST_HOST}:{ports.program}/, demo-1 uses {FIRST_HOST + 1}, and so on.
 Run these commands one at a time in another terminal, and watch the table below.
 
   # Query the supervisor of demo-0.
-  {query}
+  curl -sS --noproxy '*' http://{FIRST_HOST}:{ports.api}/services
 
   # Make a good edit. One Pod, the canary, tries it first. The other Pods follow if the canary stays healthy.
   {edit("greeting", "Good morning")}

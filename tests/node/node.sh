@@ -116,7 +116,8 @@ if [ -n "${NODE_RELEASE:-}" ]; then
 fi
 
 echo 'node-admin,admin,admin,system:masters' >"$work/conf/tokens.csv"
-start etcd "$NODE_ASSETS/etcd" --data-dir "$work/etcd" --unsafe-no-fsync --log-level=error \
+# etcd 3.4 starts on arm64 only with this variable.
+ETCD_UNSUPPORTED_ARCH=arm64 start etcd "$NODE_ASSETS/etcd" --data-dir "$work/etcd" --unsafe-no-fsync --log-level=error \
   --listen-client-urls http://127.0.0.1:2379 --advertise-client-urls http://127.0.0.1:2379 --listen-peer-urls http://127.0.0.1:2380
 key=$work/conf/pki/apiserver.key certificate=$work/conf/pki/apiserver.crt
 start kube-apiserver "$NODE_ASSETS/kube-apiserver" --etcd-servers=http://127.0.0.1:2379 --secure-port=6443 \

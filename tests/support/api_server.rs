@@ -88,6 +88,8 @@ impl Guarded {
             .args(arguments)
             // With a single thread, Lease writes would queue behind large responses.
             .env_remove("GOMAXPROCS")
+            // etcd 3.4 starts on arm64 only with this variable.
+            .env("ETCD_UNSUPPORTED_ARCH", "arm64")
             .stdin(Stdio::piped())
             .stdout(log.try_clone().expect("a log file"))
             .stderr(log)
