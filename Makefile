@@ -2,6 +2,8 @@
 
 .DEFAULT_GOAL := help
 SHELL := /bin/bash
+# The recipes run programs from ./target, which would be stale if Cargo built elsewhere.
+unexport CARGO_TARGET_DIR
 # Link the C library statically so that the binary runs in an empty image. Remove local source paths from the binary.
 host := $(shell rustc -vV 2>/dev/null | sed -n 's/^host: //p')
 cargo_home := $(or $(CARGO_HOME),$(HOME)/.cargo)
@@ -91,7 +93,7 @@ test-system: ## Run the tests that need root, a browser or Debian's programs
 
 test-versions: ## Repeat make test and make test-system with the newest supported Kubernetes, which is compiled
 	@$(require) utilities root debian go npm
-	KUBEBUILDER_ASSETS= TEST_KUBERNETES=newest $(MAKE) --no-print-directory -j1 test test-system
+	TEST_KUBERNETES=newest $(MAKE) --no-print-directory -j1 test test-system
 
 test-node: export TEST_KUBERNETES ?= newest
 test-node: node-programs ## Run the tests on a real node with the newest supported Kubernetes (needs root and Go; installs missing packages with apt-get)

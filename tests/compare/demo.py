@@ -37,6 +37,7 @@ INTRODUCTION = """\
 This demo runs the StatefulSet in examples/demo, with leader election and canary rollouts.
 The Kubernetes API server, its controllers, kubesup and the web server in each Pod are real.
 The kubelet is simulated: Pods are local processes, so kubectl logs, exec and port-forward do not work.
+It runs only this web server: it ignores images and commands, and other workloads stay pending.
 """
 
 
@@ -236,7 +237,10 @@ Run these commands one at a time in another terminal, and watch the table below.
   # Make a bad edit: a port that is in use. Expect the canary to fail and roll back while the other Pods serve.
   {edit("server.port", str(ports.api))}
 
-  # Scale up. New Pods start with the last good configuration.
+  # Wait for the rollback. This command fails, and prints the cause.
+  {prefix}/kubesup rollout status statefulset/demo --wait --timeout 5m
+
+  # Scale up. After the rollback, new Pods start with the last good configuration.
   {prefix}/kubectl scale statefulset demo --replicas {SCALED_REPLICAS}
 
   # Delete the leader. The other Pods elect a new leader.

@@ -148,7 +148,7 @@ fn printed_commands_have_described_effects() {
     });
 
     demo.run("Make a bad edit", 0);
-    let result = demo.run("Wait for the result", 1);
+    let result = demo.run("Wait for the rollback", 1);
     assert!(result.contains("failed on demo-"), "{result}");
     demo.wait("the canary recovers", |demo| demo.serves(3, NEW_GREETING));
     let log = demo.run("Show the logs", 0);

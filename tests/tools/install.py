@@ -8,7 +8,7 @@ The tools come from conda-forge and PyPI. A tool that has no package for this pl
     KUBESUP_CACHE                   The cache. The default is $XDG_CACHE_HOME/kubesup or ~/.cache/kubesup.
     KUBEBUILDER_ASSETS              A directory with etcd and kube-apiserver. Every tool in it takes precedence.
     KUBECTL, HELM                   The executable to use for that tool.
-    TEST_KUBERNETES=newest          Compiles the newest supported Kubernetes, instead of installing the oldest.
+    TEST_KUBERNETES=newest          Compiles the newest supported Kubernetes, regardless of the other variables.
 """
 
 import fcntl
@@ -92,7 +92,9 @@ def from_pypi(name: str, requirements: str) -> Path:
         run([sys.executable, "-m", "venv", directory], "install Python's venv module (Debian: python3-venv)")
         file = directory / "requirements.txt"
         file.write_text(requirements)
-        pip = [directory / "bin/python", "-m", "pip", "--disable-pip-version-check"]
+        # These variables would install the packages outside the virtual environment.
+        unset = [f"--unset=PIP_{option}" for option in ("TARGET", "PREFIX", "ROOT", "USER")]
+        pip = ["env", *unset, directory / "bin/python", "-m", "pip", "--disable-pip-version-check"]
         run([*pip, "install", "--no-cache-dir", "--requirement", file], NETWORK_FIX)
 
     # A virtual environment works only with the interpreter that created it.
@@ -110,7 +112,7 @@ def from_conda(program: str) -> Path | None:
     def create(directory: Path) -> None:
         python = from_pypi("py-rattler", CONDA_CLIENT) / "python"
         print(f"installing {package} {version} from conda-forge (first run only)", file=sys.stderr)
-        command = [python, HERE / "conda.py", f"{package}=={version}", directory, cache() / "repodata"]
+        command = [python, "-B", HERE / "conda.py", f"{package}=={version}", directory, cache() / "repodata"]
         run(command, NETWORK_FIX)
 
     try:
@@ -164,14 +166,12 @@ def install(program: str) -> Path:
         return from_pypi(program, (HERE / "openapi/requirements.txt").read_text()) / program
     if program not in PACKAGES:
         raise InstallError(f"unknown program; expected one of {', '.join(PACKAGES)} or schemathesis")
-    if chosen := from_environment(program):
-        return chosen
     kubernetes = os.environ.get("TEST_KUBERNETES") or "oldest"
     if kubernetes not in ("oldest", "newest"):
         raise InstallError(f'invalid TEST_KUBERNETES "{kubernetes}": expected oldest or newest')
     if kubernetes == "newest" and program in [*COMPONENTS, "etcd", "kubectl"]:
         return from_source(program)
-    return from_conda(program) or from_source(program)
+    return from_environment(program) or from_conda(program) or from_source(program)
 
 
 def main() -> None:
@@ -179,7 +179,10 @@ def main() -> None:
         sys.exit(__doc__)
     for program in sys.argv[1:]:
         try:
-            print(install(program))
+            path = install(program)
+            if not path.exists():
+                raise InstallError(f"{path} does not exist; delete {cache() / 'tools'}, and run the command again")
+            print(path)
         except InstallError as error:
             sys.exit(f"cannot install {program}: {error}")
         except OSError as error:
