@@ -12,6 +12,7 @@ fn offline_installer(cache: &TestDir) -> Command {
     command
         .env("KUBESUP_CACHE", cache.path())
         .env("PIP_NO_INDEX", "1")
+        .env_remove("TEST_KUBERNETES")
         .env_remove("PIP_FIND_LINKS");
     command
 }
