@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
-use crate::support::kubesup::{binary, http_get};
+use crate::support::kubesup::{binary_for_any_user, http_get};
 use crate::support::package::{TestDir, demo_package};
 use crate::support::port::Port;
 use crate::support::{WAIT_TIMEOUT, wait_for};
@@ -84,7 +84,7 @@ impl BlockedKubesup {
         std::fs::create_dir(&root).expect("a root directory");
         let port = Port::reserve();
         let (readers, writers) = ends(destination);
-        let mut command = Command::new(binary());
+        let mut command = Command::new(binary_for_any_user());
         if destination == Destination::ForeignPipes {
             command.uid(65534).gid(65534);
             for path in [dir.path(), root.as_path()] {
@@ -319,7 +319,7 @@ fn startup_error_exits_when_stderr_is_full() {
         let (_readers, writers) = ends(destination);
         let writer = writers.last().expect("a write end");
         fill(writer);
-        let mut command = Command::new(binary());
+        let mut command = Command::new(binary_for_any_user());
         if destination == Destination::ForeignPipes {
             command.uid(65534).gid(65534);
         }

@@ -8,7 +8,7 @@ use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use crate::support::kubesup::{Kubesup, binary, command};
+use crate::support::kubesup::{Kubesup, binary_for_any_user, command};
 use crate::support::package::{TestDir, demo_package};
 use crate::support::{WAIT_TIMEOUT, wait_for, wait_until};
 
@@ -371,7 +371,7 @@ fn root_owned_by_another_user_is_rejected() {
 fn kubesup_is_not_dumpable() {
     let dir = TestDir::new();
     chown(dir.path(), Some(65534), Some(65534)).expect("root");
-    let mut child = Command::new(binary())
+    let mut child = Command::new(binary_for_any_user())
         .args(["run", "--listen-http", "none", "-f"])
         .arg(dir.path())
         .args(["--root", "root", "--", "sleep", "1000"])

@@ -440,6 +440,16 @@ pub fn binary() -> PathBuf {
     chosen.unwrap_or_else(|| profile_directory().join("kubesup"))
 }
 
+/// Returns a path of the binary that a child can execute as any user, even if the checkout is in a private directory.
+pub fn binary_for_any_user() -> PathBuf {
+    use std::fs::File;
+    use std::os::fd::AsRawFd as _;
+    use std::sync::LazyLock;
+
+    static FILE: LazyLock<File> = LazyLock::new(|| File::open(binary()).expect("the binary"));
+    format!("/proc/self/fd/{}", FILE.as_raw_fd()).into()
+}
+
 /// Returns Cargo's output directory, such as `target/debug`. Test executables are in its subdirectory `deps`.
 fn profile_directory() -> PathBuf {
     let test = std::env::current_exe().expect("the path of the test executable");
