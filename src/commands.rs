@@ -3,7 +3,6 @@
 pub mod check;
 pub mod config;
 mod container;
-pub mod diff;
 mod group_target;
 mod habitat;
 mod inspect;
@@ -37,8 +36,6 @@ pub enum Invocation {
     Run(Box<app::Arguments>),
     /// Print the program's configuration.
     Config(Box<config::arguments::Arguments>),
-    /// Print the effect of a change to the manifests.
-    Diff(Box<diff::arguments::Arguments>),
     /// Print the required RBAC manifests.
     Rbac(Box<rbac::arguments::Arguments>),
     /// Validate the manifests.
@@ -79,8 +76,6 @@ enum Cli {
     Install(install::arguments::InstallFlags),
     /// Check manifests for errors
     Check(check::arguments::CheckFlags),
-    /// Show how a change to the manifests affects the files and the program
-    Diff(diff::arguments::DiffFlags),
     /// Print the minimal RBAC manifests that each Pod needs
     Rbac(rbac::arguments::RbacFlags),
     /// Show the leader of a service group, or transfer leadership
@@ -115,7 +110,6 @@ impl Cli {
             }
             Cli::Render(flags) => Invocation::Render(Box::new(flags.into_arguments(matches)?)),
             Cli::Config(flags) => flags.into_invocation(matches),
-            Cli::Diff(flags) => Invocation::Diff(Box::new(flags.into_arguments(matches))),
             Cli::Install(flags) => Invocation::Install(flags.directory),
             Cli::Check(flags) => Invocation::Check(Box::new(flags.into_arguments(matches))),
             Cli::Rbac(flags) => Invocation::Rbac(Box::new(flags.into_arguments(matches))),

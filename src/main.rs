@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use kubesup::app::{self, ProcessEnv, StartError};
-use kubesup::commands::{self, Invocation, diff};
+use kubesup::commands::{self, Invocation};
 use kubesup_http::auth::TOKEN_VARIABLE;
 use kubesup_os::{log, process, stdio};
 use kubesup_settings::printable;
@@ -38,12 +38,6 @@ fn main() -> ExitCode {
             let ready = start_log(&process_env, log::WriteMode::Direct);
             let done = ready.and_then(|()| commands::config::config(&arguments, &process_env));
             ("config", done.map(|()| 0))
-        }
-        Ok(Invocation::Diff(arguments)) => {
-            // Exit status 1 means a change, so an error needs a higher status.
-            let failed = |error| report_error("kubesup", "diff", &error).max(diff::EXIT_ERROR);
-            let code = run_async(diff::diff, *arguments).unwrap_or_else(failed);
-            ("diff", Ok(code))
         }
         Ok(Invocation::Install(directory)) => {
             ("install", commands::install::install(&directory).map(|_| 0))

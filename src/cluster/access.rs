@@ -12,7 +12,6 @@ use kube::api::{ApiResource, DynamicObject, GroupVersionKind, ListParams, PostPa
 use kube::client::AuthError;
 use kube::{Api, Client, Resource};
 use kubesup_state::rbac::Rule;
-use kubesup_state::{Selector, WatchSpec};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
@@ -102,16 +101,6 @@ pub async fn get(
     let api: Api<DynamicObject> = Api::namespaced_with(client, namespace, &resource);
     let found = with_timeout(api.get_opt(name)).await?;
     Ok(found.and_then(|object| serde_json::to_value(object).ok()))
-}
-
-/// Lists the objects that a watch would receive.
-pub async fn select<K: Object>(client: Client, spec: &WatchSpec) -> Result<Vec<K>, AccessError> {
-    let api: Api<K> = Api::namespaced(client, &spec.namespace);
-    let params = match &spec.selector {
-        Selector::Name(_) => ListParams::default().fields(&spec.selector.to_string()),
-        Selector::Labels { selector, .. } => ListParams::default().labels(selector),
-    };
-    Ok(with_timeout(api.list(&params)).await?.items)
 }
 
 /// Lists the names of up to [`NAMES`] objects of a kind in a namespace.

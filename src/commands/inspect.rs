@@ -162,27 +162,6 @@ pub(super) fn load_manifests(
     })
 }
 
-/// Inspects a container from outside its Pod.
-pub(super) fn inspect_outside(
-    subject: Subject,
-    arguments: &Arguments,
-    process_env: &ProcessEnv,
-) -> Result<Inspected, StartError> {
-    let identity = local_identity(arguments, process_env);
-    let base = layers(arguments, process_env, None, &process_env.environment)?;
-    let caller = Caller::Outside;
-    let user = inspected(
-        subject,
-        &identity,
-        arguments,
-        process_env,
-        &base,
-        caller,
-        &[],
-    );
-    Ok(user)
-}
-
 /// A Pod that was read from a cluster.
 pub(super) struct LivePod {
     pub(super) client: kube::Client,

@@ -89,12 +89,16 @@ pub(super) fn gather(
         environment,
         &kubesup_service::user_toml(&settings),
     );
-    let mounts: Vec<String> = settings.mounts().iter().map(|mount| {
-        format!(
-            "the output omits ConfigMap {}, which kubesup writes unchanged to {}; use kubesup diff to preview an edit",
-            mount.config_map.name, mount.mount_path
-        )
-    }).collect();
+    let mounts: Vec<String> = settings
+        .mounts()
+        .iter()
+        .map(|mount| {
+            format!(
+                "the output omits ConfigMap {}, which kubesup writes unchanged to {}",
+                mount.config_map.name, mount.mount_path
+            )
+        })
+        .collect();
     match (observed.state, base) {
         (Some(state), Ok(base)) => Ok(LocalInputs {
             state,

@@ -19,7 +19,7 @@ use crate::package::{
     Environment, Hook, Package, Source, environment, layers, links, overlay, service_files,
 };
 use crate::template::undefined::{self, UndefinedRef, UndefinedValue};
-use crate::template::{self, Bound, Limits, Reach, Rendered, Strictness, Templates, context};
+use crate::template::{self, Bound, Limits, Rendered, Strictness, Templates, context};
 
 /// A valid configuration and its rendered files.
 #[derive(Debug, Clone)]
@@ -237,29 +237,6 @@ impl Renderer {
         Ok(config)
     }
 
-    /// Renders the templates of a valid configuration with other values, which need not pass validation.
-    pub fn preview(
-        config: &RenderedConfig,
-        cfg: &serde_json::Value,
-        state: &ClusterState,
-        settings: &Settings,
-        paths: &Paths,
-    ) -> Option<Arc<Files>> {
-        let input = context::Input {
-            state,
-            package: &config.package,
-            settings,
-            cfg,
-            paths,
-        };
-        let mut renderer = Renderer::default();
-        let parsed = renderer.parse(Package::clone(&config.package), settings);
-        let result = parsed
-            .ok()?
-            .render(&input, &config.secret_paths, &Limits::default());
-        result.ok().map(|(files, _)| files)
-    }
-
     fn locate(
         &mut self,
         package: &Arc<Package>,
@@ -280,17 +257,6 @@ impl Renderer {
         values
     }
 
-    /// Returns the parts of the context that the templates can read, or `None` if they do not parse.
-    pub fn reach(
-        &mut self,
-        state: &ClusterState,
-        base: &Package,
-        settings: &Settings,
-    ) -> Option<Reach> {
-        let package = effective_package(base, state, settings).ok()?;
-        Some(self.parse(package, settings).ok()?.templates.reach())
-    }
-
     /// Returns whether the templates read the leader of a bound group, or `None` if they do not parse.
     pub fn reads_leaders(
         &mut self,
@@ -298,7 +264,9 @@ impl Renderer {
         base: &Package,
         settings: &Settings,
     ) -> Option<bool> {
-        Some(self.reach(state, base, settings)?.bind == Bound::Leaders)
+        let package = effective_package(base, state, settings).ok()?;
+        let parsed = self.parse(package, settings).ok()?;
+        Some(parsed.templates.reach().bind == Bound::Leaders)
     }
 
     /// Returns how the package uses the replica count, or `None` if the templates do not parse.

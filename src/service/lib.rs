@@ -68,7 +68,6 @@ use kubesup_settings::{Settings, SignalTarget, TerminationLog};
 use kubesup_state::{ClusterState, Store, WatchUpdate};
 pub use leadership::{ElectionMode, LeaseEvent, LeaseSnapshot};
 pub use paths::{paths, user_toml};
-pub use policy::reconfigure_kind;
 pub use recorder::MetricUpdate;
 pub use request::{RenderResult, Request};
 pub use rollout::{RolloutEvent, RolloutRequest, RolloutStatus};

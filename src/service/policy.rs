@@ -65,7 +65,7 @@ fn probe_delay(settings: &Settings, pod: &LocalPod) -> Duration {
 }
 
 /// Returns the method that reloads the program.
-pub fn reconfigure_kind(settings: &Settings) -> ReconfigureKind {
+fn reconfigure_kind(settings: &Settings) -> ReconfigureKind {
     match settings.reconfigure {
         None => ReconfigureKind::Hook,
         Some(Reconfigure::Signal(_)) => ReconfigureKind::Signal,

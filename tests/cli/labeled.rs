@@ -1,7 +1,6 @@
 //! Tests the commands with a chart that has the injection label.
 
 mod check;
-mod diff;
 mod live;
 mod rbac;
 

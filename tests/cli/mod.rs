@@ -1,7 +1,6 @@
 //! Tests the commands and flags of the command line.
 
 mod check;
-mod diff;
 mod flags;
 mod group;
 mod labeled;

@@ -111,15 +111,7 @@ fn assert_same_structure(documented: &Value, actual: &Value, place: &str) {
 #[ignore = "needs bash: run make test"]
 fn standalone_commands_succeed_in_sample_project() {
     let place = Workdir::new();
-    let mut printed = String::new();
-    run_all(Mode::Local, |text| {
-        let output = place.run(text, &[]);
-        output.inspect(|output| printed.push_str(output))
-    });
-    for block in files(BlockKind::Diff) {
-        let location = block.location;
-        assert!(printed.contains(&block.text), "{location}: {printed}");
-    }
+    run_all(Mode::Local, |text| place.run(text, &[]));
     run_all(Mode::MakeDryRun, |text| {
         place.run(&text.replacen("make", "make --dry-run", 1), &[])
     });

@@ -54,9 +54,6 @@ const COMMANDS: &[(&str, Mode)] = &[
     ("docker build ", Mode::BuildImage),
     ("docker load ", Mode::BuildImage),
     ("kubesup render ", Mode::Local),
-    ("cp -r examples/demo before", Mode::Local),
-    ("sed -i 's/Hello from/", Mode::Local),
-    ("kubesup diff --from ", Mode::Local),
     ("kubesup check -f app.yaml", Mode::WithAppManifest),
     ("kubesup run -f app.yaml", Mode::WithAppManifest),
     ("kubesup run core/redis ", Mode::WithAppManifest),
@@ -149,8 +146,6 @@ pub enum BlockKind {
     Message,
     /// The message for a failed edit, which a test in `tests/rollout` compares with the real output.
     RolloutFailure,
-    /// Output of a `kubesup diff` command in the documentation.
-    Diff,
     /// Chart values that the `recipes` module runs with the real program.
     Recipe,
     /// A file for another tool. It is not tested.
@@ -171,8 +166,6 @@ const FILES: &[(&str, &str, BlockKind)] = &[
     ("json", "{\n  \"id\": ", BlockKind::Change),
     ("text", "The edit to ", BlockKind::RolloutFailure),
     ("text", "", BlockKind::Message),
-    ("yaml", "- uses: actions/checkout@", BlockKind::OtherTool),
-    ("diff", "", BlockKind::Diff),
     ("yaml", "podLabels:\n", BlockKind::OtherTool),
     ("yaml", "ignoreDifferences:", BlockKind::OtherTool),
     ("dockerfile", "", BlockKind::OtherTool),
