@@ -10,7 +10,6 @@ pub mod install;
 pub mod leader;
 pub mod live;
 mod local_inputs;
-mod manifest_findings;
 pub mod rbac;
 pub mod render;
 pub mod rollout;

@@ -1,20 +1,20 @@
 //! Finds settings in locations that kubesup does not read: on a workload instead of its Pod template, in labels, under
 //! another prefix, or on a Service.
 
-use kubesup_manifests::yaml::{Data, Node};
 use kubesup_settings::Key;
 use kubesup_settings::keys::{ANNOTATION_PREFIX, KeyScope, hint};
 use kubesup_settings::names::EXPORT_PREFIX;
 use serde_json::Value;
 
-use super::source_map::segment;
-use super::{Finding, Manifests, Rule, SourceObject};
+use crate::finding::Finding;
+use crate::manifests::{Manifests, SourceObject};
+use crate::rule::Rule;
 
 /// The label by which `manifests/inject-patch` selects a workload. Its name resembles the setting `watch`.
 const PATCH_LABEL: &str = "kubesup.dev/patch";
 
 /// Returns the JSON pointer to the object's Pod template, or `None` if the object is not a Pod or workload.
-pub(super) fn template(object: &SourceObject) -> Option<&'static str> {
+pub(crate) fn template(object: &SourceObject) -> Option<&'static str> {
     match object.kind() {
         "Pod" => Some(""),
         "CronJob" => Some("/spec/jobTemplate/spec/template"),
@@ -25,29 +25,29 @@ pub(super) fn template(object: &SourceObject) -> Option<&'static str> {
         | "ReplicationController"
         | "Job" => Some("/spec/template"),
         _ => object
-            .at("/spec/template/spec/containers")
+            .value
+            .pointer("/spec/template/spec/containers")
             .map(|_| "/spec/template"),
     }
 }
 
-pub(super) fn findings(manifests: &Manifests) -> Vec<Finding> {
-    let check_object = |object: &SourceObject| {
-        let name = manifests.name(object);
+/// Reports settings in locations that kubesup does not read.
+pub fn misplaced_settings(manifests: &Manifests) -> Vec<Finding> {
+    let check_object = |(name, object): (&String, &SourceObject)| {
         let found = match object.kind() {
             "Service" => check_service(object),
             _ => {
                 template(object).map_or_else(Vec::new, |template| check_workload(object, template))
             }
         };
-        found
-            .into_iter()
-            .map(move |finding| finding.with_object(name.clone()))
+        let found = found.into_iter().map(|finding| finding.with_object(name));
+        found.collect::<Vec<_>>()
     };
-    manifests.objects().iter().flat_map(check_object).collect()
+    manifests.objects().flat_map(check_object).collect()
 }
 
 /// Returns whether the object's top-level metadata has a kubesup setting annotation.
-pub(super) fn has_setting_annotation(object: &SourceObject) -> bool {
+pub(crate) fn has_setting_annotation(object: &SourceObject) -> bool {
     let mut annotations = entries(object, "/metadata/annotations");
     annotations.any(|(name, _)| setting(name).is_some())
 }
@@ -66,7 +66,6 @@ fn check_workload(object: &SourceObject, template: &str) -> Vec<Finding> {
         let is_on_pod = field == expected_field;
         found.extend(names.filter_map(|(name, value)| {
             let (prefix, setting) = setting(name)?;
-            let at = format!("{field}/{}", segment(name));
             if is_on_pod && is_kubesup_prefix(prefix) {
                 return None;
             }
@@ -78,7 +77,7 @@ fn check_workload(object: &SourceObject, template: &str) -> Vec<Finding> {
             } else {
                 format!("annotation {name}: ignored because the prefix is not {ANNOTATION_PREFIX}")
             };
-            Some(misplaced(text, &expected_field, setting, value).with_field(at))
+            Some(misplaced(text, &expected_field, setting, value).with_key(name))
         }));
         let labels = format!("{metadata}/labels");
         found.extend(entries(object, &labels).filter_map(|(name, value)| {
@@ -87,10 +86,7 @@ fn check_workload(object: &SourceObject, template: &str) -> Vec<Finding> {
             }
             let (_, setting) = setting(name)?;
             let text = format!("label {name}: this setting must be an annotation");
-            Some(
-                misplaced(text, &expected_field, setting, value)
-                    .with_field(format!("{labels}/{}", segment(name))),
-            )
+            Some(misplaced(text, &expected_field, setting, value).with_key(name))
         }));
     }
     found
@@ -107,31 +103,28 @@ fn check_service(object: &SourceObject) -> Vec<Finding> {
             let text = format!(
                 "annotation {name}: kubesup reads only {EXPORT_PREFIX}KEY annotations on a Service"
             );
-            Finding::violation(Rule::MisplacedAnnotation, text)
-                .with_field(format!("{field}/{}", segment(name)))
+            Finding::new(Rule::MisplacedAnnotation, text).with_key(name)
         })
         .collect()
 }
 
-fn entries<'a>(object: &'a SourceObject, field: &str) -> impl Iterator<Item = (&'a str, &'a Node)> {
-    let map = match object.at(field).map(|node| &node.data) {
-        Some(Data::Map(map)) => Some(map),
-        _ => None,
-    };
+fn entries<'a>(
+    object: &'a SourceObject,
+    field: &str,
+) -> impl Iterator<Item = (&'a str, &'a Value)> {
+    let map = object.value.pointer(field).and_then(Value::as_object);
     let entries = map.into_iter().flatten();
-    entries.map(|(name, entry)| (name.as_str(), &entry.value))
+    entries.map(|(name, value)| (name.as_str(), value))
 }
 
-fn misplaced(text: String, expected_field: &str, setting: &str, value: &Node) -> Finding {
-    let value = Value::from(value.clone());
+fn misplaced(text: String, expected_field: &str, setting: &str, value: &Value) -> Finding {
     let mut lines: Vec<String> = Vec::new();
     for part in expected_field.split('/').filter(|part| !part.is_empty()) {
         lines.push(format!("{}{part}:", "  ".repeat(lines.len())));
     }
     let indent = "  ".repeat(lines.len());
     lines.push(format!("{indent}{ANNOTATION_PREFIX}{setting}: {value}"));
-    let lines: Vec<&str> = lines.iter().map(String::as_str).collect();
-    Finding::violation(Rule::MisplacedAnnotation, text).with_suggestion(&lines)
+    Finding::new(Rule::MisplacedAnnotation, text).with_suggestion(&lines)
 }
 
 fn is_kubesup_prefix(prefix: &str) -> bool {
@@ -140,7 +133,7 @@ fn is_kubesup_prefix(prefix: &str) -> bool {
 }
 
 /// Splits a kubesup annotation name, or a likely misspelling, into its prefix and setting.
-pub(super) fn setting(name: &str) -> Option<(&str, &str)> {
+pub(crate) fn setting(name: &str) -> Option<(&str, &str)> {
     let (prefix, setting) = name.split_once('/')?;
     let ours = ANNOTATION_PREFIX.trim_end_matches('/');
     let names = || {
@@ -162,11 +155,10 @@ mod tests {
     fn found(object: Value) -> Vec<(String, Vec<String>)> {
         let object = SourceObject {
             file: String::new(),
-            text: [].into(),
-            node: object.into(),
+            value: object,
         };
-        let manifests = Manifests::new(vec![object], "shop".to_owned());
-        let findings = findings(&manifests).into_iter();
+        let manifests = Manifests::new([object], "shop");
+        let findings = misplaced_settings(&manifests).into_iter();
         findings
             .map(|found| (found.message, found.suggestion))
             .collect()

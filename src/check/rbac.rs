@@ -1,12 +1,10 @@
-//! Generates the RBAC manifests and admission policies that kubesup requires, and evaluates the Roles in manifests.
+//! Generates the RBAC manifests and admission policies that kubesup requires.
 
-mod grants;
 mod manifest;
 mod policy;
 #[cfg(test)]
 mod tests;
 
-pub use grants::{Granted, Grants};
 pub use kubesup_state::rbac::*;
 pub use manifest::{MANAGED_BY, Subject, manifest, peer_service, roles, rollout_state};
 pub use policy::{ACCOUNT, Policy, policies};

@@ -5,16 +5,19 @@ use kubesup_manifests::inject::{self, NotInjected, injected_container};
 use kubesup_settings::keys::{ANNOTATION_PREFIX, ENVIRONMENT_PREFIX};
 use kubesup_settings::names::DEFAULT_CONTAINER;
 
-use super::annotations::{has_setting_annotation, setting, template};
-use super::{Entrypoint, Finding, Manifests, Rule, SourceObject};
+use crate::annotations::{has_setting_annotation, setting, template};
+use crate::entrypoint::Entrypoint;
+use crate::finding::Finding;
+use crate::manifests::{Manifests, SourceObject};
+use crate::rule::Rule;
 
 /// A container to check, with its Pod.
 #[derive(Debug, Clone, Default)]
 pub struct Subject {
     /// The object name used in findings, such as `StatefulSet shop/demo`.
     pub object: String,
-    /// The JSON pointer to the Pod template within the object.
-    pub template_pointer: &'static str,
+    /// Whether the object is a workload instead of a Pod.
+    pub has_workload: bool,
     /// The Pod.
     pub pod: Pod,
     /// The container name, or `None` if the container cannot be determined.
@@ -31,7 +34,7 @@ impl Subject {
         let container = container.or_else(|| select_container(&pod));
         Subject {
             object: format!("Pod {}", name_of(&pod)),
-            template_pointer: "",
+            has_workload: false,
             not_injected: not_injected(&pod, None),
             pod,
             container,
@@ -45,22 +48,19 @@ impl Subject {
         containers(&self.pod).find(|container| container.name == *name)
     }
 
-    /// Returns the JSON pointer to the container within the Pod.
-    pub fn field(&self) -> String {
-        let spec = self.pod.spec.as_ref();
+    /// Returns the key of a field of the container, such as `containers[web].args`.
+    pub fn container_field(&self, field: &str) -> String {
         let name = self.container.as_deref().unwrap_or_default();
-        let index_in = |containers: &[Container]| {
-            let mut names = containers.iter().map(|container| &container.name);
-            names.position(|other| other == name)
-        };
-        let init = spec.and_then(|spec| spec.init_containers.as_deref());
-        match spec.and_then(|spec| index_in(&spec.containers)) {
-            Some(index) => format!("/spec/containers/{index}"),
-            None => match init.and_then(index_in) {
-                Some(index) => format!("/spec/initContainers/{index}"),
-                None => "/spec/containers".to_owned(),
-            },
-        }
+        format!("containers[{name}].{field}")
+    }
+
+    /// Returns the service account name, also from the deprecated `serviceAccount` field.
+    pub(crate) fn service_account(&self) -> String {
+        let named = self.pod.spec.as_ref().and_then(|spec| {
+            let names = [&spec.service_account_name, &spec.service_account];
+            names.into_iter().flatten().find(|name| !name.is_empty())
+        });
+        named.map_or_else(|| "default".to_owned(), Clone::clone)
     }
 
     /// Returns the container's entrypoint.
@@ -73,11 +73,10 @@ impl Subject {
 
     /// Assigns this subject to findings that have no object or file yet.
     pub fn attach_to(&self, findings: &mut [Finding]) {
-        let is_unassigned =
-            |found: &&mut Finding| found.object.is_empty() && found.place.file.is_none();
-        for finding in findings.iter_mut().filter(is_unassigned) {
-            finding.object.clone_from(&self.object);
-            finding.place.field = format!("{}{}", self.template_pointer, finding.place.field);
+        for finding in findings {
+            if finding.object.is_none() && finding.file.is_none() {
+                finding.object = Some(self.object.clone());
+            }
         }
     }
 }
@@ -95,13 +94,15 @@ pub fn subjects(
     let names: Vec<String> = pods.iter().map(name_of).collect();
     let has_server = pods.iter().any(is_labeled_server);
     let subjects_for = |pod: Pod| {
-        let (object, template_pointer) = owning_workload(&pod, manifests);
+        let workload = owning_workload(&pod, manifests);
+        let has_workload = workload.is_some();
+        let object = workload.unwrap_or_else(|| format!("Pod {}", name_of(&pod)));
         let marked = manifests.find(&object).is_some_and(has_setting_annotation);
         let not_injected = not_injected(&pod, manifests.find(&object));
         let subject = |container| Subject {
             not_injected: not_injected.clone(),
             object: object.clone(),
-            template_pointer,
+            has_workload,
             pod: pod.clone(),
             container,
             is_replicated: manifests.find(&object).is_some_and(is_replicated),
@@ -152,7 +153,7 @@ pub fn subjects(
             "select a Pod with --pod [NAMESPACE/]NAME",
             "or add a kubesup.dev/ annotation or a kubesup command to the Pod's manifest",
         ];
-        return Err(Finding::violation(Rule::AmbiguousPod, text).with_suggestion(&lines));
+        return Err(Finding::new(Rule::NoPod, text).with_suggestion(&lines));
     }
     Ok(subjects)
 }
@@ -163,8 +164,8 @@ fn not_injected(pod: &Pod, workload: Option<&SourceObject>) -> Option<NotInjecte
         NotInjected::InvalidPatch(_) => true,
         _ if runs_kubesup(pod) => false,
         NotInjected::Unlabeled => {
-            let label =
-                workload.and_then(|object| object.at("/metadata/labels")?.text(inject::LABEL));
+            let labels = workload.and_then(|object| object.value.pointer("/metadata/labels"));
+            let label = labels.and_then(|labels| labels.get(inject::LABEL)?.as_str());
             label.is_some_and(|value| value != "false")
                 || !inject::annotation(&pod.metadata, inject::ENTRYPOINT).is_empty()
         }
@@ -195,25 +196,22 @@ fn has_opted_out(pod: &Pod) -> bool {
     labels.any(|(name, value)| name == inject::LABEL && value == "false")
 }
 
-/// Returns the workload that creates the Pod and the pointer to its template. Defaults to the Pod itself.
-fn owning_workload(pod: &Pod, manifests: &Manifests) -> (String, &'static str) {
+/// Returns the name of the workload in the manifests that creates the Pod.
+fn owning_workload(pod: &Pod, manifests: &Manifests) -> Option<String> {
     let namespace = pod.metadata.namespace.as_deref().unwrap_or_default();
     let owners = pod.metadata.owner_references.iter().flatten();
     // A `CronJob`'s Pod is owned by a Job that is not in the manifests.
     let kinds = |kind: &str| [kind.to_owned(), format!("Cron{kind}")];
-    let workload = owners
-        .flat_map(|owner| kinds(&owner.kind).map(|kind| (kind, &owner.name)))
-        .find_map(|(kind, name)| {
-            let object = format!("{kind} {namespace}/{name}");
-            let template = template(manifests.find(&object)?)?;
-            Some((object, template))
-        });
-    workload.unwrap_or_else(|| (format!("Pod {}", name_of(pod)), ""))
+    owners
+        .flat_map(|owner| {
+            kinds(&owner.kind).map(|kind| format!("{kind} {namespace}/{}", owner.name))
+        })
+        .find(|name| manifests.find(name).and_then(template).is_some())
 }
 
 fn is_replicated(workload: &SourceObject) -> bool {
-    let replicas = workload.at("/spec/replicas");
-    let replicas = replicas.and_then(|node| serde_json::Value::from(node.clone()).as_u64());
+    let replicas = workload.value.pointer("/spec/replicas");
+    let replicas = replicas.and_then(serde_json::Value::as_u64);
     workload.kind() == "DaemonSet" || replicas > Some(1)
 }
 
@@ -223,7 +221,8 @@ fn name_of(pod: &Pod) -> String {
     format!("{namespace}/{name}")
 }
 
-fn containers(pod: &Pod) -> impl Iterator<Item = &Container> {
+/// Returns the containers and the init containers.
+pub(crate) fn containers(pod: &Pod) -> impl Iterator<Item = &Container> {
     let spec = pod.spec.iter();
     spec.flat_map(|spec| {
         let init = spec.init_containers.iter().flatten();
@@ -310,10 +309,7 @@ mod tests {
         let subjects = subjects(pods.collect(), &Manifests::default(), requested);
         let name = |subject: Subject| {
             let container = subject.container.unwrap_or_else(|| "?".to_owned());
-            format!(
-                "{} {container} {}",
-                subject.object, subject.template_pointer
-            )
+            format!("{} {container}", subject.object)
         };
         subjects
             .map(|all| all.into_iter().map(name).collect())
@@ -338,14 +334,14 @@ mod tests {
             pod("d", json!({}), json!([shell])),
         ];
         let all = [
-            "Pod shop/a app ",
-            "Pod shop/a db ",
-            "Pod shop/c web ",
-            "Pod shop/d sh ",
+            "Pod shop/a app",
+            "Pod shop/a db",
+            "Pod shop/c web",
+            "Pod shop/d sh",
         ];
         assert_eq!(found(&pods, None), Ok(all.map(str::to_owned).to_vec()));
         let alone = found(&pods[1..2], None);
-        assert_eq!(alone, Ok(vec!["Pod shop/b web ".to_owned()]));
+        assert_eq!(alone, Ok(vec!["Pod shop/b web".to_owned()]));
         let unrelated = [pods[1].clone(), pod("d", json!({}), json!([plain]))];
         let error = found(&unrelated, None).expect_err("nobody");
         assert!(error.ends_with("shop/b, shop/d"), "{error}");
@@ -359,15 +355,15 @@ mod tests {
             found(&pods, None).expect("a subject").remove(0)
         };
         let variable = json!([{"name": "KUBESUP_CONTAINER", "value": "b"}]);
-        assert_eq!(name(json!({}), variable), "Pod shop/p b ");
+        assert_eq!(name(json!({}), variable), "Pod shop/p b");
         assert_eq!(
             name(json!({"b.kubesup.dev/group": "x"}), json!([])),
-            "Pod shop/p b "
+            "Pod shop/p b"
         );
         assert_eq!(
             name(json!({DEFAULT_CONTAINER: "b"}), json!([])),
-            "Pod shop/p b "
+            "Pod shop/p b"
         );
-        assert_eq!(name(json!({}), json!([])), "Pod shop/p ? ");
+        assert_eq!(name(json!({}), json!([])), "Pod shop/p ?");
     }
 }

@@ -1,83 +1,78 @@
-//! Checks the container's volume mounts for a writable root directory, a cache and a service account token.
-
-use std::path::Path;
+//! Finds volume mounts that silently disable a feature: the reload of a file, the cache or the API server's token.
 
 use k8s_openapi::api::core::v1::{ServiceAccount, Volume};
-use kubesup_settings::{Key, ObjectKind, Settings};
+use kubesup_settings::{Key, ObjectKind};
 
-use super::{Finding, Rule, Subject};
+use crate::finding::Finding;
+use crate::rule::Rule;
+use crate::subject::Subject;
+use crate::target::Target;
 
 /// The standard mount path of the service account token.
 const TOKEN: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 
-/// Checks that kubesup's root directory is writable.
-pub(super) fn root(subject: &Subject, settings: &Settings) -> Option<Finding> {
-    let container = subject.manifest()?;
-    let context = container.security_context.as_ref();
-    let is_read_only = context.and_then(|context| context.read_only_root_filesystem);
-    let mounts = container.volume_mounts.iter().flatten();
-    let enclosing = mounts.filter(|mount| settings.root.starts_with(&mount.mount_path));
-    // The innermost mount takes precedence.
-    let mount = enclosing.max_by_key(|mount| Path::new(&mount.mount_path).components().count());
-    let root = settings.root.display();
-    let problem = match mount {
-        None if is_read_only == Some(true) => {
-            format!(
-                "the root file system is read-only, and no volume is mounted at {root}, where kubesup writes"
-            )
-        }
-        None => return None,
-        Some(mount) => {
-            let mut volumes = subject
-                .pod
-                .spec
-                .iter()
-                .flat_map(|spec| spec.volumes.iter().flatten());
-            let volume = volumes.find(|volume| volume.name == mount.name);
-            if mount.read_only != Some(true) && !volume.is_some_and(is_read_only_type) {
-                return None;
-            }
-            let name = &mount.name;
-            format!("volume {name} is read-only, but kubesup writes to {root}")
-        }
-    };
-    let finding = Finding::violation(Rule::ReadOnlyRoot, problem).with_field(subject.field());
-    Some(finding.with_suggestion(&[
-        "volumeMounts:",
-        &format!("  - {{name: kubesup, mountPath: {root}}}"),
-        "volumes:   # in the Pod spec",
-        "  - {name: kubesup, emptyDir: {}}",
-    ]))
+pub(crate) fn findings(target: &Target<'_>) -> Vec<Finding> {
+    let mut findings = also_mounted(target);
+    findings.extend(cache(target));
+    if target.settings.uses_api_server() {
+        findings.extend(missing_token(target.subject, &target.objects.accounts));
+    }
+    findings
 }
 
-/// Checks that the cache survives a container restart.
-pub(super) fn cache(subject: &Subject, settings: &Settings) -> Option<Finding> {
-    let directory = settings.cache.directory.as_ref()?;
-    let container = subject.manifest()?;
-    let mounts = container.volume_mounts.iter().flatten();
-    let mut enclosing = mounts.filter(|mount| directory.starts_with(&mount.mount_path));
-    let cache_path = directory.display();
-    let text = format!(
-        "no volume is mounted at {cache_path}, so a restarted container needs the API server; mount an emptyDir to \
-         preserve the cache"
-    );
-    if enclosing.next().is_some() {
+/// Checks that a cache directory that the user chose survives a container restart.
+fn cache(target: &Target<'_>) -> Option<Finding> {
+    let directory = target.settings.cache.directory.as_ref()?;
+    let mut mounts = target.subject.manifest()?.volume_mounts.iter().flatten();
+    if !target.settings.raw_values.contains_key(&Key::Cache)
+        || mounts.any(|mount| directory.starts_with(&mount.mount_path))
+    {
         return None;
     }
-    // Warn only if the user configured the cache directory explicitly.
-    Some(if settings.raw_values.contains_key(&Key::Cache) {
-        Finding::violation(Rule::Cache, text).with_field(subject.field())
-    } else {
-        Finding::ok(Rule::Cache, text)
-    })
+    let text = format!(
+        "no volume is mounted at {}, so a restarted container needs the API server; mount an emptyDir to preserve \
+         the cache",
+        directory.display()
+    );
+    Some(Finding::new(Rule::Cache, text).with_key(target.subject.container_field("volumeMounts")))
+}
+
+/// Warns about each watched object that the container also mounts. The kubelet updates a volume later than kubesup
+/// reloads the program.
+fn also_mounted(target: &Target<'_>) -> Vec<Finding> {
+    let settings = target.settings;
+    let mut watched = Vec::new();
+    for (key, kind, objects) in [
+        (Key::Config, ObjectKind::ConfigMap, &settings.config),
+        (Key::Templates, ObjectKind::ConfigMap, &settings.templates),
+        (Key::Secrets, ObjectKind::Secret, &settings.secrets),
+    ] {
+        watched.extend(objects.iter().map(|object| (key, kind, object)));
+    }
+    for files in &settings.files {
+        watched.push((Key::Files, files.kind, &files.object));
+    }
+    let mut findings = Vec::new();
+    for (key, kind, object) in watched {
+        if let Some(name) = object.name()
+            && let Some(path) = mount_path(target.subject, kind, name)
+        {
+            let text = format!(
+                "{} {name} is also mounted at {path}: kubesup reloads the program before the kubelet updates the \
+                 volume",
+                kind.name()
+            );
+            findings.push(Finding::new(Rule::AlsoMounted, text).with_setting(key).with_suggestion(&[
+                format!("if the program reads the volume, use this annotation instead: kubesup.dev/watch: {path}"),
+                "otherwise, remove the volume mount".to_owned(),
+            ]));
+        }
+    }
+    findings
 }
 
 /// Returns the path at which the container mounts a ConfigMap or Secret, directly or in a projected volume.
-pub(super) fn mount_path<'a>(
-    subject: &'a Subject,
-    kind: ObjectKind,
-    name: &str,
-) -> Option<&'a str> {
+fn mount_path<'a>(subject: &'a Subject, kind: ObjectKind, name: &str) -> Option<&'a str> {
     let has_object = |volume: &&Volume| {
         let projected = volume.projected.iter();
         let mut sources = projected.flat_map(|projected| projected.sources.iter().flatten());
@@ -102,19 +97,10 @@ pub(super) fn mount_path<'a>(
     Some(&mount.mount_path)
 }
 
-/// Returns whether the volume type is always read-only.
-fn is_read_only_type(volume: &Volume) -> bool {
-    volume.config_map.is_some()
-        || volume.secret.is_some()
-        || volume.projected.is_some()
-        || volume.downward_api.is_some()
-        || volume.image.is_some()
-}
-
 /// Checks that the container has a service account token, either automounted or from an explicit volume.
 pub fn missing_token(subject: &Subject, accounts: &[ServiceAccount]) -> Option<Finding> {
     let spec = subject.pod.spec.as_ref()?;
-    let account = super::pod::service_account(&subject.pod);
+    let account = subject.service_account();
     let (by, suggestion) = match spec.automount_service_account_token {
         Some(false) => ("the Pod", "  automountServiceAccountToken: true"),
         None if account_automount(accounts, &account) == Some(false) => (
@@ -137,14 +123,9 @@ pub fn missing_token(subject: &Subject, accounts: &[ServiceAccount]) -> Option<F
         "automountServiceAccountToken of {by} is false, and no token volume is mounted at {TOKEN}: kubesup \
          cannot call the API server"
     );
-    let field = if spec.automount_service_account_token.is_some() {
-        "/spec/automountServiceAccountToken"
-    } else {
-        "/spec"
-    };
     Some(
-        Finding::violation(Rule::NoToken, text)
-            .with_field(field)
+        Finding::new(Rule::NoToken, text)
+            .with_key("automountServiceAccountToken")
             .with_suggestion(&["spec:", suggestion]),
     )
 }

@@ -2,13 +2,11 @@
 
 pub mod arguments;
 mod manifests;
-mod package;
 
-use kubesup_check::{EffectiveSetting, Finding, Format, Report, Rule, Severity};
+use kubesup_check::{Finding, Format, Report, Rule, Severity};
 use kubesup_settings::private::Audience;
-pub(super) use package::stateful_set_rule;
 
-use super::inspect::{Inspected, load_manifests, print};
+use super::inspect::{load_manifests, print};
 use crate::app::{EXIT_PROBLEMS, ProcessEnv, StartError};
 use crate::commands::check::arguments::{Arguments, Detail, FailOn};
 
@@ -17,7 +15,7 @@ const NO_MANIFESTS: &str = "cannot check without manifests: kubesup check does n
 
 /// Prints the report, and returns exit status 1 if the check fails.
 pub fn check(arguments: &Arguments, process_env: &ProcessEnv) -> Result<i32, StartError> {
-    let report = match report(arguments, process_env) {
+    let mut report = match report(arguments, process_env) {
         Ok(report) => report,
         Err(error) => return failed(arguments.format, error),
     };
@@ -26,14 +24,15 @@ pub fn check(arguments: &Arguments, process_env: &ProcessEnv) -> Result<i32, Sta
         FailOn::Errors => 0,
         FailOn::Warnings => report.count(Severity::Warning),
     };
-    let report = match arguments.detail {
-        Detail::Findings if arguments.format == Format::Text => Report {
-            subjects: Vec::new(),
-            ..report
-        },
-        Detail::Everything | Detail::Findings => report,
-        Detail::Problems => report.quiet(),
-    };
+    match arguments.detail {
+        Detail::Findings if arguments.format == Format::Text => {
+            for subject in &mut report.subjects {
+                subject.settings.clear();
+            }
+        }
+        Detail::Everything | Detail::Findings => {}
+        Detail::Problems => report = report.quiet(),
+    }
     print(&report.render(arguments.format))?;
     Ok(if errors + warnings > 0 {
         EXIT_PROBLEMS
@@ -63,13 +62,8 @@ pub fn failed(format: Format, error: StartError) -> Result<i32, StartError> {
     };
     let findings = lines
         .into_iter()
-        .map(|line| Finding::violation(Rule::Usage, Audience::Trusted.view(&line).into_owned()));
+        .map(|line| Finding::new(Rule::Usage, Audience::Trusted.view(&line).into_owned()));
     let report = Report::new(Vec::new(), findings.collect());
     print(&report.render(format))?;
     Ok(code)
-}
-
-/// Returns the report heading and effective settings of a container.
-fn subject(inspected: &Inspected) -> (String, Vec<EffectiveSetting>) {
-    (inspected.name(), inspected.resolved.effective.clone())
 }

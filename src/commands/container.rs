@@ -99,11 +99,11 @@ fn command_line(subject: &Subject, argv: Vec<String>, read: &mut ContainerInputs
         Ok(_) => return,
         Err(problems) => problems,
     };
-    let field = format!("{}/args", subject.field());
+    let field = subject.container_field("args");
     read.findings.extend(problems.into_iter().map(|problem| {
         let problem = Audience::Trusted.view(&problem);
-        Finding::violation(Rule::CommandLine, format!("{command_text}: {problem}"))
-            .with_field(field.clone())
+        Finding::new(Rule::Setting, format!("{command_text}: {problem}"))
+            .with_key(&field)
             .with_suggestion(&[
                 "see kubesup run --help for the flags, and put the program's arguments after --",
             ])

@@ -95,7 +95,6 @@ impl PodSettings {
             identity: &PodIdentity::default(),
             layers: &layers,
             unknown_variables: &[],
-            selecting_services: &[],
         });
         PodSettings(resolved.effective)
     }

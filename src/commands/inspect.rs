@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io::{IsTerminal as _, Write as _};
 use std::path::PathBuf;
 
-use k8s_openapi::api::core::v1::{Pod, Service};
+use k8s_openapi::api::core::v1::Pod;
 use kubesup_check::{
     CheckInput, Finding, Manifests, ResolvedPod, Rule, Severity, SourceObject, Subject,
 };
@@ -12,14 +12,13 @@ use kubesup_cluster::access::{self, AccessError};
 use kubesup_cluster::port_forward::{self, ClusterTarget};
 use kubesup_cluster::{client, timeouts::Timeouts};
 use kubesup_manifests::inject::inject;
-use kubesup_manifests::{FieldError, LoadError, Objects, ScanResult};
+use kubesup_manifests::{LoadError, Objects, ScanResult};
 use kubesup_render::package::problems::Problems;
 use kubesup_settings::printable;
 use kubesup_settings::{Layers, load, resolve};
 use kubesup_state::{PodIdentity, Store};
 
 use super::container::{self, Program};
-use super::manifest_findings;
 use crate::app::source::{self, load_options, local_identity, merge_environment};
 use crate::app::{Arguments, ProcessEnv, StartError, layers, package_directory};
 
@@ -67,7 +66,7 @@ impl Inspected {
             .findings
             .iter()
             .filter(|finding| finding.severity == Severity::Error)
-            .map(Finding::line)
+            .map(Finding::summary)
             .collect()
     }
 }
@@ -80,8 +79,6 @@ pub(super) struct LoadedManifests {
     pub(super) users: Result<Vec<Inspected>, Finding>,
     /// The load errors.
     pub(super) errors: Vec<LoadError>,
-    /// The errors that strict API server validation would report.
-    pub(super) strict_errors: Vec<Finding>,
 }
 
 /// Where the command runs relative to the Pod.
@@ -112,30 +109,17 @@ pub(super) fn load_manifests(
         namespace: namespace.unwrap_or_else(|| "default".to_owned()),
         ..local_identity(arguments, process_env)
     };
-    let (sources, field_errors): (Vec<SourceObject>, Vec<Vec<FieldError>>) = documents
-        .into_iter()
-        .map(|document| {
-            let sources = SourceObject {
-                file: document.file,
-                text: document.text,
-                node: document.node,
-            };
-            (sources, document.strict_errors)
-        })
-        .unzip();
-    let manifests = Manifests::new(sources, identity.namespace.clone());
-    let mut strict_errors = Vec::new();
-    for (object, object_errors) in manifests.objects().iter().zip(&field_errors) {
-        for error in object_errors {
-            strict_errors.push(manifest_findings::strict_error(&manifests, object, error));
-        }
-    }
+    let sources = documents.into_iter().map(|document| SourceObject {
+        file: document.file,
+        value: document.node.into(),
+    });
+    let manifests = Manifests::new(sources, &identity.namespace);
     let pods = objects.all_pods(&given.pod_filter).unwrap_or_else(|error| {
         errors.push(error);
         Vec::new()
     });
     let subjects = match objects.without_pod() {
-        Some(message) => Err(Finding::violation(Rule::NoPod, message)),
+        Some(message) => Err(Finding::new(Rule::NoPod, message)),
         None => kubesup_check::subjects(pods, &manifests, identity.container.as_deref()),
     };
     let base = layers(arguments, process_env, None, &process_env.environment)?;
@@ -148,7 +132,6 @@ pub(super) fn load_manifests(
                 process_env,
                 &base,
                 Caller::Outside,
-                &objects.services,
             )
         };
         subjects.into_iter().map(inspect).collect()
@@ -158,7 +141,6 @@ pub(super) fn load_manifests(
         manifests,
         users,
         errors,
-        strict_errors,
     })
 }
 
@@ -212,15 +194,7 @@ pub(super) async fn in_cluster(
     let _reported_by_subject = inject(&mut pod);
     let subject = Subject::in_cluster(pod, identity.container.clone());
     let base = layers(arguments, process_env, None, &process_env.environment)?;
-    let inspected = inspected(
-        subject,
-        &identity,
-        arguments,
-        process_env,
-        &base,
-        caller,
-        &[],
-    );
+    let inspected = inspected(subject, &identity, arguments, process_env, &base, caller);
     Ok(LivePod {
         client,
         server,
@@ -248,8 +222,7 @@ async fn read_pod(
     )]))
 }
 
-/// Resolves the settings from the manifest and the caller's flags and environment. `services` improve the suggested
-/// fixes.
+/// Resolves the settings from the manifest and the caller's flags and environment.
 fn inspected(
     subject: Subject,
     identity: &PodIdentity,
@@ -257,7 +230,6 @@ fn inspected(
     process_env: &ProcessEnv,
     base: &Layers,
     caller: Caller,
-    services: &[Service],
 ) -> Inspected {
     let mut container = container::read(&subject);
     // The caller's flags and environment take precedence.
@@ -279,7 +251,6 @@ fn inspected(
         identity,
         layers: &layers,
         unknown_variables: &unknown_variables,
-        selecting_services: &kubesup_check::selecting_services(services, &subject.pod, &namespace),
     });
     subject.attach_to(&mut container.findings);
     resolved.findings.extend(container.findings);

@@ -2,6 +2,7 @@
 
 pub mod arguments;
 mod injected;
+mod replicas;
 
 use std::collections::BTreeMap;
 
@@ -14,7 +15,7 @@ use kubesup_render::package::problems::Problems;
 use kubesup_settings::Settings;
 use serde_json::Value;
 
-use super::check::stateful_set_rule;
+use self::replicas::stateful_set_rule;
 use super::inspect::{Inspected, in_cluster, load_manifests, print};
 use super::live::print_error;
 use crate::app::{ProcessEnv, StartError};
@@ -95,14 +96,11 @@ fn from_manifests(arguments: &Arguments, process_env: &ProcessEnv) -> Result<Inp
         let problems = Problems::of(loaded.errors);
         return Err(StartError::Problems(problems.into_lines()));
     }
-    let no_subject = |no_subject: Finding| StartError::Problems(vec![no_subject.line()]);
+    let no_subject = |no_subject: Finding| StartError::Problems(vec![no_subject.summary()]);
     let users = loaded.users.map_err(no_subject)?;
     let workload = |user: &Inspected| {
         let name = &user.subject.object;
-        Some((
-            name.clone(),
-            loaded.manifests.find(name)?.node.clone().into(),
-        ))
+        Some((name.clone(), loaded.manifests.find(name)?.value.clone()))
     };
     Ok(Input {
         workloads: users.iter().filter_map(workload).collect(),

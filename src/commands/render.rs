@@ -8,6 +8,7 @@ use std::net::{Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 use kubesup_os::files::{FilesError, Secrecy, export};
+use kubesup_render::package::location::Location;
 use kubesup_render::package::redaction::SecretPaths;
 use kubesup_render::package::{Package, Source};
 use kubesup_render::revision::{RenderedConfig, Renderer};
@@ -40,10 +41,7 @@ pub fn render(arguments: &Arguments, process_env: &ProcessEnv) -> Result<(), Sta
             arguments.directory.as_ref().map(write)
         }
         RenderTarget::Package(package) => {
-            let (revision, modes) = render_package(package, process_env)?;
-            for warning in &revision.warnings {
-                log(format!("warning: {warning}"));
-            }
+            let (revision, modes) = render_package(package, process_env, &log)?;
             let secrecy = if revision.secret_paths.is_empty() {
                 Secrecy::Open
             } else {
@@ -74,7 +72,7 @@ fn render_template(
         log(format!("reading {description} {}", path.display()));
         match std::fs::read_to_string(path) {
             Ok(text) => Some(Source {
-                origin: path.display().to_string(),
+                origin: Location::File(path.display().to_string()),
                 text,
             }),
             Err(error) => {
@@ -123,7 +121,7 @@ fn render_template(
             return Err(StartError::Problems(problems));
         }
     };
-    for warning in templates.warnings() {
+    for warning in templates.old_paths() {
         log(format!("warning: {warning}"));
     }
     let mut rendered = templates
@@ -144,6 +142,7 @@ fn render_template(
 fn render_package(
     arguments: &app::Arguments,
     process_env: &ProcessEnv,
+    log: &dyn Fn(String),
 ) -> Result<(RenderedConfig, FileModes), StartError> {
     let inputs = local_inputs::gather(arguments, process_env, NO_INPUT)?;
     let LocalInputs {
@@ -154,8 +153,15 @@ fn render_package(
     } = inputs;
     let paths = kubesup_service::paths(&settings, address(&settings));
     let result = Renderer::default().make(&state, &base, &settings, &paths);
-    let mut revision = result.map_err(|errors| StartError::Problems(errors.lines()))?;
-    revision.warnings.extend(warnings);
+    let revision = result.map_err(|errors| StartError::Problems(errors.lines()))?;
+    for warning in revision
+        .warnings
+        .iter()
+        .map(ToString::to_string)
+        .chain(warnings)
+    {
+        log(format!("warning: {warning}"));
+    }
     Ok((revision, settings.file_modes.clone()))
 }
 

@@ -14,7 +14,7 @@ mod size_limit;
 pub mod yaml;
 
 pub use deserialize::FieldError;
-pub use error::LoadError;
+pub use error::{LoadError, ManifestError};
 pub use files::{Depth, Files, Piped};
 use kubesup_os::files::watcher::DirWatcher;
 use kubesup_state::{DesiredWatches, WatchError, WatchKey, WatchUpdate};

@@ -124,7 +124,7 @@ impl Objects {
             "EndpointSlice" => self.slices.push(deserialize::read(&node, strict_errors)?),
             "Lease" => self.leases.push(deserialize::read(&node, strict_errors)?),
             "ServiceAccount" => self.accounts.push(deserialize::read(&node, strict_errors)?),
-            // Only validate these kinds. `kubesup check` evaluates their rules separately.
+            // kubesup only validates these kinds.
             "Role" => drop(deserialize::read::<Role>(&node, strict_errors)?),
             "RoleBinding" => drop(deserialize::read::<RoleBinding>(&node, strict_errors)?),
             "ClusterRole" => drop(deserialize::read::<ClusterRole>(&node, strict_errors)?),

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use crate::package::location::{Located, Location};
 use crate::package::problems::{MAX_PROBLEMS, truncate_middle};
 
 /// One reason why a configuration cannot be rendered.
@@ -13,7 +14,30 @@ use crate::package::problems::{MAX_PROBLEMS, truncate_middle};
 pub struct ConfigError {
     /// The kind of input that is invalid.
     pub kind: ConfigErrorKind,
+    location: Option<Location>,
+    line: Option<usize>,
     message: String,
+}
+
+impl ConfigError {
+    fn new(kind: ConfigErrorKind, error: &impl fmt::Display) -> ConfigError {
+        ConfigError {
+            kind,
+            location: None,
+            line: None,
+            message: truncate_middle(&error.to_string()),
+        }
+    }
+}
+
+impl Located for ConfigError {
+    fn location(&self) -> Option<&Location> {
+        self.location.as_ref()
+    }
+
+    fn line(&self) -> Option<usize> {
+        self.line
+    }
 }
 
 /// The kind of input that a [`ConfigError`] concerns.
@@ -50,15 +74,35 @@ impl ConfigErrors {
         kind: ConfigErrorKind,
         errors: impl IntoIterator<Item = impl fmt::Display>,
     ) -> ConfigErrors {
+        ConfigErrors::collect(errors, |error| ConfigError::new(kind, &error))
+    }
+
+    /// Collects errors like [`ConfigErrors::of`], and keeps their locations.
+    pub fn located(
+        kind: ConfigErrorKind,
+        errors: impl IntoIterator<Item = impl Located>,
+    ) -> ConfigErrors {
+        ConfigErrors::collect(errors, |error| ConfigError {
+            location: error.location().cloned(),
+            line: error.line(),
+            ..ConfigError::new(kind, &error)
+        })
+    }
+
+    fn collect<E>(
+        errors: impl IntoIterator<Item = E>,
+        convert: impl Fn(E) -> ConfigError,
+    ) -> ConfigErrors {
         let mut errors = errors.into_iter();
-        let first = errors.by_ref().take(MAX_PROBLEMS).map(|error| ConfigError {
-            kind,
-            message: truncate_middle(&error.to_string()),
-        });
         ConfigErrors {
-            errors: first.collect(),
+            errors: errors.by_ref().take(MAX_PROBLEMS).map(convert).collect(),
             omitted: errors.count(),
         }
+    }
+
+    /// Returns the errors that were not omitted.
+    pub fn errors(&self) -> &[ConfigError] {
+        &self.errors
     }
 
     /// Adds the errors from another list.

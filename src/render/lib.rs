@@ -12,3 +12,4 @@ pub mod template;
 #[cfg(test)]
 #[path = "../../tests/support/contract.rs"]
 mod contract;
+pub mod warning;

@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use kubesup_settings::injection::Mount;
 use kubesup_state::{Blob, Part, Sources};
 
+use crate::package::location::{Located, Location};
+
 /// The files of one mount, by path relative to the mount.
 pub type MountedFiles = BTreeMap<String, MountedFile>;
 
@@ -24,8 +26,14 @@ pub struct MountedFile {
 )]
 pub(crate) struct MissingKey {
     mount_path: String,
-    object: String,
+    object: Location,
     key: String,
+}
+
+impl Located for MissingKey {
+    fn location(&self) -> Option<&Location> {
+        Some(&self.object)
+    }
 }
 
 /// Returns the files of each mount, in order, or all missing keys.
@@ -75,7 +83,10 @@ fn files(mount: &Mount, sources: &Sources, missing: &mut Vec<MissingKey>) -> Mou
             None if volume.optional => {}
             None => missing.push(MissingKey {
                 mount_path: mount.mount_path.clone(),
-                object: sources.name(&part),
+                object: Location::Object {
+                    name: sources.name(&part),
+                    key: None,
+                },
                 key: item.key.clone(),
             }),
         }

@@ -14,6 +14,7 @@ pub mod ident;
 pub mod layers;
 pub(crate) mod links;
 mod local_layers;
+pub mod location;
 pub mod overlay;
 pub mod problems;
 pub mod redaction;
@@ -31,6 +32,7 @@ use std::sync::Arc;
 pub use environment::Environment;
 pub use kubesup_settings::Hook;
 pub use local_layers::{BasePackage, LocalLayers, UserToml};
+use location::Location;
 
 /// The hook templates, config file templates and default configuration of a service.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -91,8 +93,8 @@ pub struct CommandLine {
 /// The content of a file or variable, with its origin for use in messages.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Source {
-    /// The origin, such as `/package/hooks/run` or `ConfigMap shop/demo-hooks, key run`.
-    pub origin: String,
+    /// The file, the variable or the key that has the content.
+    pub origin: Location,
     /// The content.
     pub text: String,
 }

@@ -20,6 +20,7 @@ use crate::package::{
 };
 use crate::template::undefined::{self, UndefinedRef, UndefinedValue};
 use crate::template::{self, Bound, Limits, Rendered, Strictness, Templates, context};
+use crate::warning::RenderWarning;
 
 /// A valid configuration and its rendered files.
 #[derive(Debug, Clone)]
@@ -45,10 +46,8 @@ pub struct RenderedConfig {
     pub staged: Option<Arc<Files>>,
     /// The environment variables from ConfigMaps and Secrets for the program and its hooks.
     pub environment: Arc<Environment>,
-    /// One-line warnings for the operator.
-    pub warnings: Vec<String>,
-    /// The undefined values that the templates print. `warnings` has a line for each.
-    pub undefined: Vec<UndefinedValue>,
+    /// The warnings for the operator.
+    pub warnings: Vec<RenderWarning>,
 }
 
 /// How a package uses the replica count of the Pod's StatefulSet.
@@ -112,36 +111,14 @@ impl Renderer {
             return Err(ConfigErrors::of(
                 Kind::Package,
                 [format!(
-                    "no program to run: pass a command after -- (the container command in manifests is not used), \
+                    "no program to run: pass a command after -- (run -f and render -f ignore the container's command), \
                      add hooks/run to package {}, or list a ConfigMap with a run key in kubesup.dev/hooks",
                     package.metadata.name
                 )],
             ));
         }
-        // Collect all errors, so that the operator can fix them together.
-        let files = service_files::check(&state.inputs.files);
-        let container_env = &state.pod.container.variables;
-        let environment = Environment::new(&state.inputs.env, container_env);
-        let layers = layers::merge(&package, &state.inputs.config)
-            .map_err(|errors| ConfigErrors::of(Kind::Layer, errors))
-            .and_then(|layers| self.validate(layers, package.schema.as_ref()));
         let limits = self.limits.clone();
-        let parsed = self.parse(package, settings);
-        let (layers, parsed, environment) = match (layers, parsed, environment) {
-            (Ok(layers), Ok(parsed), Ok(environment)) if files.is_empty() => {
-                (layers, parsed, environment)
-            }
-            (layers, parsed, environment) => {
-                let mut errors = ConfigErrors::of(Kind::ServiceFile, files);
-                errors.append(ConfigErrors::of(
-                    Kind::Environment,
-                    environment.err().unwrap_or_default(),
-                ));
-                errors.append(layers.err().unwrap_or_default());
-                errors.append(parsed.err().unwrap_or_default());
-                return Err(errors);
-            }
-        };
+        let (layers, environment, parsed) = self.load(state, package, settings)?;
         let package = Arc::clone(&parsed.package);
         let input = context::Input {
             state,
@@ -173,21 +150,21 @@ impl Renderer {
         if !dangling_links.is_empty() {
             return Err(ConfigErrors::of(Kind::Link, dangling_links));
         }
-        let mut warnings = parsed.templates.warnings();
+        let old_paths = parsed.templates.old_paths().iter().cloned();
+        let mut warnings: Vec<_> = old_paths.map(RenderWarning::OldPath).collect();
         let undefined = self.locate(&package, references);
-        warnings.extend(undefined.iter().map(ToString::to_string));
-        warnings.extend(environment::shadowed(&state.inputs.env, container_env));
+        warnings.extend(undefined.into_iter().map(RenderWarning::Undefined));
+        let shadowed = environment::shadowed(&state.inputs.env, &state.pod.container.variables);
+        warnings.extend(shadowed.map(RenderWarning::ShadowedVariables));
         if package.command.is_some() && package.hooks.contains_key(&Hook::Run) {
-            warnings.push(
-                "the command after -- is ignored because the package has a run hook".to_owned(),
-            );
+            warnings.push(RenderWarning::IgnoredCommand);
         }
         let mut tracked = service_files::with_digests(&files, &state.inputs.files);
         for (path, digest) in state.watched.iter() {
             Arc::make_mut(&mut tracked).insert(path.clone(), digest.clone());
         }
         let mounts = mounts::select(settings.mounts(), &state.inputs.sources)
-            .map_err(|errors| ConfigErrors::of(Kind::ServiceFile, errors))?;
+            .map_err(|errors| ConfigErrors::located(Kind::ServiceFile, errors))?;
         for (mount, files) in settings.mounts().iter().zip(&mounts) {
             for (path, file) in files {
                 let path = format!("{}/{path}", mount.mount_path.trim_end_matches('/'));
@@ -206,8 +183,47 @@ impl Renderer {
             environment: Arc::new(environment.without(state.removed_variables())),
             staged: None,
             warnings,
-            undefined,
         })
+    }
+
+    /// Returns the errors that [`Renderer::make`] finds before it renders. Works with an incomplete package.
+    pub fn check_inputs(
+        &mut self,
+        state: &ClusterState,
+        base: &Package,
+        settings: &Settings,
+    ) -> Result<(), ConfigErrors> {
+        let package = effective_package(base, state, settings)?;
+        self.load(state, package, settings).map(drop)
+    }
+
+    /// Validates and parses each input. Collects all errors, so that the operator can fix them together.
+    fn load(
+        &mut self,
+        state: &ClusterState,
+        package: Package,
+        settings: &Settings,
+    ) -> Result<(Layers, Environment, &Parsed), ConfigErrors> {
+        let files = service_files::check(&state.inputs.files);
+        let environment = Environment::new(&state.inputs.env, &state.pod.container.variables);
+        let layers = layers::merge(&package, &state.inputs.config)
+            .map_err(|errors| ConfigErrors::located(Kind::Layer, errors))
+            .and_then(|layers| self.validate(layers, package.schema.as_ref()));
+        match (layers, environment, self.parse(package, settings)) {
+            (Ok(layers), Ok(environment), Ok(parsed)) if files.is_empty() => {
+                Ok((layers, environment, parsed))
+            }
+            (layers, environment, parsed) => {
+                let mut errors = ConfigErrors::located(Kind::ServiceFile, files);
+                errors.append(ConfigErrors::located(
+                    Kind::Environment,
+                    environment.err().unwrap_or_default(),
+                ));
+                errors.append(layers.err().unwrap_or_default());
+                errors.append(parsed.err().unwrap_or_default());
+                Err(errors)
+            }
+        }
     }
 
     /// Adds the staged files for the `check` hook to the configuration that was just rendered.
@@ -301,8 +317,8 @@ impl Renderer {
             .as_ref()
             .is_none_or(|(cached, _)| cached != source)
         {
-            let schema =
-                Schema::parse(source).map_err(|error| ConfigErrors::of(Kind::Schema, [error]))?;
+            let schema = Schema::parse(source)
+                .map_err(|error| ConfigErrors::located(Kind::Schema, [error]))?;
             self.schema = Some((source.clone(), schema));
         }
         let violations = match &self.schema {
@@ -312,7 +328,7 @@ impl Renderer {
         if violations.is_empty() {
             Ok(layers)
         } else {
-            Err(ConfigErrors::of(Kind::Schema, violations))
+            Err(ConfigErrors::located(Kind::Schema, violations))
         }
     }
 
@@ -330,7 +346,7 @@ impl Renderer {
                 template::compile(&package, strictness),
                 template::compile_install(&package, strictness),
             )
-            .map_err(|errors| ConfigErrors::of(Kind::Template, errors))?;
+            .map_err(|errors| ConfigErrors::located(Kind::Template, errors))?;
             self.parsed = Some(Parsed {
                 package: Arc::new(package),
                 strictness,
@@ -360,8 +376,8 @@ impl Parsed {
             self.install
                 .render(context::install(input), secret_paths, limits)
         };
-        let (mut rendered, install) =
-            both(rendered, install).map_err(|errors| ConfigErrors::of(Kind::Template, errors))?;
+        let (mut rendered, install) = both(rendered, install)
+            .map_err(|errors| ConfigErrors::located(Kind::Template, errors))?;
         rendered.files.extend(install.files);
         rendered.absent.extend(install.absent);
         Ok((Arc::new(rendered.files), rendered.absent))
@@ -375,7 +391,7 @@ fn effective_package(
     settings: &Settings,
 ) -> Result<Package, ConfigErrors> {
     let package = overlay::overlay(base, &state.inputs.overlay)
-        .map_err(|errors| ConfigErrors::of(Kind::Package, errors))?;
+        .map_err(|errors| ConfigErrors::located(Kind::Package, errors))?;
     Ok(with_metadata(package, settings))
 }
 

@@ -16,7 +16,6 @@ mod partials;
 mod scan;
 #[cfg(any(test, feature = "test-support"))]
 pub mod test_support;
-mod unknown_helpers;
 
 use std::collections::BTreeMap;
 
@@ -30,7 +29,6 @@ use limits::Guard;
 pub use limits::Limits;
 use serde_json::Value;
 use undefined::{UndefinedRef, UndefinedRefs};
-pub use unknown_helpers::unknown;
 
 use crate::package::problems::MAX_PROBLEMS;
 use crate::package::redaction::SecretPaths;
@@ -81,7 +79,7 @@ pub fn compile_install(
 /// Returns whether a template is valid and names `kube.replicas` or `kube.first_ordinal`.
 pub fn names_replicas(text: &str) -> bool {
     let source = Source {
-        origin: String::new(),
+        origin: "".into(),
         text: text.to_owned(),
     };
     let templates = parse(vec![("config", vec![("", &source)])], Strictness::Lenient);
@@ -194,11 +192,6 @@ impl Templates {
     /// Returns the context trees that the templates can access.
     pub fn reach(&self) -> Reach {
         self.reach
-    }
-
-    /// Returns a warning for each use of the deprecated path syntax.
-    pub fn warnings(&self) -> Vec<String> {
-        self.old_paths.iter().map(ToString::to_string).collect()
     }
 
     /// Returns the uses of the deprecated path syntax with their locations.

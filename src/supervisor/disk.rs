@@ -348,7 +348,7 @@ mod tests {
     /// Returns a write request for a package with these config files and this root.
     fn write(root: &Path, config: &[(&str, &str)]) -> Write {
         let source = |text: &str| Source {
-            origin: "the test".to_owned(),
+            origin: "the test".into(),
             text: text.to_owned(),
         };
         let config = config.iter();

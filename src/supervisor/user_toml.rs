@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use kubesup_os::files::watched_file::{self, WatchedFile};
 use kubesup_render::error::{ConfigErrorKind, ConfigErrors};
+use kubesup_render::package::location::Location;
 use kubesup_render::package::{BasePackage, LocalLayers, Source, UserToml};
 use kubesup_service::Input;
 use tokio::runtime::Handle;
@@ -128,7 +129,7 @@ impl UserTomlFile {
             && self.content.as_ref() != Some(&content)
         {
             info!(
-                path = source.origin,
+                path = source.origin.to_string(),
                 "{}",
                 if self.content.is_none() {
                     "user.toml found"
@@ -159,7 +160,7 @@ pub fn apply_local_layers(
 }
 
 fn read(path: &Path) -> UserToml {
-    let origin = path.display().to_string();
+    let origin = Location::File(path.display().to_string());
     match watched_file::read(path) {
         Ok(text) => Ok(text.map(|text| Source { origin, text })),
         Err(error) => Err(read_error(path, error)),

@@ -2,7 +2,7 @@
 
 mod formats;
 mod package;
-mod rollout;
+mod protection;
 mod workloads;
 
 use serde_json::Value;
@@ -25,7 +25,6 @@ spec:
       containers:
         - name: demo
           image: demo
-          readinessProbe: {httpGet: {path: /readyz, port: 9631}}
 ---
 apiVersion: v1
 kind: Service
@@ -35,24 +34,6 @@ spec: {clusterIP: None}
 apiVersion: v1
 kind: ConfigMap
 metadata: {name: demo-config}
-";
-
-/// A Role and `RoleBinding` that grant all required permissions.
-const ROLE: &str = "---
-apiVersion: rbac.authorization.k8s.io/v1
-kind: Role
-metadata: {name: demo}
-rules:
-  - {apiGroups: [''], resources: [pods], verbs: [list, watch]}
-  - {apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [list, watch]}
-  - {apiGroups: [''], resources: [configmaps], resourceNames: [demo-config], verbs: [list, watch]}
-  - {apiGroups: [events.k8s.io], resources: [events], verbs: [create, patch]}
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: RoleBinding
-metadata: {name: demo}
-roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: demo}
-subjects: [{kind: ServiceAccount, name: demo}]
 ";
 
 /// Runs `kubesup check` on a single file, `all.yaml`.
@@ -67,99 +48,129 @@ fn check_in(dir: &TestDir, extra_args: &[&str]) -> Outcome {
     command(&[&["check", "-f", &path], extra_args].concat(), &[])
 }
 
-/// Returns the rule and the line of each finding.
-fn rules(outcome: &Outcome) -> Vec<(String, u64)> {
-    let document: Value = serde_json::from_str(&outcome.stdout).expect("JSON");
-    let findings = document["findings"].as_array().expect("findings").iter();
-    findings
-        .map(|finding| {
-            let rule = finding["rule"].as_str().expect("a rule").to_owned();
-            (rule, finding["line"].as_u64().unwrap_or_default())
-        })
-        .collect()
+/// Returns the valid manifests with one replacement.
+fn valid_with(from: &str, to: &str) -> String {
+    assert!(GOOD.contains(from), "{from}");
+    GOOD.replace(from, to)
 }
 
-/// Asserts the rules and lines of the errors and warnings for these manifests.
+/// Returns the valid manifests with more annotations on the Pod template.
+fn annotated(annotations: &str) -> String {
+    let config = "kubesup.dev/config: demo-config";
+    valid_with(config, &format!("{config}, {annotations}"))
+}
+
+/// Adds a field to the container.
+fn with_field(manifests: &str, field: &str) -> String {
+    manifests.replace(
+        "image: demo\n",
+        &format!("image: demo\n          {field}\n"),
+    )
+}
+
+/// Returns each error and warning as `RULE: FILE, OBJECT, KEY, LINE`, without the parts that it lacks.
+fn findings_in(dir: &TestDir) -> Vec<String> {
+    let outcome = check_in(dir, &["-q", "--format", "json"]);
+    let document: Value = serde_json::from_str(&outcome.stdout).expect("JSON");
+    assert_eq!(outcome.code, Some(i32::from(document["errors"] != 0)));
+    let root = format!("{}/", dir.path().display());
+    let describe = |finding: &Value| {
+        let parts = ["file", "object", "key", "line"].into_iter();
+        let parts = parts.filter_map(|name| finding.get(name));
+        let parts: Vec<String> = parts.map(Value::to_string).collect();
+        let text = format!("{}: {}", finding["rule"], parts.join(", "));
+        text.replace('"', "").replace(&root, "")
+    };
+    let findings = document["findings"].as_array().expect("findings");
+    findings.iter().map(describe).collect()
+}
+
+fn findings(manifests: &str) -> Vec<String> {
+    let dir = TestDir::new();
+    dir.write("all.yaml", manifests);
+    findings_in(&dir)
+}
+
+/// Asserts the rule and the key of each error and warning. All of them must be about the StatefulSet.
 #[track_caller]
-fn assert_findings(manifests: &str, expected: &[(&str, u64)]) {
-    let outcome = check(manifests, &["-q", "--format", "json"]);
-    let expected: Vec<_> = expected
-        .iter()
-        .map(|(rule, line)| ((*rule).to_owned(), *line))
-        .collect();
-    assert_eq!(rules(&outcome), expected, "{}", outcome.stdout);
+fn assert_findings(manifests: &str, expected: &[(&str, &str)]) {
+    let describe =
+        |(rule, key): &(&str, &str)| format!("{rule}: all.yaml, StatefulSet default/demo, {key}");
+    let expected: Vec<String> = expected.iter().map(describe).collect();
+    assert_eq!(findings(manifests), expected, "{manifests}");
 }
 
 #[test]
 fn valid_manifests_pass_and_show_setting_sources() {
-    let outcome = check(
-        &format!("{GOOD}{ROLE}"),
-        &["--group", "blue", "--show-settings"],
-    );
-    assert_eq!(outcome.code, Some(0), "{outcome:?}");
-    insta::assert_snapshot!(outcome.stdout);
-}
-
-#[test]
-fn default_output_has_only_findings() {
-    let outcome = check(&format!("{GOOD}{ROLE}"), &[]);
-    assert!(outcome.stdout.starts_with("ok "), "{outcome:?}");
-}
-
-#[test]
-fn invalid_manifests_report_all_findings_with_suggestions() {
-    let broken = GOOD
-        .replace(
-            "{kubesup.dev/config: demo-config}",
-            "{kubesup.dev/confg: x, kubesup.dev/hooks: gone}",
-        )
-        .replace(
-            "readinessProbe: {httpGet: {path: /readyz",
-            "livenessProbe: {httpGet: {path: /readyz",
-        )
-        .replace("serviceName: demo", "serviceName: demos")
-        .replace(
-            "      serviceAccountName: demo",
-            "      terminationGracePeriodSeconds: 5\n      serviceAccountName: demo",
-        );
     let dir = TestDir::new();
-    dir.write("all.yaml", &format!("{broken}{ROLE}"));
-    let path = dir.path().display().to_string();
-    let outcome = command(
-        &["check", "-f", &path, "-q", "--format", "json"],
-        &[("KUBESUP_GRUOP", "x"), ("KUBESUP_SERVICE_HOST", "10.0.0.1")],
+    dir.write("all.yaml", GOOD);
+    let outcome = check_in(&dir, &["--group", "blue", "--show-settings"]);
+    assert_eq!(outcome.code, Some(0), "{outcome:?}");
+    let text = outcome
+        .stdout
+        .replace(&dir.path().display().to_string(), "DIR");
+    insta::assert_snapshot!(text);
+}
+
+#[test]
+fn invalid_manifests_report_all_findings() {
+    let broken =
+        annotated("kubesup.dev/confg: x, kubesup.dev/hooks: gone, dmo.kubesup.dev/group: x")
+            .replace("serviceName: demo", "serviceName: demos");
+    let broken = with_field(
+        &broken,
+        "env: [{name: KUBESUP_GRUOP, value: x}, {name: KUBESUP_SERVICE_HOST, value: x}]",
     );
-    assert_eq!(outcome.code, Some(1), "{outcome:?}");
-    let found = rules(&outcome);
-    let found: Vec<(&str, u64)> = found
-        .iter()
-        .map(|(rule, line)| (rule.as_str(), *line))
-        .collect();
-    assert_eq!(
-        found,
-        [
-            ("unknown-variable", 7),
-            ("unknown-annotation", 10),
-            ("probe-deadlock", 17),
-            ("permission-missing", 13),
-            ("object-missing", 10),
-            ("service-missing", 10),
-            ("no-readiness-probe", 15),
-            ("short-drain", 12),
+    assert_findings(
+        &with_field(
+            &broken,
+            "livenessProbe: {httpGet: {path: /readyz, port: 9631}}",
+        ),
+        &[
+            ("setting", "KUBESUP_GRUOP"),
+            ("setting", "kubesup.dev/confg"),
+            ("misplaced-annotation", "dmo.kubesup.dev/group"),
+            ("dependency", "kubesup.dev/service"),
+            ("dependency", "kubesup.dev/hooks"),
+            ("probe-deadlock", "containers[demo].livenessProbe"),
         ],
-        "{}",
-        outcome.stdout
     );
-    let document: Value = serde_json::from_str(&outcome.stdout).expect("JSON");
-    for finding in document["findings"].as_array().expect("findings") {
-        let has_inline_suggestion = ["unknown-variable", "unknown-annotation"]
-            .iter()
-            .any(|rule| finding["rule"] == *rule);
-        assert!(
-            has_inline_suggestion || finding["suggestion"].is_array(),
-            "{finding}"
-        );
+}
+
+#[test]
+fn invalid_setting_names_its_source() {
+    for (manifests, key) in [
+        (
+            annotated("kubesup.dev/on-exit: never"),
+            "kubesup.dev/on-exit",
+        ),
+        (
+            with_field(GOOD, "env: [{name: KUBESUP_ORG, value: a.b}]"),
+            "KUBESUP_ORG",
+        ),
+        (
+            with_field(GOOD, "args: [run, --on-exit, never, --, demo]"),
+            "containers[demo].args",
+        ),
+        (
+            with_field(GOOD, "args: [run, --gruop, blue, --, demo]"),
+            "containers[demo].args",
+        ),
+    ] {
+        assert_findings(&manifests, &[("setting", key)]);
     }
+}
+
+#[test]
+fn optional_object_may_be_missing() {
+    assert_findings(&annotated("kubesup.dev/hooks: 'gone?'"), &[]);
+}
+
+#[test]
+fn bound_service_must_exist_but_needs_no_endpoints() {
+    assert_findings(&annotated("kubesup.dev/bind: 'db:demo'"), &[]);
+    let missing = annotated("kubesup.dev/bind: 'db:postgres'");
+    assert_findings(&missing, &[("bind", "kubesup.dev/bind")]);
 }
 
 #[test]

@@ -433,20 +433,8 @@ const INVOCATIONS: &[Mistake] = &[
             manifest: "livenessProbe: {httpGet: {path: /readyz, port: 9631}}",
             ..Call::PLAIN
         }),
-        cause: "liveness probe on /readyz: this path fails",
-        suggestion: "httpGet: {path: /livez, port: 9631}",
-        channels: &[Log],
-        code: Some(1),
-    },
-    Mistake {
-        description: "A probe refers to an undefined port name.",
-        scenario: Called(Call {
-            args: &["check", "-q", "-f", "{folder}"],
-            manifest: "readinessProbe: {httpGet: {path: /readyz, port: http}}",
-            ..Call::PLAIN
-        }),
-        cause: "the container has no port named http",
-        suggestion: "- {name: http, containerPort: 9631}",
+        cause: "livenessProbe on /readyz: this path fails",
+        suggestion: "use the path /livez",
         channels: &[Log],
         code: Some(1),
     },

@@ -81,36 +81,6 @@ fn printed_role_is_sufficient_to_run() {
 }
 
 #[test]
-fn check_reports_each_rule_removed_from_role() {
-    let dir = manifests();
-    let path = dir.path().display().to_string();
-    let denied_with = |rules: &[Value]| {
-        let version = "rbac.authorization.k8s.io/v1";
-        let role = json!({"apiVersion": version, "kind": "Role", "metadata": {"name": "r"}, "rules": rules});
-        let binding = json!({"apiVersion": version, "kind": "RoleBinding", "metadata": {"name": "r"},
-            "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "Role", "name": "r"},
-            "subjects": [{"kind": "ServiceAccount", "name": "demo-account"}]});
-        dir.write("rbac.json", &format!("{role}\n{binding}"));
-        let report = command(&["check", "-f", &path], &[]).stdout;
-        let denied = report.lines().filter(|line| line.contains("not granted"));
-        denied.map(str::to_owned).collect::<Vec<_>>()
-    };
-    let rules = printed();
-    assert_eq!(denied_with(&rules), [""; 0]);
-    for (index, rule) in rules.iter().enumerate() {
-        let mut fewer = rules.clone();
-        fewer.remove(index);
-        let resource = rule["resources"][0].as_str().expect("a resource");
-        let severity = if resource == "events" { "ok" } else { "error" };
-        let denied = denied_with(&fewer);
-        assert!(
-            matches!(&denied[..], [line] if line.starts_with(severity) && line.contains(resource)),
-            "without {rule}: {denied:#?}"
-        );
-    }
-}
-
-#[test]
 fn unreachable_api_server_is_not_permission_error() {
     let dir = TestDir::new();
     dir.write(

@@ -251,7 +251,7 @@ fn check_and_rbac_include_environment_sources() {
         "{role}"
     );
     for (env, expected) in [
-        ("gone", "ConfigMap default/gone: not found"),
+        ("gone", "ConfigMap default/gone does not exist"),
         (
             "X=secret/app/x",
             "Secret default/app, key x: the key does not exist",

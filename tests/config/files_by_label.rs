@@ -220,7 +220,7 @@ fn local_manifests_update_files_and_report_conflicts() {
     let path = dir.path().display().to_string();
     let checked = command(&["check", "-f", &path], &[]);
     assert!(
-        checked.stdout.matches("file-conflict").count() == 2,
+        checked.stdout.matches("[input-ignored]").count() == 2,
         "{checked:?}"
     );
     let role = command(&["rbac", "-f", &path], &[]).stdout;
@@ -230,8 +230,6 @@ fn local_manifests_update_files_and_report_conflicts() {
     );
     manifests(&dir, &[]);
     wait_files(&kubesup, "all files are removed", BTreeSet::is_empty);
-    let checked = command(&["check", "-f", &path], &[]);
-    assert!(checked.stdout.contains("label-unmatched"), "{checked:?}");
 }
 
 #[test]

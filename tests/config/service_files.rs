@@ -284,7 +284,7 @@ fn directories_separate_objects_and_conflicts_are_reported() {
     let conflict = "tls.crt is in both Secret default/server and Secret default/client";
     let findings = list("secret/server, secret/client");
     assert!(findings.contains(conflict), "{findings}");
-    assert_eq!(findings.matches("[file-conflict]").count(), 1, "{findings}");
+    assert_eq!(findings.matches("[input-ignored]").count(), 1, "{findings}");
     let builder = Kubesup::builder();
     let kubesup = builder.manifests(dir.path()).start();
     kubesup.wait_ready();
@@ -293,7 +293,7 @@ fn directories_separate_objects_and_conflicts_are_reported() {
     let findings = list("secret/server, secret/client=tls.crt");
     assert!(findings.contains("ignoring tls.crt/ca.crt"), "{findings}");
     let findings = list("secret/server=in, secret/client?=out/tls");
-    assert!(!findings.contains("[file-conflict]"), "{findings}");
+    assert!(!findings.contains("[input-ignored]"), "{findings}");
     wait_until(
         "both certificates are written",
         || ["files/in/tls.crt", "files/out/tls/tls.crt"].map(|path| kubesup.read(path)),

@@ -100,10 +100,9 @@ fn assert_cache_round_trips(observed: ObservedState) {
 fn assert_check_output_valid(survey: ScanResult, given: &LoadOptions) {
     let sources = survey.documents.into_iter().map(|document| SourceObject {
         file: document.file,
-        text: document.text,
-        node: document.node,
+        value: document.node.into(),
     });
-    let manifests = Manifests::new(sources.collect(), "default".to_owned());
+    let manifests = Manifests::new(sources, "default");
     let Ok(pods) = survey.objects.all_pods(&given.pod_filter) else {
         return;
     };
@@ -116,7 +115,6 @@ fn assert_check_output_valid(survey: ScanResult, given: &LoadOptions) {
                     identity: &PodIdentity::default(),
                     layers: &layers(),
                     unknown_variables: &[],
-                    selecting_services: &[],
                 });
                 findings.extend(resolved.findings);
             }
@@ -128,8 +126,6 @@ fn assert_check_output_valid(survey: ScanResult, given: &LoadOptions) {
     for line in report.render(Format::Text).lines() {
         assert_single_line(line);
     }
-    for format in [Format::Json, Format::Sarif] {
-        let output = report.render(format);
-        assert!(serde_json::from_str::<Value>(&output).is_ok(), "{output}");
-    }
+    let output = report.render(Format::Json);
+    assert!(serde_json::from_str::<Value>(&output).is_ok(), "{output}");
 }

@@ -37,7 +37,7 @@ pub fn check_invariants(input: &[u8]) {
         return;
     };
     let mut parts = text.split('\0').map(|text| Source {
-        origin: "t".to_owned(),
+        origin: "t".into(),
         text: text.to_owned(),
     });
     let package = Package {

@@ -61,7 +61,7 @@ fn package() -> impl Strategy<Value = Package> {
             config.remove("d");
         }
         let source = |text| Source {
-            origin: "it".to_owned(),
+            origin: "it".into(),
             text,
         };
         Package {

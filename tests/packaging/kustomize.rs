@@ -402,10 +402,17 @@ fn chart_rolls_out_every_workload_kind() {
         let state = find_object(&objects, "ConfigMap", "kubesup.shop-peers.default.rollout");
         assert_eq!(state["data"], Value::Null);
         let list = json!({"apiVersion": "v1", "kind": "List", "items": objects});
-        let checked = command_with_stdin(&["check", "--strict", "-f", "-"], &[], &list.to_string());
+        let checked = command_with_stdin(
+            &["check", "--strict", "--show-settings", "-f", "-"],
+            &[],
+            &list.to_string(),
+        );
         assert_eq!(checked.code, Some(0), "{checked:?}");
         assert!(
-            checked.stdout.contains(".default.rollout: found"),
+            checked
+                .stdout
+                .lines()
+                .any(|line| line.starts_with("rollout ") && line.contains(" canary ")),
             "{checked:?}"
         );
     }

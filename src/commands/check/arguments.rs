@@ -44,7 +44,8 @@ pub enum FailOn {
 }
 
 const HELP: &str = "\
-Specify the manifests with -f or -k. See docs/reference/check.md for the rules.
+Specify the manifests with -f or -k. The check covers only mistakes that are specific to kubesup, and
+does not evaluate permissions. See docs/reference/check.md for the rules.
 
 Exit status: 0 if the check passes, 1 if the check finds errors, 64 for invalid usage.
 
@@ -63,11 +64,11 @@ Examples:
     arg.help("Exit with status 1 if the check finds warnings or errors [default: false]").help_heading(None)
 }))]
 pub(in crate::commands) struct CheckFlags {
-    /// Output format. Use sarif for code scanning tools
+    /// Output format
     // Other commands call this flag `--output`, which is a setting here.
-    #[arg(short = 'o', long, value_parser = ["text", "json", "sarif"], default_value = "text")]
+    #[arg(short = 'o', long, value_parser = ["text", "json"], default_value = "text")]
     format: String,
-    /// Print only errors and warnings, without the passed checks
+    /// Print only errors and warnings
     #[arg(short, long)]
     quiet: bool,
     /// Print the effective settings and their sources before the findings
@@ -102,7 +103,6 @@ impl CheckFlags {
 fn parse_format(name: &str) -> Format {
     match name {
         "json" => Format::Json,
-        "sarif" => Format::Sarif,
         _ => Format::Text,
     }
 }
@@ -150,10 +150,10 @@ mod tests {
             (Format::Text, Detail::Findings, FailOn::Errors)
         );
         assert_eq!(plain.run.flags.values[&Key::Group].text, "blue");
-        let strict = check("kubesup check --strict -q --format sarif -f dir");
+        let strict = check("kubesup check --strict -q --format json -f dir");
         assert_eq!(
             (strict.format, strict.detail, strict.fail_on),
-            (Format::Sarif, Detail::Problems, FailOn::Warnings)
+            (Format::Json, Detail::Problems, FailOn::Warnings)
         );
         assert!(strict.run.flags.values.is_empty());
         assert_eq!(strict.run.manifests, plain.run.manifests);
@@ -167,7 +167,7 @@ mod tests {
     fn detects_format_in_invalid_command_line() {
         for (line, expected) in [
             ("kubesup check --frobnicate --format json", Format::Json),
-            ("kubesup check --format=sarif --x", Format::Sarif),
+            ("kubesup check --format=json --x", Format::Json),
             ("kubesup check --x -o json", Format::Json),
             ("kubesup check --x -ojson", Format::Json),
             ("kubesup check --x -o", Format::Text),

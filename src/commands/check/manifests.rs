@@ -1,17 +1,17 @@
-//! Runs `kubesup check` on local manifests.
+//! Gathers the inputs that `kubesup run` would have in each container, and runs the checks.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use kubesup_check::rbac::{self, Grants};
-use kubesup_check::{Finding, Inventory, Manifests, PostStop, Report, injected};
-use kubesup_manifests::Objects;
-use kubesup_settings::{Label, Settings, is_of_other_group};
-use serde_json::Value;
+use kubesup_check::{CheckedContainer, Completeness, Finding, Report, Rule, Target};
+use kubesup_manifests::{LoadError, ManifestError, Objects};
+use kubesup_render::package::{Package, overlay};
+use kubesup_settings::Settings;
+use kubesup_supervisor::package;
 
-use super::super::inspect::{Inspected, LoadedManifests};
-use super::super::manifest_findings;
-use super::{package, stateful_set_rule, subject};
+use crate::commands::container::Image;
+use crate::commands::inspect::{Inspected, LoadedManifests};
+use crate::commands::local_inputs::observe;
+use crate::commands::render::address;
 
 pub(super) fn report(loaded: LoadedManifests) -> Report {
     let LoadedManifests {
@@ -19,126 +19,121 @@ pub(super) fn report(loaded: LoadedManifests) -> Report {
         manifests,
         users,
         errors,
-        strict_errors,
     } = loaded;
     // The subjects are already selected. Drop the Pods and workloads, because the objects are cloned for each subject.
     objects.pods.clear();
     objects.workloads.clear();
-    let mut unread: Vec<Finding> = errors.iter().map(manifest_findings::error).collect();
-    let mut findings = kubesup_check::misplaced_settings(&manifests);
+    let mut findings: Vec<Finding> = errors.iter().map(load_error).collect();
     let users = match users {
         Ok(users) => users,
         // The Pod may be in a manifest that failed to load.
-        Err(_) if !unread.is_empty() => Vec::new(),
+        Err(_) if !errors.is_empty() => Vec::new(),
         Err(no_subject) => {
-            unread.push(no_subject);
+            findings.push(no_subject);
             Vec::new()
         }
     };
-    let grants = grants(&manifests);
+    findings.extend(objects.strict_errors.iter().map(strict_error));
+    for notice in &objects.notices {
+        findings.push(Finding::new(Rule::NotChecked, notice));
+    }
+    findings.extend(kubesup_check::misplaced_settings(&manifests));
     for user in &users {
-        findings.extend(check_subject(user, &objects, &grants));
+        findings.extend(check_container(user, &objects));
     }
     manifests.locate(&mut findings);
-    unread.extend(strict_errors);
-    unread.extend(findings);
-    unread.extend(objects.notices.iter().map(manifest_findings::notice));
-    Report::new(users.iter().map(subject).collect(), unread)
+    let checked = |user: &Inspected| CheckedContainer {
+        object: user.name(),
+        settings: user.resolved.effective.clone(),
+    };
+    Report::new(users.iter().map(checked).collect(), findings)
 }
 
-fn grants(manifests: &Manifests) -> Grants {
-    let mut grants = Grants::default();
-    for object in manifests.objects() {
-        let value = Value::from(object.node.clone());
-        grants.add(&value, manifests.namespace_of(object));
-    }
-    grants
-}
-
-fn check_subject(user: &Inspected, objects: &Objects, grants: &Grants) -> Vec<Finding> {
+fn check_container(user: &Inspected, objects: &Objects) -> Vec<Finding> {
     let mut findings = user.resolved.findings.clone();
-    let Some(settings) = &user.resolved.settings else {
+    let (Some(settings), Some(pod_layer)) = (&user.resolved.settings, &user.resolved.pod_layer)
+    else {
         return findings;
     };
-    let (subject, namespace) = (&user.subject, user.namespace.as_str());
-    let objects = &objects.clone().scoped_to(subject.pod.clone());
-    let scan = package::scan(user, settings, objects);
-    let mut rules = scan.rules(settings, &user.resolved.features);
-    rules.extend(stateful_set_rule(user, settings, &objects.config_maps));
-    let account = (namespace, user.resolved.service_account.as_str());
-    let available = Inventory {
-        required_exports: scan.required_exports,
-        ..inventory(user, objects, settings)
-    };
-    // The warning about the canary's objects also covers its Role.
-    if settings.uses_api_server()
-        && injected::missing_canary_objects(settings, namespace, &available).is_none()
-    {
-        findings.extend(kubesup_check::granted(subject, &rules, grants, account));
-    }
-    findings.extend(scan.findings);
-    let post_stop = match scan.post_stop {
-        PostStop::Present => PostStop::Present,
-        PostStop::NotFound => package::post_stop(&objects.config_maps, settings),
-    };
-    let related =
-        kubesup_check::related_objects(subject, settings, namespace, &available, post_stop);
-    findings.extend(related);
+    let objects = objects.clone().scoped_to(user.subject.pod.clone());
+    let base = read_package(user, settings, &mut findings);
+    let is_complete = user.package.is_some() || user.program.image == Image::Unused;
+    findings.extend(kubesup_check::check(&Target {
+        subject: &user.subject,
+        namespace: &user.namespace,
+        settings,
+        layers: &user.layers,
+        pod_layer,
+        objects: &objects,
+        observed: &observe(user.store(), objects.clone()),
+        base: base.as_deref(),
+        completeness: if is_complete {
+            Completeness::Complete
+        } else {
+            Completeness::Partial
+        },
+        paths: &kubesup_service::paths(settings, address(settings)),
+    }));
     findings
 }
 
-/// Builds the inventory from the objects that the Pod can use.
-fn inventory(user: &Inspected, objects: &Objects, settings: &Settings) -> Inventory {
-    let namespace = user.namespace.as_str();
-    let config_maps = objects.config_maps.iter().map(|found| &found.metadata);
-    let secrets = objects.secrets.iter().map(|found| &found.metadata);
-    let leases = objects.leases.iter().map(|found| &found.metadata);
-    let leases = names(leases.filter(|found| is_in_namespace(found, namespace)));
-    let mut services = BTreeMap::new();
-    for service in &objects.services {
-        let metadata = &service.metadata;
-        let Some(name) = &metadata.name else { continue };
-        let service_namespace = metadata.namespace.as_deref().unwrap_or(namespace);
-        let object = format!("{service_namespace}/{name}");
-        services.entry(object).or_insert_with(|| service.clone());
-    }
-    let is_matched = |label: &&Label| {
-        let mut config_maps = objects.config_maps.iter();
-        config_maps.any(|found| label.matches(found.metadata.labels.as_ref()))
+/// Returns the package with its local layers. Adds the errors and warnings to `findings`.
+fn read_package(
+    user: &Inspected,
+    settings: &Settings,
+    findings: &mut Vec<Finding>,
+) -> Option<Arc<Package>> {
+    let mut package = match user.package.as_deref().map(package::read) {
+        None => Package::default(),
+        Some(Ok(read)) => {
+            findings.extend(kubesup_check::directory_warnings(&read.warnings));
+            read.package
+        }
+        Some(Err(errors)) => {
+            findings.extend(kubesup_check::directory_errors(&errors));
+            return None;
+        }
     };
-    Inventory {
-        matched_labels: settings.labels().filter(is_matched).cloned().collect(),
-        stateful_set: objects.stateful_set().cloned(),
-        config_maps: names(config_maps),
-        secrets: names(secrets),
-        services,
-        selecting_services: kubesup_check::selecting_services(
-            &objects.services,
-            &user.subject.pod,
-            namespace,
-        ),
-        required_exports: BTreeMap::new(),
-        other_groups: other_groups(leases, settings),
-        accounts: objects.accounts.clone(),
+    if let Some(command) = overlay::command_hook(&user.program.command) {
+        package.command = Some(command);
+    }
+    let base = kubesup_supervisor::apply_local_layers(
+        &Ok(Arc::new(package)),
+        &settings.name,
+        user.environment.clone(),
+        &kubesup_service::user_toml(settings),
+    );
+    base.inspect_err(|errors| findings.extend(kubesup_check::configuration_errors(errors)))
+        .ok()
+}
+
+fn load_error(error: &LoadError) -> Finding {
+    match error {
+        LoadError::Read { path: file, .. } | LoadError::Empty { file, .. } => {
+            Finding::new(Rule::Manifest, error.to_string()).in_file(file)
+        }
+        LoadError::Invalid(error) => manifest_error(Rule::Manifest, error),
+        LoadError::SeveralPods { .. } | LoadError::NoSuchPod { .. } => {
+            Finding::new(Rule::NoPod, error.to_string())
+        }
     }
 }
 
-/// Returns the Leases of other groups that use the Pod's Service.
-fn other_groups(mut leases: BTreeSet<String>, settings: &Settings) -> BTreeSet<String> {
-    let Some(service) = &settings.service else {
-        return BTreeSet::new();
-    };
-    let own = rbac::lease_name(service, &settings.group);
-    leases.retain(|name| is_of_other_group(name, &own));
-    leases
+/// Converts an error that strict API server validation would report.
+fn strict_error(error: &ManifestError) -> Finding {
+    // An error without a field concerns `kind` or `apiVersion`.
+    if error.error.field.is_empty() {
+        manifest_error(Rule::Manifest, error)
+    } else {
+        manifest_error(Rule::UnknownField, error)
+    }
 }
 
-/// Returns whether an object is in `namespace`. An object without a namespace matches, as with `kubectl apply -n`.
-fn is_in_namespace(metadata: &ObjectMeta, namespace: &str) -> bool {
-    let actual = metadata.namespace.as_deref();
-    actual.is_none_or(|actual| actual == namespace)
-}
-
-fn names<'a>(all: impl Iterator<Item = &'a ObjectMeta>) -> BTreeSet<String> {
-    all.filter_map(|found| found.name.clone()).collect()
+fn manifest_error(rule: Rule, error: &ManifestError) -> Finding {
+    let field = &error.error.field;
+    Finding {
+        object: error.object.clone(),
+        key: (!field.is_empty()).then(|| field.clone()),
+        ..Finding::new(rule, error.error.to_string()).in_file(&error.file)
+    }
 }

@@ -165,7 +165,7 @@ impl Fixture {
         Arc::make_mut(inputs).config.clone_from(&self.applied);
         let settings = observed_state.settings.clone().expect("settings");
         let source = |text: &str| Source {
-            origin: "the test".to_owned(),
+            origin: "the test".into(),
             text: text.to_owned(),
         };
         let mut package = Package {

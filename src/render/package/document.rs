@@ -21,6 +21,7 @@ pub use parse::{Format, parse};
 use serde_json::{Map, Value};
 use type_check::{LayerParseError, parse_over};
 
+use super::location::{Located, Location};
 use super::problems::MAX_PROBLEMS;
 
 /// The key that represents a TOML datetime in JSON, as in Habitat: `{"$__toml_private_datetime": "1979-05-27"}`.
@@ -41,7 +42,7 @@ pub struct Layer {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Origin {
     /// A file or an environment variable, such as `/package/default.toml`.
-    Named(String),
+    Named(Location),
     /// A document in one key of an object.
     Document {
         /// The object, such as `ConfigMap shop/demo-config`.
@@ -57,12 +58,12 @@ pub enum Origin {
 }
 
 impl Origin {
-    /// Describes the origin of the value at the dotted `path`, for use in messages.
-    pub fn describe(&self, path: &str) -> String {
+    /// Returns the location of the value at the dotted `path`.
+    pub fn locate(&self, path: &str) -> Location {
         match self {
-            Origin::Named(name) => name.clone(),
-            Origin::Document { object, key } => format!("{object}, key {key}"),
-            Origin::Keys { object } => format!("{object}, key {path}"),
+            Origin::Named(location) => location.clone(),
+            Origin::Document { object, key } => Location::key(object, key),
+            Origin::Keys { object } => Location::key(object, path),
         }
     }
 }
@@ -85,19 +86,26 @@ impl fmt::Display for Position {
 /// An error in a configuration layer.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "cannot load {object}{}{}: {reason}",
-    .key.as_ref().map(|key| format!(", key {key}")).unwrap_or_default(),
+    "cannot load {origin}{}: {reason}",
     .position.map(|position| format!(", {position}")).unwrap_or_default()
 )]
 pub struct LayerError {
-    /// The object or file, such as `ConfigMap shop/demo-config` or `/package/default.toml`.
-    pub object: String,
-    /// The key in the ConfigMap or Secret.
-    pub key: Option<String>,
+    /// The file, the variable or the key that is invalid.
+    pub origin: Location,
     /// The position in the document.
     pub position: Option<Position>,
     /// The cause and the suggested fix, on one line.
     pub reason: String,
+}
+
+impl Located for LayerError {
+    fn location(&self) -> Option<&Location> {
+        Some(&self.origin)
+    }
+
+    fn line(&self) -> Option<usize> {
+        self.position.map(|position| position.line)
+    }
 }
 
 /// The errors of one object. Errors beyond the reporting limit are only counted.
@@ -119,8 +127,7 @@ impl<'a> ErrorCollector<'a> {
     fn add(&mut self, key: &str, position: Option<Position>, reason: String) {
         if self.errors.len() < MAX_PROBLEMS {
             self.errors.push(LayerError {
-                object: self.object.to_owned(),
-                key: Some(key.to_owned()),
+                origin: Location::key(self.object, key),
                 position,
                 reason,
             });
@@ -132,8 +139,10 @@ impl<'a> ErrorCollector<'a> {
     fn all(mut self) -> Vec<LayerError> {
         if self.omitted > 0 {
             self.errors.push(LayerError {
-                object: self.object.to_owned(),
-                key: None,
+                origin: Location::Object {
+                    name: self.object.to_owned(),
+                    key: None,
+                },
                 position: None,
                 reason: format!("{} more values are invalid", self.omitted),
             });
@@ -326,7 +335,7 @@ mod tests {
         assert_eq!(errors, []);
         let origins: Vec<_> = layers
             .iter()
-            .map(|layer| layer.origin.describe("x"))
+            .map(|layer| layer.origin.locate("x").to_string())
             .collect();
         assert_eq!(
             origins,
@@ -424,7 +433,7 @@ mod tests {
             json!({"server": {"host": "db", "port": 8080}})
         );
         assert_eq!(
-            layer.origin.describe("server.port"),
+            layer.origin.locate("server.port").to_string(),
             "ConfigMap shop/demo, key server.port"
         );
     }

@@ -9,6 +9,8 @@ use kubesup_settings::EnvironmentDigest;
 use kubesup_state::{Blob, Sensitivity, Variable};
 use ring::digest::{Context, SHA256};
 
+use super::location::{Located, Location};
+
 /// The maximum size of an environment variable in bytes, including the name, the `=` and the terminating NUL.
 ///
 /// Linux cannot start a process with a longer variable (32 pages of 4 KiB).
@@ -52,9 +54,14 @@ impl fmt::Debug for Environment {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("cannot use environment: {object}: {reason}")]
 pub struct EnvironmentError {
-    /// The object and key, for use in messages.
-    pub object: String,
+    object: Location,
     reason: String,
+}
+
+impl Located for EnvironmentError {
+    fn location(&self) -> Option<&Location> {
+        Some(&self.object)
+    }
 }
 
 impl Environment {
@@ -80,7 +87,7 @@ impl Environment {
                     environment.variables.insert(name.clone(), value);
                 }
                 Err(reason) => errors.push(EnvironmentError {
-                    object: variable.origin.to_string(),
+                    object: Location::from(&variable.origin),
                     reason,
                 }),
             }

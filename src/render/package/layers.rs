@@ -14,6 +14,7 @@ use tables::{check_depth, merge_unchecked};
 use super::document::parse::ParseError;
 use super::document::{Documents, Format, parse, scalars, size};
 pub use super::document::{Layer, LayerError, Origin};
+use super::location::Location;
 use super::{Package, Source};
 
 /// The merged configuration.
@@ -64,8 +65,7 @@ impl Layers {
     /// Adds a TOML document as the top layer.
     pub fn push_toml(&mut self, source: &Source) -> Result<(), LayerError> {
         let table = parse(Format::Toml, &source.text).map_err(|error| LayerError {
-            object: source.origin.clone(),
-            key: None,
+            origin: source.origin.clone(),
             position: error.position,
             reason: error.reason,
         })?;
@@ -84,8 +84,7 @@ impl Layers {
     ) -> Result<(), LayerError> {
         let table = parse(Format::Toml, &source.text).or_else(|as_toml| {
             parse(Format::Json, &source.text).map_err(|as_json| LayerError {
-                object: source.origin.clone(),
-                key: None,
+                origin: source.origin.clone(),
                 position: None,
                 reason: match sensitivity {
                     Sensitivity::Public => format!(
@@ -137,14 +136,16 @@ impl Layers {
             Ok(()) => (total > size::MAX_SIZE).then(|| (None, size::TOO_LARGE.to_owned())),
         };
         if let Some((path, reason)) = error {
-            let (object, key) = match layer.origin {
-                Origin::Named(object) => (object, None),
-                Origin::Document { object, key } => (object, Some(key)),
-                Origin::Keys { object } => (object, path),
+            let origin = match layer.origin {
+                Origin::Named(location) => location,
+                Origin::Document { object, key } => Location::key(&object, &key),
+                Origin::Keys { object } => Location::Object {
+                    name: object,
+                    key: path,
+                },
             };
             return Err(LayerError {
-                object,
-                key,
+                origin,
                 position: None,
                 reason,
             });

@@ -101,7 +101,7 @@ mod tests {
             let applied = local
                 .apply(&Ok(package(metadata)), "demo")
                 .expect("a package");
-            applied.variables[0].0.origin.clone()
+            applied.variables[0].0.origin.to_string()
         };
         assert_eq!(
             origin(PackageMetadata::default()),

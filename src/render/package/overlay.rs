@@ -7,6 +7,7 @@ use kubesup_settings::ignored_files::is_ignored_file;
 use kubesup_settings::path::{self, PathProblem};
 use kubesup_state::OverlayFile;
 
+use super::location::{Located, Location};
 use super::{CommandLine, Hook, Package, Source};
 
 /// The minimum Jaro-Winkler similarity, from 0 to 1, for suggesting a hook name.
@@ -19,7 +20,7 @@ pub enum OverlayError {
     #[error("cannot use hook: {object}: no hook is named `{name}`; {}", suggestion(.name))]
     UnknownHook {
         /// The ConfigMap and key of the file.
-        object: String,
+        object: Location,
         /// The unknown hook name.
         name: String,
     },
@@ -29,7 +30,7 @@ pub enum OverlayError {
     )]
     InvalidUtf8 {
         /// The ConfigMap and key of the file.
-        object: String,
+        object: Location,
         /// The length of the valid prefix in bytes.
         valid_up_to: usize,
     },
@@ -37,7 +38,7 @@ pub enum OverlayError {
     #[error("cannot use template: {object}: {path:?}: {problem}")]
     Path {
         /// The ConfigMap and key of the file.
-        object: String,
+        object: Location,
         /// The invalid path.
         path: String,
         /// The reason why the path is invalid.
@@ -49,7 +50,7 @@ pub enum OverlayError {
     )]
     UnknownDirectory {
         /// The ConfigMap and key of the file.
-        object: String,
+        object: Location,
         /// The invalid path.
         path: String,
     },
@@ -60,14 +61,26 @@ pub enum OverlayError {
     )]
     FileAndDirectory {
         /// The origin of the file inside the directory.
-        object: String,
+        object: Location,
         /// The path of that file, relative to `config/`.
         path: String,
         /// The origin of the conflicting file.
-        other: String,
+        other: Box<Location>,
         /// The path of the conflicting file, relative to `config/`.
         file: String,
     },
+}
+
+impl Located for OverlayError {
+    fn location(&self) -> Option<&Location> {
+        match self {
+            OverlayError::UnknownHook { object, .. }
+            | OverlayError::InvalidUtf8 { object, .. }
+            | OverlayError::Path { object, .. }
+            | OverlayError::UnknownDirectory { object, .. }
+            | OverlayError::FileAndDirectory { object, .. } => Some(object),
+        }
+    }
 }
 
 /// Overlays `base` with `files`, which are keyed by `hooks/<name>` or `config/<path>`. A file replaces a base file with
@@ -138,7 +151,7 @@ fn collisions(package: &Package) -> Vec<OverlayError> {
                 errors.push(OverlayError::FileAndDirectory {
                     object: source.origin.clone(),
                     path: path.clone(),
-                    other: other.origin.clone(),
+                    other: Box::new(other.origin.clone()),
                     file: parent.to_owned(),
                 });
             }
@@ -152,7 +165,7 @@ fn add_file(package: &mut Package, path: &str, file: &OverlayFile) -> Result<(),
     if path.rsplit('/').next().is_some_and(is_ignored_file) {
         return Ok(());
     }
-    let object = || file.origin.to_string();
+    let object = || Location::from(&file.origin);
     let text = || match str::from_utf8(&file.content) {
         Ok(text) => Ok(Source {
             origin: object(),
@@ -235,7 +248,7 @@ mod tests {
         .unwrap();
         assert_eq!(overlaid.hooks[&Hook::Run].text, "new");
         assert_eq!(
-            overlaid.hooks[&Hook::Run].origin,
+            overlaid.hooks[&Hook::Run].origin.to_string(),
             "ConfigMap shop/files, key hooks/run"
         );
         assert_eq!(overlaid.hooks[&Hook::Init].text, "init");

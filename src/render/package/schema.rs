@@ -15,6 +15,7 @@ use serde_json::Value;
 use super::Source;
 use super::document::{DATETIME, is_datetime};
 use super::layers::Layers;
+use super::location::{Located, Location};
 use super::problems::MAX_PROBLEMS;
 use super::redaction::{SecretPaths, token};
 use super::value_path::dotted;
@@ -34,7 +35,7 @@ const MAX_SCHEMA_BYTES: usize = 1024 * 1024;
 
 /// A compiled schema.
 pub struct Schema {
-    origin: String,
+    origin: Location,
     validator: Validator,
 }
 
@@ -51,7 +52,7 @@ pub enum SchemaError {
     #[error("cannot use schema: {origin}: {reason}; fix the schema or remove it from the package")]
     Schema {
         /// The schema file.
-        origin: String,
+        origin: Location,
         /// The cause.
         reason: String,
     },
@@ -59,25 +60,36 @@ pub enum SchemaError {
     #[error("configuration does not match {origin}: {path}: {reason}{}", from(layer.as_deref()))]
     Violation {
         /// The schema file.
-        origin: String,
+        origin: Location,
         /// The dotted path of the value, or `(root)` for the whole configuration.
         path: String,
         /// The violation. Omits a value that comes from a Secret.
         reason: String,
         /// The source layer of the value, or `None` if the value is missing.
-        layer: Option<String>,
+        layer: Option<Box<Location>>,
     },
     /// Further violations were omitted.
     #[error("configuration does not match {origin}: and {0} more", .more)]
     More {
         /// The schema file.
-        origin: String,
+        origin: Location,
         /// The number of omitted violations.
         more: usize,
     },
 }
 
-fn from(layer: Option<&str>) -> String {
+impl Located for SchemaError {
+    fn location(&self) -> Option<&Location> {
+        match self {
+            SchemaError::Violation { origin, layer, .. } => {
+                Some(layer.as_deref().unwrap_or(origin))
+            }
+            SchemaError::Schema { origin, .. } | SchemaError::More { origin, .. } => Some(origin),
+        }
+    }
+}
+
+fn from(layer: Option<&Location>) -> String {
     layer
         .map(|layer| format!(" (from {layer})"))
         .unwrap_or_default()
@@ -137,7 +149,7 @@ impl Schema {
 
 /// Collects violations. Violations beyond the reporting limit are counted without being formatted.
 struct Report<'a> {
-    origin: &'a str,
+    origin: &'a Location,
     layers: &'a Layers,
     secret_paths: SecretPaths,
     violations: Vec<SchemaError>,
@@ -173,20 +185,20 @@ impl Report<'_> {
     }
 
     /// Adds a violation. Calls `violation` for the pointer, message and layer only if the violation is reported.
-    fn record(&mut self, violation: impl FnOnce(&Self) -> (String, String, Option<String>)) {
+    fn record(&mut self, violation: impl FnOnce(&Self) -> (String, String, Option<Location>)) {
         if self.violations.len() >= MAX_PROBLEMS {
             self.more += 1;
             return;
         }
         let (pointer, reason, layer) = violation(self);
         self.violations.push(SchemaError::Violation {
-            origin: self.origin.to_owned(),
+            origin: self.origin.clone(),
             path: match dotted(&pointer) {
                 path if path.is_empty() => "(root)".to_owned(),
                 path => path,
             },
             reason,
-            layer,
+            layer: layer.map(Box::new),
         });
     }
 }

@@ -8,6 +8,8 @@ use kubesup_settings::Files;
 use kubesup_settings::path::{self, PathProblem};
 use kubesup_state::ServiceFile;
 
+use super::location::{Located, Location};
+
 /// An error for a key that cannot be used as a service file.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ServiceFileError {
@@ -15,7 +17,7 @@ pub enum ServiceFileError {
     #[error("cannot use service file: {object}: {problem}")]
     Name {
         /// The object and key, for use in messages.
-        object: String,
+        object: Location,
         /// The reason why the key is invalid.
         problem: PathProblem,
     },
@@ -23,14 +25,24 @@ pub enum ServiceFileError {
     #[error("cannot use service file: {object}: the key contains a slash; use a plain file name")]
     Slash {
         /// The object and key, for use in messages.
-        object: String,
+        object: Location,
     },
+}
+
+impl Located for ServiceFileError {
+    fn location(&self) -> Option<&Location> {
+        match self {
+            ServiceFileError::Name { object, .. } | ServiceFileError::Slash { object } => {
+                Some(object)
+            }
+        }
+    }
 }
 
 /// Returns all invalid names. The API server rejects such keys, but local manifests can contain them.
 pub fn check(files: &BTreeMap<String, ServiceFile>) -> Vec<ServiceFileError> {
     let problem = |(name, file): (&String, &ServiceFile)| {
-        let object = || file.origin.to_string();
+        let object = || Location::from(&file.origin);
         let directory = format!("{}/", file.folder);
         let key = name.strip_prefix(&directory).unwrap_or(name);
         match path::check(name) {

@@ -83,7 +83,7 @@ mod tests {
     fn of(default_toml: String, documents: &[Document]) -> serde_json::Value {
         let package = Package {
             default_toml: Some(Source {
-                origin: "/package/default.toml".to_owned(),
+                origin: "/package/default.toml".into(),
                 text: default_toml,
             }),
             ..Package::default()

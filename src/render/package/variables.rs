@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use kubesup_state::{Container, Sensitivity};
 
 use super::Source;
+use super::location::Location;
 
 /// The variable that provides a layer regardless of the package name.
 pub const CFG_VARIABLE: &str = "KUBESUP_CFG";
@@ -24,7 +25,7 @@ pub fn layers(
         .into_iter()
         .filter_map(|name| {
             let text = environment.get(&name)?.clone();
-            let origin = format!("environment variable {name}");
+            let origin = Location::Variable(name.clone());
             let sensitivity = if container.may_be_secret(&name) {
                 Sensitivity::Secret
             } else {
@@ -47,7 +48,7 @@ mod tests {
             .into();
         let origins: Vec<_> = layers("my-app", &environment, &Container::default())
             .into_iter()
-            .map(|(source, _)| source.origin)
+            .map(|(source, _)| source.origin.to_string())
             .collect();
         assert_eq!(
             origins,

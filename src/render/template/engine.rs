@@ -15,6 +15,7 @@ use super::helpers::{Scope, missing};
 use super::partials::PartialError;
 use super::{Rendered, blocks, checkpoints, helpers, nesting, partials, scan};
 use crate::package::Source;
+use crate::package::location::{Located as _, Location};
 use crate::package::problems::MAX_PROBLEMS;
 
 /// The handling of missing values.
@@ -32,7 +33,7 @@ pub(super) struct Registry {
     directory: &'static str,
     handlebars: Handlebars<'static>,
     /// The origin of each template, by name.
-    origins: BTreeMap<String, String>,
+    origins: BTreeMap<String, Location>,
 }
 
 impl Registry {
@@ -71,7 +72,10 @@ impl Registry {
 
     /// Rejects partials that form a cycle or are nested too deeply for the stack.
     pub(super) fn check_partials(&self) -> Result<(), TemplateError> {
-        let origin = |name: String| self.origins.get(&name).cloned().unwrap_or(name);
+        let origin = |name: String| match self.origins.get(&name) {
+            Some(origin) => origin.clone(),
+            None => Location::File(name),
+        };
         match partials::find_error(self.handlebars.get_templates()) {
             None => Ok(()),
             Some(PartialError::Cycle(name)) => Err(TemplateError::Cycle {
@@ -128,7 +132,7 @@ impl Registry {
     fn file(
         &self,
         name: &str,
-        origin: &str,
+        origin: &Location,
         context: &Context,
         scope: Scope<'_>,
         written: usize,
@@ -138,12 +142,12 @@ impl Registry {
         let part = |error: &RenderError| {
             let name = error.template_name.as_ref();
             let part = name.and_then(|name| self.origins.get(name));
-            part.map_or(origin, String::as_str)
+            part.unwrap_or(origin)
         };
         if let Some(exceeded) = scope.guard.exceeded() {
             let error = rendered.ok().and_then(Result::err);
             return Err(TemplateError::Exceeded {
-                origin: error.as_ref().map_or(origin, part).to_owned(),
+                origin: error.as_ref().map_or(origin, part).clone(),
                 line: error.as_ref().and_then(|error| error.line_no),
                 column: error.as_ref().and_then(|error| error.column_no),
                 exceeded,
@@ -153,7 +157,7 @@ impl Registry {
             Ok(Ok(text)) => Ok(text),
             Ok(Err(error)) => Err(TemplateError::render(part(&error), &error)),
             Err(_) => Err(TemplateError::Panic {
-                origin: origin.to_owned(),
+                origin: origin.clone(),
             }),
         }
     }

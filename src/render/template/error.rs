@@ -7,6 +7,7 @@ use super::helpers::unknown_helper_message;
 use super::limits::Exceeded;
 use super::scan::mustaches;
 use crate::package::Source;
+use crate::package::location::{Located, Location};
 use crate::package::problems::truncate_middle;
 
 /// An error from parsing or rendering a template.
@@ -16,7 +17,7 @@ pub enum TemplateError {
     #[error("cannot parse template: {origin}{}: {reason}", at(*line, *column))]
     Parse {
         /// The origin of the template.
-        origin: String,
+        origin: Location,
         /// The 1-based line number.
         line: Option<usize>,
         /// The 1-based column.
@@ -28,7 +29,7 @@ pub enum TemplateError {
     #[error("cannot render template: {origin}{}: {reason}", at(*line, *column))]
     Render {
         /// The origin of the template.
-        origin: String,
+        origin: Location,
         /// The 1-based line number.
         line: Option<usize>,
         /// The 1-based column.
@@ -43,7 +44,7 @@ pub enum TemplateError {
     )]
     TooDeep {
         /// The origin of the template.
-        origin: String,
+        origin: Location,
         /// The line that exceeds the limit.
         line: usize,
     },
@@ -55,7 +56,7 @@ pub enum TemplateError {
     )]
     TooManyExpressions {
         /// The origin of the template.
-        origin: String,
+        origin: Location,
         /// The number of `{{…}}` expressions.
         expressions: usize,
     },
@@ -66,7 +67,7 @@ pub enum TemplateError {
     )]
     Cycle {
         /// A template that is in the cycle or leads to it.
-        origin: String,
+        origin: Location,
     },
     /// The template and its partials exceed the nesting limit.
     #[error(
@@ -75,13 +76,13 @@ pub enum TemplateError {
     )]
     DeepPartials {
         /// The template that includes the partials.
-        origin: String,
+        origin: Location,
     },
     /// The render exceeded a limit or was canceled.
     #[error("cannot render template: {origin}{}: {exceeded}", at(*line, *column))]
     Exceeded {
         /// The origin of the template.
-        origin: String,
+        origin: Location,
         /// The 1-based line number.
         line: Option<usize>,
         /// The 1-based column.
@@ -93,7 +94,7 @@ pub enum TemplateError {
     #[error("{origin}, line {line}: {{{{{old}}}}} uses deprecated path syntax; use {{{{{new}}}}}")]
     OldPath {
         /// The origin of the template.
-        origin: String,
+        origin: Location,
         /// The 1-based line number.
         line: usize,
         /// The expression between the braces.
@@ -108,7 +109,7 @@ pub enum TemplateError {
     )]
     Panic {
         /// The origin of the template.
-        origin: String,
+        origin: Location,
     },
 }
 
@@ -123,9 +124,8 @@ fn at(line: Option<usize>, column: Option<usize>) -> String {
     }
 }
 
-impl TemplateError {
-    /// Returns the 1-based line number, if known.
-    pub fn line(&self) -> Option<usize> {
+impl Located for TemplateError {
+    fn line(&self) -> Option<usize> {
         match self {
             TemplateError::Parse { line, .. }
             | TemplateError::Render { line, .. }
@@ -140,8 +140,7 @@ impl TemplateError {
         }
     }
 
-    /// Returns the origin of the template.
-    pub fn origin(&self) -> &str {
+    fn location(&self) -> Option<&Location> {
         match self {
             TemplateError::Parse { origin, .. }
             | TemplateError::Render { origin, .. }
@@ -151,14 +150,16 @@ impl TemplateError {
             | TemplateError::DeepPartials { origin }
             | TemplateError::Exceeded { origin, .. }
             | TemplateError::OldPath { origin, .. }
-            | TemplateError::Panic { origin } => origin,
+            | TemplateError::Panic { origin } => Some(origin),
         }
     }
+}
 
-    pub(super) fn parse(origin: &str, error: &handlebars::TemplateError) -> Self {
+impl TemplateError {
+    pub(super) fn parse(origin: &Location, error: &handlebars::TemplateError) -> Self {
         let (line, column) = error.pos().unzip();
         TemplateError::Parse {
-            origin: origin.to_owned(),
+            origin: origin.clone(),
             line,
             column,
             reason: match error.reason() {
@@ -169,7 +170,7 @@ impl TemplateError {
         }
     }
 
-    pub(super) fn render(origin: &str, error: &RenderError) -> Self {
+    pub(super) fn render(origin: &Location, error: &RenderError) -> Self {
         let reason = match error.reason() {
             RenderErrorReason::MissingVariable(path) => {
                 let subject = path.as_ref().map_or_else(
@@ -191,7 +192,7 @@ impl TemplateError {
             reason => one_line(&reason.to_string()),
         };
         TemplateError::Render {
-            origin: origin.to_owned(),
+            origin: origin.clone(),
             line: error.line_no,
             column: error.column_no,
             reason: truncate_middle(&reason),
@@ -224,7 +225,7 @@ pub(super) fn with_causes(
     let mut remaining = old_paths.to_vec();
     let mut all = Vec::new();
     for error in errors {
-        all.extend(remaining.extract_if(.., |old| old.origin() == error.origin()));
+        all.extend(remaining.extract_if(.., |old| old.location() == error.location()));
         all.push(error);
     }
     all

@@ -85,7 +85,7 @@ const ENGINE: [&str; 17] = [
 ];
 
 /// Returns the names of all helpers that a template can call.
-pub(super) fn all_names() -> impl Iterator<Item = &'static str> {
+fn all_names() -> impl Iterator<Item = &'static str> {
     ENGINE.into_iter().chain(names())
 }
 

@@ -38,8 +38,7 @@ pub fn context(mock: &Mock) -> Result<Value, Vec<LayerError>> {
             }
             Ok(table) => merge(&mut context, table),
             Err(error) => errors.push(LayerError {
-                object: source.origin.clone(),
-                key: None,
+                origin: source.origin.clone(),
                 position: error.position,
                 reason: error.reason,
             }),
@@ -71,7 +70,7 @@ mod tests {
 
     fn source(text: &str) -> Source {
         Source {
-            origin: "it".to_owned(),
+            origin: "it".into(),
             text: text.to_owned(),
         }
     }

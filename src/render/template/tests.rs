@@ -19,7 +19,7 @@ use crate::package::{Hook, Source};
 
 fn source(name: &str, text: &str) -> Source {
     Source {
-        origin: name.to_owned(),
+        origin: name.into(),
         text: text.to_owned(),
     }
 }

@@ -11,6 +11,7 @@ use handlebars::{Context, RenderContext};
 use serde_json::Value;
 
 use super::scan::mustaches;
+use crate::package::location::Location;
 use crate::package::problems::{MAX_MESSAGE_CHARS, MAX_PROBLEMS};
 use crate::package::{Hook, Package, Source};
 
@@ -27,38 +28,26 @@ pub struct UndefinedRef {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UndefinedValue {
     /// The template's file, or its object and key.
-    pub origin: String,
+    pub origin: Location,
     /// The first line that prints the value, if known.
     pub line: Option<usize>,
     /// The path as written in the template.
     pub path: String,
 }
 
-impl UndefinedValue {
-    /// Returns the description of the problem, without the location.
-    pub fn message(&self) -> String {
-        let path = &self.path;
-        format!("{{{{{path}}}}} is not defined in the configuration or the template context")
-    }
-
-    /// Returns the suggested fixes.
-    pub fn suggestions(&self) -> [String; 2] {
-        let path = &self.path;
-        [
-            format!("fix the name, or use \\{{{{{path}}}}} to output literal braces"),
-            "provide a file in another template language through kubesup.dev/files, which kubesup does not render"
-                .to_owned(),
-        ]
-    }
-}
-
 impl fmt::Display for UndefinedValue {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.origin)?;
-        if let Some(line) = self.line {
+        let UndefinedValue { origin, line, path } = self;
+        write!(f, "{origin}")?;
+        if let Some(line) = line {
             write!(f, ", line {line}")?;
         }
-        write!(f, ": {}; {}", self.message(), self.suggestions().join("; "))
+        write!(
+            f,
+            ": {{{{{path}}}}} is not defined in the configuration or the template context; fix the name, or use \
+             \\{{{{{path}}}}} to output literal braces; provide a file in another template language through \
+             kubesup.dev/files, which kubesup does not render"
+        )
     }
 }
 
@@ -164,7 +153,7 @@ pub fn locate(package: &Package, undefined: &[UndefinedRef]) -> Vec<UndefinedVal
         let (origin, line) = match (location, own) {
             (Some((source, line)), _) => (&source.origin, Some(line)),
             (None, Some(source)) => (&source.origin, None),
-            (None, None) => (file, None),
+            (None, None) => (&Location::File(file.clone()), None),
         };
         UndefinedValue {
             origin: origin.clone(),

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use kubesup_render::package::service_files;
 use kubesup_render::revision::RenderedConfig;
+use kubesup_render::warning::RenderWarning;
 use kubesup_settings::Settings;
 use kubesup_settings::paths::Paths;
 use kubesup_state::{ClusterState, ObservedState};
@@ -26,7 +27,7 @@ pub(super) struct CurrentState {
     /// The files that another process changed or removed.
     drifted: Vec<String>,
     /// The warnings from the last accepted render.
-    warned: Vec<String>,
+    warned: Vec<RenderWarning>,
 }
 
 impl CurrentState {
@@ -98,7 +99,7 @@ impl CurrentState {
         // Log only the warnings that the previous render did not have.
         for warning in &revision.warnings {
             if !self.warned.contains(warning) {
-                log(LogRecord::warn(warning.clone()));
+                log(LogRecord::warn(warning.to_string()));
             }
         }
         self.warned.clone_from(&revision.warnings);

@@ -634,7 +634,7 @@ mod differences {
     #[test]
     fn lists_package_files() {
         let source = |text: &str| Source {
-            origin: String::new(),
+            origin: "".into(),
             text: text.to_owned(),
         };
         let mut old = Package::default();

@@ -6,6 +6,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use kubesup_render::package::Source;
+use kubesup_render::package::location::Location;
 use kubesup_settings::ignored_files::is_ignored_file;
 use rustix::io::Errno;
 
@@ -120,7 +121,7 @@ pub(super) fn text(path: &Path) -> Result<Source, DirectoryError> {
         valid_up_to: error.utf8_error().valid_up_to(),
     })?;
     Ok(Source {
-        origin: path.display().to_string(),
+        origin: Location::File(path.display().to_string()),
         text,
     })
 }

@@ -49,7 +49,7 @@ fn reads_all_files_of_plan() {
     );
     let origin = &package.config["app.conf"].origin;
     assert_eq!(
-        *origin,
+        origin.to_string(),
         plan.path().join("config/app.conf").display().to_string()
     );
     assert_eq!(package.metadata.ident(), "kubesup//0.0.0/00000000000000");

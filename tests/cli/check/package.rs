@@ -1,104 +1,67 @@
 //! Tests the findings for a package and for the ConfigMaps that override its files.
 
-use serde_json::Value;
-
-use super::{GOOD, ROLE, check_in};
+use super::{GOOD, annotated, check, check_in, findings, findings_in, with_field};
 use crate::support::kubesup::command;
 use crate::support::package::{TestDir, demo_package};
 use crate::support::repository;
 
-/// Checks the demo package with these additional files. Returns the rule, file and line of each finding.
-fn found(files: &[(&str, &str)]) -> Vec<(String, String, u64)> {
+/// Returns the demo package with these manifests and one more file.
+fn package(manifests: &str, path: &str, text: &str) -> TestDir {
     let dir = demo_package();
-    dir.write("all.yaml", &format!("{GOOD}{ROLE}"));
-    for (path, text) in files {
-        dir.write(path, text);
-    }
-    findings_in(&dir)
-}
-
-fn findings_in(dir: &TestDir) -> Vec<(String, String, u64)> {
-    let outcome = check_in(dir, &["-q", "--format", "json"]);
-    let document: Value = serde_json::from_str(&outcome.stdout).expect("JSON");
-    let findings = document["findings"].as_array().expect("findings").iter();
-    let root = format!("{}/", dir.path().display());
-    findings
-        .map(|finding| {
-            let text = |name: &str| finding[name].as_str().unwrap_or_default().to_owned();
-            let line = finding["line"].as_u64().unwrap_or_default();
-            (text("rule"), text("file").replace(&root, ""), line)
-        })
-        .collect()
-}
-
-fn single_finding(rule: &str, file: &str, line: u64) -> Vec<(String, String, u64)> {
-    vec![(rule.to_owned(), file.to_owned(), line)]
-}
-
-#[test]
-fn valid_package_has_no_findings() {
-    assert_eq!(found(&[]), []);
+    dir.write("all.yaml", manifests).write(path, text);
+    dir
 }
 
 #[test]
 fn template_and_hook_errors_have_file_and_line() {
-    for (path, text, rule, line) in [
+    for (path, text, expected) in [
         (
             "config/app.conf",
-            "a\n{{#if cfg.x}}{{toJsn cfg}}{{/if}}\n",
-            "unknown-helper",
-            2,
+            "a\n{{toJsn cfg}}\n",
+            "configuration: config/app.conf, 2",
         ),
         (
             "config/app.conf",
-            "a\n{{cfg.greeting}}\n{{#if cfg.no}}{{a[b]}}{{/if}}\n",
-            "deprecated-path-syntax",
-            3,
+            "a\n{{#if cfg.x}}\nb\n",
+            "configuration: config/app.conf, 2",
         ),
-        ("hooks/run", "exec sleep 1\n", "hook-not-executable", 1),
+        (
+            "config/app.conf",
+            "a\n\n{{#if cfg.no}}{{a[b]}}{{/if}}\n",
+            "render-warning: config/app.conf, 3",
+        ),
+        (
+            "config/app.conf",
+            "a\nlisten {{cfg.prot}};\n",
+            "render-warning: config/app.conf, 2",
+        ),
+        (
+            "config/rules.yml",
+            "a\nb: {{ $labels.instance }}\n",
+            "render-warning: config/rules.yml, 2",
+        ),
+        ("hooks/run", "exec sleep 1\n", "configuration: hooks/run"),
         (
             "hooks/run",
             "#!/bin/sh\r\nexec sleep 1\r\n",
-            "hook-not-executable",
-            1,
+            "configuration: hooks/run",
         ),
-        ("hooks/reconfigure.sh", "#!/bin/sh\n", "unknown-hook", 0),
-        ("hooks/helth-check", "#!/bin/sh\n", "unknown-hook", 0),
-        ("default.toml", "a = 1\nb =\n", "configuration", 2),
+        (
+            "hooks/helth-check",
+            "#!/bin/sh\n",
+            "package: hooks/helth-check",
+        ),
+        (
+            "default.toml",
+            "a = 1\nb =\n",
+            "configuration: default.toml, 2",
+        ),
     ] {
         assert_eq!(
-            found(&[(path, text)]),
-            single_finding(rule, path, line),
-            "{path}: {text}"
+            findings_in(&package(GOOD, path, text)),
+            [expected],
+            "{text}"
         );
-    }
-    let open = found(&[("config/app.conf", "a\n{{#if cfg.x}}\nb\n")]);
-    assert_eq!(
-        (open.len(), open[0].0.as_str()),
-        (1, "template"),
-        "{open:?}"
-    );
-    assert_eq!(open[0].1, "config/app.conf");
-}
-
-#[test]
-fn printed_undefined_value_is_warning() {
-    for (path, text) in [
-        ("config/app.conf", "a\nlisten {{cfg.prot}};\n"),
-        ("config/rules.yml", "a\nb: {{ $labels.instance }}\n"),
-        ("hooks/run", "#!/bin/sh\nexec {{pkg.pth}}/server\n"),
-    ] {
-        let dir = demo_package();
-        dir.write("all.yaml", &format!("{GOOD}{ROLE}"))
-            .write(path, text);
-        assert_eq!(
-            findings_in(&dir),
-            single_finding("undefined-value", path, 2)
-        );
-        let outcome = check_in(&dir, &["-q"]);
-        assert_eq!(outcome.code, Some(0), "{outcome:?}");
-        assert!(outcome.stdout.contains("kubesup.dev/files"), "{outcome:?}");
-        assert_eq!(check_in(&dir, &["--strict"]).code, Some(1));
     }
 }
 
@@ -113,10 +76,7 @@ fn tested_or_unresolved_value_passes_strict_check() {
         (value_from, "{{kube.env.B}}", 1),
         (env_from, "{{kube.env.B}}", 0),
     ] {
-        let manifests = GOOD.replace("image: demo", &format!("image: demo\n          {field}"));
-        let dir = demo_package();
-        dir.write("all.yaml", &format!("{manifests}{ROLE}"))
-            .write("config/app.conf", text);
+        let dir = package(&with_field(GOOD, field), "config/app.conf", text);
         let outcome = check_in(&dir, &["--strict"]);
         assert_eq!(outcome.code, Some(code), "{text}: {outcome:?}");
     }
@@ -130,69 +90,79 @@ fn examples_print_no_undefined_values() {
         let outcome = command(&["check", "-f", &path], &[]);
         // Some examples are incomplete on their own, so other findings are acceptable. A crash is not.
         assert!(matches!(outcome.code, Some(0 | 1)), "{outcome:?}");
-        assert!(!outcome.stdout.contains("[undefined-value]"), "{outcome:?}");
+        assert!(!outcome.stdout.contains("[render-warning]"), "{outcome:?}");
     }
 }
 
 #[test]
-fn unmatched_file_modes_path_is_warning() {
-    let dir = demo_package();
-    let manifests = |modes: &str| {
-        let named =
-            format!("{{kubesup.dev/config: demo-config, kubesup.dev/file-modes: '{modes}'}}");
-        let all = GOOD.replace("{kubesup.dev/config: demo-config}", &named);
-        dir.write("all.yaml", &format!("{all}{ROLE}"));
-    };
-    manifests("app.conf=0640,*.conf=0640");
-    assert_eq!(findings_in(&dir), []);
-    manifests("app.conf=0640,app.cnf=0600");
-    let found = findings_in(&dir);
-    assert_eq!(
-        (found.len(), found[0].0.as_str(), found[0].2),
-        (1, "file-modes", 10)
-    );
-    let outcome = check_in(&dir, &["-q"]);
-    assert_eq!(outcome.code, Some(0), "{outcome:?}");
-    for text in [
-        "app.cnf=0600 matches no file; did you mean app.conf?",
-        "available files: app.conf",
+fn config_map_errors_name_file_object_and_key() {
+    let schema = r#"{"properties": {"port": {"type": "integer"}}}"#;
+    for (setting, data, expected) in [
+        ("hooks", r##"{run: "#!/bin/sh\n{{toJsn cfg}}"}"##, "run, 2"),
+        ("hooks", "{run: sleep 1}", "run"),
+        ("hooks", "{run.sh: '#!/bin/sh'}", "run.sh"),
+        ("templates", r#"{a.conf: "\n\n{{#if cfg.x}}"}"#, "a.conf, 3"),
+        ("config", r#"{a.toml: "a = 1\nb ="}"#, "a.toml, 2"),
+        ("config", "{port: eighty}", "port"),
+        ("env", r#"{A: "\0"}"#, "A"),
     ] {
-        assert!(outcome.stdout.contains(text), "{outcome:?}");
+        let manifests = GOOD.replace("config: demo-config", &format!("{setting}: more"));
+        let dir = package(&manifests, "config.schema.json", schema);
+        let more =
+            format!("apiVersion: v1\nkind: ConfigMap\nmetadata: {{name: more}}\ndata: {data}\n");
+        dir.write("more.yaml", &more);
+        assert_eq!(
+            findings_in(&dir),
+            [format!(
+                "configuration: more.yaml, ConfigMap default/more, {expected}"
+            )]
+        );
     }
 }
 
 #[test]
-fn config_map_hook_errors_use_manifest_line() {
-    let dir = TestDir::new();
-    let hooks = "---\napiVersion: v1\nkind: ConfigMap\nmetadata: {name: hooks}\ndata:\n  run: |\n    #!/bin/sh\n    {{toJsn cfg}}\n";
-    let named = GOOD.replace(
-        "{kubesup.dev/config: demo-config}",
-        "{kubesup.dev/config: demo-config, kubesup.dev/hooks: hooks}",
-    );
-    let role = ROLE.replace("[demo-config]", "[demo-config, hooks]");
-    let all = format!("{named}{role}{hooks}");
-    dir.write("all.yaml", &all);
-    let line = all
-        .lines()
-        .position(|line| line.contains("toJsn"))
-        .expect("the call")
-        + 1;
-    assert_eq!(
-        findings_in(&dir),
-        single_finding(
-            "unknown-helper",
-            "all.yaml",
-            u64::try_from(line).expect("a line")
+fn syntax_is_checked_without_package() {
+    let templates = |text: &str| {
+        format!(
+            "{}data: {{a.conf: '{text}'}}\n",
+            GOOD.replace("/config:", "/templates:")
         )
+    };
+    assert_eq!(
+        findings(&templates("{{#if cfg.x}}")),
+        ["configuration: all.yaml, ConfigMap default/demo-config, a.conf, 1"]
     );
-    dir.write("all.yaml", &all.replace("  run: |", "  run.sh: |"));
-    assert_eq!(findings_in(&dir)[0].0, "unknown-hook");
+    // The image may have this partial.
+    let outcome = check(&templates("{{> other}}"), &["--strict"]);
+    assert_eq!(outcome.code, Some(0), "{outcome:?}");
+    assert!(outcome.stdout.contains("[not-checked]"), "{outcome:?}");
 }
 
 #[test]
-fn package_without_program_is_reported() {
-    let dir = TestDir::new();
-    dir.write("all.yaml", &format!("{GOOD}{ROLE}"));
-    dir.write("config/app.conf", "x\n");
-    assert_eq!(findings_in(&dir)[0].0, "no-program");
+fn required_bind_must_be_set_and_have_its_exports() {
+    let expected = "setting: all.yaml, StatefulSet default/demo, kubesup.dev/bind";
+    assert_eq!(
+        findings_in(&package(GOOD, "BINDS", "db=port\n")),
+        [expected]
+    );
+    let bound = annotated("kubesup.dev/bind: 'db:demo'");
+    assert_eq!(
+        findings_in(&package(&bound, "BINDS", "db=port\n")),
+        ["bind: all.yaml, StatefulSet default/demo, kubesup.dev/bind"]
+    );
+    let exported = bound.replace(
+        "kind: Service\nmetadata: {name: demo",
+        "kind: Service\nmetadata: {name: demo, annotations: {kubesup.dev/export.port: '80'}",
+    );
+    assert_eq!(
+        findings_in(&package(&exported, "BINDS", "db=port\n")),
+        [""; 0]
+    );
+}
+
+#[test]
+fn package_without_program_is_error() {
+    let outcome = check(&with_field(GOOD, "args: [run]"), &[]);
+    assert_eq!(outcome.code, Some(1), "{outcome:?}");
+    assert!(outcome.stdout.contains("no program to run"), "{outcome:?}");
 }

@@ -31,8 +31,19 @@ fn correct_chart_has_no_findings() {
         with_rbac(&patched()),
     ] {
         let outcome = run(&["check", "--strict"], &chart);
-        assert_outcome(&outcome, 0, &["ConfigMap default/web at /etc/app: found"]);
+        assert_outcome(
+            &outcome,
+            0,
+            &["checked  Deployment default/web, container app\n\n0 errors, 0 warnings"],
+        );
     }
+}
+
+#[test]
+fn mounted_config_map_may_be_missing() {
+    let chart = edit(CHART, "configMap: {name: web", "configMap: {name: external");
+    let note = "ConfigMap default/external is mounted, but is not in the manifests [not-checked]";
+    assert_outcome(&run(&["check", "--strict"], &chart), 0, &[note]);
 }
 
 #[test]
@@ -61,15 +72,15 @@ fn each_mistake_has_one_finding() {
     for (chart, expected) in [
         (
             annotate(CHART, "kubesup.dev/rollout: canry"),
-            "error invalid-setting",
+            "error setting",
         ),
         (
             annotate(CHART, "kubesup.dev/rolout: canary"),
-            "error unknown-annotation",
+            "error setting",
         ),
         (
             edit(CHART, "key: server", "key: missing"),
-            "error rendering",
+            "error configuration",
         ),
         (
             edit(&patched(), "workload: web", "owner: web"),
@@ -78,10 +89,6 @@ fn each_mistake_has_one_finding() {
         (
             edit(&complete, "Token: true", "Token: false"),
             "error no-token",
-        ),
-        (
-            edit(&complete, "[patch]", "[get]"),
-            "error permission-missing",
         ),
         (
             edit(CHART, "kubesup.dev/reconfigure", "unrelated"),

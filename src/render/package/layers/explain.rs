@@ -8,6 +8,7 @@ use serde_json::{Map, Value};
 use super::tables::merge_unchecked;
 use super::{Layer, Layers, Origin};
 use crate::package::document::as_table;
+use crate::package::location::Location;
 use crate::package::redaction::SecretPaths;
 use crate::package::value_path::{ValuePath, dotted, split};
 
@@ -53,14 +54,14 @@ impl Layers {
     }
 
     /// Returns the highest layer with a value at this pointer. Returns `None` for the root or a missing value.
-    pub fn origin_of(&self, pointer: &str) -> Option<String> {
+    pub fn origin_of(&self, pointer: &str) -> Option<Location> {
         let (first, rest) = split(pointer)?;
         let has = |layer: &&Layer| {
             let value = layer.table.get(&first);
             value.and_then(|value| value.pointer(rest)).is_some()
         };
         let layer = self.stack.iter().rev().find(has)?;
-        Some(layer.origin.describe(&dotted(pointer)))
+        Some(layer.origin.locate(&dotted(pointer)))
     }
 
     /// Merges only the ConfigMap and Secret layers. Returns `None` if no such layer exists.
@@ -127,7 +128,7 @@ fn explain<'a>(
                 let layer = candidates.last().map(|(layer, _)| *layer);
                 leaves.push(Leaf {
                     origin: layer
-                        .map(|layer| layer.origin.describe(&value_path.path))
+                        .map(|layer| layer.origin.locate(&value_path.path).to_string())
                         .unwrap_or_default(),
                     sensitivity: layer.map(|layer| layer.sensitivity).unwrap_or_default(),
                     path: value_path.path,

@@ -151,7 +151,7 @@ fn each_alive_selects_ready_bind_members() {
         config: [(
             "a.conf".to_owned(),
             crate::package::Source {
-                origin: "a.conf".to_owned(),
+                origin: "a.conf".into(),
                 text: "{{#if bind.db}}{{#eachAlive bind.db.members as |m|}}{{m.sys.hostname}}:{{m.cfg.port}}{{~#unless @last}},{{/unless}}{{/eachAlive}}{{#if bind.db.leader}}L{{else}} NO LEADER{{/if}}{{else}}none{{/if}}"
                     .to_owned(),
             },

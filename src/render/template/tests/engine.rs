@@ -359,7 +359,11 @@ fn deprecated_path_in_unused_branch_is_warning() {
     };
     let templates = super::compile(&package, Strictness::Lenient).expect("templates");
     assert_eq!(
-        templates.warnings(),
+        templates
+            .old_paths()
+            .iter()
+            .map(ToString::to_string)
+            .collect::<Vec<_>>(),
         ["t, line 1: {{a[b]}} uses deprecated path syntax; use {{a.[b]}}"]
     );
     assert!(

@@ -32,7 +32,7 @@ impl Service {
         let dir = tempfile::tempdir().expect("a directory");
         let hooks = [(Hook::Run, SLEEPS)].iter().chain(hooks).copied();
         let source = |text: &str| Source {
-            origin: "the test".to_owned(),
+            origin: "the test".into(),
             text: text.to_owned(),
         };
         let package = Package {

@@ -1,0 +1,168 @@
+//! Converts the errors and warnings that `kubesup run` would report at startup into findings.
+
+use kubesup_render::error::ConfigErrors;
+use kubesup_render::package::error::{DirectoryError, DirectoryWarning};
+use kubesup_render::package::shebang::shebang;
+use kubesup_render::package::{Package, binds};
+use kubesup_render::revision::{RenderedConfig, Renderer};
+use kubesup_render::warning::RenderWarning;
+use kubesup_settings::Key;
+use kubesup_settings::keys::ANNOTATION_PREFIX;
+use kubesup_settings::private::Audience;
+use kubesup_state::{ClusterState, Problem, References, WarningKind};
+
+use crate::files;
+use crate::finding::Finding;
+use crate::rule::Rule;
+use crate::target::{Completeness, Target};
+
+/// Converts the errors from reading a package directory.
+pub fn directory_errors(errors: &[DirectoryError]) -> Vec<Finding> {
+    let convert = |error: &DirectoryError| {
+        Finding::new(Rule::Package, error.to_string()).in_file(error.path().display().to_string())
+    };
+    errors.iter().map(convert).collect()
+}
+
+/// Converts the warnings about ignored files in a package directory, such as an unknown hook.
+pub fn directory_warnings(warnings: &[DirectoryWarning]) -> Vec<Finding> {
+    let convert = |warning: &DirectoryWarning| {
+        Finding::new(Rule::Package, warning.kind.to_string())
+            .in_file(warning.path.display().to_string())
+    };
+    warnings.iter().map(convert).collect()
+}
+
+/// Converts the errors that reject a configuration.
+pub fn configuration_errors(errors: &ConfigErrors) -> Vec<Finding> {
+    let convert = |error| Finding::located(Rule::Configuration, error);
+    errors.errors().iter().map(convert).collect()
+}
+
+pub(crate) fn findings(target: &Target<'_>) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for problem in &target.observed.problems {
+        findings.extend(dependency(target, problem));
+    }
+    for warning in &target.observed.warnings {
+        // `resolve_pod` reports the ignored annotations.
+        if warning.kind != WarningKind::Annotation {
+            findings.push(Finding::new(Rule::InputIgnored, &warning.message));
+        }
+    }
+    let Some(base) = target.base else {
+        return findings;
+    };
+    let names = target.settings.binds.iter().map(|bind| bind.name.as_str());
+    for message in binds::validate(&base.metadata, names)
+        .err()
+        .unwrap_or_default()
+    {
+        findings.push(Finding::new(Rule::Setting, message).with_setting(Key::Bind));
+    }
+    if let Some(state) = &target.observed.state {
+        findings.extend(unsatisfied_binds(state, base));
+        findings.extend(render(target, state, base));
+    } else {
+        let text =
+            "the configuration and the templates were not checked, because an object is missing";
+        findings.push(Finding::new(Rule::NotChecked, text));
+    }
+    findings
+}
+
+/// Converts a missing or invalid object.
+fn dependency(target: &Target<'_>, problem: &Problem) -> Option<Finding> {
+    let message = problem.to_string();
+    let finding = Finding::new(Rule::Dependency, Audience::Trusted.view(&message));
+    match problem {
+        // A chart can mount a ConfigMap that it does not create.
+        Problem::ObjectMissing {
+            object,
+            setting: References::MOUNTS,
+            ..
+        } => {
+            let text = format!("{object} is mounted, but is not in the manifests");
+            Some(Finding::new(Rule::NotChecked, text).with_key("volumes"))
+        }
+        Problem::ObjectMissing { setting, .. } => {
+            Some(finding.with_key(format!("{ANNOTATION_PREFIX}{setting}")))
+        }
+        // If only the canary needs the Service, the Pod starts without it. `Rule::CanaryObjects` reports that case.
+        Problem::NoEndpointSlices { .. } if target.settings.needs_api_server().is_empty() => None,
+        Problem::NoEndpointSlices { .. } => Some(finding.with_setting(Key::Service)),
+        Problem::TooManyKeys { object } => Some(finding.with_object(object)),
+        _ => Some(finding),
+    }
+}
+
+fn unsatisfied_binds(state: &ClusterState, base: &Package) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    let statuses = binds::statuses(state, &base.metadata);
+    for (status, group) in statuses.into_iter().zip(state.binds.values()) {
+        // Only a cluster creates the endpoints of a Service.
+        let awaits_endpoints =
+            group.exists && group.external_name.is_none() && group.members.is_empty();
+        if let Some(message) = status.unsatisfied
+            && !awaits_endpoints
+        {
+            findings.push(Finding::new(Rule::Bind, message).with_setting(Key::Bind));
+        }
+        for message in status.bad_exports {
+            let service = format!("Service {}/{}", group.namespace, group.service);
+            findings.push(Finding::new(Rule::InputIgnored, message).with_object(service));
+        }
+    }
+    findings
+}
+
+fn render(target: &Target<'_>, state: &ClusterState, base: &Package) -> Vec<Finding> {
+    let mut renderer = Renderer::default();
+    let result = match target.completeness {
+        Completeness::Complete => renderer
+            .make(state, base, target.settings, target.paths)
+            .map(|config| rendered(target, state, &config)),
+        // A template can need values from the image.
+        Completeness::Partial => renderer
+            .check_inputs(state, base, target.settings)
+            .map(|()| {
+                let text =
+                    "the templates were not rendered, because the image may contain a package";
+                let suggestion = "to check that package too, pass its directory with --package";
+                vec![Finding::new(Rule::NotChecked, text).with_suggestion(&[suggestion])]
+            }),
+    };
+    result.unwrap_or_else(|errors| configuration_errors(&errors))
+}
+
+/// Checks a configuration that rendered successfully.
+fn rendered(target: &Target<'_>, state: &ClusterState, config: &RenderedConfig) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for (hook, source) in &config.package.hooks {
+        if let Some(text) = config.files.get(hook.path())
+            && let Err(error) = shebang(text)
+        {
+            let message = format!("cannot run hook {}: {error}", hook.name());
+            findings.push(Finding::new(Rule::Configuration, message).at(Some(&source.origin)));
+        }
+    }
+    for warning in &config.warnings {
+        if !is_unresolved_variable(warning, state) {
+            findings.push(Finding::located(Rule::RenderWarning, warning));
+        }
+    }
+    findings.extend(files::unused_modes(target.settings, state, config));
+    findings
+}
+
+/// Returns whether the warning concerns a variable that only the kubelet can resolve.
+fn is_unresolved_variable(warning: &RenderWarning, state: &ClusterState) -> bool {
+    let RenderWarning::Undefined(value) = warning else {
+        return false;
+    };
+    let Some((_, name)) = value.path.split_once("kube.env.") else {
+        return false;
+    };
+    let container = &state.pod.container;
+    container.variables.contains(name.trim_matches(['[', ']'])) || !container.env_from.is_empty()
+}

@@ -1,0 +1,40 @@
+//! Defines the warnings about a configuration that renders successfully.
+
+use crate::package::location::{Located, Location};
+use crate::template::TemplateError;
+use crate::template::undefined::UndefinedValue;
+
+/// A likely mistake that does not prevent rendering. Displays as one line.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum RenderWarning {
+    /// A template uses the deprecated path syntax.
+    #[error("{0}")]
+    OldPath(TemplateError),
+    /// A template prints an undefined value.
+    #[error("{0}")]
+    Undefined(UndefinedValue),
+    /// The container's `env` overrides variables of the `env` setting. The message lists them.
+    #[error("{0}")]
+    ShadowedVariables(String),
+    /// The package has a `run` hook, which takes precedence over the command.
+    #[error("the command after -- is ignored because the package has a run hook")]
+    IgnoredCommand,
+}
+
+impl Located for RenderWarning {
+    fn location(&self) -> Option<&Location> {
+        match self {
+            RenderWarning::OldPath(error) => error.location(),
+            RenderWarning::Undefined(value) => Some(&value.origin),
+            RenderWarning::ShadowedVariables(_) | RenderWarning::IgnoredCommand => None,
+        }
+    }
+
+    fn line(&self) -> Option<usize> {
+        match self {
+            RenderWarning::OldPath(error) => error.line(),
+            RenderWarning::Undefined(value) => value.line,
+            RenderWarning::ShadowedVariables(_) | RenderWarning::IgnoredCommand => None,
+        }
+    }
+}

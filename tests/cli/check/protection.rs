@@ -1,0 +1,213 @@
+//! Tests the findings of `kubesup check` for a silent loss of protection, and for deadlocks.
+
+use super::{GOOD, annotated, assert_findings, check, findings, valid_with, with_field};
+use crate::support::kubesup::command;
+use crate::support::repository;
+
+const STATE: &str =
+    "---\napiVersion: v1\nkind: ConfigMap\nmetadata: {name: kubesup.demo.default.rollout}\n";
+
+/// Returns a workload with a complete package and additional annotations.
+fn workload(replicas: u32, annotations: &str) -> String {
+    let spec = format!("  replicas: {replicas}\n  serviceName");
+    let manifests = annotated(annotations).replace("  serviceName", &spec);
+    with_field(&manifests, "args: [run, --, sleep, infinity]")
+}
+
+/// Returns a ConfigMap with these hooks.
+fn hooks(names: &[&str]) -> String {
+    let data: Vec<String> = names
+        .iter()
+        .map(|name| format!("{name}: '#!/bin/sh'"))
+        .collect();
+    let data = data.join(", ");
+    format!("---\napiVersion: v1\nkind: ConfigMap\nmetadata: {{name: hooks}}\ndata: {{{data}}}\n")
+}
+
+#[test]
+fn replicas_must_choose_rollout_strategy() {
+    assert_findings(
+        &workload(3, ""),
+        &[("rollout-unset", "kubesup.dev/rollout")],
+    );
+    assert_findings(&workload(1, ""), &[]);
+    assert_findings(&workload(3, "kubesup.dev/rollout: parallel"), &[]);
+}
+
+#[test]
+fn canary_needs_state_config_map() {
+    let canary = workload(
+        3,
+        "kubesup.dev/rollout: canary, kubesup.dev/health-check: 'tcp://:80'",
+    );
+    assert_findings(&canary, &[("dependency", "kubesup.dev/rollout")]);
+    assert_findings(&(canary + STATE), &[]);
+}
+
+#[test]
+fn canary_warns_if_bad_edit_is_undetectable() {
+    let signal = "kubesup.dev/rollout: canary, kubesup.dev/reconfigure: 'signal:HUP'";
+    let no_health_check = ("rollout-no-health-check", "kubesup.dev/rollout");
+    let unchecked = ("rollout-unchecked-reload", "kubesup.dev/reconfigure");
+    // The canary of a larger group restarts.
+    assert_findings(&(workload(3, signal) + STATE), &[no_health_check]);
+    let single = workload(1, signal) + STATE;
+    assert_findings(&single, &[no_health_check, unchecked]);
+    let probed = with_field(&single, "readinessProbe: {exec: {command: [probe]}}");
+    assert_findings(&probed, &[unchecked]);
+    let hooked = workload(1, &format!("{signal}, kubesup.dev/hooks: hooks"));
+    assert_findings(&(hooked + STATE + &hooks(&["check", "health-check"])), &[]);
+}
+
+#[test]
+fn examples_with_replicas_roll_out_edits() {
+    for example in ["demo", "nginx", "redis", "etcd"] {
+        let path = repository().join("examples").join(example);
+        let path = path.display().to_string();
+        let outcome = command(&["check", "-f", &path, "--package", &path], &[]);
+        assert_eq!(outcome.code, Some(0), "{outcome:?}");
+        assert!(!outcome.stdout.contains("[rollout-"), "{outcome:?}");
+    }
+}
+
+#[test]
+fn misplaced_annotations_are_errors() {
+    let on_workload = valid_with(
+        "metadata: {name: demo}\nspec:\n",
+        "metadata: {name: demo, annotations: {kubesup.dev/rollout: canary}}\nspec:\n",
+    );
+    assert_findings(
+        &on_workload,
+        &[("misplaced-annotation", "kubesup.dev/rollout")],
+    );
+    assert_findings(
+        &annotated("kubesup.io/group: blue"),
+        &[("misplaced-annotation", "kubesup.io/group")],
+    );
+}
+
+#[test]
+fn peer_service_must_select_pod() {
+    let selecting = |selector: &str| {
+        findings(&valid_with(
+            "clusterIP: None",
+            &format!("selector: {{{selector}}}"),
+        ))
+    };
+    assert_eq!(selecting("app.kubernetes.io/name: demo"), [""; 0]);
+    assert_eq!(
+        selecting("statefulset.kubernetes.io/pod-name: demo-0"),
+        [""; 0]
+    );
+    assert_eq!(
+        selecting("app.kubernetes.io/name: other"),
+        ["service-selector: all.yaml, Service default/demo, selector"]
+    );
+}
+
+#[test]
+fn service_files_need_reload_method() {
+    let files = "kubesup.dev/files: hooks, kubesup.dev/hooks: hooks";
+    let silent = workload(1, files) + &hooks(&["init"]);
+    assert_findings(&silent, &[("files-not-reloaded", "kubesup.dev/files")]);
+    for hook in ["reconfigure", "file-updated"] {
+        assert_findings(&(workload(1, files) + &hooks(&[hook])), &[]);
+    }
+    let declared = workload(1, &format!("{files}, kubesup.dev/reconfigure: none"));
+    assert_findings(&(declared + &hooks(&["init"])), &[]);
+}
+
+#[test]
+fn unmatched_file_modes_path_is_warning() {
+    let modes = |modes: &str| {
+        let annotations =
+            format!("kubesup.dev/templates: hooks, kubesup.dev/file-modes: '{modes}'");
+        workload(1, &annotations) + &hooks(&["app.conf"])
+    };
+    assert_findings(&modes("app.conf=0640,*.conf=0640"), &[]);
+    assert_findings(
+        &modes("app.conf=0640,app.cnf=0600"),
+        &[("file-modes", "kubesup.dev/file-modes")],
+    );
+}
+
+#[test]
+fn watched_object_that_is_also_mounted_warns() {
+    let mounting = |volume: &str| {
+        let mount = format!(
+            "volumeMounts: [{{name: v, mountPath: /etc/app}}]\n      volumes: [{{name: v, {volume}}}]"
+        );
+        with_field(GOOD, &mount)
+    };
+    for volume in [
+        "configMap: {name: demo-config}",
+        "projected: {sources: [{configMap: {name: demo-config}}]}",
+    ] {
+        assert_findings(&mounting(volume), &[("also-mounted", "kubesup.dev/config")]);
+        let outcome = check(&mounting(volume), &[]);
+        assert!(
+            outcome.stdout.contains("kubesup.dev/watch: /etc/app"),
+            "{outcome:?}"
+        );
+    }
+    assert_findings(&mounting("secret: {secretName: demo-config}"), &[]);
+}
+
+#[test]
+fn explicit_cache_needs_volume() {
+    let cached = with_field(GOOD, "env: [{name: KUBESUP_CACHE, value: /cache/demo}]");
+    assert_findings(&cached, &[("cache", "containers[demo].volumeMounts")]);
+    let mounted = with_field(&cached, "volumeMounts: [{name: v, mountPath: /cache}]");
+    assert_findings(&mounted, &[]);
+}
+
+#[test]
+fn token_can_come_from_pod_or_volume() {
+    let account = "---\napiVersion: v1\nkind: ServiceAccount\nmetadata: {name: demo}\nautomountServiceAccountToken: false\n";
+    let disabled = format!("{GOOD}{account}");
+    assert_findings(&disabled, &[("no-token", "automountServiceAccountToken")]);
+    let overridden = "automountServiceAccountToken: true\n      containers:";
+    assert_findings(&disabled.replace("containers:", overridden), &[]);
+    let volume = "volumeMounts: [{name: v, mountPath: /var/run/secrets/kubernetes.io/serviceaccount}]\n      \
+                  volumes: [{name: v, projected: {sources: [{serviceAccountToken: {path: token}}]}}]";
+    assert_findings(&with_field(&disabled, volume), &[]);
+}
+
+#[test]
+fn probe_on_blocking_path_is_deadlock() {
+    let named = with_field(GOOD, "ports: [{name: kubesup, containerPort: 9631}]");
+    for (field, path, port, is_deadlock) in [
+        ("livenessProbe", "/readyz?verbose", "9631", true),
+        (
+            "livenessProbe",
+            "/services/demo/default/health",
+            "kubesup",
+            true,
+        ),
+        ("startupProbe", "/readyz", "9631", true),
+        ("livenessProbe", "/livez", "9631", false),
+        ("livenessProbe", "/readyz", "8080", false),
+        ("readinessProbe", "/readyz", "9631", false),
+    ] {
+        let probe = format!("{field}: {{httpGet: {{path: '{path}', port: {port}}}}}");
+        let key = format!("containers[demo].{field}");
+        let expected = is_deadlock.then_some(("probe-deadlock", key.as_str()));
+        assert_findings(&with_field(&named, &probe), expected.as_slice());
+    }
+}
+
+#[test]
+fn sidecar_may_have_startup_probe_on_readyz() {
+    let sidecar = "containers: [{name: app, image: app}]
+      initContainers:
+        - name: demo
+          restartPolicy: Always
+          args: [run, --, proxy]
+          startupProbe: {httpGet: {path: /readyz, port: 9631}}";
+    let manifests = valid_with("containers:\n        - name: demo", sidecar);
+    assert_findings(&manifests, &[]);
+    assert_findings(
+        &manifests.replace("startupProbe", "livenessProbe"),
+        &[("probe-deadlock", "containers[demo].livenessProbe")],
+    );
+}
