@@ -3,6 +3,7 @@
 pub mod check;
 pub mod config;
 mod container;
+mod failure;
 mod group_target;
 mod habitat;
 mod inspect;

@@ -12,8 +12,8 @@ use kubesup_settings::{Key, Layer, Layers, Origin, Settings, load};
 use kubesup_state::PodIdentity;
 
 use super::container;
+use super::failure::Failure;
 use super::inspect::{LivePod, in_cluster};
-use super::live::Failure;
 use crate::app::{self, ProcessEnv, StartError};
 
 /// A connection to the namespace of a group.

@@ -13,10 +13,11 @@ use kubesup_settings::lease_name;
 use kubesup_settings::printable;
 use serde_json::{Value, json};
 
+use super::failure::{EXIT_FAILURE, Failure, exit_code};
 use super::group_target;
 use super::inspect::print;
 use super::live::arguments::Output;
-use super::live::{EXIT_FAILURE, Failure, document, exit_code};
+use super::live::output::document;
 use crate::app::{ProcessEnv, StartError};
 use crate::commands::leader::arguments::{Action, Arguments};
 

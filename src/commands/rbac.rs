@@ -16,8 +16,8 @@ use kubesup_settings::Settings;
 use serde_json::Value;
 
 use self::replicas::stateful_set_rule;
+use super::failure::print_error;
 use super::inspect::{Inspected, in_cluster, load_manifests, print};
-use super::live::print_error;
 use crate::app::{ProcessEnv, StartError};
 use crate::commands::rbac::arguments::Arguments;
 

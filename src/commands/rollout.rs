@@ -9,15 +9,16 @@ use std::io::Write as _;
 use std::time::Duration;
 
 use arguments::{Action, Arguments};
-use kubesup_cluster::rollout::{ErrorKind, RolloutError};
+use kubesup_cluster::rollout::ErrorKind;
 use kubesup_rollout::{CommandError, Patch, Phase, State};
 use report::{Owner, Report};
 use selected::SelectedGroup;
 use tokio::time::{Instant, sleep, timeout_at};
 
+use super::failure::{EXIT_FAILURE, Failure, exit_code};
 use super::inspect::print;
 use super::live::arguments::Output;
-use super::live::{EXIT_FAILURE, Failure, document, exit_code};
+use super::live::output::document;
 use crate::app::{ProcessEnv, StartError};
 
 /// The polling interval of `kubesup rollout status --wait`.
@@ -50,12 +51,6 @@ async fn execute(arguments: &Arguments, process_env: &ProcessEnv) -> Result<i32,
         Action::Promote => change(&group, State::promote, "promoted").await,
     };
     done.map_err(|failure| group.target.name_server(failure))
-}
-
-impl From<RolloutError> for Failure {
-    fn from(error: RolloutError) -> Failure {
-        Failure::Query(error.message)
-    }
 }
 
 async fn status(group: &SelectedGroup<'_>, output: Output) -> Result<i32, Failure> {

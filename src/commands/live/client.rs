@@ -10,6 +10,8 @@ use serde_json::Value;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::timeout;
 
+use crate::commands::failure::Failure;
+
 /// The timeout for a response when a command such as `kubesup status` queries a supervisor.
 pub(super) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -33,6 +35,15 @@ pub(super) enum RequestError {
     /// The response is malformed.
     #[error("invalid response: {0}")]
     InvalidResponse(String),
+}
+
+impl From<RequestError> for Failure {
+    fn from(error: RequestError) -> Failure {
+        match error {
+            RequestError::Timeout(_) => Failure::Timeout,
+            error => Failure::Query(format!("cannot query the supervisor: {error}")),
+        }
+    }
 }
 
 /// A response whose body has not been read.

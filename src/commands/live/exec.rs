@@ -17,8 +17,10 @@ use tokio::time::timeout;
 
 use super::arguments::{RemoteTarget, Subcommand};
 use super::client::RESPONSE_TIMEOUT;
-use super::{EXIT_QUERY_FAILED, Failure, group, print_error, print_escaped, print_output};
+use super::output::{print_escaped, print_output};
+use super::selection::select;
 use crate::app::ProcessEnv;
+use crate::commands::failure::{EXIT_QUERY_FAILED, Failure, print_error};
 
 /// The maximum size of the error output that a command shows from a remote Pod, in bytes.
 const MAX_ERROR_BYTES: u64 = 4096;
@@ -33,7 +35,7 @@ pub(super) async fn run(
     subcommand: &Subcommand,
 ) -> Result<i32, Failure> {
     let words = words(subcommand);
-    let (cluster, pods) = group::select(remote, process_env).await?;
+    let (cluster, pods) = select(remote, process_env).await?;
     if pods.len() > 1 && words.contains(&"--follow") {
         let reason = "cannot follow the output of several Pods; specify one Pod";
         return Err(Failure::Query(reason.to_owned()));

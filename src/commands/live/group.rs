@@ -8,7 +8,6 @@ use futures::future::FusedFuture as _;
 use futures::{FutureExt as _, StreamExt as _, stream};
 use http::Method;
 use k8s_openapi::api::core::v1::Pod;
-use kubesup_cluster::client::ClientError;
 use kubesup_cluster::port_forward::{self, Cluster, Forwarded, PodSelection, SelectedPod};
 use kubesup_manifests::inject::{NotInjected, inject, injected_container};
 use kubesup_settings::Key;
@@ -17,10 +16,11 @@ use tokio::time::{Instant, interval_at, timeout};
 
 use super::arguments::{HistoryFilter, Output, RemoteTarget};
 use super::client::{RESPONSE_TIMEOUT, RequestError, RequestHeaders, send};
-use super::{
-    EXIT_FAILURE, EXIT_QUERY_FAILED, Failure, color_mode, document, exec, now, print_escaped,
-};
+use super::exec;
+use super::output::{color_mode, document, now, print_escaped};
+use super::selection::select;
 use crate::app::ProcessEnv;
+use crate::commands::failure::{EXIT_FAILURE, EXIT_QUERY_FAILED, Failure, print_error};
 use crate::commands::group_target::PodSettings;
 use crate::display;
 use crate::display::changes::Change;
@@ -61,7 +61,7 @@ pub(super) async fn status(
             // Keep watching through an outage after the first successful poll.
             Err(Failure::Query(reason)) if displayed.is_some() => {
                 if failed.as_ref() != Some(&reason) {
-                    super::print_error(&reason);
+                    print_error(&reason);
                     failed = Some(reason);
                 }
                 tokio::time::sleep(POLL_INTERVAL).await;
@@ -147,34 +147,13 @@ pub(super) async fn history(
         }
     }
     for line in &failures {
-        super::print_error(&format!("cannot query {line}"));
+        print_error(&format!("cannot query {line}"));
     }
     Ok(if failures.is_empty() {
         0
     } else {
         EXIT_QUERY_FAILED
     })
-}
-
-/// Connects to the cluster and returns the selected Pods.
-pub(super) async fn select(
-    remote: &RemoteTarget,
-    process_env: &ProcessEnv,
-) -> Result<(Cluster, Vec<SelectedPod>), Failure> {
-    let cluster = port_forward::connect(&remote.cluster_options, &process_env.environment);
-    let cluster = cluster.map_err(|error| {
-        Failure::Query(match error {
-            ClientError::Environment { .. } => {
-                "cannot find a kubeconfig; pass --kubeconfig FILE or set KUBECONFIG".to_owned()
-            }
-            error => error.to_string(),
-        })
-    })?;
-    let pods = cluster
-        .pods(&remote.selection)
-        .await
-        .map_err(Failure::Query)?;
-    Ok((cluster, pods))
 }
 
 /// Sends the same request to each selected Pod, and shows progress if that is slow.

@@ -6,7 +6,9 @@ use serde_json::{Value, json};
 
 use super::arguments::{HistoryFilter, Output};
 use super::client::{RESPONSE_TIMEOUT, RequestError};
-use super::{Failure, Supervisor, color_mode, document, now, print_escaped};
+use super::output::{color_mode, document, now, print_escaped};
+use super::supervisor::Supervisor;
+use crate::commands::failure::Failure;
 use crate::commands::inspect::print;
 use crate::display::changes::{Change, ChangeFilter};
 

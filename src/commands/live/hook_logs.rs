@@ -8,7 +8,10 @@ use std::time::Duration;
 
 use rustix::fs::{Mode, OFlags};
 
-use super::{Failure, Supervisor, locate, print_error, print_output};
+use super::locate;
+use super::output::print_output;
+use super::supervisor::Supervisor;
+use crate::commands::failure::{Failure, print_error};
 
 /// The number of bytes of existing output that `kubesup logs --hook` prints from each log file.
 const TAIL_BYTES: u64 = 64 * 1024;

@@ -16,8 +16,9 @@ use super::arguments::{Action, Arguments};
 use super::report::{Details, Owner, Reload, Report};
 use super::{POLL_INTERVAL, failure, print_new};
 use crate::app::ProcessEnv;
+use crate::commands::failure::Failure;
 use crate::commands::group_target::{self, GroupName, GroupTarget, PodSettings};
-use crate::commands::live::{self, Failure};
+use crate::commands::live;
 
 /// The time that a report waits for the failed Pod's history.
 ///

@@ -1,0 +1,186 @@
+//! Implements the commands for the local supervisor.
+
+use std::time::Duration;
+
+use http::Method;
+use kubesup_lifecycle::control::ControlRequest;
+use kubesup_settings::printable;
+use serde::Deserialize;
+
+use super::arguments::{Output, Subcommand};
+use super::output::{color_mode, document, now, print_escaped, print_output};
+use super::supervisor::Supervisor;
+use super::{history, hook_logs};
+use crate::commands::failure::{EXIT_FAILURE, Failure, print_error};
+use crate::commands::inspect::print;
+use crate::display::status::{self, Width};
+use crate::display::table::ColorMode;
+
+/// The polling interval of `kubesup status --watch`.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The response to a control request.
+#[derive(Deserialize)]
+struct ControlReply {
+    outcome: String,
+    message: String,
+}
+
+/// Runs the command and returns its exit status.
+pub(super) async fn run(supervisor: &Supervisor, subcommand: Subcommand) -> Result<i32, Failure> {
+    match subcommand {
+        Subcommand::Status { output, watch } => status(supervisor, output, watch).await,
+        Subcommand::History {
+            output,
+            follow,
+            filter,
+        } => history::show(supervisor, output, follow, &filter).await,
+        Subcommand::Health => health(supervisor).await,
+        Subcommand::Logs { follow, hook: None } => logs(supervisor, follow).await,
+        Subcommand::Logs {
+            follow,
+            hook: Some(hook),
+        } => hook_logs::show(supervisor, follow, &hook).await,
+        Subcommand::Config(displayed) => config(supervisor, displayed).await,
+        Subcommand::Control { control, timeout } => {
+            send_control(supervisor, control, timeout).await
+        }
+        Subcommand::RestartPreview => preview_restart(supervisor).await,
+        Subcommand::Version => version(supervisor).await,
+    }
+}
+
+async fn status(supervisor: &Supervisor, output: Output, watch: bool) -> Result<i32, Failure> {
+    let mut displayed = None;
+    loop {
+        let (text, status) = supervisor.fetch_status().await?;
+        // Use a fixed time, so that increasing ages do not count as a change.
+        let rows = status::rows(
+            std::slice::from_ref(&status),
+            0,
+            Width::Wide,
+            ColorMode::None,
+        );
+        if displayed.as_ref() != Some(&rows) {
+            displayed = Some(rows);
+            match output {
+                Output::Table => print_escaped(&status::single(
+                    &status,
+                    now(),
+                    Width::Narrow,
+                    color_mode(&supervisor.process_env),
+                ))?,
+                Output::Wide => print_escaped(&status::single(
+                    &status,
+                    now(),
+                    Width::Wide,
+                    color_mode(&supervisor.process_env),
+                ))?,
+                Output::Json | Output::Yaml => document(&text, output)?,
+            }
+        }
+        if !watch {
+            return Ok(if status::is_ok(&status) {
+                0
+            } else {
+                EXIT_FAILURE
+            });
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+async fn health(supervisor: &Supervisor) -> Result<i32, Failure> {
+    let (_, status) = supervisor.fetch_status().await?;
+    let reason = status
+        .health_reason
+        .as_ref()
+        .map(|reason| format!(": {reason}"));
+    let line = format!(
+        "health is {}{}",
+        status::health(&status),
+        reason.unwrap_or_default()
+    );
+    print_escaped(&format!("{}\n", printable::line(&line)))?;
+    let is_healthy = ["OK", "WARNING"].contains(&status.health.as_str());
+    Ok(if is_healthy { 0 } else { EXIT_FAILURE })
+}
+
+async fn logs(supervisor: &Supervisor, follow: bool) -> Result<i32, Failure> {
+    let path = if follow {
+        "/v1/logs?follow"
+    } else {
+        "/v1/logs"
+    };
+    let mut response = supervisor.get(path).await?.streamed().await?;
+    let mut is_empty = true;
+    // The stream ends when the supervisor exits.
+    while let Some(bytes) = response.more().await {
+        if !bytes.is_empty() {
+            is_empty = false;
+        }
+        print_output(&bytes)?;
+    }
+    if is_empty {
+        print_error(
+            "no output: the program has not printed any, or its output bypasses kubesup (output: inherit or tty); use kubectl logs",
+        );
+    }
+    Ok(0)
+}
+
+async fn config(supervisor: &Supervisor, displayed: &'static str) -> Result<i32, Failure> {
+    let response = supervisor
+        .get(&format!("/v1/config/document?as={displayed}"))
+        .await?;
+    print(&response.text().await?)?;
+    Ok(0)
+}
+
+async fn send_control(
+    supervisor: &Supervisor,
+    control: ControlRequest,
+    timeout: Duration,
+) -> Result<i32, Failure> {
+    let path = match control {
+        ControlRequest::Restart => "/v1/restart".to_owned(),
+        ControlRequest::Reconfigure => "/v1/reconfigure".to_owned(),
+        ControlRequest::HealthCheck => "/v1/health-check".to_owned(),
+        ControlRequest::Signal(signal) => format!("/v1/signal?signal={signal}"),
+    };
+    let response = match supervisor.request(Method::POST, &path, None, timeout).await {
+        Ok(response) => response,
+        Err(Failure::Timeout) => {
+            print_error(&format!(
+                "the request is still in progress after {timeout:?}; run kubesup history -f to see the result"
+            ));
+            return Ok(EXIT_FAILURE);
+        }
+        Err(error) => return Err(error),
+    };
+    let reply: ControlReply = response.json().await?;
+    if reply.outcome == "done" {
+        print_escaped(&format!("{}\n", printable::line(&reply.message)))?;
+        return Ok(0);
+    }
+    print_error(&format!("{}: {}", reply.outcome, reply.message));
+    Ok(EXIT_FAILURE)
+}
+
+async fn preview_restart(supervisor: &Supervisor) -> Result<i32, Failure> {
+    let (_, status) = supervisor.fetch_status().await?;
+    print_escaped(&status::restart_preview(&status))?;
+    Ok(0)
+}
+
+async fn version(supervisor: &Supervisor) -> Result<i32, Failure> {
+    print_escaped(&format!("kubesup {}\n", env!("CARGO_PKG_VERSION")))?;
+    // The client version is useful even if no supervisor is running.
+    if let Ok((_, status)) = supervisor.fetch_status().await {
+        print_escaped(&format!(
+            "supervisor {}\n",
+            printable::line(&status.version)
+        ))?;
+    }
+    Ok(0)
+}
