@@ -2,6 +2,8 @@
 
 pub mod arguments;
 mod failure;
+mod program_error;
+mod progress;
 mod report;
 mod selected;
 
@@ -11,6 +13,7 @@ use std::time::Duration;
 use arguments::{Action, Arguments};
 use kubesup_cluster::rollout::ErrorKind;
 use kubesup_rollout::{CommandError, Patch, Phase, State};
+use progress::{POLL_INTERVAL, print_new};
 use report::{Owner, Report};
 use selected::SelectedGroup;
 use tokio::time::{Instant, sleep, timeout_at};
@@ -20,11 +23,6 @@ use super::inspect::print;
 use super::live::arguments::Output;
 use super::live::output::document;
 use crate::app::{ProcessEnv, StartError};
-
-/// The polling interval of `kubesup rollout status --wait`.
-///
-/// A member needs a health check and a readiness probe for each step, which takes several seconds.
-const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long `kubesup rollout status --wait` observes a group before it reports a result.
 ///
@@ -57,7 +55,12 @@ async fn status(group: &SelectedGroup<'_>, output: Output) -> Result<i32, Failur
     let mut report = group.report().await?;
     group.add_details(&mut report).await;
     match output {
-        Output::Table | Output::Wide => print(&report.text(&group.rollout.object()))?,
+        Output::Table | Output::Wide => {
+            if let Some(lines) = failure::lines(&report) {
+                print(&format!("{}\n\n", lines.join("\n")))?;
+            }
+            print(&report.text(&group.rollout.object()))?;
+        }
         Output::Json | Output::Yaml => document(&report.to_json().to_string(), output)?,
     }
     Ok(if report.phase() == Phase::Failed {
@@ -126,15 +129,6 @@ async fn poll(
         }
         sleep(POLL_INTERVAL).await;
     }
-}
-
-/// Prints the lines that the previous poll did not have.
-fn print_new(lines: Vec<String>, previous: &mut Vec<String>) -> Result<(), StartError> {
-    for line in lines.iter().filter(|line| !previous.contains(line)) {
-        print(&format!("{line}\n"))?;
-    }
-    *previous = lines;
-    Ok(())
 }
 
 /// Applies a command to the state, and starts again after a conflict.

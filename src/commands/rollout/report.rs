@@ -8,7 +8,6 @@ use kubesup_rollout::{
 use kubesup_settings::printable;
 use serde_json::{Value, json};
 
-use super::failure;
 use crate::display::table::{ColorMode, plain, table};
 
 /// A group's rollout, compared with the live ConfigMaps and the workload.
@@ -161,10 +160,6 @@ impl Report {
     /// Returns the revisions, the progress, the problems and a table of the members.
     pub(super) fn text(&self, object: &str) -> String {
         let mut lines = Vec::new();
-        if let Some(failure) = failure::lines(self) {
-            lines.extend(failure);
-            lines.push(String::new());
-        }
         if let Some(WorkloadObject { workload, .. }) = self.owner.object() {
             let (reference, replicas) = (&workload.reference, workload.replicas);
             let update = workload.update.map(|update| format!(", update {update}"));

@@ -13,8 +13,9 @@ use kubesup_state::rbac::{self, PodFeatures, ROLLOUT_WRITES};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::arguments::{Action, Arguments};
+use super::program_error::program_error;
+use super::progress::{POLL_INTERVAL, print_new};
 use super::report::{Details, Owner, Reload, Report};
-use super::{POLL_INTERVAL, failure, print_new};
 use crate::app::ProcessEnv;
 use crate::commands::failure::Failure;
 use crate::commands::group_target::{self, GroupName, GroupTarget, PodSettings};
@@ -162,7 +163,7 @@ impl<'a> SelectedGroup<'a> {
         {
             let history = timeout(HISTORY_TIMEOUT, self.history(&failure.pod)).await;
             let history = history.ok().flatten().unwrap_or_default();
-            report.details.program_error = failure::program_error(&history, group.target);
+            report.details.program_error = program_error(&history, group.target);
         }
         if group.snapshot_size.is_none() {
             return;
