@@ -12,8 +12,10 @@ use kubesup_settings::EnvironmentDigest;
 use kubesup_settings::{Files, Hook};
 
 use crate::ReconfigureKind;
-use crate::reconfigure::RELOAD_HOOKS;
 use crate::status::TerminationReason;
+
+/// The hooks that deliver changed files, in the order in which they run.
+pub(crate) const RELOAD_HOOKS: [Hook; 2] = [Hook::FileUpdated, Hook::Reconfigure];
 
 /// A set of keys of [`Files`].
 pub(crate) type Paths = BTreeSet<String>;

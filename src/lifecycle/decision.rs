@@ -6,12 +6,10 @@ use std::fmt;
 
 use kubesup_settings::signal;
 
+use super::Hook;
 use super::control::ControlRequest;
+use super::notice::Notice;
 use super::status::TerminationReason;
-use super::{Hook, Notice};
-
-/// The exit status with which a reload hook requests a restart.
-pub const RESTART_EXIT_CODE: i32 = 3;
 
 /// A decision's sequence number, starting at 1.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -80,11 +78,7 @@ impl fmt::Display for Cause {
                 let failures = *failures;
                 write!(f, "{}", Notice::Unhealthy { failures })
             }
-            Cause::HookRequest(hook) => write!(
-                f,
-                "{} requested a restart (status {RESTART_EXIT_CODE})",
-                hook.subject()
-            ),
+            Cause::HookRequest(hook) => Notice::RestartRequested(*hook).fmt(f),
             Cause::Control(request) => write!(f, "requested by {request}"),
             Cause::DemotionTimeout => write!(f, "demotion timed out"),
             Cause::Stop { signal } => write!(f, "received {}", signal::display(*signal)),

@@ -4,6 +4,9 @@ use std::fmt::{self, Write as _};
 
 use kubesup_settings::signal::{KILL, display, name};
 
+/// The exit status with which a reload hook requests a restart.
+pub const RESTART_EXIT_CODE: i32 = 3;
+
 /// The exit status of a shell whose child received SIGKILL.
 const KILLED: i32 = 137;
 /// The exit status of a shell for a command that is not executable.

@@ -8,9 +8,6 @@ use super::action::Paths;
 use super::restart::{Jitter, hook_backoff};
 use super::{Files, Hook};
 
-/// The hooks that deliver changed files, in the order in which they run.
-pub(super) const RELOAD_HOOKS: [Hook; 2] = [Hook::FileUpdated, Hook::Reconfigure];
-
 /// A running reload.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct RunningReload {

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use kubesup_settings::signal::KILL;
 
+use super::super::notice::{EXITED_CLEANLY, daemonized};
 use super::super::stop;
 use super::super::{Command, Notice, Now, RemainingProcesses, Scope};
 use super::{CleanupMode, Lifecycle, NextStep, Running, Stage};
@@ -139,7 +140,7 @@ impl Lifecycle {
         let notice = match self.stage {
             Stage::CleaningUp(_, cleanup) if cleanup.killed => Notice::RemainingKilled(remaining),
             Stage::CleaningUp(_, cleanup) if cleanup.daemon => {
-                self.hint(super::super::daemonized(&remaining));
+                self.hint(daemonized(&remaining));
                 Notice::Daemonized(remaining)
             }
             Stage::CleaningUp(_, cleanup) => Notice::Remaining {
@@ -194,7 +195,7 @@ impl Lifecycle {
         {
             let has_hint = self.last_end.as_ref().is_some_and(|end| end.hint.is_some());
             if cleanup.daemon && !has_hint {
-                self.hint(super::super::EXITED_CLEANLY.to_owned());
+                self.hint(EXITED_CLEANLY.to_owned());
                 commands.push(Command::Notify(Notice::ExitedCleanly));
             }
             self.finish_cleanup(then, cleanup.after, now, commands);

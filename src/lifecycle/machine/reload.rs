@@ -8,9 +8,10 @@ use std::time::Duration;
 use super::exit::JobExit;
 use super::rendered::READ_WINDOW;
 use super::{Lifecycle, Running};
-use crate::action;
-use crate::decision::{DecisionState, RESTART_EXIT_CODE};
-use crate::reconfigure::{RELOAD_HOOKS, Reconfigure, ReloadError, RunningReload};
+use crate::action::{self, RELOAD_HOOKS};
+use crate::decision::DecisionState;
+use crate::exit::RESTART_EXIT_CODE;
+use crate::reconfigure::{Reconfigure, ReloadError, RunningReload};
 use crate::status::TerminationReason;
 use crate::{Command, Files, Hook, Notice, Now, ReconfigureKind};
 

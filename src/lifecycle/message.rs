@@ -1,0 +1,173 @@
+//! Defines the inputs and outputs of the lifecycle.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use kubesup_settings::{Files, Hook, RemainingProcesses, SignalTarget};
+
+use crate::control::ControlRequest;
+use crate::decision::{ControlAck, DecisionId, DecisionRecord, DecisionUpdate};
+use crate::exit::ExitCause;
+use crate::notice::{Drained, Notice};
+
+/// A point in time, with monotonic time for decisions and wall clock time for display.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct Now {
+    /// The time since kubesup started.
+    pub mono: Duration,
+    /// The Unix time in seconds.
+    pub wall: u64,
+}
+
+/// An event that the lifecycle handles.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Event {
+    /// Rendered files were written to disk.
+    Rendered {
+        /// The files on disk. Service files are represented by digests. See [`action`](crate::action).
+        files: Arc<Files>,
+        /// The ID of the history entry for this render, if any.
+        change: Option<u64>,
+    },
+    /// The planned restart may begin. See [`Lifecycle::wants_restart`](crate::Lifecycle::wants_restart).
+    RestartPermitted(RestartPermit),
+    /// A demotion has begun. The program does not start until the demoted files are on disk.
+    DemotionBegun,
+    /// The demoted files are on disk, and the program must apply them immediately. Follows `DemotionBegun`.
+    Demote {
+        /// The files on disk.
+        files: Arc<Files>,
+        /// The ID of the history entry for this render, if any.
+        change: Option<u64>,
+    },
+    /// The demotion timed out, and the program must be killed.
+    KillProgram,
+    /// A job started.
+    Started {
+        /// The job.
+        job: Hook,
+        /// The process ID.
+        pid: i32,
+    },
+    /// A job exited or could not be started (status 126 or 127).
+    Ended {
+        /// The job.
+        job: Hook,
+        /// The exit status, or 128+n for signal n.
+        code: i32,
+        /// The last lines of output, or the reason why the job could not be started.
+        output: Vec<String>,
+        /// Details of the exit.
+        cause: ExitCause,
+    },
+    /// This Pod's endpoints no longer serve traffic or do not exist. The response to [`Command::Drain`].
+    Drained(Drained),
+    /// Processes remain after the program exited. Sent once for each [`Command::Cleanup`] and
+    /// [`Command::KillRemaining`].
+    Remaining(RemainingProcesses),
+    /// No processes remain. The response to [`Command::Cleanup`].
+    CleanedUp,
+    /// kubesup received a stop signal.
+    Stop {
+        /// The signal.
+        signal: i32,
+    },
+    /// A stop signal is held until this member steps down. The grace period has begun.
+    StopHeld,
+    /// This Pod is terminating. Restarts are disabled, and the grace period has begun.
+    Deleted {
+        /// The grace period.
+        grace: Duration,
+    },
+    /// A control request. The lifecycle responds with [`Command::Ack`].
+    Control(ControlRequest),
+    /// A timer may be due. See [`Lifecycle::next_deadline`](crate::Lifecycle::next_deadline).
+    Tick,
+}
+
+/// How a permitted restart begins.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RestartPermit {
+    /// Stop the program without a drain.
+    Immediate,
+    /// Drain this Pod's endpoints first.
+    AfterDrain,
+}
+
+/// An action for the supervisor.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Command {
+    /// Restore drifted files, so that the next process sees the files as rendered.
+    Restore,
+    /// Start a job and respond with `Started` or `Ended`.
+    Start {
+        /// The job.
+        job: Hook,
+        /// The decision that the job belongs to, or `None` for a periodic job such as a health check.
+        decision: Option<DecisionId>,
+    },
+    /// Send a signal to a job.
+    Signal {
+        /// The job.
+        job: Hook,
+        /// The signal.
+        signal: i32,
+        /// Whether to signal the process or its process group.
+        to: SignalTarget,
+    },
+    /// Send SIGKILL to the job's process group.
+    Kill(Hook),
+    /// Watch this Pod's endpoints and respond with `Drained`.
+    Drain,
+    /// Stop watching the endpoints.
+    EndDrain,
+    /// Signal the remaining processes, wait for them, and respond with `Remaining` and `CleanedUp`.
+    Cleanup {
+        /// A process group that was already signaled and only needs to be waited for.
+        signaled: Option<i32>,
+        /// The signal for the other processes.
+        signal: i32,
+        /// The processes to include.
+        scope: Scope,
+    },
+    /// Send SIGKILL to the processes that the cleanup is still waiting for.
+    KillRemaining,
+    /// Log a notice.
+    Notify(Notice),
+    /// Record a new decision.
+    Decided(DecisionRecord),
+    /// Record the progress of a decision.
+    Concluded(DecisionUpdate),
+    /// Acknowledge a control request.
+    Ack(ControlAck),
+    /// A requested health check finished. The status contains the result.
+    Checked,
+    /// All processes have exited. Exit kubesup.
+    Finish {
+        /// The exit status.
+        code: i32,
+    },
+}
+
+/// The descendants of kubesup that a process cleanup includes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Scope {
+    /// All except running hooks, their descendants and background processes of hooks. Used before a restart.
+    Program,
+    /// All except the hooks that are unrelated to leadership. Includes processes that other hooks started while the
+    /// program was the leader.
+    Leadership,
+    /// All descendants. Used before kubesup exits.
+    All,
+}
+
+/// How the verification of a change affects the lifecycle.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct Verification {
+    /// Whether health checks run at the short interval of the stability window.
+    pub checks_often: bool,
+    /// Whether a rollback can follow a failure. Such a failure does not use the restart budget.
+    pub can_roll_back: bool,
+    /// Whether a start must wait for the files of a rollback.
+    pub is_rolling_back: bool,
+}
