@@ -79,7 +79,7 @@ pub struct Canary {
 pub struct Failure {
     /// The name of the Pod on which the revision failed.
     pub pod: String,
-    /// The cause.
+    /// The cause, without the output of the program or any other private text.
     pub reason: String,
 }
 

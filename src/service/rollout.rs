@@ -14,8 +14,7 @@ use kubesup_rollout::{
     MemberConfig, Owner, PodId, Progress, Request, Response, RolloutError, RolloutWatchUpdate,
     WorkloadRef,
 };
-use kubesup_settings::Settings;
-use kubesup_settings::private::Audience;
+use kubesup_settings::{Settings, private};
 use kubesup_state::{ClusterState, Inputs, Members, ObservedState, WatchError, WatchErrorKind};
 pub use status::RolloutStatus;
 
@@ -387,6 +386,5 @@ fn to_progress(judgment: &Judgment) -> Progress {
         _ => Cause::Exit,
     };
     // Other Pods read the reason, so it must not quote the output of a hook.
-    let reason = Audience::Public.view(&error.to_string()).into_owned();
-    Progress::Failed(cause, reason)
+    Progress::Failed(cause, private::omit(&error.to_string()))
 }

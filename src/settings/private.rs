@@ -49,16 +49,29 @@ impl Audience {
         if self == Audience::Trusted {
             return message.replace([START, END], "").into();
         }
-        let mut shown = String::new();
-        for part in message.split_inclusive(END) {
-            match part.split_once(START) {
-                Some((public, _)) => shown.extend([public, HIDDEN]),
-                None if part.ends_with(END) => shown.push_str(HIDDEN),
-                None => shown.push_str(part),
-            }
-        }
-        shown.into()
+        replace_private(message, |public| format!("{public}{HIDDEN}")).into()
     }
+}
+
+/// Returns the message without its private text, for a summary that anyone may read. Unlike [`Audience::view`], leaves no
+/// placeholder, and also removes the separators before the private text.
+pub fn omit(message: &str) -> String {
+    replace_private(message, |public| {
+        public.trim_end_matches([' ', '|', ':']).to_owned()
+    })
+}
+
+/// Removes each piece of private text. `replace` receives the public text before it, and returns the text for both.
+fn replace_private(message: &str, replace: impl Fn(&str) -> String) -> String {
+    let mut shown = String::new();
+    for part in message.split_inclusive(END) {
+        match part.split_once(START) {
+            Some((public, _)) => shown.push_str(&replace(public)),
+            None if part.ends_with(END) => shown.push_str(&replace("")),
+            None => shown.push_str(part),
+        }
+    }
+    shown
 }
 
 #[cfg(test)]
@@ -79,6 +92,7 @@ mod tests {
             Audience::Public.view(&message),
             format!("failed: {HIDDEN} |   {HIDDEN} (status 1)")
         );
+        assert_eq!(omit(&message), "failed (status 1)");
         assert_eq!(mark(" \t"), "");
     }
 
@@ -93,6 +107,7 @@ mod tests {
             let tail: String = message.chars().skip(length).collect();
             for part in [head, tail] {
                 prop_assert!(!Audience::Public.view(&part).contains('X'), "{part}");
+                prop_assert!(!omit(&part).contains('X'), "{part}");
             }
         }
     }

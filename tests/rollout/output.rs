@@ -177,6 +177,7 @@ fn failure_leads_with_outcome_and_shows_error_only_to_permitted_caller() {
         });
         let public = format!("{outcome:?} {state} {:?}", group.events());
         assert!(!public.contains(error), "{public}");
+        assert!(!state.to_string().contains("<hidden"), "{state}");
     }
 }
 

@@ -2,7 +2,6 @@
 
 use kubesup_rollout::{Group, Phase};
 use kubesup_settings::printable;
-use kubesup_settings::private::HIDDEN;
 
 use super::report::Report;
 
@@ -13,7 +12,7 @@ pub(super) fn lines(report: &Report) -> Option<Vec<String>> {
     }
     let group = report.summary.group.as_ref()?;
     let failure = group.failure()?;
-    let (pod, reason) = (&failure.pod, without_output(&failure.reason));
+    let (pod, reason) = (&failure.pod, failure.reason.trim_end_matches('.'));
     let members = &report.summary.members;
     let rows = || members.iter().filter_map(|member| member.row);
     let is_returning = rows().any(|row| row.revision == group.target || row.slot.is_some());
@@ -26,7 +25,7 @@ pub(super) fn lines(report: &Report) -> Option<Vec<String>> {
     let mut lines = vec![format!(
         "The edit to {edited} failed on {pod} and {outcome}: {reason}."
     )];
-    lines.extend(error_lines(&report.details.program_error, &reason, pod));
+    lines.extend(error_lines(&report.details.program_error, reason, pod));
     let returned = rows().filter(|row| row.revision != group.target && row.slot.is_none());
     let running = match (returned.count(), members.len()) {
         (_, 0) => "No Pod is left to run".to_owned(),
@@ -71,15 +70,6 @@ fn error_lines(error: &[String], reason: &str, pod: &str) -> Vec<String> {
         )];
     }
     lines
-}
-
-/// Removes the placeholders for output from a reason. The next lines show that output, or how to get it.
-fn without_output(reason: &str) -> String {
-    let parts = reason.split(HIDDEN);
-    let public: String = parts
-        .map(|part| part.trim_end_matches([' ', '|', ':']))
-        .collect();
-    public.trim_end_matches('.').to_owned()
 }
 
 /// Names the ConfigMaps that differ from the stable revision, or all candidates if that revision is unknown.
