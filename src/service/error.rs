@@ -106,6 +106,14 @@ impl ApplyError {
         !matches!(self, ApplyError::Config(_))
     }
 
+    /// Returns the output of a failed check, if it printed any.
+    pub(crate) fn check_output(&self) -> Option<&str> {
+        match self {
+            ApplyError::Check(error) if !error.output.is_empty() => Some(&error.output),
+            _ => None,
+        }
+    }
+
     /// Returns one truncated line for each error.
     pub(crate) fn lines(&self) -> Vec<String> {
         let lines = match self {
@@ -174,6 +182,18 @@ pub(crate) enum Rollback {
         error: RevisionError,
     },
     InPreviousContainer(RevisionId),
+}
+
+impl Rollback {
+    /// Returns the error that caused the rollback as one line, or `None` if only a previous container knew the error.
+    pub(crate) fn reason(&self) -> Option<String> {
+        match self {
+            Rollback::Failed { error, .. } => {
+                Some(truncate::line(&printable::line(&error.to_string())))
+            }
+            Rollback::InPreviousContainer(_) => None,
+        }
+    }
 }
 
 impl fmt::Display for Rollback {

@@ -51,6 +51,8 @@ pub struct RenderRecord {
     pub files: Vec<String>,
     /// The errors, if the render was rejected.
     pub rejections: Vec<String>,
+    /// The output of the check, if the check rejected the render.
+    pub check_output: Option<String>,
 }
 
 impl History {
@@ -99,6 +101,8 @@ impl History {
             result: Outcome {
                 state: State::Pending,
                 errors: Vec::new(),
+                check_output: None,
+                rollback_reason: None,
             },
         }));
         let last = self.changes.back_mut();

@@ -15,6 +15,7 @@ use kubesup_settings::Hook;
 use kubesup_state::{ClusterState, Part, RevisionId};
 
 use super::{LogRecord, Output};
+use crate::error::{ApplyError, Rollback};
 use crate::history::difference::{between, of_files, of_packages};
 use crate::history::{Difference, Edited, History, RenderRecord, leadership};
 
@@ -79,7 +80,8 @@ pub(super) struct RenderOutcome<'a> {
     /// The files before the render.
     pub(super) before: &'a Files,
     pub(super) on_disk: &'a Files,
-    pub(super) rejections: &'a [String],
+    /// Why the render was rejected.
+    pub(super) error: Option<&'a ApplyError>,
     /// Whether the render reused the current inputs and package. It does not revert a rejected edit.
     pub(super) keeps_inputs: bool,
     /// Returns the last write to an object, given its part and its name in messages.
@@ -154,7 +156,7 @@ impl Recorder {
             ..
         } = rendered;
         let first = self.cluster_state.is_none();
-        let rejected = !rendered.rejections.is_empty();
+        let rejected = rendered.error.is_some();
         // Compare newly accepted inputs with the last accepted inputs, because rejected inputs never took effect.
         let replaced = self.accepted.as_ref();
         let replaced = replaced.filter(|known| {
@@ -187,7 +189,6 @@ impl Recorder {
         let before = before.map(|known| &known.inputs.revision);
         let is_new_revision = before != Some(&cluster_state.inputs.revision);
         let edits = edits(&differences, rendered);
-        let rejections = rendered.rejections.to_vec();
         self.history.record_render(
             RenderRecord {
                 cause: match (&leadership, &rendered.cause) {
@@ -205,7 +206,11 @@ impl Recorder {
                 } else {
                     of_files(rendered.before, rendered.on_disk)
                 },
-                rejections,
+                rejections: rendered.error.map(ApplyError::lines).unwrap_or_default(),
+                check_output: rendered
+                    .error
+                    .and_then(ApplyError::check_output)
+                    .map(str::to_owned),
             },
             now,
         );
@@ -226,10 +231,10 @@ impl Recorder {
     }
 
     /// Records a rollback and its reason.
-    pub(super) fn record_rollback(&mut self, line: &str, now: Now) {
+    pub(super) fn record_rollback(&mut self, rollback: &Rollback, now: Now) {
         let failed = self.accepted.as_ref();
         let failed = failed.map(|state| state.inputs.revision.to_string());
-        self.history.record_rollback(failed, line, now);
+        self.history.record_rollback(failed, rollback, now);
     }
 
     /// Records a lifecycle step.

@@ -25,7 +25,7 @@ pub(super) fn lines(report: &Report) -> Option<Vec<String>> {
     let mut lines = vec![format!(
         "The edit to {edited} failed on {pod} and {outcome}: {reason}."
     )];
-    lines.extend(error_lines(&report.details.program_error, reason, pod));
+    lines.extend(error_lines(&report.details.program_error, pod));
     let returned = rows().filter(|row| row.revision != group.target && row.slot.is_none());
     let running = match (returned.count(), members.len()) {
         (_, 0) => "No Pod is left to run".to_owned(),
@@ -54,22 +54,14 @@ pub(super) fn lines(report: &Report) -> Option<Vec<String>> {
     Some(lines.iter().map(escape).collect())
 }
 
-/// Returns the indented lines of the error that add something to the reason, or a reference to the Pod's log.
-fn error_lines(error: &[String], reason: &str, pod: &str) -> Vec<String> {
-    // If kubesup does not capture the program's output, as in a labeled Pod, the history has only this message.
-    let rollback = format!("failed: {reason}; rolling back");
-    let prefix = format!("{reason}: ");
-    let lines: Vec<String> = error
-        .iter()
-        .filter(|line| !line.contains(&rollback))
-        .map(|line| format!("  {}", line.strip_prefix(&prefix).unwrap_or(line)))
-        .collect();
-    if lines.is_empty() {
+/// Returns the indented lines of the program's error, or a reference to the Pod's log.
+fn error_lines(error: &[String], pod: &str) -> Vec<String> {
+    if error.is_empty() {
         return vec![format!(
             "  To see the program's own error, run kubectl logs {pod}."
         )];
     }
-    lines
+    error.iter().map(|line| format!("  {line}")).collect()
 }
 
 /// Names the ConfigMaps that differ from the stable revision, or all candidates if that revision is unknown.

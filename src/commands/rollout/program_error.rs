@@ -43,21 +43,37 @@ impl HookRun {
 #[serde(default)]
 struct Outcome {
     errors: Vec<String>,
+    check_output: Option<String>,
+    rollback_reason: Option<String>,
+}
+
+impl Outcome {
+    /// Returns the most specific lines that explain the outcome. `known` is the reason in the rollout state.
+    fn explanation(&self, known: &str) -> Vec<String> {
+        match (&self.check_output, &self.rollback_reason) {
+            (Some(output), _) => vec![output.clone()],
+            // If kubesup does not capture the program's output, as in a labeled Pod, the history knows nothing more.
+            (None, Some(reason)) if reason == known => Vec::new(),
+            (None, Some(reason)) => vec![reason.clone()],
+            (None, None) => self.errors.clone(),
+        }
+    }
 }
 
 /// Returns the error of the last attempt with `revision` in a Pod's history. Prefers the output of the program or a hook
-/// to kubesup's own messages.
-pub(super) fn program_error(history: &str, revision: SnapshotId) -> Vec<String> {
+/// to kubesup's own messages. `reason` is the reason in the rollout state.
+pub(super) fn program_error(history: &str, revision: SnapshotId, reason: &str) -> Vec<String> {
     let history: History = serde_json::from_str(history).unwrap_or_default();
     let attempt = last_attempt(&history.changes, &revision.to_string());
     let mut hooks = attempt.iter().flat_map(|change| &change.hooks);
     let output = hooks
         .rfind(|hook| hook.has_error())
-        .map(|hook| &hook.output);
+        .map(|hook| hook.output.clone());
     // A later entry only repeats the first error.
-    let mut errors = attempt.iter().map(|change| &change.result.errors);
-    let first_errors = errors.find(|errors| !errors.is_empty());
-    let mut lines = output.or(first_errors).cloned().unwrap_or_default();
+    let mut results = attempt.iter().map(|change| &change.result);
+    let first = results.find(|result| !result.errors.is_empty());
+    let explanation = first.map(|result| result.explanation(reason));
+    let mut lines = output.or(explanation).unwrap_or_default();
     lines.split_off(lines.len().saturating_sub(MAX_ERROR_LINES))
 }
 
@@ -107,14 +123,28 @@ mod tests {
             exit("earlier"),
             json!({"revision": id, "action": "restart"}),
         ];
-        let error =
-            |changes: &[_]| program_error(&json!({"changes": changes}).to_string(), revision);
+        let error = |changes: &[_]| {
+            program_error(&json!({"changes": changes}).to_string(), revision, "known")
+        };
         assert_eq!(error(&changes), ["port in use"]);
         changes.remove(3);
         assert_eq!(error(&changes), ["it exited"]);
         let rejected = json!({"revision": id, "action": "reject", "result": {"errors": ["typo"]}});
         changes.splice(..0, [exit("unrelated"), rejected]);
         assert_eq!(error(&changes), ["typo"]);
-        assert_eq!(program_error("", revision), [""; 0]);
+        assert_eq!(program_error("", revision, "known"), [""; 0]);
+    }
+
+    #[test]
+    fn program_error_adds_to_known_reason() {
+        let revision = ConfigMapSnapshot::new(Contents::new()).revision();
+        let error = |action: &str, field: &str, text: &str| {
+            let result = json!({"errors": ["a message in any words"], field: text});
+            let change = json!({"revision": revision, "action": action, "result": result});
+            program_error(&json!({"changes": [change]}).to_string(), revision, "known")
+        };
+        assert_eq!(error("reject", "check_output", "typo"), ["typo"]);
+        assert_eq!(error("roll_back", "rollback_reason", "more"), ["more"]);
+        assert_eq!(error("roll_back", "rollback_reason", "known"), [""; 0]);
     }
 }

@@ -163,7 +163,7 @@ impl<'a> SelectedGroup<'a> {
         {
             let history = timeout(HISTORY_TIMEOUT, self.history(&failure.pod)).await;
             let history = history.ok().flatten().unwrap_or_default();
-            report.details.program_error = program_error(&history, group.target);
+            report.details.program_error = program_error(&history, group.target, &failure.reason);
         }
         if group.snapshot_size.is_none() {
             return;

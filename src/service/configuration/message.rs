@@ -11,7 +11,7 @@ use kubesup_settings::EnvironmentDigest;
 use kubesup_state::{ClusterState, ObservedState, Store};
 
 use crate::cache::PreviousContainer;
-use crate::error::{DiskError, RevisionError};
+use crate::error::{ApplyError, DiskError, RevisionError, Rollback};
 use crate::leadership::Leadership;
 use crate::request::{RenderResult, Request};
 use crate::snapshot::RevisionInfo;
@@ -130,8 +130,8 @@ pub(crate) enum Output {
     ReadReplicas(bool),
     /// An update was accepted or rejected.
     Concluded(Box<Conclusion>),
-    /// A rollback has begun, for this reason.
-    RolledBack(String),
+    /// A rollback has begun.
+    RolledBack(Box<Rollback>),
     /// The `install` hook has already succeeded for this package.
     Installed,
     /// The files on disk have a new leader, which affects the program.
@@ -187,7 +187,8 @@ pub(crate) struct Conclusion {
     /// The files on disk before the update.
     pub(crate) before: Arc<Files>,
     pub(crate) on_disk: Arc<Files>,
-    pub(crate) rejections: Vec<String>,
+    /// Why the update was rejected.
+    pub(crate) error: Option<ApplyError>,
     /// Whether the update reused the selected revision, although the latest revision differs.
     pub(crate) keeps_inputs: bool,
     pub(crate) duration: Duration,

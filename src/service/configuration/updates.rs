@@ -121,7 +121,7 @@ impl Configuration {
                 self.current
                     .publish(&update.cluster_state, rendered, &mut self.outputs);
             }
-            self.conclude(&update, None, Vec::new(), facts.now());
+            self.conclude(&update, None, None, facts.now());
             return self.hold(update);
         }
         let write = match result {
@@ -334,7 +334,7 @@ impl Configuration {
         let rendered = Arc::unwrap_or_clone(rendered);
         self.current
             .publish(&update.cluster_state, rendered, &mut self.outputs);
-        self.conclude(&update, Some(&files), Vec::new(), facts.now());
+        self.conclude(&update, Some(&files), None, facts.now());
         self.applier
             .succeeded(update.clone(), files, facts.clocks.lifecycle.wall);
         self.track_attempt();
@@ -447,8 +447,7 @@ impl Configuration {
 
     /// Records an update that failed.
     pub(super) fn reject(&mut self, update: DiskUpdate, error: ApplyError, facts: &Facts<'_>) {
-        let errors = error.lines();
-        self.conclude(&update, None, errors.clone(), facts.now());
+        self.conclude(&update, None, Some(error.clone()), facts.now());
         let backoff = applier::backoff(self.applier.failures(&update));
         let retry_at = error.is_temporary().then(|| facts.now() + backoff);
         self.applier.failed(&update, Some(&error), retry_at);
@@ -458,7 +457,7 @@ impl Configuration {
                 self.outputs.push(Output::DemotionFailed(term));
             }
         } else if self.is_task(facts.observed) {
-            let code = EX_CONFIG;
+            let (errors, code) = (error.lines(), EX_CONFIG);
             self.outputs.push(Output::CannotStart { errors, code });
         } else if let Some(candidate) = update.candidate {
             self.revisions
@@ -471,7 +470,7 @@ impl Configuration {
         &mut self,
         update: &DiskUpdate,
         written: Option<&Arc<Files>>,
-        rejections: Vec<String>,
+        error: Option<ApplyError>,
         now: Duration,
     ) {
         let is_rollback = update.purpose == Purpose::Rollback;
@@ -494,7 +493,7 @@ impl Configuration {
             base: update.revision.base.clone(),
             on_disk: Arc::clone(written.unwrap_or(&before)),
             before,
-            rejections,
+            error,
             keeps_inputs: update.candidate.is_none() && !is_rollback && self.revisions.is_behind(),
             duration: now.saturating_sub(update.since),
         })));

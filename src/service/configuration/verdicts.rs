@@ -168,7 +168,7 @@ impl Configuration {
 
     fn rolled_back(&mut self, rollback: Option<Rollback>) {
         if let Some(rollback) = rollback {
-            self.outputs.push(Output::RolledBack(rollback.to_string()));
+            self.outputs.push(Output::RolledBack(Box::new(rollback)));
             self.verifier.begin(true);
         }
     }

@@ -123,6 +123,12 @@ pub struct Outcome {
     pub state: State,
     /// The error messages, one line each.
     pub errors: Vec<String>,
+    /// The output that `errors` quotes, as one line. Absent unless a check rejected the change and printed output.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub check_output: Option<String>,
+    /// The error that caused a rollback, without the revisions that `errors` names. Absent for other actions.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rollback_reason: Option<String>,
 }
 
 /// The state of a change.

@@ -12,6 +12,7 @@ use kubesup_settings::Hook;
 use super::change::last_lines;
 use super::retention::RetentionClass;
 use super::{Change, Decision, History, HookRun, RenderRecord, State};
+use crate::error::Rollback;
 
 impl History {
     /// Records a render. The lifecycle later reports the action for the entry that [`History::pending_change`] returns.
@@ -49,6 +50,7 @@ impl History {
             change.action = Decision::Reject;
             change.result.state = State::Rejected;
             change.result.errors = render.rejections;
+            change.result.check_output = render.check_output;
             return;
         }
         if let Some(before) = self.pending_change.replace(id) {
@@ -82,12 +84,18 @@ impl History {
         Ok(self.changes.remove(last))
     }
 
-    /// Records a rollback. `line` names both revisions and the reason.
-    pub fn record_rollback(&mut self, failed: Option<String>, line: &str, now: Now) {
+    /// Records a rollback of the revision `failed`.
+    pub(crate) fn record_rollback(
+        &mut self,
+        failed: Option<String>,
+        rollback: &Rollback,
+        now: Now,
+    ) {
         let change = self.add("the program failed after a change", now.wall);
         change.revision = failed;
         (change.action, change.result.state) = (Decision::RollBack, State::Failed);
-        change.result.add_error(line);
+        change.result.add_error(&rollback.to_string());
+        change.result.rollback_reason = rollback.reason();
         self.enforce_limits();
     }
 

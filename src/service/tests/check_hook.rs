@@ -69,6 +69,16 @@ fn rejected_first_configuration_is_retried_until_fixed() {
     let expected =
         "the check hook exited with status 1: starts | config/app.conf:3: no such option";
     assert_eq!(shell.service.snapshot().rejections, [expected]);
+    let change = shell
+        .service
+        .history()
+        .changes()
+        .next_back()
+        .expect("an entry");
+    assert_eq!(
+        change.result.check_output.as_deref(),
+        Some("starts | config/app.conf:3: no such option")
+    );
     assert_eq!(shell.service.configuration.gate(), StartGate::WaitsForState);
     shell.advance(5 * S);
     assert_eq!(

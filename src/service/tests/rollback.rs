@@ -47,6 +47,14 @@ fn two_exits_roll_back_and_report_failure() {
         message.ends_with(&format!("rolling back to revision {good}")),
         "{message}"
     );
+    let mut changes = pod.shell.service.history().changes();
+    let reason = changes
+        .find_map(|change| change.result.rollback_reason.clone())
+        .expect("a reason");
+    assert_eq!(
+        message,
+        format!("revision {latest} failed: {reason}; rolling back to revision {good}")
+    );
 }
 
 #[test]
