@@ -141,6 +141,12 @@ pub(super) fn body(
             generation: service.map_or(0, |service| service.generation),
             revision: written.map(|written| written.id.to_string()),
             rejections: truncate::lines(&snapshot.rejections),
+            failures: snapshot
+                .failures
+                .iter()
+                .take(truncate::MAX_LINES)
+                .cloned()
+                .collect(),
             pending_settings: truncate::lines(&snapshot.pending),
             drifted: truncate::lines(&snapshot.drifted),
             reconfigure_failure: status.reconfigure_failure.as_deref().map(truncate::line),

@@ -17,6 +17,7 @@ use kubesup_state::{ClusterState, ObservedState, RevisionId};
 
 use crate::RolloutStatus;
 use crate::history::{Decision, History};
+use crate::status_body::FailureBody;
 
 /// The state of the service at one point in time. Cloning is cheap.
 #[derive(Debug, Clone, Default)]
@@ -49,6 +50,8 @@ pub struct Snapshot {
     pub checking: bool,
     /// Why the latest configuration, hook or template was rejected, one line each. Empty if it was accepted.
     pub rejections: Vec<String>,
+    /// The details of the `rejections` that describe a rollback or a failed rollout.
+    pub failures: Vec<FailureBody>,
     /// The files that another process changed or removed. kubesup restores them when the program next starts.
     pub drifted: Vec<String>,
     /// The settings that changed on this Pod and require a container restart, one line each.
@@ -111,6 +114,7 @@ impl Snapshot {
             && self.role == other.role
             && self.rollout.as_ref().map(Arc::as_ptr) == other.rollout.as_ref().map(Arc::as_ptr)
             && self.rejections == other.rejections
+            && self.failures == other.failures
             && self.drifted == other.drifted
             && self.binds == other.binds
             && self.revisions == other.revisions

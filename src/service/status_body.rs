@@ -177,12 +177,28 @@ pub struct Configuration {
     pub revision: Option<String>,
     /// The reasons why the latest revision was rejected or has failed.
     pub rejections: Vec<String>,
+    /// The details of each line in `rejections` that describes a rollback or a failed rollout. Absent if there is none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub failures: Vec<FailureBody>,
     /// Edited settings that take effect when kubesup next starts.
     pub pending_settings: Vec<String>,
     /// Files that another process changed or removed. The next start restores them.
     pub drifted: Vec<String>,
     /// The reason why the program has not applied the configuration.
     pub reconfigure_failure: Option<String>,
+}
+
+/// A change that failed on this member or in the rollout.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(!default))]
+#[serde(default)]
+pub struct FailureBody {
+    /// The line in `rejections`.
+    pub message: String,
+    /// The error that caused the failure, or `null` if the change failed in a previous container.
+    pub reason: Option<String>,
+    /// The name of the Pod on which a rollout failed, or `null` for this member's own rollback.
+    pub pod: Option<String>,
 }
 
 /// One watch on the API server.

@@ -207,15 +207,18 @@ function lastAttempt(changes, revision) {
 }
 
 /** Collects the facts about a rejected or failed change, or returns null if there is none. */
-function failedChange({configuration: {rejections, generation}, revisions, rollout, pod: self}, changes) {
+function failedChange({configuration: {rejections, failures = [], generation}, revisions, rollout, pod: self}, changes) {
   if (!rejections.length) return null;
   const [namespace, name] = self?.split('/') ?? [];
-  const [recorded, canary, reason] = rejections.includes(rollout?.failure) && rollout.failure.match(/^.*? on Pod (\S+): (.*)$/) || [];
+  const canary = failures.find(failure => failure.pod)?.pod;
   const attempt = canary && canary !== name ? [] : lastAttempt(changes, revisions.latest?.id);
   // The rollout state hides all output, so the canary's own record is more complete.
-  const ownErrors = attempt[0]?.result.errors ?? [];
-  const errors = rejections.flatMap(line => line !== recorded ? line : ownErrors.length ? ownErrors : reason)
-    .map(line => line.replace(/^(?:revision \S+|the change to .*?) failed: (.*); rolling back to [^;]*$/, '$1'));
+  const own = attempt[0]?.result;
+  const ownErrors = own?.rollback_reason ? [own.rollback_reason] : own?.errors ?? [];
+  const errors = rejections.flatMap(line => {
+    const failure = failures.find(({message}) => message === line);
+    return failure?.pod && ownErrors.length ? ownErrors : failure?.reason ?? line;
+  });
   // A reload exits with status 3 to request a restart.
   const hasError = run => run.output.length > 0 && (run.hook === 'run' || run.exit_code !== 3);
   const output = attempt.map(change => change.hooks.findLast(hasError)).find(Boolean)?.output ?? [];

@@ -10,7 +10,7 @@ use super::Rollout;
 use crate::LogRecord;
 use crate::announce::{PodEvent, reported};
 use crate::blocker_log::{Blocker, Reporting};
-use crate::status_body::{RolloutBody, RolloutMemberBody};
+use crate::status_body::{FailureBody, RolloutBody, RolloutMemberBody};
 
 /// The number of rollout Events that wait for the task that writes them.
 ///
@@ -25,7 +25,7 @@ pub struct RolloutStatus {
     /// The most recent Events of this member, each with a sequence number that starts at 1.
     pub events: VecDeque<(u64, PodEvent)>,
     /// Why the latest revision is not current, if it has failed.
-    rejection: Option<String>,
+    rejection: Option<FailureBody>,
 }
 
 /// Escapes and truncates text that another Pod wrote.
@@ -87,7 +87,7 @@ impl Rollout {
     }
 
     /// Returns why the latest revision is not current, if it has failed on any member.
-    pub(crate) fn rejection(&self) -> Option<&String> {
+    pub(crate) fn rejection(&self) -> Option<&FailureBody> {
         self.status.rejection.as_ref()
     }
 
@@ -107,7 +107,12 @@ impl Rollout {
         let failure = own.map(|(failed, error)| (*failed, &config.name, error.to_string()));
         let failure = failure.or(recorded).map(|(revision, pod, reason)| {
             let text = format!("the rollout of revision {revision} failed on Pod {pod}: {reason}");
-            (revision, line(&text))
+            let body = FailureBody {
+                message: line(&text),
+                reason: Some(line(&reason)),
+                pod: Some(line(pod)),
+            };
+            (revision, body)
         });
         let status = Arc::make_mut(&mut self.status);
         let rejection = failure.clone().filter(|it| Some(it.0) == latest);
@@ -119,7 +124,7 @@ impl Rollout {
             latest: latest.map(|it| it.to_string()),
             target: entry.map(|entry| entry.target.to_string()),
             stable: entry.map(|entry| entry.stable.to_string()),
-            failure: failure.map(|(_, text)| text),
+            failure: failure.map(|(_, body)| body.message),
             waiting: waiting.as_ref().map(line),
             errors: summary.problems.iter().map(line).collect(),
             omitted_members: (summary.members.len()).saturating_sub(kubesup_rollout::MAX_MEMBERS),

@@ -17,6 +17,7 @@ use crate::error::ApplyError;
 use crate::history::History;
 use crate::shutdown::{ShutdownRole, ShutdownState};
 use crate::snapshot::{CurrentConfig, Snapshot};
+use crate::status_body::FailureBody;
 
 /// The time reserved for kubesup's own exit at the end of the grace period.
 ///
@@ -63,11 +64,20 @@ impl Service {
         [self.failure_lines(), self.error_lines()].concat()
     }
 
-    /// Returns the changes that failed on this member or in the rollout, one line each.
-    pub(super) fn failure_lines(&self) -> Vec<String> {
-        let rollbacks = self.configuration.rollbacks().map(ToString::to_string);
+    /// Returns the changes that failed on this member or in the rollout.
+    fn failures(&self) -> Vec<FailureBody> {
+        let rollbacks = self.configuration.rollbacks().map(|rollback| FailureBody {
+            message: rollback.to_string(),
+            reason: rollback.reason(),
+            pod: None,
+        });
         let rollout = self.rollout.as_ref().and_then(|it| it.rejection());
         rollbacks.chain(rollout.cloned()).collect()
+    }
+
+    /// Returns one line for each failed change.
+    pub(super) fn failure_lines(&self) -> Vec<String> {
+        self.failures().into_iter().map(|it| it.message).collect()
     }
 
     /// Returns the distinct errors that keep the latest revision from the disk, one line each.
@@ -111,6 +121,7 @@ impl Service {
             missing_members: configuration.missing_members().cloned(),
             checking: configuration.is_checking(),
             rejections: self.rejections(),
+            failures: self.failures(),
             drifted: truncate::lines(configuration.drifted()),
             pending: truncate::lines(&configuration.pending_settings(observed)),
             waiting: self.blocker_log.lasting().map(str::to_owned).collect(),

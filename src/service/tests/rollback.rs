@@ -4,6 +4,7 @@ use kubesup_lifecycle::control::{ControlOutcome, ControlRequest};
 
 use super::pod::{APP, Edit, Outage, Pod};
 use super::*;
+use crate::status_body::FailureBody;
 
 fn rejections(pod: &Pod) -> String {
     pod.shell.service.snapshot().rejections.join("\n")
@@ -55,6 +56,12 @@ fn two_exits_roll_back_and_report_failure() {
         message,
         format!("revision {latest} failed: {reason}; rolling back to revision {good}")
     );
+    let failure = FailureBody {
+        message,
+        reason: Some(reason),
+        pod: None,
+    };
+    assert_eq!(pod.shell.service.snapshot().failures, [failure]);
 }
 
 #[test]

@@ -96,6 +96,12 @@ fn bad_edit_stops_at_canary_and_new_pod_starts_stable() {
                 matches!(&rejections[..], [one] if one.contains(reason)),
                 "{rejections:?}"
             );
+            let state = group.state().expect("a state");
+            let recorded = state.failure().expect("a failure");
+            let failure = pod.shell.service.snapshot().failures.remove(0);
+            assert_eq!(failure.message, rejections[0]);
+            assert_eq!(failure.pod.as_ref(), Some(&recorded.pod));
+            assert_eq!(failure.reason.as_ref(), Some(&recorded.reason));
         }
         let fixed = group.edit(Edit::Good, 2);
         group.settle(Complete, &fixed);
