@@ -28,7 +28,7 @@ summary = status=$$?; [ $$status = 0 ] && result=ok || result=FAILED; echo "make
 other_tiers := make test, make test-system, make soak
 rest_of_node := $(other_tiers), the rest of make test-node
 
-.PHONY: help demo demo-cluster demo-node node-programs build dist demo-program manual-program image release docs test test-system test-versions test-node test-node-short test-node-rollout compare compare-short recording soak attack fuzz lint lint-release audit format bench fleet growth guard
+.PHONY: help demo demo-cluster demo-node node-programs build demo-program manual-program image release docs test test-system test-versions test-node test-node-short test-node-rollout compare compare-short recording soak attack fuzz lint lint-release audit format bench fleet
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -47,9 +47,6 @@ demo-node: node-programs ## Run the README's example under load on a real node, 
 
 build: ## Build the static binary: target/<host>/release/kubesup
 	$(static) $(program) --release $(linked)
-
-dist: ## Build a smaller but slower static binary: target/<host>/dist/kubesup
-	$(static) $(program) --profile dist $(linked)
 
 demo-program: ## Build the static demo program: target/<host>/release/examples/demo
 	@# The demo needs only the standard library. Cargo would build all dev-dependencies first, so call rustc directly.
@@ -133,7 +130,7 @@ fuzz: ## Fuzz the properties in tests/fuzz with cargo-fuzz: [TARGET=templates] [
 
 lint: ## Check formatting and lints, treating warnings as errors
 	cargo fmt --all --check
-	cargo clippy --locked --workspace --all-targets --features kubesup/guard -- -D warnings
+	cargo clippy --locked --workspace --all-targets -- -D warnings
 
 lint-release: ## Check the workflows, and the licenses, sources and duplicates of the dependencies
 	actionlint="$$(tests/tools/install.py actionlint)" && "$$actionlint" .github/workflows/*.yaml
@@ -156,9 +153,3 @@ fleet: build ## Run many supervisors against one API server and print the table 
 	@$(require)
 	@$(install) $(control_plane)
 	GOGC=100 KUBESUP_BINARY="$(CURDIR)/target/$(host)/release/kubesup" cargo bench --locked --profile dev --bench fleet -- $(or $(N),1000) $(PART)
-
-growth: ## Measure how the cost of a change scales and update benches/README.md, or print one result: [NAME=members]
-	cargo bench --locked --bench work -- growth $(NAME)
-
-guard: ## Fail if common operations take over 3% more instructions than in a baseline commit: [BASE=main]
-	benches/guard.sh $(or $(BASE),main)

@@ -22,7 +22,7 @@ mod response_cache;
 mod responses;
 mod routes;
 mod serve;
-pub mod services;
+mod services;
 pub mod status;
 mod stream;
 mod telemetry;

@@ -1,8 +1,4 @@
 //! Builds the entries of `/services` with exactly Habitat's fields, in Habitat's order.
-#![expect(
-    missing_docs,
-    reason = "the fields have the names and meanings that Habitat defines"
-)]
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -8,7 +8,7 @@
 mod atomic;
 mod attributes;
 mod check_dir;
-pub mod diff;
+mod diff;
 pub mod error;
 pub mod export;
 pub mod history;

@@ -15,5 +15,4 @@ mod local;
 mod migration;
 mod recipes;
 mod rules;
-mod work_report;
 mod workdir;
