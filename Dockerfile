@@ -8,7 +8,7 @@ COPY . .
 RUN make build demo-program && \
     host=$(rustc -vV | sed -n 's/^host: //p') && \
     mkdir /out && cp "target/$host/release/kubesup" "target/$host/release/examples/demo" /out/ && \
-    image/licenses.sh /out/licenses
+    release/licenses.sh /out/licenses
 RUN apt-get update && apt-get install -y --no-install-recommends busybox-static && cp /bin/busybox /out/sh
 
 FROM scratch AS demo

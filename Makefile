@@ -66,8 +66,8 @@ node-programs: ## Build the programs for the test node, without link-time optimi
 	install -D -t target/$(host)/node/examples target/$(host)/release/examples/{demo,manual}
 
 image: build demo-program ## Build the kubesup and demo OCI archives and the SBOM in target/image, without a container daemon
-	image/make.sh target/$(host)/release target/image
-	image/cyclonedx.sh >target/image/kubesup.cdx.json.part
+	release/images.sh target/$(host)/release target/image
+	release/cyclonedx.sh >target/image/kubesup.cdx.json.part
 	mv target/image/kubesup.cdx.json.part target/image/kubesup.cdx.json
 
 release: build manual-program ## Write all files of a release to target/artifacts: [REGISTRY=HOST] [REPOSITORY=kubesup] [SOURCE_URL=URL]

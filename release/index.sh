@@ -9,7 +9,7 @@ set -euo pipefail
 export LC_ALL=C
 out=$(realpath "$1")
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
-. image/common.sh
+. release/common.sh
 cd "$out"
 url=${SOURCE_URL:-https://unpublished.invalid}
 

@@ -17,7 +17,7 @@ if [ "${1:-}" = --no-sbom ]; then sbom=; shift; fi
 mkdir -p "$2"
 binaries=$(realpath "$1") out=$(realpath "$2")
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
-. image/common.sh
+. release/common.sh
 require_static "$binaries/kubesup"
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
@@ -30,7 +30,7 @@ if [ -z "${REGISTRY:-}" ]; then
   [[ $image == */* ]] || qualified=library/$image
   qualified=docker.io/$qualified
 fi
-image/licenses.sh "$work/$prefix/licenses"
+release/licenses.sh "$work/$prefix/licenses"
 digest=$(pack_kubesup "$binaries/kubesup" "$work/$prefix/licenses" "$out/$prefix.oci.tar" "$qualified")
 echo "$image $digest"
 
@@ -68,5 +68,5 @@ pack kubesup "kubesup-$version.tgz"
 } >"$out/install.yaml"
 set_image "$out/install.yaml"
 
-[ -z "$sbom" ] || image/cyclonedx.sh >"$out/$prefix.cdx.json"
+[ -z "$sbom" ] || release/cyclonedx.sh >"$out/$prefix.cdx.json"
 release/index.sh "$out"

@@ -35,7 +35,7 @@ jobs:
       - name: Check the variables and the tag
         run: |
           : "${REGISTRY:?set the repository variable REGISTRY}" "${REPOSITORY:?set the repository variable REPOSITORY}"
-          . image/common.sh
+          . release/common.sh
           [ "$GITHUB_REF_NAME" = "v$version" ] || { echo "invalid tag $GITHUB_REF_NAME: expected v$version" >&2; exit 1; }
       # The checkout belongs to another user, and the image label needs the commit.
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"

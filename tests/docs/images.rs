@@ -1,6 +1,6 @@
 //! Checks the container images without a container runtime.
 //!
-//! The test reads the archives from `image/make.sh` and simulates the Dockerfiles. Every `COPY` source must exist, and
+//! The test reads the archives from `release/images.sh` and simulates the Dockerfiles. Every `COPY` source must exist, and
 //! every container in the manifests must find its program in its image.
 #![expect(
     clippy::disallowed_methods,
@@ -48,7 +48,7 @@ fn build_archives() -> BTreeMap<String, (String, Files)> {
     let path = std::env::var("PATH").unwrap_or_default();
     let out = dir.path().join("out");
     output(
-        Command::new(checkout("image/make.sh"))
+        Command::new(checkout("release/images.sh"))
             .args([&dir.path().join("release"), &out])
             .env(
                 "PATH",

@@ -172,7 +172,7 @@ await "containerd responds" 30 ctr --address /run/containerd/containerd.sock ver
 
 echo 'int pause(void); int main(void) { for (;;) pause(); }' >"$work/conf/pause.c"
 cc -static -Os -o "$work/conf/pause" "$work/conf/pause.c"
-"$here/../../image/archive.sh" "$work/conf/pause.tar" docker.io/library/pause:node "$(dpkg --print-architecture)" /pause pause="$work/conf/pause":0755 >/dev/null
+"$here/../../release/oci-archive.sh" "$work/conf/pause.tar" docker.io/library/pause:node "$(dpkg --print-architecture)" /pause pause="$work/conf/pause":0755 >/dev/null
 for archive in "$work/conf/pause.tar" ${NODE_IMAGES:-}; do
   ctr --address /run/containerd/containerd.sock --namespace k8s.io images import "$archive" >>"$work/logs/import.log" 2>&1 || { cat "$work/logs/import.log" >&2; exit 1; }
 done

@@ -7,7 +7,7 @@ here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 name=$1 stop=$2 entrypoint=$3
 shift 3
 base=${KUBESUP_CACHE:-${XDG_CACHE_HOME:-${HOME:?HOME is not set; set KUBESUP_CACHE}/.cache}/kubesup}/rootfs
-key=$name-$({ echo "$stop $entrypoint $*"; cat "$here/rootfs.sh" "$here/../../image/archive.sh"; } | sha256sum | cut -c1-12)
+key=$name-$({ echo "$stop $entrypoint $*"; cat "$here/rootfs.sh" "$here/../../release/oci-archive.sh"; } | sha256sum | cut -c1-12)
 archive=$base/$key.tar
 if [ ! -e "$archive" ]; then
   mkdir -p "$base"
@@ -26,6 +26,6 @@ if [ ! -e "$archive" ]; then
   rm -rf "$work"/root/usr/share/{doc,man,locale,info,lintian}
   parts=()
   for part in "$work"/root/*; do parts+=("$(basename "$part")=$part"); done
-  "$here/../../image/archive.sh" "$archive" "docker.io/library/$name:node" "$(dpkg --print-architecture)" "$entrypoint" --stop-signal "$stop" "${parts[@]}" >&2
+  "$here/../../release/oci-archive.sh" "$archive" "docker.io/library/$name:node" "$(dpkg --print-architecture)" "$entrypoint" --stop-signal "$stop" "${parts[@]}" >&2
 fi
 echo "$archive"

@@ -53,7 +53,7 @@ assert_no_leaks() { # DESCRIPTION of the previous step
 NODE_KUBESUP_TAG=$(sed -n 's/^version = "\(.*\)"/\1/p' "$root/Cargo.toml" | head -1)
 export NODE_KUBESUP_TAG
 started=$SECONDS
-"$root/image/make.sh" "$binaries" "$images"
+"$root/release/images.sh" "$binaries" "$images"
 # Install kubesup from the files of a release, as in docs/how-to/install.md. The tests expect the default image name.
 export NODE_RELEASE=$images/target/artifacts
 REGISTRY= REPOSITORY= "$root/release/make.sh" --no-sbom "$binaries" "$NODE_RELEASE"
@@ -64,14 +64,14 @@ sed -n -E "s/amd64/$(dpkg --print-architecture)/g; s/^ +((tar|install|ln) -.*)/\
 export NODE_KUBESUP=$images/.local/bin/kubesup
 "$images/.local/bin/kubectl-kubesup" --version
 # The target image of the rollout differs only by an environment variable.
-busybox=$("$root/image/busybox.sh")
-"$root/image/archive.sh" "$images/next.tar" docker.io/library/kubesup-demo:next "$(dpkg --print-architecture)" /bin/kubesup --env DEMO=next \
+busybox=$("$root/release/busybox.sh")
+"$root/release/oci-archive.sh" "$images/next.tar" docker.io/library/kubesup-demo:next "$(dpkg --print-architecture)" /bin/kubesup --env DEMO=next \
   bin/kubesup="$binaries/kubesup":0755 bin/demo="$binaries/examples/demo":0755 bin/sh="$busybox":0755 \
   demo/default.toml="$root/examples/demo/default.toml" demo/config="$root/examples/demo/config" demo/hooks="$root/examples/demo/hooks"
 # An image that runs as root, with basic commands.
 mkdir "$images/bin" "$images/none"
 for applet in awk cat chmod chown grep id ln mkdir mv rm sleep start-stop-daemon stat wc; do ln -s sh "$images/bin/$applet"; done
-"$root/image/archive.sh" "$images/orphans.tar" docker.io/library/orphans:node "$(dpkg --print-architecture)" /bin/kubesup --user 0 \
+"$root/release/oci-archive.sh" "$images/orphans.tar" docker.io/library/orphans:node "$(dpkg --print-architecture)" /bin/kubesup --user 0 \
   bin="$images/bin" none="$images/none" bin/kubesup="$binaries/kubesup":0755 bin/sh="$busybox":0755
 export NODE_IMAGES="$images/kubesup.tar $images/kubesup-demo.tar $images/next.tar $images/orphans.tar"
 # Builds Helm and the images for tests/node/charts. A node cannot download them.

@@ -26,7 +26,7 @@ fn pack(dir: &Path, umask: &str) -> String {
     let script = format!("umask {umask}; exec \"$@\"");
     let output = Command::new("/bin/sh")
         .args(["-c", &script, "sh"])
-        .arg(repository().join("image/archive.sh"))
+        .arg(repository().join("release/oci-archive.sh"))
         .args([
             "out/image.tar",
             "docker.io/library/thing:1",
@@ -130,7 +130,7 @@ fn archive_has_expected_user_files_and_modes() {
 #[ignore = "needs bash: run make test"]
 fn missing_file_is_reported() {
     let dir = tempfile::tempdir().expect("a directory");
-    let output = Command::new(repository().join("image/archive.sh"))
+    let output = Command::new(repository().join("release/oci-archive.sh"))
         .args([
             "image.tar",
             "thing:1",
@@ -152,7 +152,7 @@ fn missing_file_is_reported() {
 #[test]
 #[ignore = "needs minutes to install cargo-cyclonedx: run make soak"]
 fn soak_sbom_lists_licenses_and_checksums() {
-    let output = Command::new(repository().join("image/cyclonedx.sh"))
+    let output = Command::new(repository().join("release/cyclonedx.sh"))
         .output()
         .expect("bash");
     assert!(output.status.success(), "{output:?}");

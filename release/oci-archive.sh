@@ -2,7 +2,7 @@
 # Writes a reproducible OCI image archive without a container daemon. You can import the archive with `docker load`,
 # `podman load`, `skopeo copy oci-archive:` or `ctr images import`.
 #
-#   image/archive.sh ARCHIVE NAME ARCHITECTURE ENTRYPOINT [PATH=FILE[:MODE]]... [--user UID] [--env NAME=VALUE]
+#   release/oci-archive.sh ARCHIVE NAME ARCHITECTURE ENTRYPOINT [PATH=FILE[:MODE]]... [--user UID] [--env NAME=VALUE]
 #     [--label NAME=VALUE] [--stop-signal NAME]
 #
 # FILE may be a directory. Prints the manifest digest, which identifies the image in a registry.
@@ -65,7 +65,7 @@ pairs=
 for label in ${labels[@]+"${labels[@]}"}; do
   pairs+=${pairs:+,}$(json "${label%%=*}"):$(json "${label#*=}")
 done
-read -r config config_size < <(printf '{"architecture":%s,"os":"linux","config":{"User":"%s:%s","Env":[%s],"Entrypoint":[%s],"WorkingDir":"/"%s},"rootfs":{"type":"layers","diff_ids":["sha256:%s"]},"history":[{"created":"1970-01-01T00:00:00Z","created_by":"image/archive.sh"}],"created":"1970-01-01T00:00:00Z"}' \
+read -r config config_size < <(printf '{"architecture":%s,"os":"linux","config":{"User":"%s:%s","Env":[%s],"Entrypoint":[%s],"WorkingDir":"/"%s},"rootfs":{"type":"layers","diff_ids":["sha256:%s"]},"history":[{"created":"1970-01-01T00:00:00Z","created_by":"release/oci-archive.sh"}],"created":"1970-01-01T00:00:00Z"}' \
   "$(json "$architecture")" "$user" "$user" "$variables" "$(json "$entrypoint")" "$stop${pairs:+,\"Labels\":{$pairs\}}" "$diff" | blob)
 read -r manifest manifest_size < <(printf '{"schemaVersion":2,"mediaType":"application/vnd.oci.image.manifest.v1+json","config":{"mediaType":"application/vnd.oci.image.config.v1+json","digest":"sha256:%s","size":%s},"layers":[{"mediaType":"application/vnd.oci.image.layer.v1.tar+gzip","digest":"sha256:%s","size":%s}]}' \
   "$config" "$config_size" "$layer" "$layer_size" | blob)

@@ -2,7 +2,7 @@
 # Prints the software bill of materials (SBOM) of kubesup for this host. Installs cargo-cyclonedx if it is missing.
 set -euo pipefail
 cd -P "$(dirname "${BASH_SOURCE[0]}")/.."
-. image/common.sh
+. release/common.sh
 command -v jq >/dev/null || { echo "cannot write the SBOM: jq is not in PATH; install jq" >&2; exit 1; }
 cyclonedx=$(tests/tools/cargo-install.sh cargo-cyclonedx 0.5.10)
 # cargo-cyclonedx has no --locked option.

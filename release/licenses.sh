@@ -2,13 +2,13 @@
 # Collects the license notices of the third-party code in the static binary: the crates, the Rust standard library and the
 # C library. Writes one directory for each component, and an index.
 #
-# Usage: image/licenses.sh OUT
+# Usage: release/licenses.sh OUT
 set -euo pipefail
 export LC_ALL=C
 mkdir -p "$1"
 out=$(realpath "$1")
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
-. image/common.sh
+. release/common.sh
 rust=$(rustc --print sysroot)/share/doc/rust
 
 # Copies the paths that exist, because each distribution has its own locations.

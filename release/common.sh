@@ -1,4 +1,4 @@
-# Defines the variables and functions that the scripts in image/ and release/ share. Source it from the top directory.
+# Defines the variables and functions that the scripts in release/ share. Source it from the top directory.
 
 version=$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml | head -1)
 description="A process supervisor that keeps a Pod's configuration up to date"
@@ -19,7 +19,7 @@ require_static() { # PROGRAM
   fi
 }
 
-# Writes the kubesup image, and prints its digest. LICENSES is the output of image/licenses.sh.
+# Writes the kubesup image, and prints its digest. LICENSES is the output of release/licenses.sh.
 pack_kubesup() { # BINARY LICENSES ARCHIVE NAME
   local label labels=() revision
   revision=$(git rev-parse HEAD 2>/dev/null || true)
@@ -27,6 +27,6 @@ pack_kubesup() { # BINARY LICENSES ARCHIVE NAME
     "revision=$revision" "source=${SOURCE_URL:-}"; do
     [ -z "${label#*=}" ] || labels+=(--label "org.opencontainers.image.$label")
   done
-  image/archive.sh "$3" "$4" "$architecture" /bin/kubesup bin/kubesup="$1":0755 \
+  release/oci-archive.sh "$3" "$4" "$architecture" /bin/kubesup bin/kubesup="$1":0755 \
     usr/share/doc/kubesup/LICENSE=LICENSE usr/share/doc/kubesup/licenses="$2" "${labels[@]}"
 }
