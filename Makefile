@@ -142,13 +142,13 @@ audit: ## Check the dependencies for security advisories (downloads the RustSec 
 format: ## Format the code
 	cargo fmt --all
 
-bench: build ## Run the benchmarks and print the table for benches/README.md: [PART=start] [COMPARE=another/kubesup]
+bench: build ## Run the benchmarks and print the table for tests/benches/README.md: [PART=start] [COMPARE=another/kubesup]
 	@$(require)
 	@$(install) $(control_plane)
 	inits="$$(tests/tools/programs.sh tini dumb-init)" && export PATH="$$inits:$$PATH" && \
 	KUBESUP_BINARY="$(CURDIR)/target/$(host)/release/kubesup" KUBESUP_COMPARE="$(COMPARE)" cargo bench --locked --bench budgets -- $(PART)
 
-fleet: build ## Run many supervisors against one API server and print the table for benches/README.md: [N=1000] [PART=edit]
+fleet: build ## Run many supervisors against one API server and print the table for tests/benches/README.md: [N=1000] [PART=edit]
 	@# Use the default GOGC, as in a real cluster, instead of the higher value for tests.
 	@$(require)
 	@$(install) $(control_plane)

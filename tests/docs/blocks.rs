@@ -32,7 +32,7 @@ const INLINE: &[&str] = &["curl ", "make ", "cargo ", "kind "];
 fn files() -> Vec<String> {
     let root = repository();
     let mut files = vec!["README.md".to_owned(), "CONTRIBUTING.md".to_owned()];
-    let mut dirs = Vec::from(["benches", "docs", "examples"].map(str::to_owned));
+    let mut dirs = Vec::from(["docs", "examples", "tests/benches"].map(str::to_owned));
     while let Some(dir) = dirs.pop() {
         for entry in fs::read_dir(root.join(&dir))
             .expect("a directory")

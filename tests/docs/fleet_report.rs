@@ -1,11 +1,11 @@
 //! Tests the parsing and reporting code of `make fleet` without running supervisors.
 
-#[path = "../../benches/fleet/bounds.rs"]
+#[path = "../benches/fleet/bounds.rs"]
 #[expect(dead_code, reason = "these tests do not query the host's limits")]
 mod bounds;
-#[path = "../../benches/fleet/counts.rs"]
+#[path = "../benches/fleet/counts.rs"]
 mod counts;
-#[path = "../../benches/fleet/table.rs"]
+#[path = "../benches/fleet/table.rs"]
 mod table;
 
 use bounds::Machine;

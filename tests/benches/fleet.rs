@@ -1,5 +1,5 @@
 //! `make fleet`: runs many supervisors as local processes against one real API server and prints the table for
-//! `benches/README.md`. The baselines come from the same run. The exit status is 1 if a budget is missed.
+//! `tests/benches/README.md`. The baselines come from the same run. The exit status is 1 if a budget is missed.
 #![expect(
     unreachable_pub,
     clippy::panic,
