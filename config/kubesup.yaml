@@ -306,7 +306,7 @@ lease-safety-margin: 1s
 on-lost-lease: demote
 
 # Set this Pod's kubesup.dev/role label to "leader" or "follower". A Service can use the label to select the leader.
-# Requires permission to patch Pods (see manifests/role-label).
+# Requires permission to patch Pods (see manifests/components/role-label).
 role-label: false
 
 # Record Kubernetes Events on this Pod. Set to false if the Pod has no permission to create Events, to avoid a rejected
@@ -321,7 +321,7 @@ debounce-max: 500ms
 
 # How the members of a group apply a ConfigMap edit: "parallel" (all together) or "canary" (one canary first, with
 # automatic rollback). "canary" requires a Service and the ConfigMap kubesup.SERVICE.GROUP.rollout (see
-# manifests/rollout). It behaves as "parallel" without a cluster, and in Jobs and init containers.
+# manifests/components/rollout). It behaves as "parallel" without a cluster, and in Jobs and init containers.
 rollout: parallel
 
 # Maximum number or percentage of members that can apply an edit or restart together in a rollout. A percentage is

@@ -62,9 +62,9 @@ pack kubesup "kubesup-$version.tgz"
 
 # The state policy gets its own name, because a kustomize overlay can own a copy with the original name.
 {
-  cat manifests/inject-policy/policy.yaml
+  cat manifests/install/inject-policy.yaml
   echo ---
-  sed 's/kubesup-rollout/kubesup-inject-rollout/' manifests/rollout/policy.yaml
+  sed 's/kubesup-rollout/kubesup-inject-rollout/' manifests/components/rollout/policy.yaml
 } >"$out/install.yaml"
 set_image "$out/install.yaml"
 

@@ -21,7 +21,7 @@ rules:
     resources: [configmaps]
     resourceNames: [demo-config]
     verbs: [list, watch]
-  # manifests/rollout/policy.yaml limits the fields that a Pod can patch.
+  # manifests/components/rollout/policy.yaml limits the fields that a Pod can patch.
   - apiGroups: [""]
     resources: [configmaps]
     resourceNames: [kubesup.demo.default.rollout]

@@ -19,7 +19,7 @@ rules:
     resources: [configmaps]
     resourceNames: [etcd-config]
     verbs: [list, watch]
-  # manifests/rollout/policy.yaml limits the fields that a Pod can patch.
+  # manifests/components/rollout/policy.yaml limits the fields that a Pod can patch.
   - apiGroups: [""]
     resources: [configmaps]
     resourceNames: [kubesup.etcd.default.rollout]

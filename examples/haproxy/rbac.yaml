@@ -25,7 +25,7 @@ rules:
     resources: [secrets]
     resourceNames: [haproxy-tls]
     verbs: [list, watch]
-  # manifests/rollout/policy.yaml limits the fields that a Pod can patch.
+  # manifests/components/rollout/policy.yaml limits the fields that a Pod can patch.
   - apiGroups: [""]
     resources: [configmaps]
     resourceNames: [kubesup.haproxy-peers.default.rollout]

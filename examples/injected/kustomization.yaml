@@ -10,14 +10,14 @@ resources:
   - ../../manifests/base
   - stateful-set.yaml
 components:
-  - ../../manifests/rollout
-  - ../../manifests/leader
-  - ../../manifests/role-label
-  - ../../manifests/readiness-gate
-  - ../../manifests/events
-  - ../../manifests/network-policy
-  - ../../manifests/inject
-  - ../../manifests/restricted
+  - ../../manifests/components/rollout
+  - ../../manifests/components/leader
+  - ../../manifests/components/role-label
+  - ../../manifests/components/readiness-gate
+  - ../../manifests/components/events
+  - ../../manifests/components/network-policy
+  - ../../manifests/components/init-container
+  - ../../manifests/components/restricted
 # Keep ConfigMap names stable. kubesup watches their content, and a new name would replace the Pods.
 generatorOptions: {disableNameSuffixHash: true}
 configMapGenerator:

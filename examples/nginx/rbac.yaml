@@ -20,7 +20,7 @@ rules:
     resources: [configmaps]
     resourceNames: [nginx-config]
     verbs: [list, watch]
-  # manifests/rollout/policy.yaml limits the fields that a Pod can patch.
+  # manifests/components/rollout/policy.yaml limits the fields that a Pod can patch.
   - apiGroups: [""]
     resources: [configmaps]
     resourceNames: [kubesup.nginx-peers.default.rollout]

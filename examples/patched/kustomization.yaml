@@ -6,6 +6,6 @@ resources:
   - chart.yaml
 components:
   - kubesup
-  - ../../manifests/inject-patch
+  - ../../manifests/components/older-cluster-patch
 images:
   - {name: kubesup, newName: kubesup, newTag: 0.1.0}

@@ -1,6 +1,6 @@
 # Allows kubesup to watch Pods, EndpointSlices and one ConfigMap, to update the group's Lease and rollout state, and to
-# patch Pods. For an account with the label below, manifests/role-label/policy.yaml restricts each Pod to patching its
-# own role label.
+# patch Pods. For an account with the label below, manifests/components/role-label/policy.yaml restricts each Pod to
+# patching its own role label.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -26,7 +26,7 @@ rules:
     resources: [configmaps]
     resourceNames: [redis-config]
     verbs: [list, watch]
-  # manifests/rollout/policy.yaml limits the fields that a Pod can patch.
+  # manifests/components/rollout/policy.yaml limits the fields that a Pod can patch.
   - apiGroups: [""]
     resources: [configmaps]
     resourceNames: [kubesup.redis.default.rollout]

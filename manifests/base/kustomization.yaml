@@ -2,7 +2,7 @@
 # PodDisruptionBudget. See examples/injected for a complete overlay.
 #
 #   resources: [<this directory>, stateful-set.yaml]
-#   components: [<manifests/rollout>, <any other component in manifests/>]
+#   components: [<manifests/components/rollout>, <any other directory in manifests/components>]
 #   namePrefix: shop-
 #   labels: [{pairs: {app.kubernetes.io/name: shop}, includeSelectors: true}]
 #

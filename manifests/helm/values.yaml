@@ -13,11 +13,11 @@ components:
   # Block all ingress except to workload.container.ports (from anywhere) and port 9631 (from the same namespace).
   networkPolicy: false
   # Copy kubesup into an emptyDir with an init container, for an image that does not include kubesup.
-  inject: true
+  initContainer: true
   # Apply the "restricted" Pod Security Standard and a read-only root filesystem.
   restricted: true
 
-# The kubesup image for components.inject. `make image` writes the default image to target/image/kubesup.tar.
+# The kubesup image for components.initContainer. `make image` writes the default image to target/image/kubesup.tar.
 kubesup:
   image: kubesup:0.1.0
 
@@ -63,7 +63,7 @@ workload:
   name: main
   replicas: 1
   image: ""
-  # With components.inject, the program's full command line. Otherwise, the arguments for the image's kubesup
+  # With components.initContainer, the program's full command line. Otherwise, the arguments for the image's kubesup
   # entrypoint.
   args: []
   # Extra Pod annotations, such as kubesup.dev/topology: leader. They override the annotations that the chart adds.

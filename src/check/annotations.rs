@@ -10,7 +10,8 @@ use crate::finding::Finding;
 use crate::manifests::{Manifests, SourceObject};
 use crate::rule::Rule;
 
-/// The label by which `manifests/inject-patch` selects a workload. Its name resembles the setting `watch`.
+/// The label by which `manifests/components/older-cluster-patch` selects a workload. Its name resembles the setting
+/// `watch`.
 const PATCH_LABEL: &str = "kubesup.dev/patch";
 
 /// Returns the JSON pointer to the object's Pod template, or `None` if the object is not a Pod or workload.

@@ -1,4 +1,4 @@
-//! Predicts what the admission policies in `manifests/inject-policy` do to a labeled Pod.
+//! Predicts what the admission policies in `manifests/install/inject-policy.yaml` do to a labeled Pod.
 //!
 //! The prediction covers the command, the readiness probe and the annotations, which determine kubesup's settings. It
 //! omits the volumes, the variable and the liveness probe, which only a kubelet needs.

@@ -1,8 +1,8 @@
 //! Describes the container into which kubesup was injected.
 //!
 //! An injected kubesup may have no access to the API server, and the injection replaces the container's mounts and its
-//! readiness probe. The policy in `manifests/inject-policy` therefore records the originals in [`ANNOTATION`]. The
-//! fields have the names and the defaults of the Kubernetes API.
+//! readiness probe. The policy in `manifests/install/inject-policy.yaml` therefore records the originals in
+//! [`ANNOTATION`]. The fields have the names and the defaults of the Kubernetes API.
 
 use std::path::{Path, PathBuf};
 

@@ -334,7 +334,7 @@ macro_rules! table {
             RoleLabel ["role-label" "BOOL" Pod Is("false")]
                 "Set this Pod's kubesup.dev/role label to \"leader\" or \"follower\""
                 + "A Service can use the label to select the leader. Requires permission to patch Pods (see \
-                 manifests/role-label)."
+                 manifests/components/role-label)."
                 { role_label: RoleLabel = one_of(&[("true", RoleLabel::Managed), ("false", RoleLabel::Unmanaged)]).unwrap_or_default() };
             Events ["events" "BOOL" Pod Is("true")]
                 "Record Kubernetes Events on this Pod"
@@ -351,7 +351,8 @@ macro_rules! table {
                 "How the members of a group apply a ConfigMap edit: \"parallel\" (all together) or \"canary\" \
                  (one canary first, with automatic rollback)"
                 + "\"canary\" requires a Service and the ConfigMap kubesup.SERVICE.GROUP.rollout (see \
-                 manifests/rollout). It behaves as \"parallel\" without a cluster, and in Jobs and init containers."
+                 manifests/components/rollout). It behaves as \"parallel\" without a cluster, and in Jobs and init \
+                 containers."
                 { rollout: Rollout =
                     one_of(&[("parallel", Rollout::Parallel), ("canary", Rollout::Canary)]).unwrap_or_default() };
             RolloutMaxUnavailable ["rollout-max-unavailable" "N" Pod Is("25%")]

@@ -353,8 +353,8 @@ fn documented_images_contain_required_files() {
         }
     }
     for path in [
-        "manifests/inject/kustomization.yaml",
-        "manifests/image-volume/kustomization.yaml",
+        "manifests/components/init-container/kustomization.yaml",
+        "manifests/components/image-volume/kustomization.yaml",
         "manifests/helm/values.yaml",
     ] {
         let text = fs::read_to_string(checkout(path)).expect(path);

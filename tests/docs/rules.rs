@@ -80,7 +80,7 @@ const COMMANDS: &[(&str, Mode)] = &[
     ("kubesup history --service ", Mode::Skip(NEEDS_PORT_FORWARD)),
     ("helm install ", Mode::ClusterDry),
     (
-        "kubectl apply -f manifests/role-label/policy.yaml",
+        "kubectl apply -f manifests/components/role-label/policy.yaml",
         Mode::ClusterDry,
     ),
     ("kubectl apply -f examples/", Mode::Cluster),

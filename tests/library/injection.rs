@@ -1,4 +1,5 @@
-//! Tests `manifests/inject-policy` with server-side dry runs, and runs the command line that the policy produces.
+//! Tests `manifests/install/inject-policy.yaml` with server-side dry runs, and runs the command line that the policy
+//! produces.
 
 mod mutation;
 mod patch;
@@ -17,7 +18,7 @@ use crate::support::namespace::Namespace;
 use crate::support::package::TestDir;
 use crate::support::{repository, wait_until};
 
-const POLICY: &str = "manifests/inject-policy/policy.yaml";
+const POLICY: &str = "manifests/install/inject-policy.yaml";
 
 /// A namespace that enforces the `restricted` Pod Security Standard.
 struct Admission<'a>(Namespace<'a>);

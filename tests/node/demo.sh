@@ -57,7 +57,7 @@ patches:
 INNER
   cat >"$outer/kustomization.yaml" <<OUTER
 resources: [../inner]
-components: [$(realpath --relative-to="$(realpath "$outer")" "$(realpath "$root")/manifests/restricted")]
+components: [$(realpath --relative-to="$(realpath "$outer")" "$(realpath "$root")/manifests/components/restricted")]
 patches:
   - target: {kind: StatefulSet}
     patch: |-

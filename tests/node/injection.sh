@@ -275,7 +275,7 @@ test_liveness() {
 
 # Writes examples/patched to $dir with an edit, and with the names, the port and the image that these tests use.
 edit_example() { # EDIT [SED_COMMAND]
-  (cd "$here/../.." && cp -r --parents examples/patched manifests/inject-patch "$dir")
+  (cd "$here/../.." && cp -r --parents examples/patched manifests/components/older-cluster-patch "$dir")
   sed -i -E "s/\blb\b/app/; s/name: http, port: 80,/name: main, port: 8080,/; s/(image: haproxy):.*/\1:node/
     s|^( *)kubesup.dev/rollout: .*|&\n\1kubesup.dev/stability-window: 5s|
     s|(checksum/config: )[0-9a-f]+$|\1$1|; s/hello/edit-$1/; ${2:-}" "$dir"/examples/patched/{chart,kubesup/kustomization}.yaml

@@ -26,11 +26,11 @@ mkdir -p "$dir"
 cp "$here/hostile-program.sh" "$dir"
 manifests=$(realpath --relative-to="$(realpath "$dir")" "$(realpath "$here/../../manifests")")
 
-# With "inject", the component mounts the binary read-only. With "shared", the binary is in the root directory's volume,
-# and belongs to the same UID as the program.
+# With "component", init-container mounts the binary read-only. With "shared", the binary is in the root directory's
+# volume, and belongs to the same UID as the program.
 # With "switched", kubesup switches the user. With "dropped", the program does, and stays in the group of the volume.
-deploy() { # inject|shared SECURITY_CONTEXT switched|dropped GROUP
-  local components="$manifests/inject" install= command= mount= volume=
+deploy() { # component|shared SECURITY_CONTEXT switched|dropped GROUP
+  local components="$manifests/components/init-container" install= command= mount= volume=
   local annotations='kubesup.dev/user: "65534:2000"'
   local args='/bin/sh, /program/hostile-program.sh, /kubesup, hostile, /private/secret.toml'
   if [ "$3" = dropped ]; then
@@ -104,7 +104,7 @@ assert_attack_fails() { # RESTART_COUNT
 }
 
 passed=0
-for variant in "inject switched" "shared switched" "inject dropped" "shared dropped"; do
+for variant in "component switched" "shared switched" "component dropped" "shared dropped"; do
   read -r layout user <<<"$variant"
   for context in '{}' '{fsGroup: 2000}'; do
     group=0
@@ -114,7 +114,7 @@ for variant in "inject switched" "shared switched" "inject dropped" "shared drop
     # Without kubesup's protection, a volume of this Pod is writable, and fsGroup determines its group.
     volume=$(as_root 'stat -c "%A %g" /private /kubesup')
     [[ $volume == drwxrw?rwx\ $group$'\n'drwxr-?r-x\ $group ]] || fail "unexpected modes of /private and /kubesup: $volume"
-    if [ "$layout" = inject ]; then
+    if [ "$layout" = component ]; then
       as_root 'grep -q " /kubesup/kubesup ro[, ]" /proc/1/mountinfo' || fail "the binary is not mounted read-only"
     fi
     # The command can fail, because the container exits while it runs.

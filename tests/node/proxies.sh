@@ -86,7 +86,7 @@ BACKEND
   cat "$work"/{first,renewed}.crt >"$work/trusted.crt"
   install_certificate first
   install -m 755 "$NODE_KUBESUP" "$work/kubesup"
-  k apply -f "$root/manifests/rollout/policy.yaml" >/dev/null
+  k apply -f "$root/manifests/components/rollout/policy.yaml" >/dev/null
 }
 install_certificate() { # NAME
   k create secret tls haproxy-tls --cert="$work/$1.crt" --key="$work/$1.key" --dry-run=client -o yaml | k apply -f - >/dev/null

@@ -130,7 +130,7 @@ deploy() { # NAME ARGS TEMPLATE_FILE HOOK_FILES INJECTION_COMPONENT
           spec:
             volumes: [{name: kubesup-image, image: {reference: 'kubesup:$NODE_KUBESUP_TAG'}}]"
   manifests=$(realpath --relative-to="$(realpath "$dir")" "$(realpath "$root")/manifests")
-  overlay "$dir" "$manifests/base, workload.yaml" "components: [$manifests/$5, $manifests/restricted]
+  overlay "$dir" "$manifests/base, workload.yaml" "components: [$manifests/components/$5, $manifests/components/restricted]
 namePrefix: $1-
 generatorOptions: {disableNameSuffixHash: true}
 configMapGenerator: [{name: templates, files: [$3]}, {name: hooks, files: [$4]}]
@@ -180,7 +180,7 @@ timeout 1 redis-server {{pkg.svc_config_path}}/redis.conf --port 0 --unixsocket 
 [ $? != 1 ]
 CHECK
 setting() { k exec redis-it-0 -c main -- redis-cli config get maxmemory | tail -n 1; }
-for component in inject image-volume; do
+for component in init-container image-volume; do
   deploy redis '[redis-server, /kubesup/svc/redis/config/redis.conf]' redis.conf "check, reconfigure" "$component"
   await "Redis uses the template's default maxmemory" 10 '[ "$(setting)" = 16777216 ]'
   k patch configmap redis-config --type=merge -p '{"data": {"maxmemory": "8mb"}}' >/dev/null
@@ -209,7 +209,7 @@ INIT
 printf '#!/bin/sh\nexec %s/pg_ctl reload -D /data/base\n' "$programs" >"$NODE_WORK/postgres/reconfigure"
 # To validate the new files, the check hook uses their directory as the data directory and prints a setting.
 printf '#!/bin/sh\nexec %s/postgres -C work_mem -D {{pkg.svc_config_path}}\n' "$programs" >"$NODE_WORK/postgres/check"
-deploy postgres "[$programs/postgres, -D, /data/base, -c, config_file=/kubesup/svc/postgres/config/postgresql.conf]" postgresql.conf "check, init, reconfigure" inject
+deploy postgres "[$programs/postgres, -D, /data/base, -c, config_file=/kubesup/svc/postgres/config/postgresql.conf]" postgresql.conf "check, init, reconfigure" init-container
 setting() { k exec postgres-it-0 -c main -- "$programs/psql" -h /tmp -U postgres -Atc 'show work_mem'; }
 await "PostgreSQL uses the template's default work_mem" 30 '[ "$(setting)" = 4MB ]'
 k patch configmap postgres-config --type=merge -p '{"data": {"work_mem": "7MB"}}' >/dev/null

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use crate::support::kubectl::helm;
 use crate::support::repository;
 
-const POLICY: &str = "manifests/inject-policy/policy.yaml";
+const POLICY: &str = "manifests/install/inject-policy.yaml";
 
 fn documents(text: &str) -> Vec<Value> {
     let documents = serde_yaml::Deserializer::from_str(text).map(Value::deserialize);
@@ -37,7 +37,7 @@ fn chart_renders_only_policies_with_chosen_image() {
     assert!(policy.contains(default));
     let list = documents(&policy.replace(default, "'example.com/kubesup:7'"));
     let mut expected = list[0]["items"].as_array().expect("a List").clone();
-    let state = read("manifests/rollout/policy.yaml");
+    let state = read("manifests/components/rollout/policy.yaml");
     expected.extend(documents(
         &state.replace("kubesup-rollout", "kubesup-inject-rollout"),
     ));

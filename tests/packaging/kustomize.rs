@@ -263,7 +263,7 @@ fn chart_without_components_leaves_workload_unmodified() {
         "components.roleLabel",
         "components.readinessGate",
         "components.events",
-        "components.inject",
+        "components.initContainer",
         "components.restricted",
     ]
     .map(|component| format!("--set={component}=false"));
@@ -333,7 +333,7 @@ fn restricted_chart_mounts_root_once_without_injection() {
     let mount = json!({"name": "own", "mountPath": "/kubesup"});
     let own = json!({"container": {"volumeMounts": [mount]}, "pod": {"volumes": [{"name": "own", "emptyDir": {}}]}});
     for (workload, name) in [(json!({}), "kubesup"), (own, "own")] {
-        let values = json!({"components": {"inject": false}, "workload": workload});
+        let values = json!({"components": {"initContainer": false}, "workload": workload});
         let objects = render_minimal_chart(&values);
         let pod = &find_object(&objects, "StatefulSet", "shop-main")["spec"]["template"]["spec"];
         assert_eq!(pod["volumes"], json!([{"name": name, "emptyDir": {}}]));
@@ -447,7 +447,7 @@ fn rollout_state_survives_apply_and_helm_upgrade() {
                 mode,
                 "--validate=false",
                 "-f",
-                "manifests/rollout/state.yaml",
+                "manifests/components/rollout/state.yaml",
             ];
             in_namespace(namespace, &apply, "").expect("applied");
         });
@@ -519,17 +519,17 @@ fn both_injection_components_set_kubesup_command() {
     let kinds = ["StatefulSet", "Deployment", "DaemonSet"];
     let mut injected = Vec::new();
     for (component, command) in [
-        ("inject", "/kubesup/kubesup"),
+        ("init-container", "/kubesup/kubesup"),
         ("image-volume", "/kubesup-image/bin/kubesup"),
     ] {
         let component_dir = dir.path().join(component);
         std::fs::create_dir(&component_dir).expect("a directory");
-        let manifests = pathdiff(
+        let shipped = pathdiff(
             &component_dir,
-            &format!("{}/manifests", repository().display()),
+            &format!("{}/manifests/components", repository().display()),
         );
         let kustomization = format!(
-            "resources: [workloads.yaml]\ncomponents: [{manifests}/{component}, {manifests}/restricted]\n"
+            "resources: [workloads.yaml]\ncomponents: [{shipped}/{component}, {shipped}/restricted]\n"
         );
         std::fs::write(component_dir.join("kustomization.yaml"), kustomization).expect("a file");
         let workloads = kinds.map(|kind| {
@@ -612,11 +612,14 @@ fn injection_keeps_command_of_any_container() {
         "select/kustomization.yaml",
         json!({"apiVersion": "kustomize.config.k8s.io/v1alpha1", "kind": "Component", "patches": [{"patch": patch}]}),
     );
-    let manifests = pathdiff(dir.path(), &format!("{}/manifests", repository().display()));
+    let shipped = pathdiff(
+        dir.path(),
+        &format!("{}/manifests/components", repository().display()),
+    );
     let components = [
         "select".to_owned(),
-        format!("{manifests}/inject"),
-        format!("{manifests}/restricted"),
+        format!("{shipped}/init-container"),
+        format!("{shipped}/restricted"),
     ];
     write(
         "kustomization.yaml",

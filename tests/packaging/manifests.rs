@@ -69,7 +69,7 @@ fn granted(dir: &str) -> BTreeSet<String> {
 
 /// Returns the rules of the rollout component that a StatefulSet needs.
 fn stateful_set_rollout() -> BTreeSet<String> {
-    let mut rules = granted("manifests/rollout");
+    let mut rules = granted("manifests/components/rollout");
     rules.retain(|rule| !rule.contains("deployments") && !rule.contains("daemonsets"));
     rules
 }
@@ -99,10 +99,10 @@ fn rollout_component_grants_only_its_state_and_workload() {
         with_workloads(&["\"\" configmaps list,watch", "\"\" configmaps patch"])
     );
     assert_eq!(
-        granted("manifests/rollout"),
+        granted("manifests/components/rollout"),
         with_workloads(&["\"\" configmaps list,watch,patch"])
     );
-    let objects = documents("manifests/rollout");
+    let objects = documents("manifests/components/rollout");
     let find = |kind: &str| {
         objects
             .iter()
@@ -125,8 +125,11 @@ fn only_secrets_component_grants_secrets() {
     let documented = documented("/// rbac, opt-in:");
     let secrets = "\"\" secrets list,watch";
     assert!(documented.contains(secrets), "{documented:?}");
-    assert_eq!(granted("manifests/secrets"), [secrets.to_owned()].into());
-    let role = documents("manifests/secrets")
+    assert_eq!(
+        granted("manifests/components/secrets"),
+        [secrets.to_owned()].into()
+    );
+    let role = documents("manifests/components/secrets")
         .into_iter()
         .find(|document| document["kind"] == "Role")
         .expect("a Role");
@@ -140,8 +143,8 @@ fn only_secrets_component_grants_secrets() {
 fn binds_component_grants_documented_bind_rules() {
     let documented = documented("/// rbac, bind:");
     assert_eq!(documented.len(), 3, "{documented:?}");
-    assert_eq!(granted("manifests/binds"), documented);
-    let all = documents("manifests/binds");
+    assert_eq!(granted("manifests/components/binds"), documented);
+    let all = documents("manifests/components/binds");
     let rules = all
         .iter()
         .filter(|document| document["kind"] == "Role")
@@ -166,7 +169,7 @@ fn each_component_grants_only_its_rules() {
         ("events", &["\"events.k8s.io\" events create,patch"]),
         ("files-by-label", &["\"\" configmaps list,watch"]),
     ] {
-        let dir = format!("manifests/{component}");
+        let dir = format!("manifests/components/{component}");
         let expected = granted_rules.iter().map(|rule| (*rule).to_owned());
         assert_eq!(granted(&dir), expected.collect(), "{component}");
     }
@@ -181,7 +184,7 @@ fn each_component_grants_only_its_rules() {
     ];
     let opt_in = opt_in
         .iter()
-        .flat_map(|component| granted(&format!("manifests/{component}")));
+        .flat_map(|component| granted(&format!("manifests/components/{component}")));
     assert_eq!(
         opt_in.collect::<BTreeSet<_>>(),
         documented("/// rbac, opt-in:")
@@ -191,9 +194,9 @@ fn each_component_grants_only_its_rules() {
 #[test]
 fn redis_example_grants_base_leader_and_label_rules() {
     let mut used = documented("/// rbac:");
-    used.extend(granted("manifests/leader"));
+    used.extend(granted("manifests/components/leader"));
     used.extend(stateful_set_rollout());
-    used.extend(granted("manifests/role-label"));
+    used.extend(granted("manifests/components/role-label"));
     assert_eq!(granted("examples/redis"), used);
 }
 
@@ -206,7 +209,7 @@ fn leader_component_grants_lease_writes_by_name() {
         verbs.extend(words[2].split(',').map(str::to_owned));
     }
     assert_eq!(Vec::from_iter(verbs), ["create", "list", "update", "watch"]);
-    let objects = documents("manifests/leader");
+    let objects = documents("manifests/components/leader");
     let find = |kind: &str| {
         objects
             .iter()
@@ -227,13 +230,13 @@ fn api_server_accepts_base_and_examples() {
     let namespace = Namespace::new(ApiServer::shared());
     for dir in [
         "manifests/base",
-        "manifests/secrets",
-        "manifests/files-by-label",
-        "manifests/binds",
-        "manifests/leader",
-        "manifests/rollout",
-        "manifests/events",
-        "manifests/network-policy",
+        "manifests/components/secrets",
+        "manifests/components/files-by-label",
+        "manifests/components/binds",
+        "manifests/components/leader",
+        "manifests/components/rollout",
+        "manifests/components/events",
+        "manifests/components/network-policy",
         // The documentation tests apply the demo, whose `NodePort` can be allocated only once in a cluster.
         "examples/nginx",
         "examples/haproxy",

@@ -125,7 +125,8 @@ fn scraped_names(kubesup: &Kubesup) -> BTreeSet<String> {
 /// Returns the objects of the monitoring component, as kubectl renders them.
 fn objects() -> Vec<Value> {
     static RENDERED: std::sync::OnceLock<String> = std::sync::OnceLock::new();
-    let render = || kubectl(&["kustomize", "manifests/monitoring"]).expect("kustomize succeeds");
+    let render =
+        || kubectl(&["kustomize", "manifests/components/monitoring"]).expect("kustomize succeeds");
     documents(RENDERED.get_or_init(render))
 }
 

@@ -1,8 +1,8 @@
 {{- if .Values.injectPolicy }}
 {{- if semverCompare "< 1.36.0-0" .Capabilities.KubeVersion.Version }}
-{{- fail "injectPolicy: MutatingAdmissionPolicy requires Kubernetes 1.36: on an older cluster, use manifests/inject-patch" }}
+{{- fail "injectPolicy: MutatingAdmissionPolicy requires Kubernetes 1.36: on an older cluster, use manifests/components/older-cluster-patch" }}
 {{- end }}
-{{- $policy := .Files.Get "files/inject-policy/policy.yaml" }}
+{{- $policy := .Files.Get "files/install/inject-policy.yaml" }}
 {{- $selector := printf "namespaceSelector: %s" (toJson .Values.injectNamespaceSelector) }}
 {{- $policy = regexReplaceAllLiteral "namespaceSelector: .*" $policy $selector }}
 {{- $policy = regexReplaceAllLiteral "'kubesup:[0-9][^']*'" $policy (squote .Values.kubesup.image) }}

@@ -11,13 +11,13 @@
 {{- end }}
 {{- $container := mergeOverwrite (dict "name" "main" "image" (required "workload.image is required: set it to the image of your program" $w.image)) (deepCopy (default dict $w.container)) }}
 {{- with $w.args }}{{ $_ := set $container "args" . }}{{ end }}
-{{- if .Values.components.inject }}{{ $_ := set $container "command" (concat (list "/kubesup/kubesup" "run" "--") (default list $container.command)) }}{{ end }}
+{{- if .Values.components.initContainer }}{{ $_ := set $container "command" (concat (list "/kubesup/kubesup" "run" "--") (default list $container.command)) }}{{ end }}
 {{- $pod := mergeOverwrite (dict "serviceAccountName" (printf "%s-kubesup" $release) "enableServiceLinks" false) (deepCopy (default dict $w.pod)) }}
 {{- $_ := set $pod "containers" (prepend (default list $pod.containers) $container) }}
 {{- /* Apply the kustomize patches of the components that modify the workload. */}}
-{{- range $component := list "inject" "restricted" }}
+{{- range $component := list "initContainer" "restricted" }}
 {{- if get $.Values.components $component }}
-{{- $kustomization := fromYaml ($.Files.Get (printf "files/%s/kustomization.yaml" $component)) }}
+{{- $kustomization := fromYaml ($.Files.Get (printf "files/%s/kustomization.yaml" (kebabcase $component))) }}
 {{- range $kustomization.patches }}
 {{- if eq .target.kind $w.kind }}
 {{- $patch := (fromYaml .patch).spec.template.spec }}

@@ -18,19 +18,19 @@ pub struct Policy {
 pub const POLICIES: &[Policy] = &[
     Policy {
         permission: LEASE_WRITES,
-        text: include_str!("../../../manifests/leader/policy.yaml"),
+        text: include_str!("../../../manifests/components/leader/policy.yaml"),
     },
     Policy {
         permission: POD_STATUS,
-        text: include_str!("../../../manifests/readiness-gate/policy.yaml"),
+        text: include_str!("../../../manifests/components/readiness-gate/policy.yaml"),
     },
     Policy {
         permission: POD_ROLE,
-        text: include_str!("../../../manifests/role-label/policy.yaml"),
+        text: include_str!("../../../manifests/components/role-label/policy.yaml"),
     },
     Policy {
         permission: ROLLOUT_WRITES,
-        text: include_str!("../../../manifests/rollout/policy.yaml"),
+        text: include_str!("../../../manifests/components/rollout/policy.yaml"),
     },
 ];
 

@@ -138,7 +138,7 @@ fn warn_about_account(user: &Inspected, input: &Input, rules: &[Rule], force: bo
         && rules.iter().any(|rule| rule.permission == ROLLOUT_WRITES)
     {
         print_error(&format!(
-            "to restrict how {object} can change its rollout state, also apply manifests/rollout/policy.yaml"
+            "to restrict how {object} can change its rollout state, also apply manifests/components/rollout/policy.yaml"
         ));
     }
     for policy in rbac::policies(rules).filter(|policy| policy.permission != ROLLOUT_WRITES) {

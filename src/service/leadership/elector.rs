@@ -172,7 +172,7 @@ impl Elector {
         let last = self.election.last_term().map(|term| {
             format!(
                 "cannot acquire Lease {namespace}/{lease}: term {term} is the maximum; delete the Lease and \
-                 recreate it from manifests/leader/lease.yaml"
+                 recreate it from manifests/components/leader/lease.yaml"
             )
         });
         if self.exhausted != last {

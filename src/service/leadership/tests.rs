@@ -194,7 +194,7 @@ fn maximum_term_reports_error_and_prevents_writes() {
         error.map(|error| error.message).as_deref(),
         Some(
             "cannot acquire Lease shop/kubesup.db.default: term 2147483647 is the maximum; delete the Lease and \
-             recreate it from manifests/leader/lease.yaml"
+             recreate it from manifests/components/leader/lease.yaml"
         )
     );
 }

@@ -47,7 +47,7 @@ fn build(kind: &str) -> (Value, Value) {
     let dir = TestDir::new();
     for path in [
         "examples/patched/kustomization.yaml",
-        "manifests/inject-patch/kustomization.yaml",
+        "manifests/components/older-cluster-patch/kustomization.yaml",
     ] {
         dir.write(path, &read(path));
     }

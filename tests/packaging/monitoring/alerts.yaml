@@ -1,5 +1,5 @@
-# Tests when each alert in manifests/monitoring fires. The monitoring tests write rules.yaml next to a copy of this file
-# and run `promtool test rules`.
+# Tests when each alert in manifests/components/monitoring fires. The monitoring tests write rules.yaml next to a copy
+# of this file and run `promtool test rules`.
 rule_files: [rules.yaml]
 evaluation_interval: 1m
 tests:

@@ -95,7 +95,7 @@ fn monitoring_of(chart: Vec<Value>) -> Vec<Value> {
 /// Renders the overlay that the component's comments describe, with the names of the Helm release.
 fn overlaid() -> Vec<Value> {
     let dir = TestDir::new();
-    let component = &format!("{}/manifests/monitoring", repository().display());
+    let component = &format!("{}/manifests/components/monitoring", repository().display());
     let text = json!({
         "namePrefix": "shop-",
         "labels": [{

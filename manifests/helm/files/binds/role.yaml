@@ -1,1 +1,1 @@
-../../../binds/role.yaml
+../../../components/binds/role.yaml

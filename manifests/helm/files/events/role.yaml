@@ -1,1 +1,1 @@
-../../../events/role.yaml
+../../../components/events/role.yaml

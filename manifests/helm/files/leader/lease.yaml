@@ -1,1 +1,1 @@
-../../../leader/lease.yaml
+../../../components/leader/lease.yaml

@@ -1,1 +1,1 @@
-../../../leader/policy.yaml
+../../../components/leader/policy.yaml

@@ -1,1 +1,1 @@
-../../../leader/role.yaml
+../../../components/leader/role.yaml

@@ -1,1 +1,1 @@
-../../../monitoring/kustomization.yaml
+../../../components/monitoring/kustomization.yaml

@@ -1,1 +1,1 @@
-../../../monitoring/pod-monitor.yaml
+../../../components/monitoring/pod-monitor.yaml

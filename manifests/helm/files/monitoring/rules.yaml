@@ -1,1 +1,1 @@
-../../../monitoring/rules.yaml
+../../../components/monitoring/rules.yaml

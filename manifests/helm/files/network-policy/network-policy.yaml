@@ -1,1 +1,1 @@
-../../../network-policy/network-policy.yaml
+../../../components/network-policy/network-policy.yaml

@@ -1,1 +1,1 @@
-../../../readiness-gate/policy.yaml
+../../../components/readiness-gate/policy.yaml

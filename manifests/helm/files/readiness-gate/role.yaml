@@ -1,1 +1,1 @@
-../../../readiness-gate/role.yaml
+../../../components/readiness-gate/role.yaml

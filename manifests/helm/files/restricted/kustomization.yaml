@@ -1,1 +1,1 @@
-../../../restricted/kustomization.yaml
+../../../components/restricted/kustomization.yaml

@@ -1,1 +1,1 @@
-../../../role-label/policy.yaml
+../../../components/role-label/policy.yaml

@@ -1,1 +1,1 @@
-../../../role-label/role.yaml
+../../../components/role-label/role.yaml

@@ -1,1 +1,1 @@
-../../../rollout/policy.yaml
+../../../components/rollout/policy.yaml

@@ -1,1 +1,1 @@
-../../../rollout/role.yaml
+../../../components/rollout/role.yaml

@@ -1,1 +1,1 @@
-../../../rollout/state.yaml
+../../../components/rollout/state.yaml

@@ -1,1 +1,1 @@
-../../../secrets/role.yaml
+../../../components/secrets/role.yaml

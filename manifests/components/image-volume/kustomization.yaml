@@ -1,4 +1,4 @@
-# An alternative to the inject component that mounts the kubesup image as a read-only volume, without an init container.
+# An alternative to the init-container component that mounts the kubesup image as a read-only volume.
 # Requires Kubernetes 1.35, or 1.31 with the ImageVolume feature gate, and a runtime that supports image volumes
 # (containerd 2.1). To change the image, patch the volume's `reference` field. The kustomize `images` field does not
 # update it.
@@ -7,7 +7,7 @@
 #   components: [<this directory>]
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
-components: [../inject/command]
+components: [../init-container/command]
 patches:
   # A strategic merge patch selects a container by name, so rename the first container temporarily.
   - target: {kind: StatefulSet|Deployment|DaemonSet}

@@ -1,5 +1,6 @@
-# Does the fixed part of manifests/inject-policy, for clusters before Kubernetes 1.36. An init container replaces the
-# image volume. Your own component does the part that depends on the workload. See docs/how-to/patch-an-older-cluster.md.
+# Does the fixed part of manifests/install/inject-policy.yaml, for clusters before Kubernetes 1.36. An init container
+# replaces the image volume. Your own component does the part that depends on the workload. See
+# docs/how-to/patch-an-older-cluster.md.
 #
 # Applies to the first container of each workload that has the label kubesup.dev/patch: "true". The container must have
 # a `command`.

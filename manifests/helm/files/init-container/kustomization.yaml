@@ -1,0 +1,1 @@
+../../../components/init-container/kustomization.yaml

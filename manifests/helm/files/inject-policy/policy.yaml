@@ -1,1 +1,0 @@
-../../../inject-policy/policy.yaml

@@ -1,1 +1,0 @@
-../../../inject/kustomization.yaml

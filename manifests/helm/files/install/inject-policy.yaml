@@ -1,0 +1,1 @@
+../../../install/inject-policy.yaml
