@@ -5,34 +5,13 @@
 # If DEMO_RESTRICTED is set, the demo runs under the restricted Pod Security Standard.
 # If NODE_PROOF is set, the script writes docs/sample-services-response.md to that path.
 set -euo pipefail
-here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-root=$here/../..
+. "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 : "${KUBECTL:?}" "${KUBECONFIG:?}" "${NODE_WORK:?}" "${NODE_KUBESUP:?}"
-k() { "$KUBECTL" "$@"; }
 node=192.168.199.1
-passed=0
 
-fail() {
-  echo "FAILED: $*" >&2
-  k get pods -o wide >&2 || true
-  for pod in $(k get pods -o name); do
-    echo "--- $pod" >&2
-    k logs "$pod" --tail=15 >&2 || true
-  done
-  k get events --sort-by=.lastTimestamp 2>/dev/null | tail -n 12 >&2 || true
-  exit 1
-}
-pass() { passed=$((passed + 1)); echo "ok $passed - $*"; }
-await() { # DESCRIPTION SECONDS CONDITION
-  local deadline=$((SECONDS + $2))
-  until eval "$3" >/dev/null 2>&1; do
-    [ $SECONDS -lt $deadline ] || fail "timed out after $2 s waiting until $1"
-    sleep 0.1
-  done
-}
 ready() { [ "$(k get statefulset demo -o 'jsonpath={.status.readyReplicas}/{.status.replicas}')" = "$1/$1" ]; }
-restarts() { k get pods -l app.kubernetes.io/name=demo -o 'jsonpath={range .items[*]}{.metadata.uid} {.status.containerStatuses[0].restartCount}{"\n"}{end}' | sort; }
-addresses() { k get pods -l app.kubernetes.io/name=demo -o 'jsonpath={range .items[*]}{.status.podIP}{"\n"}{end}'; }
+restarts() { containers -l app.kubernetes.io/name=demo | sort; }
+addresses() { each_pod '{.status.podIP}' -l app.kubernetes.io/name=demo; }
 get() { curl -sS --fail --max-time 5 "$1"; }
 members() { get "http://$1:9631/census" | grep -o '"alive":true' | wc -l; }
 each() { # CONDITION, which must be true for each Pod's $address

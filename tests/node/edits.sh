@@ -84,7 +84,7 @@ backend_rollout() {
 
 certificate_renewal() {
   local all before pod
-  before=$(containers)
+  before=$(proxy_containers)
   install_certificate renewed
   all=$(pods) || fail "cannot list the Pods"
   for pod in $all; do
@@ -93,7 +93,7 @@ certificate_renewal() {
   done
   await_serving good
   assert_no_failures "a certificate renewal"
-  [ "$(containers)" = "$before" ] || fail "the renewal restarted a container"
+  [ "$(proxy_containers)" = "$before" ] || fail "the renewal restarted a container"
   pass "a certificate renewal causes no failed request"
 }
 

@@ -3,31 +3,12 @@
 # Called by tests/node/run.sh. Requires the image etcd:node.
 set -euo pipefail
 export LC_ALL=C
-here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-example=$(realpath "$here/../../examples/etcd")
+. "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
+example=$(realpath "$root/examples/etcd")
 : "${KUBECTL:?}" "${KUBECONFIG:?}" "${NODE_WORK:?}" "${NODE_KUBESUP:?}"
 work=$NODE_WORK/etcd-example
 mkdir -p "$work/logs"
-k() { "$KUBECTL" "$@"; }
-fail() {
-  echo "FAILED: $*" >&2
-  k get pods -o wide >&2 || true
-  for pod in $(k get pods -o name); do
-    echo "--- $pod" >&2
-    k logs "$pod" --tail=40 >&2 || true
-  done
-  k get events --sort-by=.lastTimestamp 2>/dev/null | tail -n 12 >&2 || true
-  exit 1
-}
-passed=0
-pass() { passed=$((passed + 1)); echo "ok $passed - $* (at $SECONDS s)"; }
-await() { # DESCRIPTION SECONDS CONDITION
-  local deadline=$((SECONDS + $2))
-  until eval "$3" >/dev/null 2>&1; do
-    [ $SECONDS -lt $deadline ] || fail "timed out after $2 s waiting until $1"
-    sleep 0.5
-  done
-}
+interval=0.5
 
 lines=$(cat "$example"/hooks/* "$example"/config/*.sh | grep -cvE '^\s*(#|$)')
 [ "$lines" -le 25 ] || fail "the hooks have $lines lines of shell, expected at most 25"
@@ -155,7 +136,6 @@ await_edit() { # VALUE
   done
 }
 await_update() { k rollout status statefulset/etcd --timeout=180s >/dev/null || fail "the rolling update did not finish"; }
-containers() { k get pods -o 'jsonpath={range .items[*]}{.metadata.uid} {.status.containerStatuses[0].restartCount}{"\n"}{end}'; }
 await_start() { await "$1 starts" 60 '[ "$(k get pod '"$1"' -o jsonpath={.status.phase})" = Running ]'; }
 
 # The two delays are part of the scenario.

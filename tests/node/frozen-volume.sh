@@ -4,6 +4,7 @@
 #
 #   tests/node/frozen-volume.sh KUBESUP     requires root and a separate mount namespace
 set -euo pipefail
+. "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 kubesup=$(realpath "$1")
 work=$(mktemp -d)
 volume=$work/volume
@@ -16,18 +17,9 @@ cleanup() {
   rm -rf "$work"
 }
 trap cleanup EXIT
-fail() {
-  echo "FAILED: frozen volume: $*" >&2
-  tail -n 20 "$work/log" >&2
-  exit 1
-}
-await() { # DESCRIPTION SECONDS CONDITION
-  local deadline=$((SECONDS + $2))
-  until eval "$3" >/dev/null 2>&1; do
-    [ $SECONDS -lt $deadline ] || fail "timed out after $2 s waiting until $1"
-    sleep 0.02
-  done
-}
+suite="frozen volume"
+interval=0.02
+diagnose() { tail -n 20 "$work/log"; }
 mkdir "$volume"
 truncate --size 32M "$work/disk"
 mkfs.ext4 -q "$work/disk"
@@ -74,4 +66,4 @@ status=0
 wait "$pid" || status=$?
 pid=
 [ $status = 0 ] || [ $status = 143 ] || fail "kubesup exited with status $status"
-echo "ok - with a frozen volume, probes succeed, the program keeps running and stops on SIGTERM, and edits are deferred"
+pass "with a frozen volume, probes succeed, the program keeps running and stops on SIGTERM, and edits are deferred"

@@ -8,7 +8,7 @@
 #
 #   tests/node/run.sh BINARIES tests/node/injection.sh canary-httpd
 set -euo pipefail
-here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+. "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 : "${KUBECTL:?}" "${HELM:?}" "${KUBECONFIG:?}" "${NODE_WORK:?}" "${NODE_KUBESUP:?}" "${NODE_RELEASE:?}"
 . "$here/injection/release.sh"
 
@@ -69,7 +69,7 @@ test_label() {
     recorded=$(containers)
     await_serving good
     await_latest rejected
-    for pod in "${pods[@]}"; do await "$pod is healthy" prints ' OK ' status "$pod"; done
+    for pod in "${pods[@]}"; do await_success "$pod is healthy" prints ' OK ' status "$pod"; done
     assert_same_containers
     pass "restarted containers serve the previous configuration"
   fi
@@ -78,8 +78,8 @@ test_label() {
   sync_volumes
   await_latest failed
   # A slow kubelet can report the failed probes after the rollback.
-  await "every Pod is ready again" three_pods_are_ready
-  await "the Service has three endpoints" service_has_three_endpoints
+  await_success "every Pod is ready again" three_pods_are_ready
+  await_success "the Service has three endpoints" service_has_three_endpoints
   await_serving good
   [ -z "$(pods_with failed | comm -13 - "$dir/pods")" ] || fail "the unhealthy edit did not reach every Pod"
   assert_same_containers
@@ -106,10 +106,10 @@ install_before_rbac() {
   assert_no_warnings
   start_load
   for pod in "${pods[@]}"; do
-    await "$pod reports the missing protection" prints 'the canary is off: .*(Role|Service|ConfigMap|rbac)' status "$pod"
+    await_success "$pod reports the missing protection" prints 'the canary is off: .*(Role|Service|ConfigMap|rbac)' status "$pod"
   done
   apply_rbac
-  for pod in "${pods[@]}"; do interval=2 await "$pod joins the rollout" has_joined "$pod"; done
+  for pod in "${pods[@]}"; do interval=2 await_success "$pod joins the rollout" has_joined "$pod"; done
   await_rollout 0
   [ -z "$(pods_without first)" ] || fail "joining the rollout interrupted $(pods_without first)"
   assert_same_containers
@@ -144,7 +144,7 @@ test_canary() {
 
   upgrade good
   started=$(date +%s%3N)
-  interval=0.2 await "a Pod serves the good edit" prints . pods_with good
+  interval=0.2 await_success "a Pod serves the good edit" prints . pods_with good
   elapsed=$(($(date +%s%3N) - started))
   [ $elapsed -le 20000 ] || fail "the first Pod had the edit after $elapsed ms, expected at most 20 s"
   await_rollout 0
@@ -264,7 +264,7 @@ test_liveness() {
     connections+=("$connection")
   done
   upgrade good
-  await "the canary has been down for 8 seconds" eval '[ "$(requests | grep -c failed)" -gt 32 ]'
+  await_success "the canary has been down for 8 seconds" eval '[ "$(requests | grep -c failed)" -gt 32 ]'
   for connection in "${connections[@]}"; do exec {connection}>&-; done
   await_rollout 0
   await_serving good
@@ -275,7 +275,7 @@ test_liveness() {
 
 # Writes examples/patched to $dir with an edit, and with the names, the port and the image that these tests use.
 edit_example() { # EDIT [SED_COMMAND]
-  (cd "$here/../.." && cp -r --parents examples/patched manifests/components/older-cluster-patch "$dir")
+  (cd "$root" && cp -r --parents examples/patched manifests/components/older-cluster-patch "$dir")
   sed -i -E "s/\blb\b/app/; s/name: http, port: 80,/name: main, port: 8080,/; s/(image: haproxy):.*/\1:node/
     s|^( *)kubesup.dev/rollout: .*|&\n\1kubesup.dev/stability-window: 5s|
     s|(checksum/config: )[0-9a-f]+$|\1$1|; s/hello/edit-$1/; ${2:-}" "$dir"/examples/patched/{chart,kubesup/kustomization}.yaml
@@ -329,12 +329,12 @@ spec:
 POD
 }
 await_exit() { # POD PATTERN, which matches the exit status and the termination message
-  await "$1 exits with $2" prints "$2" k get pod "$1" -o 'jsonpath={range ..terminated}{.exitCode} {.message}{"\n"}{end}'
+  await_success "$1 exits with $2" prints "$2" k get pod "$1" -o 'jsonpath={range ..terminated}{.exitCode} {.message}{"\n"}{end}'
 }
 
 # An injected kubesup does not change how a container receives signals or exits.
 test_exit() {
-  await "the default ServiceAccount exists" k get serviceaccount default
+  await_success "the default ServiceAccount exists" k get serviceaccount default
   run_script message Always 'echo "written under $(cat /proc/1/comm)" >/dev/termination-log; exit 3'
   run_script logs Always 'echo "logged under $(cat /proc/1/comm)"; exit 4' 'terminationMessagePolicy: FallbackToLogsOnError'
   await_exit message '^3 written under kubesup$'
@@ -345,7 +345,7 @@ test_exit() {
 
   run_script task Never 'old=$(cat /etc/tls/tls.crt); echo started; while [ "$(cat /etc/tls/tls.crt)" = "$old" ]; do sleep 1; done; sleep 5; exit 5'
   grep -qi 'restart *policy' "$dir/warnings" || fail "the policy did not warn about the restart policy"
-  await "the task starts" prints '^started' k logs task
+  await_success "the task starts" prints '^started' k logs task
   issue_certificate
   k annotate pod task sync=now >/dev/null 2>&1
   await_exit task '^5 '
@@ -356,7 +356,7 @@ test_exit() {
   run_script hook Always 'trap "signals=QUIT" QUIT; trap "stop=TERM" TERM; echo started; until [ "$stop" ]; do sleep 0.2; done; sleep 10;
         echo $signals $stop under $(cat /proc/1/comm) >/dev/termination-log; exit 6' \
     'lifecycle: {preStop: {exec: {command: [sh, -c, "kill -QUIT 1; sleep 1"]}}}'
-  await "the script starts" prints '^started' k logs hook
+  await_success "the script starts" prints '^started' k logs hook
   # The finalizer keeps the status of the deleted Pod.
   k patch pod hook -p '{"metadata": {"finalizers": ["example.com/test"]}}' >/dev/null
   k delete pod hook --wait=false >/dev/null
@@ -366,7 +366,7 @@ test_exit() {
 }
 
 run_scenario() ( # SCENARIO-PROGRAM
-  namespace=$1 program=${1#*-} dir=$NODE_WORK/injection/$1 workload=deployment/app values=() marked=0 client=
+  suite=$1 namespace=$1 program=${1#*-} dir=$NODE_WORK/injection/$1 workload=deployment/app values=() marked=0 client=
   [ "$program" != prometheus ] || workload=statefulset/app
   mkdir -p "$dir"
   : >"$dir/requests"
@@ -374,7 +374,7 @@ run_scenario() ( # SCENARIO-PROGRAM
   k create namespace "$namespace" >/dev/null
   k label namespace "$namespace" pod-security.kubernetes.io/enforce=restricted >/dev/null
   # The API server loads a new policy asynchronously.
-  await "the policy is active" prints --injected \
+  await_success "the policy is active" prints --injected \
     "$KUBECTL" run probe --image=probe --labels=kubesup.dev/inject=true --dry-run=server -o yaml --command -- true
   issue_certificate
   "test_${1%-*}"
@@ -392,7 +392,7 @@ run_concurrently() { # SCENARIO-PROGRAM...
 }
 
 "$KUBECTL" apply --server-side -f "$NODE_POLICY" >/dev/null
-create_client_network
+create_chart_network
 failed=
 if [ $# -gt 0 ]; then
   run_concurrently "$@"

@@ -3,28 +3,14 @@
 # control of any path that kubesup trusts, in the first container or after a restart. A program that drops privileges
 # itself must not be able to change any file outside var/. Called by tests/node/run.sh.
 set -euo pipefail
-here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+. "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 : "${KUBECTL:?}" "${KUBECONFIG:?}" "${NODE_WORK:?}" "${NODE_KUBESUP_TAG:?}"
-k() { "$KUBECTL" "$@"; }
 pod=hostile-it-0
-fail() {
-  echo "FAILED: $*" >&2
-  k get pods -o wide >&2 || true
-  k logs $pod --all-containers --tail=25 >&2 || true
-  k get events --sort-by=.lastTimestamp 2>/dev/null | tail -n 12 >&2 || true
-  exit 1
-}
-await() { # DESCRIPTION SECONDS CONDITION
-  local deadline=$((SECONDS + $2))
-  until eval "$3" >/dev/null 2>&1; do
-    [ $SECONDS -lt $deadline ] || fail "timed out after $2 s waiting until $1"
-    sleep 0.2
-  done
-}
+interval=0.2
 dir=$NODE_WORK/isolation
 mkdir -p "$dir"
 cp "$here/hostile-program.sh" "$dir"
-manifests=$(realpath --relative-to="$(realpath "$dir")" "$(realpath "$here/../../manifests")")
+manifests=$(realpath --relative-to="$(realpath "$dir")" "$(realpath "$root/manifests")")
 
 # With "component", init-container mounts the binary read-only. With "shared", the binary is in the root directory's
 # volume, and belongs to the same UID as the program.
@@ -103,7 +89,6 @@ assert_attack_fails() { # RESTART_COUNT
   [[ $config != *only-root* ]] || fail "kubesup serves a file that only root can read: $config"
 }
 
-passed=0
 for variant in "component switched" "shared switched" "component dropped" "shared dropped"; do
   read -r layout user <<<"$variant"
   for context in '{}' '{fsGroup: 2000}'; do
@@ -123,8 +108,7 @@ for variant in "component switched" "shared switched" "component dropped" "share
     # Prove that the test detects a leak, by creating the link that the program could not create.
     as_root 'mkdir -p /kubesup/user/hostile/config && ln -s /private/secret.toml /kubesup/user/hostile/config/user.toml'
     await "kubesup serves the file that root linked" 30 '[[ $(config) == *only-root* ]]'
-    passed=$((passed + 1))
-    echo "ok $passed - a hostile program gains nothing in two containers ($layout, $user, securityContext: $context)"
+    pass "a hostile program gains nothing in two containers ($layout, $user, securityContext: $context)"
     k delete -k "$dir" --wait >/dev/null
     await "the Pod is deleted" 90 'remaining=$(k get pods -o name) && [ -z "$remaining" ]'
   done

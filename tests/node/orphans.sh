@@ -1,13 +1,8 @@
 #!/usr/bin/env bash
 # Creates 10,000 orphans in a container with kubesup as PID 1. No zombie may remain. Called by tests/node/run.sh.
 set -euo pipefail
+. "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 : "${KUBECTL:?}" "${KUBECONFIG:?}"
-k() { "$KUBECTL" "$@"; }
-fail() {
-  echo "FAILED: $*" >&2
-  k get pods -o wide >&2 || true
-  exit 1
-}
 # Each subshell exits immediately, so PID 1 adopts its child.
 script='i=0
 while [ $i -lt 10000 ]; do (sleep 0.01 &); i=$((i + 1)); done
@@ -24,4 +19,4 @@ until phase=$(k get pod orphans -o 'jsonpath={.status.phase}') && [ "$phase" = S
 done
 line=$(k logs orphans | grep -E '^[0-9]+ zombies$')
 [ "$line" = "0 zombies" ] || fail "10,000 orphans: $line"
-echo "ok 1 - PID 1 reaps 10,000 orphans and leaves no zombies"
+pass "PID 1 reaps 10,000 orphans and leaves no zombies"

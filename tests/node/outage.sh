@@ -3,20 +3,13 @@
 # an edit after the API server recovers. Prints the time until it was ready, in milliseconds.
 # Called by tests/node/demo.sh while the demo is running.
 set -euo pipefail
+. "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 : "${KUBECTL:?}" "${KUBECONFIG:?}" "${NODE_WORK:?}"
-k() { "$KUBECTL" "$@"; }
-fail() {
-  echo "FAILED: $*" >&2
-  get "9631/readyz?verbose" >&2 || true
-  tail -n 25 "$NODE_WORK"/logs/pods/default_demo-0_*/demo/*.log >&2 || true
-  exit 1
-}
-await() { # DESCRIPTION SECONDS CONDITION
-  local deadline=$((SECONDS + $2))
-  until eval "$3" >/dev/null 2>&1; do
-    [ $SECONDS -lt $deadline ] || fail "timed out after $2 s waiting until $1"
-    sleep 0.05
-  done
+interval=0.05
+# The API server can be down, so kubectl cannot provide the logs.
+diagnose() {
+  get "9631/readyz?verbose"
+  tail -n 25 "$NODE_WORK"/logs/pods/default_demo-0_*/demo/*.log
 }
 pod_field() { k get pod demo-0 -o "jsonpath={$1}"; }
 address=$(pod_field .status.podIP)

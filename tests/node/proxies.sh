@@ -1,26 +1,15 @@
 # Deploys examples/haproxy or examples/nginx in front of a backend, and sends requests through the example's Service.
 # Sourced by tests/node/edits.sh and tests/node/signals.sh. Requires the images haproxy:node and nginx:node.
+. "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 : "${KUBECTL:?}" "${KUBECONFIG:?}" "${NODE_WORK:?}" "${NODE_KUBESUP:?}"
-root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 work=$NODE_WORK/proxies
 mkdir -p "$work"
 window=5
-k() { "$KUBECTL" "$@"; }
-fail() {
-  echo "FAILED: $*" >&2
-  k get pods -o wide >&2 || true
-  for pod in $(k get pods -l "app.kubernetes.io/name=${proxy:-}" -o name); do
-    echo "--- $pod" >&2
-    k logs "$pod" --tail=40 >&2 || true
-  done
-  exit 1
-}
-await() { # DESCRIPTION SECONDS CONDITION
-  local deadline=$((SECONDS + $2))
-  until eval "$3" >/dev/null 2>&1; do
-    [ $SECONDS -lt $deadline ] || fail "timed out after $2 s waiting until $1"
-    sleep 0.2
-  done
+interval=0.2
+# Several proxies run concurrently, so show only the logs of the current proxy.
+diagnose() {
+  k get pods -o wide
+  show_logs -l "app.kubernetes.io/name=${proxy:-}"
 }
 now_ms() { date +%s%3N; }
 
@@ -69,15 +58,7 @@ spec:
       volumes: [{name: config, configMap: {name: web}}, {name: tmp, emptyDir: {}}]
 BACKEND
   k rollout status deployment/web --timeout=120s >/dev/null || fail "the backend did not start"
-  # Like a Pod, the clients use a network namespace on the bridge.
-  mkdir -p /run/netns
-  ip netns add client
-  ip link add client0 type veth peer name client1
-  ip link set client0 master cni0 up
-  ip link set client1 netns client
-  ip -n client address add 10.244.0.254/24 dev client1
-  ip -n client link set client1 up
-  ip -n client route add default via 10.244.0.1
+  create_client_network
   # Create both certificates now, so that the clients trust the renewed certificate too.
   for name in first renewed; do
     openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 1 -subj "/O=$name/CN=haproxy" \
@@ -174,9 +155,10 @@ stop_load() {
   for client in "${clients[@]}"; do kill "$client" || fail "a client exited early"; done
 }
 
+# Replaces the library's function, to count the requests of each test.
 pass() { echo "ok - $proxy: $* ($(requests | wc -l) requests, $(failures | wc -l) failed)"; mark; }
 pods_with() { requests | awk -v edit="$1" '$4 == edit { print $3 }' | sort -u; } # EDIT
-containers() { k get pods -l "app.kubernetes.io/name=$proxy" -o 'jsonpath={range .items[*]}{.metadata.uid} {.status.containerStatuses[0].restartCount}{"\n"}{end}'; }
+proxy_containers() { containers -l "app.kubernetes.io/name=$proxy"; }
 # Waits until new requests have reached every Pod, and every Pod has responded with the edit.
 await_serving() { # EDIT
   local marked all
@@ -193,12 +175,12 @@ assert_rollout_fails() { # REASON
 
 good_edit() {
   local before
-  before=$(containers)
+  before=$(proxy_containers)
   edit good
   await_rollout || fail "the good edit was not rolled out: $(cat "$work/$proxy.status")"
   await_serving good
   assert_no_failures "a good edit"
-  [ "$(containers)" = "$before" ] || fail "the edit restarted a container"
+  [ "$(proxy_containers)" = "$before" ] || fail "the edit restarted a container"
   pass "a good edit reaches every Pod without a failed request"
 }
 

@@ -2,10 +2,8 @@
 # Starts the demo cluster, and uses it from outside the node, as a reader does. Runs the commands that the demo prints,
 # the README's example and the guide for charts, and then presses Ctrl-C. Called by tests/node/run.sh.
 set -euo pipefail
-here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-. "$here/readme/example.sh"
+. "$(dirname "${BASH_SOURCE[0]}")/readme/example.sh"
 
-pass() { echo "ok - $* (at $SECONDS s)"; }
 expect() { # EXIT_STATUS COMMAND [PATTERN]
   local status=0
   timeout 180 bash -o pipefail -c "$2" >output 2>&1 || status=$?
@@ -23,7 +21,6 @@ enter_page() { # NAMESPACE PAGE
   kubectl label namespace "$1" pod-security.kubernetes.io/enforce=restricted
   kubectl config set-context --current --namespace="$1"
 } >/dev/null
-each_pod() { kubectl get pods -o "jsonpath={range .items[*]}$1{'\n'}{end}"; } # TEMPLATE
 
 test_readme() {
   local address addresses before
@@ -54,7 +51,7 @@ test_unhealthy() {
   expect 0 "${commands[0]}"
   expect 0 "${commands[1]}"
   expect 0 "${commands[2]/oops/500}"
-  await "the canary is unhealthy" eval 'kubectl logs --selector=app=web | grep "readiness probe.*500"'
+  await_success "the canary is unhealthy" eval 'kubectl logs --selector=app=web | grep "readiness probe.*500"'
   expect 0 "$scale_up"
   expect 1 "${commands[3]}" 'rolled back: .*health'
   [ "$(sort -u requests)" = "ok Hello" ] || fail "expected only successful requests: $(uniq -c requests)"
@@ -75,7 +72,7 @@ test_checksum() {
   old=$(each_pod '{.metadata.labels.pod-template-hash}' | uniq)
   expect 0 "${commands[2]}"
   expect 0 "kubectl scale deployment/web --replicas=5"
-  await "a new Pod of the old ReplicaSet fails" eval 'kubectl logs --selector=pod-template-hash=$old | grep "$nginx_error"'
+  await_success "a new Pod of the old ReplicaSet fails" eval 'kubectl logs --selector=pod-template-hash=$old | grep "$nginx_error"'
   pass "without kubesup, a Pod that starts after the edit fails"
 }
 
@@ -103,7 +100,7 @@ test_demo() {
   expect 0 "${printed[4]}"
   expect 0 "${printed[5]}"
   expect 0 "${printed[6]}"
-  await "the demo shows both greetings" grep 'Now: Bonjour/Hello$' "$work/demo.log"
+  await_success "the demo shows both greetings" grep 'Now: Bonjour/Hello$' "$work/demo.log"
   expect 0 "tail -n 1 ${work@Q}/demo.log" ' [1-9][0-9]+ succeeded, 0 failed'
   pass "the demo's commands work in another terminal, and no request fails"
 }

@@ -14,7 +14,7 @@ prepare_node
 enter_directory "$NODE_WORK/recording" README.md
 for command in "${commands[@]:0:2}"; do eval "$command"; done
 start_load default
-await "a request succeeds" grep ^ok requests
+await_success "a request succeeds" grep ^ok requests
 {
   show "${commands[2]%%  *} >/dev/null"
   ! show "${commands[3]}" || fail "the edit succeeded"

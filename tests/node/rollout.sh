@@ -8,26 +8,16 @@
 # conntrack for two minutes. A later connection with the same source port reuses that entry and fails with "no route to
 # host" after 3 s, regardless of the current rules. Like a Pod, the clients use a network namespace on the bridge.
 set -euo pipefail
-here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-root=$here/../..
+. "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 : "${KUBECTL:?}" "${KUBECONFIG:?}" "${NODE_WORK:?}"
 times=${1:-1}
-k() { "$KUBECTL" "$@"; }
 results=$NODE_WORK/requests
 rm -rf "$results"
 mkdir -p "$results"
-fail() {
-  rm -f "$results/running"
-  echo "FAILED: $*" >&2
-  exit 1
-}
-await() { # DESCRIPTION SECONDS CONDITION
-  local deadline=$((SECONDS + $2))
-  until eval "$3" >/dev/null 2>&1; do
-    [ $SECONDS -lt $deadline ] || fail "timed out after $2 s waiting until $1"
-    sleep 0.1
-  done
-}
+# The clients stop when this file is removed.
+trap 'rm -f "$results/running"' EXIT
+# A client records the state at the moment of a failed request, and the message includes that record.
+diagnose() { :; }
 if [ -n "${ROLLOUT_ALONE:-}" ]; then
   for file in rbac config-map rollout-state services stateful-set; do k apply -f "$root/examples/demo/$file.yaml" >/dev/null; done
 fi
@@ -35,16 +25,7 @@ await "three replicas are ready" 90 '[ "$(k get statefulset demo -o "jsonpath={.
 k create service clusterip demo-web --tcp=80:8080 --dry-run=client -o yaml | sed 's/app: demo-web/app.kubernetes.io\/name: demo/' | k apply -f - >/dev/null
 web=$(k get service demo-web -o 'jsonpath={.spec.clusterIP}')
 
-if [ ! -e /run/netns/client ]; then
-  mkdir -p /run/netns
-  ip netns add client
-  ip link add client0 type veth peer name client1
-  ip link set client0 master cni0 up
-  ip link set client1 netns client
-  ip -n client address add 10.244.0.254/24 dev client1
-  ip -n client link set client1 up
-  ip -n client route add default via 10.244.0.1
-fi
+create_client_network
 get() { ip netns exec client curl -sS --fail --max-time 5 -o /dev/null "http://$web/"; }
 programmed() { # Succeeds if kube-proxy has created the rules for all three endpoints.
   [ "$(iptables-save -t nat | grep -c -- '--comment "default/demo-web:80-8080" .*-j DNAT')" = 3 ] && iptables-save -t nat | grep -q -- "-A KUBE-SERVICES -d $web/32 .*-j KUBE-SVC"

@@ -3,29 +3,9 @@
 # signal, and is configured from a ConfigMap. The namespace enforces the restricted Pod Security Standard.
 # Called by tests/node/run.sh.
 set -euo pipefail
-here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-root=$here/../..
+. "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 : "${KUBECTL:?}" "${KUBECONFIG:?}" "${NODE_WORK:?}" "${NODE_KUBESUP_TAG:?}" "${POSTGRESQL:?}"
-k() { "$KUBECTL" --namespace=restricted "$@"; }
-fail() {
-  echo "FAILED: $*" >&2
-  k get pods -o wide >&2 || true
-  for pod in $(k get pods -o name); do
-    echo "--- $pod" >&2
-    k logs "$pod" --all-containers --tail=25 >&2 || true
-  done
-  k get events --sort-by=.lastTimestamp 2>/dev/null | tail -n 12 >&2 || true
-  exit 1
-}
-passed=0
-pass() { passed=$((passed + 1)); echo "ok $passed - $*"; }
-await() { # DESCRIPTION SECONDS CONDITION
-  local deadline=$((SECONDS + $2))
-  until eval "$3" >/dev/null 2>&1; do
-    [ $SECONDS -lt $deadline ] || fail "timed out after $2 s waiting until $1"
-    sleep 0.1
-  done
-}
+namespace=restricted
 k create namespace restricted >/dev/null
 k label namespace restricted pod-security.kubernetes.io/enforce=restricted >/dev/null
 
@@ -42,7 +22,7 @@ KUSTOMIZATION
 await_ready() { # STATEFULSET REPLICAS
   await "$1 has $2 ready replicas" 60 '[ "$(k get statefulset '"$1"' -o jsonpath={.status.readyReplicas})" = '"$2"' ]'
 }
-restarts() { k get pods -o 'jsonpath={range .items[*]}{.metadata.uid} {.status.containerStatuses[0].restartCount}{"\n"}{end}' | sort; }
+restarts() { containers | sort; }
 # Deletes a Pod and saves its complete log.
 stop() { # POD
   k logs "$1" --container=main --follow >"$NODE_WORK/$1.log" 2>&1 &

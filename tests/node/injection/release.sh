@@ -1,10 +1,11 @@
 # Installs a chart from tests/node/charts as the release "app", and observes its Pods. Sourced by tests/node/injection.sh.
 # The functions act on the chart $program in $namespace, and write their files to $dir.
-k() { "$KUBECTL" --namespace="$namespace" "$@"; }
-fail() {
+interval=1
+# Scenarios run concurrently, so print the report in one piece.
+diagnose() {
   local pod
   {
-    echo "FAILED: $namespace at $(date +%T): $*"
+    echo "=== $namespace at $(date +%T)"
     requests | cut -d' ' -f1,2 | sort | uniq -c
     k get pods -o wide
     k get events --field-selector=type=Warning,reason!=MissingClusterDNS --sort-by=.lastTimestamp | tail -n 12
@@ -13,20 +14,13 @@ fail() {
       status "$pod"
       k logs "$pod" --tail=40
     done
-  } >"$dir/failure" 2>&1 || true
-  cat "$dir/failure" >&2
-  exit 1
+  } >"$dir/failure" 2>&1
+  cat "$dir/failure"
 }
+# Replaces the library's function, to count the requests of each test.
 pass() {
   echo "ok - $namespace: $* (at $SECONDS s, $(requests | grep -c ^service) requests, $(failures | wc -l) failed)"
   mark
-}
-await() { # DESCRIPTION COMMAND...
-  local deadline=$((SECONDS + 120))
-  until "${@:2}" >"$dir/await" 2>&1; do
-    [ $SECONDS -lt $deadline ] || fail "timed out waiting until $1: $(cat "$dir/await")"
-    sleep "${interval:-1}"
-  done
 }
 prints() { grep -E -- "$1" <<<"$("${@:2}" 2>&1)"; } # PATTERN COMMAND...
 
@@ -61,14 +55,12 @@ upgrade() { # EDIT [FLAG...]
 
 # Pods
 
-each_pod() { k get pods -o "jsonpath={range .items[*]}$1{'\n'}{end}"; } # TEMPLATE
-containers() { each_pod '{.metadata.uid} {.status.containerStatuses[0].restartCount}'; }
 assert_same_containers() { [ "$(containers)" = "$recorded" ] || fail "a Pod was replaced, or a container restarted"; }
 three_pods_are_ready() { [ "$(each_pod '{.metadata.deletionTimestamp}{.status.containerStatuses[0].ready}' | xargs)" = "true true true" ]; }
 # Waits for the workload's own update, records its Pods and containers, and points the client at those Pods.
 await_pods() {
   k rollout status "$workload" --timeout=180s >/dev/null || fail "the Pods did not become ready"
-  await "only three ready Pods exist" three_pods_are_ready
+  await_success "only three ready Pods exist" three_pods_are_ready
   mapfile -t pods < <(each_pod '{.metadata.name}')
   recorded=$(containers)
   each_pod '{.status.podIP}' | sort >"$dir/pods.new"
@@ -92,7 +84,7 @@ sys.exit(revisions["latest"]["id"] != (revisions[sys.argv[1]] or {}).get("id"))'
 }
 await_latest() { # STATE
   local pod
-  for pod in "${pods[@]}"; do interval=2 await "the latest revision is $1 on $pod" latest_is "$1" "$pod"; done
+  for pod in "${pods[@]}"; do interval=2 await_success "the latest revision is $1 on $pod" latest_is "$1" "$pod"; done
 }
 await_rollout() { # EXIT_STATUS [PATTERN]
   local status=0
@@ -104,7 +96,7 @@ await_rollout() { # EXIT_STATUS [PATTERN]
 # Requests
 
 # Like a Pod, the clients use a network namespace on the bridge. The CNI plugin adopts a bridge that already exists.
-create_client_network() {
+create_chart_network() {
   [ ! -e /run/netns/charts ] || return 0
   ip link show cni0 >/dev/null 2>&1 || ip link add cni0 address 02:00:0a:f4:00:01 type bridge
   ip netns add charts
@@ -120,7 +112,7 @@ service_has_three_endpoints() { [ "$(iptables-save -t nat | grep -c -- "\"$names
 start_load() {
   await_pods
   # Clients must not connect before the Service's iptables rules exist. tests/node/rollout.sh explains why.
-  await "the Service has three endpoints" service_has_three_endpoints
+  await_success "the Service has three endpoints" service_has_three_endpoints
   ip netns exec charts python3 "$here/injection/client.py" "$program" "$(k get service app -o 'jsonpath={.spec.clusterIP}')" \
     "$dir/pods" >>"$dir/requests" &
   client=$!
@@ -142,7 +134,7 @@ all_serve() { # EDIT
 await_serving() { # EDIT
   local marked
   mark
-  interval=0.5 await "every Pod serves the edit $1" all_serve "$1"
+  interval=0.5 await_success "every Pod serves the edit $1" all_serve "$1"
 }
 
 # Certificates
@@ -159,7 +151,7 @@ renew_certificate() { # EDIT CONDITION
   issue_certificate
   sync_volumes
   for address in $(cat "$dir/pods"); do
-    await "$address serves the renewed certificate" \
+    await_success "$address serves the renewed certificate" \
       prints "edit-$1" curl -sS --max-time 10 --cacert "$dir/tls.crt" --resolve "app:8443:$address" https://app:8443/
   done
   await_serving "$1"

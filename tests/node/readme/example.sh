@@ -1,19 +1,12 @@
 # Runs the README's example under load. Sourced by demo-node.sh, readme.sh and record.sh.
 # The functions use the current directory for their files, and the namespace of the current context.
-root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../../.." && pwd)
+. "$(dirname "${BASH_SOURCE[0]}")/../lib.sh"
 
-fail() {
-  echo "FAILED: $*" >&2
-  { kubectl get pods && kubectl logs --selector=app=web --prefix --tail=20; } >&2 || true
-  exit 1
-}
-await() { # DESCRIPTION COMMAND...
-  local deadline=$((SECONDS + 180)) output
-  until output=$("${@:2}" 2>&1); do
-    [ $SECONDS -lt $deadline ] || fail "timed out waiting until $1: $output"
-    sleep 0.5
-  done
-}
+interval=0.5
+success_timeout=180
+# readme.sh runs outside the node, so use the wrapper that prepare_node puts in PATH.
+k() { kubectl "$@"; }
+diagnose() { k get pods && k logs --selector=app=web --prefix --tail=20; }
 
 # Prints the first COUNT code blocks of a language, or all of them, without the indentation of their fences.
 blocks() { # PAGE LANGUAGE [COUNT]
@@ -61,7 +54,7 @@ SCRIPT
   image=$(ctr --namespace k8s.io images list --quiet | grep '/nginx:node$')
   ctr --namespace k8s.io images tag "$image" "${image%/*}/$(sed -n 's/^image: //p' "$root/examples/chart/values.yaml")" >/dev/null
   kubectl apply -f "$NODE_POLICY" >/dev/null
-  await "the policy is active" policy_is_active
+  await_success "the policy is active" policy_is_active
 }
 policy_is_active() {
   kubectl run probe --image=probe --labels=kubesup.dev/inject=true --dry-run=server -o yaml --command -- true | grep -- --injected
@@ -72,7 +65,7 @@ has_endpoint() { on-node iptables-save -t nat | grep -- "\"$1/web:http\" .*-j DN
 start_load() { # NAMESPACE
   : >requests
   {
-    await "the Service has an endpoint" has_endpoint "$1"
+    await_success "the Service has an endpoint" has_endpoint "$1"
     exec on-node python3 "$root/tests/node/readme/load.py" "$(kubectl get service web -o 'jsonpath={.spec.clusterIP}')"
   } >>requests &
   load=$!
