@@ -3,9 +3,12 @@
 //! The prediction covers the command, the readiness probe and the annotations, which determine kubesup's settings. It
 //! omits the volumes, the variable and the liveness probe, which only a kubelet needs.
 
+mod annotations;
 mod mounts;
 mod probe;
 
+pub use annotations::annotation;
+use annotations::setting;
 use k8s_openapi::api::core::v1::{Container, Pod, PodSpec, PodTemplateSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kubesup_settings::injection::{ANNOTATION, FLAG, Injection};
@@ -177,21 +180,6 @@ fn delivers_edits(mut pod: Pod) -> bool {
     };
     let has_mounts = !injection.mounts.is_empty() || !injection.watch.is_empty();
     reloads && (has_mounts || setting(Key::Watch).starts_with('/'))
-}
-
-/// Returns the annotation of a setting. An annotation for this container takes precedence.
-fn setting<'a>(metadata: &'a ObjectMeta, container: &str, key: Key) -> &'a str {
-    let name = format!("{ANNOTATION_PREFIX}{}", key.name());
-    match annotation(metadata, &format!("{container}.{name}")) {
-        "" => annotation(metadata, &name),
-        value => value,
-    }
-}
-
-/// Returns the trimmed value of an annotation, or an empty string.
-pub fn annotation<'a>(metadata: &'a ObjectMeta, name: &str) -> &'a str {
-    let value = metadata.annotations.as_ref().and_then(|all| all.get(name));
-    value.map_or("", |value| value.trim())
 }
 
 fn select<'a>(

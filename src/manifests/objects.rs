@@ -241,18 +241,6 @@ impl Objects {
         })
     }
 
-    /// Adds a ready endpoint of `service` for each replica of the selected Pod's StatefulSet, unless the manifests
-    /// contain EndpointSlices for the Service.
-    pub fn simulate_replicas(&mut self, service: &str) {
-        if self.bound_slices(None, service).is_empty()
-            && let Some(mut slice) = self.slices_of(service).pop()
-            && let Some((pod, set)) = self.local_pod.as_ref().zip(self.stateful_set())
-        {
-            slice.endpoints = crate::pod::replica_endpoints(pod, set, service);
-            self.slices.push(slice);
-        }
-    }
-
     /// Returns the initial update for each watch.
     pub fn watch_updates(&self, desired: &BTreeSet<WatchKey>) -> Vec<WatchUpdate> {
         desired
@@ -331,7 +319,12 @@ impl Objects {
         actual.or(own) == namespace.or(own)
     }
 
-    fn bound_slices(&self, namespace: Option<&str>, service: &str) -> Vec<EndpointSlice> {
+    /// Returns the Service's EndpointSlices that the manifests contain.
+    pub(super) fn bound_slices(
+        &self,
+        namespace: Option<&str>,
+        service: &str,
+    ) -> Vec<EndpointSlice> {
         let is_match = |slice: &&EndpointSlice| {
             self.is_in(&slice.metadata, namespace) && belongs_to(slice, service)
         };
@@ -340,7 +333,7 @@ impl Objects {
 
     /// Returns the Service's EndpointSlices. If the manifests have none, returns the empty slice that the control plane
     /// would create.
-    fn slices_of(&self, service: &str) -> Vec<EndpointSlice> {
+    pub(super) fn slices_of(&self, service: &str) -> Vec<EndpointSlice> {
         let slices = self.bound_slices(None, service);
         if !slices.is_empty() {
             return slices;

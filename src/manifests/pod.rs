@@ -81,6 +81,18 @@ impl Objects {
     pub fn all_pods(&self, filter: &PodFilter) -> Result<Vec<Pod>, LoadError> {
         all(self, filter)
     }
+
+    /// Adds a ready endpoint of `service` for each replica of the selected Pod's StatefulSet, unless the manifests
+    /// contain EndpointSlices for the Service.
+    pub fn simulate_replicas(&mut self, service: &str) {
+        if self.bound_slices(None, service).is_empty()
+            && let Some(mut slice) = self.slices_of(service).pop()
+            && let Some((pod, set)) = self.local_pod.as_ref().zip(self.stateful_set())
+        {
+            slice.endpoints = replica_endpoints(pod, set, service);
+            self.slices.push(slice);
+        }
+    }
 }
 
 /// Returns all matching Pods. No container is selected, because the caller checks every container.
@@ -298,7 +310,7 @@ fn from_workload(workload: &Workload) -> Pod {
 const MAX_SIMULATED_REPLICAS: u32 = 1000;
 
 /// Returns the endpoints in `service` of all replicas of the StatefulSet that owns `own`.
-pub(super) fn replica_endpoints(own: &Pod, set: &StatefulSet, service: &str) -> Vec<Endpoint> {
+fn replica_endpoints(own: &Pod, set: &StatefulSet, service: &str) -> Vec<Endpoint> {
     let namespace = own.metadata.namespace.as_deref().unwrap_or_default();
     let replicas = Replicas::of(set);
     let count = replicas.count().unwrap_or_default();

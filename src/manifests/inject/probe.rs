@@ -8,6 +8,8 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kubesup_settings::Key;
 use kubesup_settings::injection::{Header, Probe, ProbeAction, Scheme};
 
+use super::annotations;
+
 /// Returns the readiness probe with the defaults of the API server, if kubesup can run it.
 pub(super) fn describe(container: &Container) -> Option<Probe> {
     let probe = container.readiness_probe.as_ref()?;
@@ -79,7 +81,7 @@ fn port(port: &IntOrString, container: &Container) -> Option<u16> {
 
 /// Returns the probe of kubesup, or `None` if the container keeps its own probe.
 pub(super) fn replacement(container: &Container, metadata: &ObjectMeta) -> Option<ApiProbe> {
-    let setting = |key: Key| super::setting(metadata, &container.name, key);
+    let setting = |key: Key| annotations::setting(metadata, &container.name, key);
     let has_variable = |key: Key| {
         container
             .env
