@@ -111,7 +111,7 @@ pub(super) fn load_manifests(
     };
     let sources = documents.into_iter().map(|document| SourceObject {
         file: document.file,
-        value: document.node.into(),
+        value: document.value,
     });
     let manifests = Manifests::new(sources, &identity.namespace);
     let pods = objects.all_pods(&given.pod_filter).unwrap_or_else(|error| {

@@ -1,28 +1,22 @@
-//! Deserializes a YAML tree into an API object, following the API server's rules.
+//! Deserializes an untyped value into an API object, following the API server's rules.
 //!
-//! For example, null is a valid empty string, but a boolean is not a string. Errors and unknown fields are reported
-//! with their path and line.
+//! Unlike in `serde_json::from_value`, null is a valid string or quantity, and errors never contain a value. Errors and
+//! unknown fields are reported with their path.
 
 use std::cell::RefCell;
-use std::collections::btree_map;
 use std::fmt;
-use std::slice;
 
 use kubesup_settings::keys;
 use kubesup_settings::quantity::is_quantity;
-use serde::de::value::StrDeserializer;
+use serde::de::value::{MapDeserializer, SeqDeserializer};
 use serde::de::{
-    self, DeserializeOwned, DeserializeSeed, Deserializer, Expected, IntoDeserializer as _,
-    MapAccess, SeqAccess, Unexpected, Visitor,
+    self, DeserializeOwned, Deserializer, Expected, IntoDeserializer, Unexpected, Visitor,
 };
-
-use crate::yaml::{Data, Entry, Node};
+use serde_json::{Map, Value};
 
 /// An error in a field.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FieldError {
-    /// The line in the file, or 0 if unknown.
-    pub line: usize,
     /// The field path, such as `spec.template.spec.hostNetwork`. Empty for the whole object.
     pub field: String,
     /// A single-line description, with a suggested fix if available.
@@ -31,17 +25,34 @@ pub struct FieldError {
 
 /// Deserializes an object, and appends unknown fields to `unknown`.
 pub(super) fn read<K: DeserializeOwned>(
-    node: &Node,
+    value: &Value,
     unknown: &mut Vec<FieldError>,
 ) -> Result<K, FieldError> {
     let found = RefCell::default();
-    let object = K::deserialize(NodeDeserializer {
-        node,
+    let object = K::deserialize(Field {
+        value,
         path: Path::Root,
         unknown: &found,
     })?;
     unknown.append(&mut found.into_inner());
     Ok(object)
+}
+
+/// Returns the value of a key if it is a non-empty string.
+pub(super) fn text<'v>(map: &'v Value, key: &str) -> Option<&'v str> {
+    map.get(key)?.as_str().filter(|text| !text.is_empty())
+}
+
+/// Returns the name of a value's type with its article, for messages.
+pub(super) fn type_name(value: &Value) -> &'static str {
+    match value {
+        Value::Null => "null",
+        Value::Bool(_) => "a boolean",
+        Value::Number(_) => "a number",
+        Value::String(_) => "a string",
+        Value::Array(_) => "a list",
+        Value::Object(_) => "a map",
+    }
 }
 
 /// A field path, linked from the leaf to the root.
@@ -66,147 +77,87 @@ impl fmt::Display for Path<'_> {
     }
 }
 
+/// A deserializer for the value at a path.
 #[derive(Clone, Copy)]
-struct NodeDeserializer<'n> {
-    node: &'n Node,
-    path: Path<'n>,
-    unknown: &'n RefCell<Vec<FieldError>>,
+struct Field<'v> {
+    value: &'v Value,
+    path: Path<'v>,
+    unknown: &'v RefCell<Vec<FieldError>>,
 }
 
-impl NodeDeserializer<'_> {
-    /// Returns a type mismatch error for this field.
-    fn type_error<T>(self, expected_type: &str, suggestion: &str) -> Result<T, FieldError> {
-        let actual = self.node.data.kind();
-        Err(self.locate(FieldError::of(format!(
-            "expected {expected_type}, found {actual}{suggestion}"
-        ))))
+impl Field<'_> {
+    fn type_error<T>(self, expected: &str, suggestion: &str) -> Result<T, FieldError> {
+        let actual = type_name(self.value);
+        Err(FieldError {
+            field: self.path.to_string(),
+            reason: format!("expected {expected}, found {actual}{suggestion}"),
+        })
     }
 
-    /// Adds this field's location, unless the error already has that of a nested field.
-    fn locate(self, error: FieldError) -> FieldError {
-        if error.field.is_empty() && error.line == 0 {
-            FieldError {
-                line: self.node.line,
-                field: self.path.to_string(),
-                ..error
-            }
-        } else {
-            error
+    /// Adds this field's path, unless the error already has that of a nested field.
+    fn locate(self, mut error: FieldError) -> FieldError {
+        if error.field.is_empty() {
+            error.field = self.path.to_string();
         }
-    }
-
-    fn map<'de, V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, FieldError> {
-        let entries = match &self.node.data {
-            Data::Map(map) => Some(map.iter()),
-            Data::Null => None,
-            _ => return self.type_error("a map", ""),
-        };
-        let fields = Fields {
-            of: self,
-            entries,
-            value: None,
-        };
-        visitor
-            .visit_map(fields)
-            .map_err(|error| self.locate(error))
-    }
-
-    fn integer<'de, V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, FieldError> {
-        let visited = match &self.node.data {
-            Data::Integer(value) => visitor.visit_i64(*value),
-            Data::Null => visitor.visit_i64(0),
-            Data::Float(_) => return self.type_error("an integer", ""),
-            Data::Text(_) => return self.type_error("a number", "; remove the quotes"),
-            _ => return self.type_error("a number", ""),
-        };
-        visited.map_err(|error| self.locate(error))
-    }
-
-    fn quantity<'de, V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, FieldError> {
-        const EXPECTED: &str = "a quantity such as 500m or 1Gi";
-        match &self.node.data {
-            Data::Null => {
-                let zero = Node {
-                    line: self.node.line,
-                    data: Data::Integer(0),
-                };
-                let node = &zero;
-                visitor.visit_newtype_struct(NodeDeserializer { node, ..self })
-            }
-            Data::Text(text) if !is_quantity(text.trim()) => {
-                self.type_error(EXPECTED, "; use a number with a valid suffix")
-            }
-            Data::Text(_) | Data::Integer(_) | Data::Float(_) => visitor.visit_newtype_struct(self),
-            Data::Bool(_) | Data::List(_) | Data::Map(_) => self.type_error(EXPECTED, ""),
-        }
-    }
-
-    /// Records the fields that the API type does not define.
-    fn record_unknown_fields(self, fields: &[&'static str]) {
-        let Data::Map(map) = &self.node.data else {
-            return;
-        };
-        for (name, entry) in map {
-            if fields.contains(&name.as_str()) {
-                continue;
-            }
-            let hint = keys::hint(name, fields.iter().copied());
-            self.unknown.borrow_mut().push(FieldError {
-                line: entry.line,
-                field: Path::Name(&self.path, name).to_string(),
-                reason: format!("unknown field{hint}"),
-            });
-        }
+        error
     }
 }
 
-impl<'de> Deserializer<'de> for NodeDeserializer<'_> {
+impl IntoDeserializer<'_, FieldError> for Field<'_> {
+    type Deserializer = Self;
+
+    fn into_deserializer(self) -> Self {
+        self
+    }
+}
+
+impl<'de> Deserializer<'de> for Field<'_> {
     type Error = FieldError;
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, FieldError> {
-        let visited = match &self.node.data {
-            Data::Null => visitor.visit_unit(),
-            Data::Bool(value) => visitor.visit_bool(*value),
-            Data::Integer(value) => visitor.visit_i64(*value),
-            Data::Float(value) => visitor.visit_f64(*value),
-            Data::Text(text) => visitor.visit_str(text),
-            Data::List(_) => return self.deserialize_seq(visitor),
-            Data::Map(_) => return self.map(visitor),
+        let visited = match self.value {
+            Value::Null => visitor.visit_unit(),
+            Value::Bool(value) => visitor.visit_bool(*value),
+            Value::Number(number) => match number.as_i64() {
+                Some(integer) => visitor.visit_i64(integer),
+                None => visitor.visit_f64(number.as_f64().unwrap_or_default()),
+            },
+            Value::String(text) => visitor.visit_str(text),
+            Value::Array(_) => self.deserialize_seq(visitor),
+            Value::Object(_) => self.deserialize_map(visitor),
         };
         visited.map_err(|error| self.locate(error))
     }
 
     fn deserialize_bool<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, FieldError> {
-        match &self.node.data {
-            Data::Bool(value) => visitor.visit_bool(*value),
-            Data::Null => visitor.visit_bool(false),
-            Data::Text(_) => self.type_error("true or false", "; remove the quotes"),
+        match self.value {
+            Value::Bool(value) => visitor.visit_bool(*value),
+            Value::String(_) => self.type_error("true or false", "; remove the quotes"),
             _ => self.type_error("true or false", ""),
         }
     }
 
     fn deserialize_i32<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, FieldError> {
-        if let Data::Integer(value) = self.node.data
-            && i32::try_from(value).is_err()
-        {
-            let reason = "expected a 32-bit integer (the value is out of range)";
-            return Err(self.locate(FieldError::of(reason.to_owned())));
+        match self.value.as_i64().map(i32::try_from) {
+            Some(Err(_)) => self.type_error("a 32-bit integer", " that is out of range"),
+            _ => self.deserialize_i64(visitor),
         }
-        self.integer(visitor)
     }
 
     fn deserialize_i64<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, FieldError> {
-        self.integer(visitor)
+        match self.value {
+            Value::Number(number) if number.is_i64() => self.deserialize_any(visitor),
+            Value::String(_) => self.type_error("a number", "; remove the quotes"),
+            _ => self.type_error("an integer", ""),
+        }
     }
 
     fn deserialize_str<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, FieldError> {
-        let visited = match &self.node.data {
-            Data::Text(text) => visitor.visit_str(text),
-            Data::Null => visitor.visit_str(""),
-            Data::Bool(_) | Data::Integer(_) | Data::Float(_) => {
-                return self.type_error("a string", "; add quotes");
-            }
-            _ => return self.type_error("a string", ""),
+        let visited = match self.value {
+            Value::String(text) => visitor.visit_str(text),
+            Value::Null => visitor.visit_str(""),
+            Value::Bool(_) | Value::Number(_) => self.type_error("a string", "; add quotes"),
+            _ => self.type_error("a string", ""),
         };
         visited.map_err(|error| self.locate(error))
     }
@@ -216,8 +167,8 @@ impl<'de> Deserializer<'de> for NodeDeserializer<'_> {
     }
 
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, FieldError> {
-        match self.node.data {
-            Data::Null => visitor.visit_none(),
+        match self.value {
+            Value::Null => visitor.visit_none(),
             _ => visitor.visit_some(self),
         }
     }
@@ -227,28 +178,52 @@ impl<'de> Deserializer<'de> for NodeDeserializer<'_> {
         name: &'static str,
         visitor: V,
     ) -> Result<V::Value, FieldError> {
-        if name == "Quantity" {
-            return self.quantity(visitor);
+        const EXPECTED: &str = "a quantity such as 500m or 1Gi";
+        if name != "Quantity" {
+            return visitor.visit_newtype_struct(self);
         }
-        visitor.visit_newtype_struct(self)
+        match self.value {
+            Value::Null => visitor.visit_newtype_struct("0".into_deserializer()),
+            Value::String(text) if !is_quantity(text.trim()) => {
+                self.type_error(EXPECTED, "; use a number with a valid suffix")
+            }
+            Value::String(_) | Value::Number(_) => visitor.visit_newtype_struct(self),
+            _ => self.type_error(EXPECTED, ""),
+        }
     }
 
     fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, FieldError> {
-        let items = match &self.node.data {
-            Data::List(items) => items.as_slice(),
-            Data::Null => &[],
-            _ => return self.type_error("a list", "; start each item with a dash"),
+        let Value::Array(items) = self.value else {
+            return self.type_error("a list", "; start each item with a dash");
         };
-        let items = Items {
-            of: self,
-            items: items.iter(),
-            index: 0,
-        };
-        visitor.visit_seq(items).map_err(|error| self.locate(error))
+        let items = items.iter().enumerate().map(|(index, value)| Field {
+            value,
+            path: Path::Item(&self.path, index),
+            ..self
+        });
+        let visited = visitor.visit_seq(SeqDeserializer::new(items));
+        visited.map_err(|error| self.locate(error))
     }
 
     fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, FieldError> {
-        self.map(visitor)
+        let map = match self.value {
+            Value::Object(map) => map,
+            Value::Null => &Map::new(),
+            _ => return self.type_error("a map", ""),
+        };
+        let entries = map.iter().map(|(name, value)| {
+            let path = Path::Name(&self.path, name);
+            (
+                name.as_str(),
+                Field {
+                    value,
+                    path,
+                    ..self
+                },
+            )
+        });
+        let visited = visitor.visit_map(MapDeserializer::new(entries));
+        visited.map_err(|error| self.locate(error))
     }
 
     fn deserialize_struct<V: Visitor<'de>>(
@@ -257,87 +232,29 @@ impl<'de> Deserializer<'de> for NodeDeserializer<'_> {
         fields: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, FieldError> {
-        self.record_unknown_fields(fields);
-        self.map(visitor)
-    }
-
-    fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, FieldError> {
-        visitor.visit_unit()
+        let names = self.value.as_object().into_iter().flat_map(Map::keys);
+        for name in names.filter(|name| !fields.contains(&name.as_str())) {
+            let hint = keys::hint(name, fields.iter().copied());
+            self.unknown.borrow_mut().push(FieldError {
+                field: Path::Name(&self.path, name).to_string(),
+                reason: format!("unknown field{hint}"),
+            });
+        }
+        self.deserialize_map(visitor)
     }
 
     serde::forward_to_deserialize_any! {
         i8 i16 i128 u8 u16 u32 u64 u128 f32 f64 char bytes byte_buf unit unit_struct tuple tuple_struct enum identifier
-    }
-}
-
-struct Fields<'n> {
-    of: NodeDeserializer<'n>,
-    entries: Option<btree_map::Iter<'n, String, Entry>>,
-    value: Option<(&'n str, &'n Node)>,
-}
-
-impl<'de> MapAccess<'de> for Fields<'_> {
-    type Error = FieldError;
-
-    fn next_key_seed<K: DeserializeSeed<'de>>(
-        &mut self,
-        seed: K,
-    ) -> Result<Option<K::Value>, FieldError> {
-        let Some((name, entry)) = self.entries.as_mut().and_then(Iterator::next) else {
-            return Ok(None);
-        };
-        self.value = Some((name, &entry.value));
-        let name: StrDeserializer<'_, FieldError> = name.as_str().into_deserializer();
-        seed.deserialize(name).map(Some)
-    }
-
-    fn next_value_seed<V: DeserializeSeed<'de>>(
-        &mut self,
-        seed: V,
-    ) -> Result<V::Value, FieldError> {
-        let Some((name, node)) = self.value.take() else {
-            return Err(FieldError::of("map value without a key".to_owned()));
-        };
-        seed.deserialize(NodeDeserializer {
-            node,
-            path: Path::Name(&self.of.path, name),
-            unknown: self.of.unknown,
-        })
-    }
-}
-
-struct Items<'n> {
-    of: NodeDeserializer<'n>,
-    items: slice::Iter<'n, Node>,
-    index: usize,
-}
-
-impl<'de> SeqAccess<'de> for Items<'_> {
-    type Error = FieldError;
-
-    fn next_element_seed<T: DeserializeSeed<'de>>(
-        &mut self,
-        seed: T,
-    ) -> Result<Option<T::Value>, FieldError> {
-        let Some(node) = self.items.next() else {
-            return Ok(None);
-        };
-        let path = Path::Item(&self.of.path, self.index);
-        self.index += 1;
-        let item = NodeDeserializer {
-            node,
-            path,
-            unknown: self.of.unknown,
-        };
-        seed.deserialize(item).map(Some)
+        ignored_any
     }
 }
 
 impl FieldError {
-    fn of(reason: String) -> Self {
+    /// Creates an error without a field path.
+    pub(super) fn of(reason: String) -> Self {
         FieldError {
+            field: String::new(),
             reason,
-            ..FieldError::default()
         }
     }
 }
@@ -383,10 +300,8 @@ mod tests {
     use super::*;
     use crate::yaml;
 
-    fn node(text: &str) -> Node {
-        let mut read = yaml::read(text.as_bytes());
-        assert_eq!(read.errors, []);
-        read.nodes.remove(0)
+    fn node(text: &str) -> Value {
+        yaml::read(text.as_bytes()).expect(text).remove(0)
     }
 
     fn pod(text: &str) -> (Result<Pod, FieldError>, Vec<FieldError>) {
@@ -410,67 +325,53 @@ mod tests {
     }
 
     #[test]
-    fn type_errors_include_path_line_and_suggestion() {
-        for (text, line, expected) in [
+    fn type_errors_include_path_and_suggestion() {
+        for (text, expected) in [
             (
                 "metadata:\n  labels: {a: on}\n",
-                2,
                 "metadata.labels.a: expected a string, found a boolean; add quotes",
             ),
             (
                 "metadata:\n  annotations:\n    x.y/z: 5\n",
-                3,
                 "metadata.annotations[x.y/z]: expected a string, found a number; add quotes",
             ),
             (
                 "spec:\n  hostNetwork: 'yes'\n",
-                2,
                 "spec.hostNetwork: expected true or false, found a string; remove the quotes",
             ),
             (
                 "spec:\n  containers:\n  - name: a\n    env:\n    - {name: A, value: 1.5}\n",
-                5,
                 "spec.containers[0].env[0].value: expected a string, found a number; add quotes",
             ),
             (
                 "spec: {terminationGracePeriodSeconds: 1.5}\n",
-                1,
                 "spec.terminationGracePeriodSeconds: expected an integer, found a number",
             ),
             (
                 "spec: {priority: 5000000000}\n",
-                1,
-                "spec.priority: expected a 32-bit integer (the value is out of range)",
+                "spec.priority: expected a 32-bit integer, found a number that is out of range",
             ),
             (
                 "spec: {containers: {name: a}}\n",
-                1,
                 "spec.containers: expected a list, found a map; start each item with a dash",
             ),
             (
                 "spec: {containers: [{resources: {limits: {cpu: yes}}}]}\n",
-                1,
                 "spec.containers[0].resources.limits.cpu: expected a quantity such as 500m or 1Gi, found a boolean",
             ),
             (
                 "spec: {containers: [{resources: {limits: {memory: 1GB}}}]}\n",
-                1,
                 "spec.containers[0].resources.limits.memory: expected a quantity such as 500m or 1Gi, found a \
                  string; use a number with a valid suffix",
             ),
             (
                 "spec: {containers: [{livenessProbe: {httpGet: {port: yes}}}]}\n",
-                1,
                 "spec.containers[0].livenessProbe.httpGet.port: expected IntOrString, found a boolean",
             ),
-            (
-                "metadata: x\n",
-                1,
-                "metadata: expected a map, found a string",
-            ),
+            ("metadata: x\n", "metadata: expected a map, found a string"),
         ] {
             let error = pod(text).0.expect_err(text);
-            assert_eq!((error.line, error.to_string().as_str()), (line, expected));
+            assert_eq!(error.to_string(), expected);
         }
     }
 
@@ -480,23 +381,13 @@ mod tests {
             "metadata: {annotation: {a: b}}\nspec:\n  futureFeature: x\n  containers:\n  - name: a\n    readinesProbe: {}\n",
         );
         assert!(pod.is_ok());
-        let reported: Vec<_> = unknown
-            .iter()
-            .map(|error| (error.line, error.to_string()))
-            .collect();
+        let reported: Vec<_> = unknown.iter().map(ToString::to_string).collect();
         assert_eq!(
             reported,
             [
-                (
-                    1,
-                    "metadata.annotation: unknown field; did you mean annotations?".into()
-                ),
-                (3, "spec.futureFeature: unknown field".into()),
-                (
-                    6,
-                    "spec.containers[0].readinesProbe: unknown field; did you mean readinessProbe?"
-                        .into()
-                ),
+                "metadata.annotation: unknown field; did you mean annotations?",
+                "spec.futureFeature: unknown field",
+                "spec.containers[0].readinesProbe: unknown field; did you mean readinessProbe?",
             ]
         );
     }

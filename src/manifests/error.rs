@@ -1,6 +1,7 @@
 //! Defines the errors for loading manifests.
 
 use super::deserialize::FieldError;
+use super::yaml::SyntaxError;
 
 /// An error from loading manifests.
 #[derive(Debug, thiserror::Error)]
@@ -15,7 +16,21 @@ pub enum LoadError {
         /// The suggested fix.
         suggestion: &'static str,
     },
-    /// A manifest is invalid.
+    /// A file is not valid YAML or JSON.
+    #[error(
+        "cannot read manifest {file}{}: {error}{}",
+        .error.line().map(|line| format!(", line {line}")).unwrap_or_default(),
+        .suggestion.map(|suggestion| format!("; {suggestion}")).unwrap_or_default()
+    )]
+    Syntax {
+        /// The path of the file.
+        file: String,
+        /// The cause.
+        error: SyntaxError,
+        /// The suggested fix.
+        suggestion: Option<&'static str>,
+    },
+    /// An object is invalid.
     #[error("cannot read manifest {0}")]
     Invalid(ManifestError),
     /// Several Pods match.
@@ -47,11 +62,10 @@ pub enum LoadError {
     },
 }
 
-/// An error in a manifest, with its location.
+/// An error in an object, with its location.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "{file}, line {}: {}{error}",
-    .error.line,
+    "{file}: {}{error}",
     .object.as_ref().map(|object| format!("{object}: ")).unwrap_or_default()
 )]
 pub struct ManifestError {
@@ -59,6 +73,6 @@ pub struct ManifestError {
     pub file: String,
     /// The object, such as `ConfigMap shop/demo-config`, or `None` if unknown.
     pub object: Option<String>,
-    /// The line, field and reason.
+    /// The field and the reason.
     pub error: FieldError,
 }

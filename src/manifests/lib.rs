@@ -1,5 +1,6 @@
 //! Reads local manifests, as accepted by `kubectl apply -f`, and produces the same watch updates as a cluster.
 
+mod ambiguity;
 mod deserialize;
 mod error;
 pub mod files;

@@ -1,13 +1,13 @@
 //! Parses manifest files into objects, following the rules of `kubectl apply`, and collects all errors.
 
-use std::sync::Arc;
+use serde_json::Value;
 
-use super::deserialize::FieldError;
+use super::deserialize::{FieldError, text, type_name};
 use super::error::{LoadError, ManifestError};
 use super::files::{Files, ManifestFile};
 use super::objects::Objects;
 use super::pod::{self, PodFilter};
-use crate::yaml::{self, Data, Node};
+use super::yaml;
 
 /// The manifests to load and the criteria for selecting the Pod.
 #[derive(Debug, Clone, Default)]
@@ -23,12 +23,8 @@ pub struct LoadOptions {
 pub struct Document {
     /// The path of the file.
     pub file: String,
-    /// The content of the file.
-    pub text: Arc<[u8]>,
-    /// The parsed object, with line numbers.
-    pub node: Node,
-    /// Errors that do not prevent parsing, but that strict API server validation would report.
-    pub strict_errors: Vec<FieldError>,
+    /// The untyped object.
+    pub value: Value,
 }
 
 /// The objects and errors in the manifests, for commands that continue after an error.
@@ -44,37 +40,37 @@ pub struct ScanResult {
 
 /// Reads the objects of all namespaces without selecting a Pod.
 pub fn read(options: &LoadOptions) -> Result<Objects, Vec<LoadError>> {
-    let (collected, errors) = collect(options, None);
-    if errors.is_empty() {
+    let collected = collect(options, None);
+    if collected.errors.is_empty() {
         Ok(collected.objects)
     } else {
-        Err(errors)
+        Err(collected.errors)
     }
 }
 
 /// Reads all manifests and continues after errors.
 pub fn scan(options: &LoadOptions) -> ScanResult {
-    let (collected, errors) = collect(options, Some(Vec::new()));
+    let collected = collect(options, Some(Vec::new()));
     ScanResult {
         objects: collected.objects,
         documents: collected.documents.unwrap_or_default(),
-        errors,
+        errors: collected.errors,
     }
 }
 
 /// The results collected so far.
 struct Collected {
     objects: Objects,
-    manifest_errors: Vec<ManifestError>,
+    errors: Vec<LoadError>,
     /// `None` if the caller does not need the sources.
     documents: Option<Vec<Document>>,
 }
 
-fn collect(options: &LoadOptions, documents: Option<Vec<Document>>) -> (Collected, Vec<LoadError>) {
-    let (texts, mut errors) = options.files.read();
+fn collect(options: &LoadOptions, documents: Option<Vec<Document>>) -> Collected {
+    let (texts, errors) = options.files.read();
     let mut collected = Collected {
         objects: Objects::default(),
-        manifest_errors: Vec::new(),
+        errors,
         documents,
     };
     for text in &texts {
@@ -82,12 +78,10 @@ fn collect(options: &LoadOptions, documents: Option<Vec<Document>>) -> (Collecte
     }
     let empty = texts.iter().find(|text| text.bytes.is_empty());
     collected.objects.empty = empty.map(|text| text.name.clone());
-    let manifest_errors = std::mem::take(&mut collected.manifest_errors);
-    errors.extend(manifest_errors.into_iter().map(LoadError::Invalid));
     collected
         .objects
         .complete(options.pod_filter.namespace.as_deref());
-    (collected, errors)
+    collected
 }
 
 /// Reads the manifests, selects the Pod, and keeps the objects that the Pod can use.
@@ -124,40 +118,32 @@ fn file(text: &ManifestFile, collected: &mut Collected) {
         collected.objects.notices.push(notice);
         return;
     }
-    let documents = yaml::read(&text.bytes);
-    // Skip unrelated files, such as tool settings and test data.
-    let is_object = |node: &Node| {
-        let parts = ["apiVersion", "kind", "metadata"];
-        parts.iter().any(|part| node.get(part).is_some())
+    let documents = match yaml::read(&text.bytes) {
+        Ok(documents) => documents,
+        Err(error) => {
+            let is_template = text.bytes.windows(2).any(|two| two == b"{{");
+            collected.errors.push(LoadError::Syntax {
+                file: text.name.clone(),
+                error,
+                suggestion: is_template.then_some(
+                    "if this is a Helm template, run helm template CHART | kubesup … -f -",
+                ),
+            });
+            return;
+        }
     };
-    if text.is_discovered
-        && documents.errors.is_empty()
-        && !documents.nodes.is_empty()
-        && !documents.nodes.iter().any(is_object)
-    {
+    // Skip unrelated files, such as tool settings and test data.
+    let is_object = |value: &Value| {
+        let parts = ["apiVersion", "kind", "metadata"];
+        parts.iter().any(|part| value.get(part).is_some())
+    };
+    if text.is_discovered && !documents.is_empty() && !documents.iter().any(is_object) {
         let notice = skip_notice(&text.name, "");
         collected.objects.notices.push(notice);
         return;
     }
-    let is_template = text.bytes.windows(2).any(|two| two == b"{{");
-    for manifest_error in documents.errors {
-        let hint = if is_template {
-            "; if this is a Helm template, run helm template CHART | kubesup … -f -"
-        } else {
-            ""
-        };
-        collected.manifest_errors.push(ManifestError {
-            file: text.name.clone(),
-            object: None,
-            error: FieldError {
-                line: manifest_error.line,
-                field: String::new(),
-                reason: format!("{}{hint}", manifest_error.reason),
-            },
-        });
-    }
-    for node in documents.nodes {
-        object(text, node, collected);
+    for value in documents {
+        object(text, value, collected);
     }
 }
 
@@ -169,57 +155,53 @@ fn skip_notice(path: &str, file: &str) -> String {
     format!("skipped {path}: no Kubernetes objects")
 }
 
-fn object(file: &ManifestFile, node: Node, collected: &mut Collected) {
-    let object_name = name(&node);
+fn object(file: &ManifestFile, value: Value, collected: &mut Collected) {
+    let object_name = name(&value);
     let manifest_error = |field_error| ManifestError {
         file: file.name.clone(),
         object: object_name.clone(),
         error: field_error,
     };
-    let Some(kind) = node.text("kind") else {
-        let reason = match &node.data {
-            Data::Map(_) => "kind is missing".to_owned(),
-            other => format!("expected an object, found {}", other.kind()),
+    let Some(kind) = text(&value, "kind") else {
+        let reason = match &value {
+            Value::Object(_) => "kind is missing".to_owned(),
+            other => format!("expected an object, found {}", type_name(other)),
         };
-        collected.manifest_errors.push(manifest_error(FieldError {
-            line: node.line,
-            field: String::new(),
-            reason,
-        }));
+        let error = manifest_error(FieldError::of(reason));
+        collected.errors.push(LoadError::Invalid(error));
         return;
     };
-    if let Some(items) = node.get("items") {
-        let Data::List(items) = &items.data else {
+    if let Some(items) = value.get("items") {
+        let Value::Array(items) = items else {
             return;
         };
         // The items of a typed list such as `PodList` may omit their kind.
         let of_list = kind.strip_suffix("List").filter(|kind| !kind.is_empty());
         for item in items {
             let mut item = item.clone();
-            if let (Some(kind), Data::Map(map)) = (of_list, &mut item.data)
+            if let (Some(kind), Value::Object(map)) = (of_list, &mut item)
                 && !map.contains_key("kind")
                 && !map.contains_key("apiVersion")
             {
-                map.insert("kind".to_owned(), text(node.line, kind));
-                let version = node.text("apiVersion").unwrap_or_default();
-                map.insert("apiVersion".to_owned(), text(node.line, version));
+                map.insert("kind".to_owned(), kind.into());
+                let version = text(&value, "apiVersion").unwrap_or_default();
+                map.insert("apiVersion".to_owned(), version.into());
             }
             object(file, item, collected);
         }
         return;
     }
     let mut strict_errors = Vec::new();
-    let source = collected.documents.is_some().then(|| node.clone());
-    if let Err(field_error) = collected.objects.add(node, &mut strict_errors) {
-        collected.manifest_errors.push(manifest_error(field_error));
-    }
-    if let (Some(documents), Some(node)) = (&mut collected.documents, source) {
+    if let Some(documents) = &mut collected.documents {
         documents.push(Document {
             file: file.name.clone(),
-            text: Arc::clone(&file.bytes),
-            node,
-            strict_errors: strict_errors.clone(),
+            value: value.clone(),
         });
+    }
+    if let Err(field_error) = collected.objects.add(value, &mut strict_errors) {
+        collected
+            .errors
+            .push(LoadError::Invalid(manifest_error(field_error)));
     }
     collected
         .objects
@@ -227,19 +209,10 @@ fn object(file: &ManifestFile, node: Node, collected: &mut Collected) {
         .extend(strict_errors.into_iter().map(manifest_error));
 }
 
-fn text(line: usize, text: &str) -> yaml::Entry {
-    let data = Data::Text(text.to_owned());
-    yaml::Entry {
-        line,
-        value: Node { line, data },
-    }
-}
-
 /// Returns the object's name for messages.
-fn name(node: &Node) -> Option<String> {
-    let kind = node.text("kind")?;
-    let metadata = node.get("metadata");
-    let part = |name| metadata.and_then(|metadata| metadata.text(name));
+fn name(value: &Value) -> Option<String> {
+    let kind = text(value, "kind")?;
+    let part = |name| text(value.get("metadata")?, name);
     let name = part("name").unwrap_or("(unnamed)");
     Some(match part("namespace") {
         Some(namespace) => format!("{kind} {namespace}/{name}"),
@@ -365,7 +338,7 @@ mod tests {
     }
 
     #[test]
-    fn errors_include_file_line_object_and_field() {
+    fn errors_include_file_object_and_field() {
         let errors = load_files(&[
             ("a.yaml", "kind: [\n"),
             ("b.yaml", &format!("{A}data: 5\n---\n{A}data:\n  x: yes\n")),
@@ -374,8 +347,8 @@ mod tests {
         assert_eq!(errors.len(), 3, "{errors:#?}");
         for (error, part) in errors.iter().zip([
             "a.yaml, line 1: unclosed bracket",
-            "b.yaml, line 4: ConfigMap a: data: expected a map, found a number",
-            "b.yaml, line 10: ConfigMap a: data.x: expected a string, found a boolean; add quotes",
+            "b.yaml: ConfigMap a: data: expected a map, found a number",
+            "b.yaml: ConfigMap a: data.x: expected a string, found a boolean; add quotes",
         ]) {
             assert!(error.contains(part), "{error}\ndoes not contain\n{part}");
         }

@@ -2,6 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use base64::Engine as _;
+use base64::alphabet;
+use base64::engine::general_purpose::{GeneralPurpose, PAD};
 use k8s_openapi::Metadata;
 use k8s_openapi::api::apps::v1::{DaemonSet, Deployment, ReplicaSet, StatefulSet};
 use k8s_openapi::api::batch::v1::{CronJob, Job};
@@ -16,12 +19,12 @@ use kubesup_settings::injection::{Injection, peer_service};
 use kubesup_settings::names::SERVICE_LABEL;
 use kubesup_state::pod::is_marked_as_self;
 use kubesup_state::{Change, Delta, MAX_KEYS, PodIdentity, Replicas, WatchKey, WatchUpdate};
+use serde_json::Value;
 
-use super::deserialize::{self, FieldError};
+use super::deserialize::{self, FieldError, text};
 use super::error::ManifestError;
 use super::inject::{NotInjected, inject};
 use super::kinds::{self, Kind};
-use crate::yaml::{self, Data, Node};
 
 /// The objects in the manifests that kubesup uses.
 #[derive(Debug, Clone, Default)]
@@ -77,62 +80,61 @@ impl Objects {
     /// Adds an object, or fails if the object cannot be parsed. Appends strict validation errors to `strict_errors`.
     pub(super) fn add(
         &mut self,
-        node: impl Into<Node>,
+        mut value: Value,
         strict_errors: &mut Vec<FieldError>,
     ) -> Result<(), FieldError> {
-        let mut node = node.into();
         let (kind, reason) = kinds::kind(
-            node.text("apiVersion"),
-            node.text("kind").unwrap_or_default(),
+            text(&value, "apiVersion"),
+            text(&value, "kind").unwrap_or_default(),
         );
         let lacks_version = reason.is_some();
-        strict_errors.extend(reason.map(|reason| FieldError {
-            line: node.line,
-            field: String::new(),
-            reason,
-        }));
-        let kind_name = node.text("kind").unwrap_or_default();
+        strict_errors.extend(reason.map(FieldError::of));
+        let kind_name = text(&value, "kind").unwrap_or_default();
         *self.kinds.entry(kind_name.to_owned()).or_default() += 1;
         let Kind::Known(kind) = kind else {
             if !lacks_version {
-                self.workloads.extend(custom_workload(&node));
+                self.workloads.extend(custom_workload(&value));
             }
             return Ok(());
         };
         // The kind alone identifies the object if `apiVersion` is missing or is not a string.
-        if lacks_version && let Data::Map(map) = &mut node.data {
-            map.remove("apiVersion");
+        if lacks_version && let Value::Object(map) = &mut value {
+            map.shift_remove("apiVersion");
         }
         if kind == "StatefulSet" {
             self.stateful_sets
-                .push(deserialize::read(&node, &mut Vec::new())?);
+                .push(deserialize::read(&value, &mut Vec::new())?);
         }
         match kind {
-            "Pod" => self.pods.push(deserialize::read(&node, strict_errors)?),
+            "Pod" => self.pods.push(deserialize::read(&value, strict_errors)?),
             "ConfigMap" => {
-                drop_excess_keys(&mut node);
-                binary_data(&mut node, "binaryData", "use data for plain text")?;
+                drop_excess_keys(&mut value);
+                binary_data(&mut value, "binaryData", "use data for plain text")?;
                 self.config_maps
-                    .push(deserialize::read(&node, strict_errors)?);
+                    .push(deserialize::read(&value, strict_errors)?);
             }
             "Secret" => {
-                drop_excess_keys(&mut node);
-                binary_data(&mut node, "data", "use stringData for plain text")?;
-                self.secrets.push(deserialize::read(&node, strict_errors)?);
+                drop_excess_keys(&mut value);
+                binary_data(&mut value, "data", "use stringData for plain text")?;
+                self.secrets.push(deserialize::read(&value, strict_errors)?);
             }
-            "Service" => self.services.push(deserialize::read(&node, strict_errors)?),
-            "EndpointSlice" => self.slices.push(deserialize::read(&node, strict_errors)?),
-            "Lease" => self.leases.push(deserialize::read(&node, strict_errors)?),
-            "ServiceAccount" => self.accounts.push(deserialize::read(&node, strict_errors)?),
+            "Service" => self
+                .services
+                .push(deserialize::read(&value, strict_errors)?),
+            "EndpointSlice" => self.slices.push(deserialize::read(&value, strict_errors)?),
+            "Lease" => self.leases.push(deserialize::read(&value, strict_errors)?),
+            "ServiceAccount" => self
+                .accounts
+                .push(deserialize::read(&value, strict_errors)?),
             // kubesup only validates these kinds.
-            "Role" => drop(deserialize::read::<Role>(&node, strict_errors)?),
-            "RoleBinding" => drop(deserialize::read::<RoleBinding>(&node, strict_errors)?),
-            "ClusterRole" => drop(deserialize::read::<ClusterRole>(&node, strict_errors)?),
+            "Role" => drop(deserialize::read::<Role>(&value, strict_errors)?),
+            "RoleBinding" => drop(deserialize::read::<RoleBinding>(&value, strict_errors)?),
+            "ClusterRole" => drop(deserialize::read::<ClusterRole>(&value, strict_errors)?),
             "ClusterRoleBinding" => drop(deserialize::read::<ClusterRoleBinding>(
-                &node,
+                &value,
                 strict_errors,
             )?),
-            _ => self.workloads.push(workload(kind, &node, strict_errors)?),
+            _ => self.workloads.push(workload(kind, &value, strict_errors)?),
         }
         Ok(())
     }
@@ -357,15 +359,16 @@ impl Objects {
 }
 
 /// Saves memory by keeping only enough keys of a ConfigMap or Secret for the store to detect that it has too many.
-fn drop_excess_keys(node: &mut Node) {
-    let Data::Map(fields) = &mut node.data else {
+fn drop_excess_keys(value: &mut Value) {
+    let Value::Object(fields) = value else {
         return;
     };
-    for field in fields.values_mut() {
-        if let Data::Map(keys) = &mut field.value.data {
-            while keys.len() > MAX_KEYS + 1 {
-                keys.pop_last();
-            }
+    for keys in fields.values_mut().filter_map(Value::as_object_mut) {
+        if keys.len() > MAX_KEYS + 1 {
+            *keys = std::mem::take(keys)
+                .into_iter()
+                .take(MAX_KEYS + 1)
+                .collect();
         }
     }
 }
@@ -407,49 +410,49 @@ fn empty_slice(service: &str, object: &Service) -> EndpointSlice {
 /// Parses a workload.
 fn workload(
     kind: &'static str,
-    node: &Node,
+    value: &Value,
     strict_errors: &mut Vec<FieldError>,
 ) -> Result<Workload, FieldError> {
     let mut service_name = None;
     let mut first_ordinal = 0;
     let (metadata, template) = match kind {
         "StatefulSet" => {
-            let set: StatefulSet = deserialize::read(node, strict_errors)?;
+            let set: StatefulSet = deserialize::read(value, strict_errors)?;
             first_ordinal = Replicas::of(&set).first_ordinal().unwrap_or_default();
             let StatefulSet { metadata, spec, .. } = set;
             service_name = spec.as_ref().and_then(|spec| spec.service_name.clone());
             (metadata, spec.map(|spec| spec.template))
         }
         "Deployment" => {
-            let Deployment { metadata, spec, .. } = deserialize::read(node, strict_errors)?;
+            let Deployment { metadata, spec, .. } = deserialize::read(value, strict_errors)?;
             (metadata, spec.map(|spec| spec.template))
         }
         "DaemonSet" => {
-            let DaemonSet { metadata, spec, .. } = deserialize::read(node, strict_errors)?;
+            let DaemonSet { metadata, spec, .. } = deserialize::read(value, strict_errors)?;
             (metadata, spec.map(|spec| spec.template))
         }
         "ReplicaSet" => {
-            let ReplicaSet { metadata, spec, .. } = deserialize::read(node, strict_errors)?;
+            let ReplicaSet { metadata, spec, .. } = deserialize::read(value, strict_errors)?;
             (metadata, spec.and_then(|spec| spec.template))
         }
         "ReplicationController" => {
             let ReplicationController { metadata, spec, .. } =
-                deserialize::read(node, strict_errors)?;
+                deserialize::read(value, strict_errors)?;
             (metadata, spec.and_then(|spec| spec.template))
         }
         "CronJob" => {
-            let CronJob { metadata, spec, .. } = deserialize::read(node, strict_errors)?;
+            let CronJob { metadata, spec, .. } = deserialize::read(value, strict_errors)?;
             let job = spec.and_then(|spec| spec.job_template.spec);
             (metadata, job.map(|job| job.template))
         }
         _ => {
-            let Job { metadata, spec, .. } = deserialize::read(node, strict_errors)?;
+            let Job { metadata, spec, .. } = deserialize::read(value, strict_errors)?;
             (metadata, spec.map(|spec| spec.template))
         }
     };
     Ok(Workload {
         kind: kind.to_owned(),
-        api_version: node.text("apiVersion").unwrap_or("apps/v1").to_owned(),
+        api_version: text(value, "apiVersion").unwrap_or("apps/v1").to_owned(),
         metadata,
         service_name,
         first_ordinal,
@@ -458,41 +461,43 @@ fn workload(
 }
 
 /// Parses a custom resource that has a Pod template in `spec.template`, such as an Argo Rollout.
-fn custom_workload(node: &Node) -> Option<Workload> {
+fn custom_workload(value: &Value) -> Option<Workload> {
     // Knative rewrites the template of its Services.
-    let kind = node.text("kind").filter(|kind| *kind != "Service")?;
-    let spec = node.get("spec")?;
+    let kind = text(value, "kind").filter(|kind| *kind != "Service")?;
+    let spec = value.get("spec")?;
     let template = spec.get("template")?;
     template.get("spec")?.get("containers")?;
     let ignored = &mut Vec::new();
     Some(Workload {
         kind: kind.to_owned(),
-        api_version: node.text("apiVersion")?.to_owned(),
-        metadata: deserialize::read(node.get("metadata")?, ignored).ok()?,
-        service_name: spec.text("serviceName").map(str::to_owned),
+        api_version: text(value, "apiVersion")?.to_owned(),
+        metadata: deserialize::read(value.get("metadata")?, ignored).ok()?,
+        service_name: text(spec, "serviceName").map(str::to_owned),
         first_ordinal: 0,
         template: deserialize::read(template, ignored).ok()?,
     })
 }
 
 /// Converts base64 that Go accepts to the canonical encoding. An error names the key but never includes the value.
-fn binary_data(node: &mut Node, field: &str, suggestion: &str) -> Result<(), FieldError> {
-    let Data::Map(object) = &mut node.data else {
-        return Ok(());
-    };
-    let Some(Data::Map(keys)) = object.get_mut(field).map(|entry| &mut entry.value.data) else {
+fn binary_data(value: &mut Value, field: &str, suggestion: &str) -> Result<(), FieldError> {
+    const BASE64: GeneralPurpose = GeneralPurpose::new(
+        &alphabet::STANDARD,
+        PAD.with_decode_allow_trailing_bits(true),
+    );
+    let Some(Value::Object(keys)) = value.get_mut(field) else {
         return Ok(());
     };
     for (key, entry) in keys {
-        let Data::Text(text) = &mut entry.value.data else {
+        let Value::String(text) = entry else {
             continue;
         };
-        let binary_data = yaml::base64(text).ok_or_else(|| FieldError {
-            line: entry.line,
-            field: format!("{field}.{key}"),
-            reason: format!("invalid base64; {suggestion}"),
-        })?;
-        *text = yaml::to_base64(&binary_data);
+        let bytes = BASE64
+            .decode(text.replace(['\r', '\n'], ""))
+            .map_err(|_| FieldError {
+                field: format!("{field}.{key}"),
+                reason: format!("invalid base64; {suggestion}"),
+            })?;
+        *text = BASE64.encode(bytes);
     }
     Ok(())
 }
@@ -530,7 +535,7 @@ fn complete<T>(
 
 #[cfg(test)]
 mod tests {
-    use serde_json::{Value, json};
+    use serde_json::json;
 
     use super::*;
 
@@ -577,6 +582,20 @@ mod tests {
                 error.contains(part) && !error.contains("hunter2"),
                 "{error}"
             );
+        }
+    }
+
+    #[test]
+    fn base64_allows_newlines_and_requires_padding() {
+        let secret = |text| json!({"kind": "Secret", "data": {"k": text}});
+        let mut objects = Objects::default();
+        add(&mut objects, secret("aGVs\r\nbG8=\n")).expect("a Secret");
+        assert_eq!(
+            objects.secrets[0].data.as_ref().expect("data")["k"].0,
+            b"hello"
+        );
+        for text in ["aGVsbG8", "aGVs bG8="] {
+            add(&mut objects, secret(text)).expect_err(text);
         }
     }
 

@@ -430,7 +430,7 @@ fn package_errors_are_all_listed_without_writing() {
     assert!(
         outcome
             .log
-            .contains("manifests/all.yaml, line 3: ConfigMap x: data: "),
+            .contains("manifests/all.yaml: ConfigMap x: data: "),
         "{}",
         outcome.log
     );

@@ -18,18 +18,19 @@ pub fn check_invariants(input: &[u8]) {
         .iter()
         .filter(|byte| matches!(byte, b'\n' | b'\r'))
         .count();
-    let documents = yaml::read(input);
-    for error in &documents.errors {
-        assert!((1..=lines).contains(&error.line), "{error:?}");
-        assert!(!error.reason.contains('\n'), "{error:?}");
-    }
-    for node in documents.nodes {
-        assert!((1..=lines).contains(&node.line));
-        if let value @ Value::Object(_) = Value::from(node) {
-            let round_trip = yaml::read(value.to_string().as_bytes());
-            assert_eq!(round_trip.errors, [], "{value}");
-            let round_trip: Vec<Value> = round_trip.nodes.into_iter().map(Value::from).collect();
-            assert_eq!(round_trip, [value]);
+    match yaml::read(input) {
+        Ok(documents) => {
+            for value in documents.into_iter().filter(Value::is_object) {
+                let round_trip = yaml::read(value.to_string().as_bytes());
+                assert_eq!(round_trip.expect("valid JSON"), [value]);
+            }
+        }
+        Err(error) => {
+            assert!(
+                error.line().is_none_or(|line| (1..=lines).contains(&line)),
+                "{error:?}"
+            );
+            assert!(!error.to_string().contains('\n'), "{error:?}");
         }
     }
     let given = LoadOptions {
@@ -100,7 +101,7 @@ fn assert_cache_round_trips(observed: ObservedState) {
 fn assert_check_output_valid(survey: ScanResult, given: &LoadOptions) {
     let sources = survey.documents.into_iter().map(|document| SourceObject {
         file: document.file,
-        value: document.node.into(),
+        value: document.value,
     });
     let manifests = Manifests::new(sources, "default");
     let Ok(pods) = survey.objects.all_pods(&given.pod_filter) else {

@@ -1,17 +1,16 @@
 //! Tests that kubesup parses manifests like kubectl and the API server.
 //!
-//! For each scalar, file and field, kubesup must read the value that the server would store, or both must reject the
-//! input.
+//! kubesup must read the same value or report an error. It must read everything that real manifests need.
 
 use std::fs;
 use std::path::Path;
 
-use kubesup_manifests::{Files, LoadOptions, Objects, read};
+use kubesup_manifests::{Files, LoadOptions, Objects, read, yaml};
 use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::support::api_server::{ApiServer, User};
-use crate::support::kubectl::{dry_run_create, kubectl};
+use crate::support::kubectl::{dry_run_create, kubectl, read_locally};
 use crate::support::{block_on, repository};
 
 /// Reads a file, ignoring warnings.
@@ -59,188 +58,135 @@ fn is_within(part: &Value, whole: &Value) -> bool {
     }
 }
 
-/// Common and unusual YAML scalars.
-const SCALARS: [&str; 62] = [
-    "yes",
-    "Yes",
-    "yEs",
-    "no",
-    "on",
-    "OFF",
-    "y",
-    "N",
-    "true",
-    "True",
-    "'true'",
-    "\"on\"",
-    "~",
-    "null",
-    "NULL",
-    "''",
+/// Scalars that kubesup must read as values, separated by whitespace.
+const COMMON_SCALARS: &str = "yes Yes no on OFF y N true True 'true' \"on\" ~ null NULL '' 0755 0400 0o755 0 -1 0x1F \
+    12345678901 9223372036854775807 9223372036854776000 1.5 1.10 30.0 .5 1e3 1E+3 1e-3 1.2.3 12:30:45 2001-12-14 \
+    2001-12-14T21:59:43Z 500m 25% --a_b 0b12af +Inf = +";
+
+/// Scalars that kubesup may reject, separated by whitespace.
+const RARE_SCALARS: &str = "yEs oN tRUE nULL 0O17 08 00 -0 -0755 +12 1_000 1__0 1_ _1 1_0.5 .5_0 0X1f 0x_1 0x 0b101 \
+    -0b11 0b-1 +0xFFFFFFFFFFFFFFFF 18446744073709551616 -9223372036854775809 1. 9509425349e4 1234567890123456789e0 \
+    1e999 .inf -.INF .NaN << '<<'";
+
+/// Values with a structure that kubesup must read.
+const COMMON_STRUCTURES: [&str; 12] = [
     "",
-    "0755",
-    "0400",
-    "0o755",
-    "0O17",
-    "08",
-    "0",
-    "00",
-    "-0755",
-    "+12",
-    "1_000",
-    "0x1F",
-    "0X1f",
-    "0b101",
-    "-0b11",
-    "0x",
-    "12345678901",
-    "9223372036854775807",
-    "9223372036854775808",
-    "18446744073709551616",
-    "-9223372036854775809",
-    "1.5",
-    "30.0",
-    "1.",
-    ".5",
-    "1e3",
-    "1E+3",
-    "1e-3",
-    "9509425349e4",
-    "1.2.3",
-    "1_0.5",
-    "1e999",
-    "1__0",
-    ".inf",
-    "-.INF",
-    ".NaN",
-    "12:30:45",
-    "2001-12-14",
-    "2001-12-14T21:59:43Z",
-    "!!str yes",
-    "!!int '5'",
-    "!!float 5",
-    "!!bool yes",
-    "!!binary aGVsbG8=",
-    "=",
-    "+",
+    "{9000: a, true: b, 'on': c, a.b: }",
+    "[&a {p: 1, q: 2}, *a]",
+    "[&a {p: 1, q: 2}, {<<: *a, q: 3}]",
+    "[&a {p: 1, q: 2}, {q: 3, r: 4, <<: *a}]",
+    "[&a {p: 1, q: 2}, &b {<<: *a, q: 3, r: 4}, {<<: [*a, *b]}]",
+    "[\n1,\n2\n]",
+    "|\n  a\n  b",
+    "|+\n  a\n\n---\n# comment\n",
+    ">\n  a\n  b\n---\n",
+    "|\n---\n",
+    "|\r\n  a\r\n  b\r\n...\r\n",
 ];
 
-/// Writes one manifest for each scalar, and compares the results of kubectl and kubesup.
-fn compare_scalars(
-    description: &str,
-    manifest: impl Fn(usize, &str) -> String,
-    found: impl Fn(&Objects) -> Value,
-    path: &str,
-) {
+/// Values with a structure that kubesup may reject.
+const RARE_STRUCTURES: [&str; 18] = [
+    "!!str yes",
+    "!!int '5'",
+    "!!binary aGVsbG8=",
+    "! 5",
+    "!other 5",
+    "{a: 1, a: 2}",
+    "{on}",
+    "{<<: {a: 1}, <<: {a: 2}}",
+    "[&k on, {*k : 1}]",
+    "&a:b c",
+    "[a:]",
+    "{a:}",
+    "[?a]",
+    "'a\u{85} b'",
+    "|\n  a\u{2028}  b\n",
+    "|\n  \u{feff}a\n",
+    "1\n...\nkind: Other\n",
+    "1\n--- {kind: Other}\n",
+];
+
+/// Asserts that kubesup reads each value as kubectl does, and returns the values that kubesup rejects.
+fn compare_untyped(values: &[String]) -> Vec<&str> {
     let dir = tempfile::tempdir().expect("a directory");
-    let file = |index: usize| dir.path().join(format!("{index}.yaml"));
-    for (index, scalar) in SCALARS.iter().enumerate() {
-        fs::write(file(index), manifest(index, scalar)).expect("a file");
+    let manifest = |index: usize, value: &str| {
+        format!(
+            "apiVersion: v1\nkind: Test\nmetadata: {{name: c{index}, labels: {{}}}}\nvalue: {value}"
+        )
+    };
+    for (index, value) in values.iter().enumerate() {
+        let file = dir.path().join(format!("{index}.yaml"));
+        fs::write(file, manifest(index, value)).expect("a file");
     }
-    // One kubectl call is enough, because kubectl reports a rejected file and continues.
-    let (stored, kubectl_errors) = dry_run_create(ApiServer::shared(), dir.path());
-    let mut differences = Vec::new();
-    for (index, scalar) in SCALARS.iter().enumerate() {
-        let (file, name) = (file(index), format!("c{index}"));
-        let theirs = stored
+    // kubectl writes a large whole float without a fraction, so normalize its numbers as those of any JSON file.
+    let objects = yaml::read(&read_locally(dir.path())).expect("JSON");
+    let mut rejected = Vec::new();
+    for (index, value) in values.iter().enumerate() {
+        let name = format!("c{index}");
+        let theirs = objects
             .iter()
-            .find(|object| object["metadata"]["name"] == *name)
-            .map(|object| object.pointer(path).cloned().unwrap_or_default());
-        let is_named = |line: &&str| line.contains(&file.display().to_string());
-        let kubectl_error = kubectl_errors.lines().find(is_named).unwrap_or_default();
-        assert_eq!(
-            theirs.is_none(),
-            !kubectl_error.is_empty(),
-            "{name}: {kubectl_errors}"
-        );
-        let ours = read_file(&file).map(|objects| found(&objects));
-        // A validation error means that the server parsed the value, and this test compares only parsing. kubectl
-        // cannot use 2^63 as a key, and real objects have no such key.
-        let is_validation_error = [" is invalid: ", "unsupported map key of type: uint64"]
-            .iter()
-            .any(|known| kubectl_error.contains(known))
-            && ours.is_ok();
-        if !is_validation_error && theirs.as_ref() != ours.as_ref().ok() {
-            differences.push(format!(
-                "{scalar}: stored {theirs:?} {kubectl_error:?}, read {ours:?}"
-            ));
+            .filter(|object| object["metadata"]["name"] == *name);
+        match yaml::read(manifest(index, value).as_bytes()) {
+            Ok(ours) => assert_eq!(ours, theirs.cloned().collect::<Vec<_>>(), "{value:?}"),
+            Err(_) => rejected.push(value.as_str()),
         }
     }
-    assert!(
-        differences.is_empty(),
-        "{description}:\n{}",
-        differences.join("\n")
-    );
+    rejected
+}
+
+#[test]
+#[ignore = "needs kubectl: run make test"]
+fn common_yaml_matches_kubectl() {
+    let values = COMMON_SCALARS.split_whitespace().chain(COMMON_STRUCTURES);
+    let values: Vec<_> = values.map(str::to_owned).collect();
+    assert_eq!(compare_untyped(&values), [""; 0]);
+}
+
+#[test]
+#[ignore = "needs kubectl: run make test"]
+fn rare_yaml_matches_kubectl_or_is_rejected() {
+    let keys = COMMON_SCALARS
+        .split_whitespace()
+        .chain(RARE_SCALARS.split_whitespace());
+    let keys = keys.map(|key| format!("{{{key}: {{a: 1}}}}"));
+    let values = RARE_SCALARS.split_whitespace().chain(RARE_STRUCTURES);
+    let values: Vec<_> = values.map(str::to_owned).chain(keys).collect();
+    compare_untyped(&values);
 }
 
 #[test]
 #[ignore = "needs an API server and kubectl: run make test"]
-fn scalar_in_string_field_matches_api_server() {
-    compare_scalars(
-        "a string",
-        |index, scalar| {
-            format!(
-                "apiVersion: v1\nkind: ConfigMap\nmetadata: {{name: c{index}}}\ndata:\n  k: {scalar}\n"
-            )
-        },
-        |objects| json!(objects.config_maps[0].data.as_ref().expect("data")["k"]),
-        "/data/k",
-    );
-}
-
-#[test]
-#[ignore = "needs an API server and kubectl: run make test"]
-fn scalar_in_boolean_field_matches_api_server() {
-    compare_scalars(
-        "a boolean",
-        |index, scalar| {
-            format!(
-                "apiVersion: v1\nkind: ConfigMap\nmetadata: {{name: c{index}}}\nimmutable: {scalar}\n"
-            )
-        },
-        |objects| json!(objects.config_maps[0].immutable),
-        "/immutable",
-    );
-}
-
-#[test]
-#[ignore = "needs an API server and kubectl: run make test"]
-fn scalar_in_number_field_matches_api_server() {
-    compare_scalars(
-        "a number",
-        |index, scalar| {
-            format!(
-                "apiVersion: v1\nkind: Pod\nmetadata: {{name: c{index}}}\nspec:\n  priority: 0\n  containers: [{{name: a, image: x}}]\n  \
-                 activeDeadlineSeconds: {scalar}\n"
-            )
-        },
-        |objects| {
-            json!(
-                objects.pods[0]
-                    .spec
-                    .as_ref()
-                    .expect("a spec")
-                    .active_deadline_seconds
-            )
-        },
-        "/spec/activeDeadlineSeconds",
-    );
-}
-
-#[test]
-#[ignore = "needs an API server and kubectl: run make test"]
-fn scalar_as_key_matches_api_server() {
-    compare_scalars(
-        "a key",
-        |index, scalar| {
-            let scalar = if scalar.is_empty() { "a" } else { scalar };
-            format!(
-                "apiVersion: v1\nkind: ConfigMap\nmetadata: {{name: c{index}}}\ndata: {{? {scalar} : 'x'}}\n"
-            )
-        },
-        |objects| json!(objects.config_maps[0].data),
-        "/data",
-    );
+fn field_types_match_api_server() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let mut files = Vec::new();
+    for (field, path) in [
+        ("nodeSelector: {k: VALUE}", "/nodeSelector"),
+        (
+            "automountServiceAccountToken: VALUE",
+            "/automountServiceAccountToken",
+        ),
+        ("activeDeadlineSeconds: VALUE", "/activeDeadlineSeconds"),
+    ] {
+        for value in [
+            "~", "yes", "'true'", "0644", "30.0", "1.5", "'5'", "[]", "{}",
+        ] {
+            let (name, field) = (format!("c{}", files.len()), field.replace("VALUE", value));
+            let file = dir.path().join(format!("{name}.yaml"));
+            let spec = format!("{{containers: [{{name: a, image: x}}], {field}}}");
+            let pod =
+                format!("apiVersion: v1\nkind: Pod\nmetadata: {{name: {name}}}\nspec: {spec}\n");
+            fs::write(&file, pod).expect("a file");
+            files.push((name, file, field, path));
+        }
+    }
+    // One kubectl call is enough, because kubectl reports a rejected file and continues.
+    let (stored, errors) = dry_run_create(ApiServer::shared(), dir.path());
+    for (name, file, field, path) in files {
+        let value = |pod: &Value| pod["spec"].pointer(path).cloned();
+        let theirs = stored.iter().find(|pod| pod["metadata"]["name"] == *name);
+        let ours = read_file(&file).map(|objects| value(&json!(objects.pods[0])));
+        assert_eq!(ours.ok(), theirs.map(value), "{field}: {errors}");
+    }
 }
 
 /// Returns the parsed objects, keyed by kind, namespace and name. For a workload, returns only the Pod template.
@@ -334,41 +280,6 @@ fn each_file_matches_api_server_result() {
         }
     }
     assert!(differences.is_empty(), "{}", differences.join("\n"));
-}
-
-/// Sends YAML directly to the API server with strict field validation.
-fn post(text: &str) -> Result<String, String> {
-    let path = "/api/v1/namespaces/default/configmaps?dryRun=All&fieldValidation=Strict";
-    let request = http::Request::post(path)
-        .header("Content-Type", "application/yaml")
-        .body(text.as_bytes().to_vec())
-        .expect("a request");
-    let response = block_on(ApiServer::shared().client().request_text(request));
-    response.map_err(|error| error.to_string())
-}
-
-#[test]
-#[ignore = "needs an API server: run make test"]
-fn duplicate_key_is_rejected_like_api_server() {
-    let map = |data: &str| {
-        format!("apiVersion: v1\nkind: ConfigMap\nmetadata: {{name: twice}}\ndata: {data}\n")
-    };
-    post(&map("{a: '1', b: '2'}")).expect("distinct keys are accepted");
-    let dir = tempfile::tempdir().expect("a directory");
-    let file = dir.path().join("a.yaml");
-    for text in [
-        map("{a: '1', a: '2'}"),
-        map("{a: '1', \"a\": '2'}"),
-        map("{a: '1'}\ndata: {b: '2'}"),
-    ] {
-        let rejection = post(&text).expect_err("the API server rejects duplicate keys");
-        assert!(rejection.contains("already set"), "{rejection}");
-        fs::write(&file, &text).expect("a file");
-        let error = read_file(&file)
-            .map(|_| ())
-            .expect_err("kubesup rejects duplicate keys");
-        assert!(error.contains("first defined on line"), "{error}");
-    }
 }
 
 /// Builds an object that has every field in the API server's schema, with empty values.

@@ -69,6 +69,18 @@ pub fn dry_run_create(server: &ApiServer, manifests: &Path) -> (Vec<Value>, Stri
     (objects, String::from_utf8(output.stderr).expect("text"))
 }
 
+/// Returns the objects that kubectl reads from the manifests as concatenated JSON, without the files that it rejects.
+/// Each object has `metadata.labels`.
+pub fn read_locally(manifests: &Path) -> Vec<u8> {
+    let output = Command::new(kubectl_program())
+        .args(["label", "--local", "absent-", "-o", "json", "-f"])
+        .arg(manifests)
+        .env_remove("KUBECONFIG")
+        .output()
+        .expect("the program starts");
+    output.stdout
+}
+
 fn run(program: &Path, arguments: &[&str], input: &str) -> ToolResult {
     let mut child = Command::new(program)
         .args(arguments)

@@ -109,7 +109,9 @@ fn read_package(
 
 fn load_error(error: &LoadError) -> Finding {
     match error {
-        LoadError::Read { path: file, .. } | LoadError::Empty { file, .. } => {
+        LoadError::Read { path: file, .. }
+        | LoadError::Syntax { file, .. }
+        | LoadError::Empty { file, .. } => {
             Finding::new(Rule::Manifest, error.to_string()).in_file(file)
         }
         LoadError::Invalid(error) => manifest_error(Rule::Manifest, error),
