@@ -7,7 +7,7 @@ use super::error::{LoadError, ManifestError};
 use super::files::{Files, ManifestFile};
 use super::objects::Objects;
 use super::pod::{self, PodFilter};
-use super::yaml;
+use super::yaml::{self, SyntaxError};
 
 /// The manifests to load and the criteria for selecting the Pod.
 #[derive(Debug, Clone, Default)]
@@ -111,6 +111,9 @@ const IGNORED_FILES: [&str; 7] = [
     "package-lock.json",
 ];
 
+/// Text that identifies a Helm template. Braces do not, because a ConfigMap can contain Handlebars templates.
+const HELM_SYNTAX: [&str; 3] = ["{{-", ".Values.", ".Release."];
+
 fn file(text: &ManifestFile, collected: &mut Collected) {
     let file = text.name.rsplit('/').next().unwrap_or_default();
     if text.is_discovered && IGNORED_FILES.contains(&file) {
@@ -118,10 +121,16 @@ fn file(text: &ManifestFile, collected: &mut Collected) {
         collected.objects.notices.push(notice);
         return;
     }
+    let contains = |part: &str| String::from_utf8_lossy(&text.bytes).contains(part);
     let documents = match yaml::read(&text.bytes) {
         Ok(documents) => documents,
+        // The configuration files of other tools often have tags, or keys such as `on`.
+        Err(SyntaxError::Ambiguous { .. }) if text.is_discovered && !contains("apiVersion") => {
+            collected.objects.notices.push(skip_notice(&text.name, ""));
+            return;
+        }
         Err(error) => {
-            let is_template = text.bytes.windows(2).any(|two| two == b"{{");
+            let is_template = HELM_SYNTAX.into_iter().any(contains);
             collected.errors.push(LoadError::Syntax {
                 file: text.name.clone(),
                 error,
@@ -361,20 +370,25 @@ mod tests {
             ("kustomization.yaml", "resources: [a.yaml]\n"),
             ("values.yaml", "a: {{ .Values.a }}\n"),
             (".prettierrc.json", "{\"tabWidth\": 2}"),
+            ("workflow.yaml", "on: push\nscript: !reference [a]\n"),
         ]);
         let notes = objects.expect("objects").notices;
-        assert_eq!(notes.len(), 3, "{notes:#?}");
+        assert_eq!(notes.len(), 4, "{notes:#?}");
         assert!(notes[1].contains("use -k /"), "{notes:#?}");
         // A file that is named explicitly is never skipped.
         let directory = directory(&[("a.json", "{\"tabWidth\": 2}")]);
         let errors = load(&options(&[directory.path().join("a.json")])).expect_err("an error");
         assert!(errors[0].to_string().contains("kind is missing"));
+        assert!(load_files(&[("a.yaml", &format!("{A}data: {{on: x}}\n"))]).is_err());
     }
 
     #[test]
     fn helm_template_error_includes_hint() {
         let errors = load_files(&[("a.yaml", "kind: {{ .Values.kind }}\n")]).expect_err("an error");
         assert!(errors[0].contains("helm template"), "{errors:#?}");
+        let handlebars = format!("{A}data:\n  a: '{{{{cfg.a}}}}'\n b: x\n");
+        let errors = load_files(&[("a.yaml", &handlebars)]).expect_err("an error");
+        assert!(!errors[0].contains("helm template"), "{errors:#?}");
     }
 
     #[test]
