@@ -82,7 +82,7 @@ rules! {
     RolloutNoHealthCheck "rollout-no-health-check" Warning "A canary rollout has no health check, so it detects a bad edit only if the program exits or rejects the edit";
     RolloutUncheckedReload "rollout-unchecked-reload" Warning "A group of one reloads by signal without a check, so its canary rollout can complete with an edit that the program ignored";
     // The Pod never starts.
-    ProbeDeadlock "probe-deadlock" Error "A liveness or startup probe fails while kubesup waits for a dependency, so the kubelet kills the container";
+    ProbeDeadlock "probe-deadlock" Error "A liveness or startup probe uses kubesup's /readyz, /services or /census, which fail while kubesup waits, so the kubelet kills the container";
     MinMembers "min-members" Error "The group can never reach min-members, for example because the StatefulSet uses `OrderedReady`";
 }
 

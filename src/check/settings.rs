@@ -145,7 +145,7 @@ fn key_of(input: &CheckInput<'_>, pod_layer: &Layer, key: Key) -> Option<String>
         PodField::Container(_) => Some(match origin {
             Origin::Environment => key.environment_name(),
             Origin::HabitatEnvironment => key.habitat_environment_name(),
-            _ => input.subject.container_field("args"),
+            _ => input.subject.flags_field(),
         }),
         PodField::Derived(_) => None,
     }

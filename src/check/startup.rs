@@ -1,6 +1,6 @@
 //! Converts the errors and warnings that `kubesup run` would report at startup into findings.
 
-use kubesup_render::error::ConfigErrors;
+use kubesup_render::error::{ConfigError, ConfigErrorKind, ConfigErrors};
 use kubesup_render::package::error::{DirectoryError, DirectoryWarning};
 use kubesup_render::package::shebang::shebang;
 use kubesup_render::package::{Package, binds};
@@ -35,7 +35,14 @@ pub fn directory_warnings(warnings: &[DirectoryWarning]) -> Vec<Finding> {
 
 /// Converts the errors that reject a configuration.
 pub fn configuration_errors(errors: &ConfigErrors) -> Vec<Finding> {
-    let convert = |error| Finding::located(Rule::Configuration, error);
+    let convert = |error: &ConfigError| {
+        let finding = Finding::located(Rule::Configuration, error);
+        if error.kind == ConfigErrorKind::Link {
+            finding.with_setting(Key::Link)
+        } else {
+            finding
+        }
+    };
     errors.errors().iter().map(convert).collect()
 }
 

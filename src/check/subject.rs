@@ -54,6 +54,14 @@ impl Subject {
         format!("containers[{name}].{field}")
     }
 
+    /// Returns the key of the field that has kubesup's flags.
+    pub fn flags_field(&self) -> String {
+        let has_args = self
+            .manifest()
+            .is_some_and(|container| container.args.is_some());
+        self.container_field(if has_args { "args" } else { "command" })
+    }
+
     /// Returns the service account name, also from the deprecated `serviceAccount` field.
     pub(crate) fn service_account(&self) -> String {
         let named = self.pod.spec.as_ref().and_then(|spec| {

@@ -99,7 +99,7 @@ fn command_line(subject: &Subject, argv: Vec<String>, read: &mut ContainerInputs
         Ok(_) => return,
         Err(problems) => problems,
     };
-    let field = subject.container_field("args");
+    let field = subject.flags_field();
     read.findings.extend(problems.into_iter().map(|problem| {
         let problem = Audience::Trusted.view(&problem);
         Finding::new(Rule::Setting, format!("{command_text}: {problem}"))

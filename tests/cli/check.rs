@@ -153,12 +153,24 @@ fn invalid_setting_names_its_source() {
             "containers[demo].args",
         ),
         (
+            with_field(GOOD, "command: [kubesup, run, --gruop, blue, --, demo]"),
+            "containers[demo].command",
+        ),
+        (
             with_field(GOOD, "args: [run, --gruop, blue, --, demo]"),
             "containers[demo].args",
         ),
     ] {
         assert_findings(&manifests, &[("setting", key)]);
     }
+}
+
+#[test]
+fn unreadable_object_is_not_also_reported_as_missing() {
+    assert_eq!(
+        findings(&format!("{GOOD}data: {{port: 80}}\n")),
+        ["manifest: all.yaml, ConfigMap demo-config, data.port"]
+    );
 }
 
 #[test]

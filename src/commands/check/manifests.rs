@@ -25,9 +25,9 @@ pub(super) fn report(loaded: LoadedManifests) -> Report {
     objects.workloads.clear();
     let mut findings: Vec<Finding> = errors.iter().map(load_error).collect();
     let users = match users {
+        // The Pod or its objects may be in a manifest that failed to load.
+        _ if !errors.is_empty() => Vec::new(),
         Ok(users) => users,
-        // The Pod may be in a manifest that failed to load.
-        Err(_) if !errors.is_empty() => Vec::new(),
         Err(no_subject) => {
             findings.push(no_subject);
             Vec::new()
@@ -109,11 +109,15 @@ fn read_package(
 
 fn load_error(error: &LoadError) -> Finding {
     match error {
-        LoadError::Read { path: file, .. }
-        | LoadError::Syntax { file, .. }
-        | LoadError::Empty { file, .. } => {
+        LoadError::Read { path: file, .. } | LoadError::Empty { file, .. } => {
             Finding::new(Rule::Manifest, error.to_string()).in_file(file)
         }
+        LoadError::Syntax {
+            file, error: cause, ..
+        } => Finding {
+            line: cause.line(),
+            ..Finding::new(Rule::Manifest, error.to_string()).in_file(file)
+        },
         LoadError::Invalid(error) => manifest_error(Rule::Manifest, error),
         LoadError::SeveralPods { .. } | LoadError::NoSuchPod { .. } => {
             Finding::new(Rule::NoPod, error.to_string())

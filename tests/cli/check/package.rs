@@ -166,3 +166,12 @@ fn package_without_program_is_error() {
     assert_eq!(outcome.code, Some(1), "{outcome:?}");
     assert!(outcome.stdout.contains("no program to run"), "{outcome:?}");
 }
+
+#[test]
+fn missing_link_target_names_annotation() {
+    let linked = annotated("kubesup.dev/link: missing.conf=/etc/demo.conf");
+    assert_eq!(
+        findings_in(&package(&linked, "config/demo.conf", "")),
+        ["configuration: all.yaml, StatefulSet default/demo, kubesup.dev/link"]
+    );
+}
