@@ -161,6 +161,11 @@ health-check-timeout: 60s
 # files.
 # reconfigure: signal:HUP
 
+# Evidence that the program accepted a reload: "workers" (it has a new worker process) or output:TEXT (it prints the
+# text). Without this evidence within reconfigure-timeout, the reload fails. Works with the reconfigure hook, and with
+# every reload method except restart. output:TEXT implies output: pipe.
+# reconfigure-confirm: workers
+
 # Credentials for the HTTP request of the reconfigure setting: files/NAME for a service file, or an absolute path. The
 # file contains USER:PASSWORD for basic authentication, or a bearer token. kubesup reads the file for each request.
 # reconfigure-credentials: files/token
@@ -170,7 +175,7 @@ health-check-timeout: 60s
 # the check setting can validate it.
 # watch: /etc/app,/etc/tls
 
-# Timeout for the reconfigure hook, or for the method in the reconfigure setting.
+# Timeout for the reconfigure hook or the method in the reconfigure setting, including the confirmation.
 reconfigure-timeout: 60s
 
 # Timeout for the file-updated hook.

@@ -93,7 +93,8 @@ fn verification(target: &Target<'_>) -> Vec<Finding> {
                 ]),
         );
     }
-    let is_signal = matches!(settings.reconfigure, Some(Reconfigure::Signal(_)));
+    let is_signal = matches!(settings.reconfigure, Some(Reconfigure::Signal(_)))
+        && settings.reconfigure_confirm.is_none();
     let has_check = settings.check.is_some() || package.hooks.contains_key(&Hook::Check);
     // In a larger group, the canary restarts to prove that the program accepts the edit.
     if is_signal && !target.subject.is_replicated && !has_check {

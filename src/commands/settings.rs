@@ -87,7 +87,7 @@ pub(super) fn heading(key: Key) -> &'static str {
         Key::Check | Key::CheckTimeout | Key::Reconfigure | Key::ReconfigureTimeout | Key::FileUpdatedTimeout | Key::Debounce
         | Key::DebounceMax | Key::RestartInterval | Key::StabilityWindow | Key::Rollback
         | Key::Rollout | Key::RolloutMaxUnavailable | Key::RolloutTimeout
-        | Key::ReconfigureCredentials
+        | Key::ReconfigureConfirm | Key::ReconfigureCredentials
             => "Configuration changes",
         Key::HealthCheck | Key::HealthCheckInterval | Key::HealthCheckTimeout | Key::HealthCheckThreshold
         | Key::HealthCheckStartDelay | Key::OnHealthFailure

@@ -93,6 +93,14 @@ impl Applied {
         paths.cloned().collect()
     }
 
+    /// Returns whether `reconfigure` would deliver only the files that the program is last known to have loaded.
+    pub(crate) fn is_restored_by(&self, rendered: &Files) -> bool {
+        let is_delivered =
+            |path: &String| is_data(path) && part(path).hook(rendered) == Some(Hook::Reconfigure);
+        let known = self.files.as_ref();
+        known.is_some_and(|files| !differing(files, rendered).any(is_delivered))
+    }
+
     /// Returns the files that the program may not have applied. A path can occur twice.
     fn changed<'a>(&'a self, rendered: &'a Files) -> impl Iterator<Item = &'a String> {
         let known = self.files.iter();

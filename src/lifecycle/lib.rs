@@ -47,4 +47,4 @@ pub use machine::Lifecycle;
 pub use message::{Command, Event, Now, RestartPermit, Scope, Verification};
 pub use notice::{Drained, EXITED_CLEANLY, Notice};
 pub use policy::{CheckKind, Drain, Policy, ReconfigureKind};
-pub use reconfigure::ReloadError;
+pub use reconfigure::{ReloadError, ReloadFailure};

@@ -27,6 +27,8 @@ pub struct Lifecycle {
     jitter: Jitter,
     /// The most recently rendered files on disk.
     rendered: Option<Arc<Files>>,
+    /// When kubesup last began to write different files.
+    changed_at: Duration,
     /// The environment for the next process.
     environment: EnvironmentDigest,
     /// The environment of the last render.
@@ -186,6 +188,7 @@ impl Lifecycle {
             jitter: Jitter::new(policy.seed),
             policy,
             rendered: None,
+            changed_at: Duration::ZERO,
             environment: EnvironmentDigest::default(),
             rendered_in: EnvironmentDigest::default(),
             applied: Applied::default(),
@@ -300,6 +303,7 @@ impl Lifecycle {
                 };
                 self.on_ended(job, end, now, &mut commands);
             }
+            Event::Confirmed { since } => self.on_confirmed(since, now, &mut commands),
             Event::Drained(drained) => self.on_drained(drained, now, &mut commands),
             Event::Remaining(remaining) => self.on_remaining(remaining, now, &mut commands),
             Event::CleanedUp => self.on_cleaned_up(now, &mut commands),
@@ -477,6 +481,7 @@ impl Lifecycle {
 }
 
 mod cleanup;
+mod confirmation;
 mod control;
 mod decisions;
 mod demotion;

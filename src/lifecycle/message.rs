@@ -60,6 +60,12 @@ pub enum Event {
         /// Details of the exit.
         cause: ExitCause,
     },
+    /// The program has confirmed a reload. The response to
+    /// [`Lifecycle::awaited_confirmation`](crate::Lifecycle::awaited_confirmation).
+    Confirmed {
+        /// The time that the lifecycle specified, which identifies the change.
+        since: Duration,
+    },
     /// This Pod's endpoints no longer serve traffic or do not exist. The response to [`Command::Drain`].
     Drained(Drained),
     /// Processes remain after the program exited. Sent once for each [`Command::Cleanup`] and

@@ -4,6 +4,8 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kubesup_settings::{Confirmation, private};
+
 use super::action::Paths;
 use super::restart::{Jitter, hook_backoff};
 use super::{Files, Hook};
@@ -18,6 +20,18 @@ pub(super) struct RunningReload {
     pub(super) changed: Paths,
     /// The files that were written after the hook started.
     pub(super) overwritten: Paths,
+    /// When the hook started.
+    pub(super) since: Duration,
+    pub(super) step: ReloadStep,
+}
+
+/// The progress of a running reload.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum ReloadStep {
+    /// The hook or the method is running.
+    Notifying,
+    /// The hook or the method has succeeded, and the program must confirm the reload by this time.
+    Confirming { until: Duration },
 }
 
 /// The reload state of one main process.
@@ -34,6 +48,10 @@ pub(super) struct Reconfigure {
     pub(super) signaled_at: Option<Duration>,
     /// When to repeat the last signal of a burst.
     pub(super) repeat_at: Option<Duration>,
+    /// The files of the last `reconfigure` attempt, if it failed or has no result.
+    pub(super) incomplete: Option<Arc<Files>>,
+    /// The time until which the program may still confirm an earlier reload.
+    pub(super) quiet_until: Option<Duration>,
     attempts: u32,
     /// The error of the last attempt, while a hook is failing.
     last: Option<ReloadError>,
@@ -95,22 +113,53 @@ impl Reconfigure {
 pub struct ReloadError {
     /// The `reconfigure` or `file-updated` hook.
     pub hook: Hook,
-    /// The exit status.
-    pub code: i32,
-    /// The cause, if no process ran that could log it.
-    pub cause: Option<String>,
+    /// The cause.
+    pub failure: ReloadFailure,
+}
+
+/// The cause of a failed reload.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ReloadFailure {
+    /// The hook exited with this status.
+    Status(i32),
+    /// No process ran that could log the cause, which is this message.
+    NoProcess(String),
+    /// The hook or the method succeeded, but the program did not confirm the reload.
+    Unconfirmed {
+        /// The evidence that kubesup waited for.
+        expected: Confirmation,
+        /// How long kubesup waited.
+        timeout: Duration,
+    },
+}
+
+impl ReloadError {
+    /// Returns whether the program refused the reload, as far as `reconfigure-confirm` can determine.
+    pub fn is_unconfirmed(&self) -> bool {
+        matches!(self.failure, ReloadFailure::Unconfirmed { .. })
+    }
 }
 
 impl fmt::Display for ReloadError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.cause {
-            Some(cause) => write!(f, "{} failed: {cause}", self.hook.name()),
-            None => write!(
-                f,
-                "{} failed with status {}",
-                self.hook.subject(),
-                self.code
-            ),
+        match &self.failure {
+            ReloadFailure::Status(code) => {
+                write!(f, "{} failed with status {code}", self.hook.subject())
+            }
+            ReloadFailure::NoProcess(cause) => write!(f, "{} failed: {cause}", self.hook.name()),
+            ReloadFailure::Unconfirmed { expected, timeout } => {
+                write!(f, "the program did not confirm the reload: ")?;
+                match expected {
+                    Confirmation::Workers => {
+                        write!(f, "waited {timeout:?} for a new worker process")
+                    }
+                    Confirmation::Output(text) => write!(
+                        f,
+                        "waited {timeout:?} for the output in reconfigure-confirm: {}",
+                        private::mark(&format!("{text:?}"))
+                    ),
+                }
+            }
         }
     }
 }
@@ -123,8 +172,7 @@ mod tests {
     fn fail(reconfigure: &mut Reconfigure, jitter: &mut Jitter) -> Duration {
         let error = ReloadError {
             hook: Hook::Reconfigure,
-            code: 4,
-            cause: None,
+            failure: ReloadFailure::Status(4),
         };
         reconfigure.failed(error, Duration::ZERO, jitter)
     }

@@ -20,12 +20,13 @@ pub(crate) mod signals;
 pub(crate) mod spawn;
 mod tail;
 pub mod terminal;
+mod text_watch;
 pub mod users;
 
 use std::io;
 
 pub use arg_max::size_error as no_room;
-pub use descendants::{CleanupSpec, CleanupStep, NextScan, ProcessCleanup};
+pub use descendants::{CleanupSpec, CleanupStep, NextScan, ProcessCleanup, new_worker};
 pub use format::{Format, Labels, StderrTo};
 pub use launch::launch;
 pub use log_file::LogAccess;
@@ -34,6 +35,7 @@ pub use output::{Forwarding, OutputMode};
 pub use reaper::{GroupRole, Processes, Reaped};
 pub use signals::{Signal, Signals};
 pub use spawn::{Child, Copying, Exit, ProcessSpec, SpawnError, Stdin};
+pub use text_watch::TextWatch;
 pub use users::Ids;
 
 /// Blocks `SIGCHLD` so that a `signalfd` can receive it, unblocks all other signals, and makes kubesup a subreaper if

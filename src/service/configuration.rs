@@ -324,8 +324,12 @@ impl Configuration {
                 NextJob::InterruptCheck => self.interrupt(now),
                 NextJob::Validate(candidate, revision) => {
                     // The `check` setting puts the candidate's files where the program reads them.
-                    if self.current.settings().check.is_some()
-                        && let Some(until) = facts.program.reads_files_until()
+                    let reading = match self.current.settings().check {
+                        Some(_) => facts.program.reads_files_until(),
+                        None => None,
+                    };
+                    // A confirmation does not name the edit that it is for.
+                    if let Some(until) = reading.max(facts.program.may_confirm_until())
                         && now < until
                     {
                         return Some(until);

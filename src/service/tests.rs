@@ -2,6 +2,7 @@
 
 mod binds;
 mod check_hook;
+mod confirmation;
 mod jitter;
 mod leadership;
 mod offline;

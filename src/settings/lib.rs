@@ -56,7 +56,7 @@ pub use lease::{RoleLabel, is_of_other_group, lease_name};
 pub use lease_times::{LeaseTimes, OnLost};
 pub use link::{Link, OnConflict};
 pub use min_members::MinMembers;
-pub use reconfigure::{Credentials, Reconfigure};
+pub use reconfigure::{Confirmation, Credentials, Reconfigure};
 pub use remaining::RemainingProcesses;
 pub use resolve::resolve;
 pub use rollout::{MaxUnavailable, Rollout, rollout_state_name};

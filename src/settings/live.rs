@@ -71,6 +71,7 @@ mod tests {
             Key::LogFormat => "json",
             Key::HealthCheck => "tcp://:1",
             Key::Reconfigure => "signal:HUP",
+            Key::ReconfigureConfirm => "workers",
             Key::ReconfigureCredentials => "files/token",
             Key::HealthCheckThreshold => "9",
             Key::OnHealthFailure => "restart",

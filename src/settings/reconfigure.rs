@@ -20,6 +20,28 @@ pub enum Reconfigure {
     None,
 }
 
+/// The evidence that the program has accepted a reload.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Confirmation {
+    /// The program has a new worker process that stays alive.
+    Workers,
+    /// The program prints this text.
+    Output(String),
+}
+
+impl Confirmation {
+    /// Parses `workers` or `output:TEXT`. Whitespace around the text is ignored.
+    pub fn parse(text: &str) -> Result<Confirmation, String> {
+        match text.strip_prefix("output:").map(str::trim) {
+            None if text == "workers" => Ok(Confirmation::Workers),
+            Some(output) if !output.is_empty() => Ok(Confirmation::Output(output.to_owned())),
+            _ => Err(format!(
+                "invalid confirmation {text:?}: expected workers or output:TEXT"
+            )),
+        }
+    }
+}
+
 /// The file that contains the credentials for [`Reconfigure::Http`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Credentials {
@@ -117,6 +139,20 @@ mod tests {
             (r#"exec:["a b"]"#, words(&["a b"])),
         ] {
             assert_eq!(Reconfigure::parse(text), Ok(expected), "{text}");
+        }
+    }
+
+    #[test]
+    fn parses_confirmations() {
+        assert_eq!(Confirmation::parse("workers"), Ok(Confirmation::Workers));
+        let output = Confirmation::Output("level: reloaded".to_owned());
+        assert_eq!(Confirmation::parse("output: level: reloaded"), Ok(output));
+        for text in ["worker", "workers:2", "output", "output: ", "reloaded"] {
+            let error = Confirmation::parse(text).expect_err(text);
+            assert!(
+                error.ends_with("expected workers or output:TEXT"),
+                "{error}"
+            );
         }
     }
 

@@ -23,8 +23,8 @@ use super::supervision::{
 };
 use super::table::table;
 use super::{
-    BindingMode, Credentials, FileModes, Key, LogFormat, MaxUnavailable, MinMembers, OnConflict,
-    OnExit, OnLost, Reconfigure, RoleLabel, Rollout, Settings, Topology,
+    BindingMode, Confirmation, Credentials, FileModes, Key, LogFormat, MaxUnavailable, MinMembers,
+    OnConflict, OnExit, OnLost, Reconfigure, RoleLabel, Rollout, Settings, Topology,
 };
 
 /// Resolves the layers, with the Pod's layer between `below_pod` and `above_pod`.
@@ -117,5 +117,31 @@ fn read(from: &mut Reader<'_>) -> Settings {
     for problem in settings.lease.problems() {
         from.problem(Key::LeaseDuration, problem);
     }
+    if let Some((key, reason)) = confirmation_conflict(&settings) {
+        from.problem(key, reason.to_owned());
+    }
     settings
+}
+
+/// Returns the setting to remove and the reason, if `reconfigure-confirm` cannot work with the other settings.
+fn confirmation_conflict(settings: &Settings) -> Option<(Key, &'static str)> {
+    match (
+        settings.reconfigure_confirm.as_ref()?,
+        &settings.reconfigure,
+    ) {
+        (_, Some(Reconfigure::Restart)) => Some((
+            Key::ReconfigureConfirm,
+            "reconfigure: restart has no reload to confirm; remove this setting, or choose a reload method",
+        )),
+        (Confirmation::Output(_), _) if settings.tty => Some((
+            Key::ReconfigureConfirm,
+            "cannot read the output of a program that has a terminal; remove tty, or use workers",
+        )),
+        (_, Some(Reconfigure::None)) if settings.check.is_some() => Some((
+            Key::Check,
+            "with reconfigure: none, the program also reloads during the check, which would satisfy \
+             reconfigure-confirm; remove this setting, or choose a reload method",
+        )),
+        _ => None,
+    }
 }

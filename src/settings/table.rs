@@ -172,6 +172,12 @@ macro_rules! table {
                    restart restarts the program for any change in config/ or files/. none is for a program that \
                    watches its own files."
                 { reconfigure: Option<Reconfigure> = parsed(Reconfigure::parse) };
+            ReconfigureConfirm ["reconfigure-confirm" "EVIDENCE" Pod Unset("workers")]
+                "Evidence that the program accepted a reload: \"workers\" (it has a new worker process) or \
+                 output:TEXT (it prints the text)"
+                + "Without this evidence within reconfigure-timeout, the reload fails. Works with the reconfigure \
+                 hook, and with every reload method except restart. output:TEXT implies output: pipe."
+                { reconfigure_confirm: Option<Confirmation> = parsed(Confirmation::parse) };
             ReconfigureCredentials ["reconfigure-credentials" "FILE" Pod Unset("files/token")]
                 "Credentials for the HTTP request of the reconfigure setting: files/NAME for a service file, or an \
                  absolute path"
@@ -184,7 +190,8 @@ macro_rules! table {
                  cannot roll the change back, and only the check setting can validate it."
                 { watch: Vec<PathBuf> = watched_paths() };
             ReconfigureTimeout ["reconfigure-timeout" "DURATION" Pod Is("60s")]
-                "Timeout for the reconfigure hook, or for the method in the reconfigure setting"
+                "Timeout for the reconfigure hook or the method in the reconfigure setting, including the \
+                 confirmation"
                 { reconfigure_timeout: Duration = positive() };
             FileUpdatedTimeout ["file-updated-timeout" "DURATION" Pod Is("60s")]
                 "Timeout for the file-updated hook"

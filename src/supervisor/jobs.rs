@@ -4,6 +4,7 @@ mod builtin;
 mod check_hook;
 mod cleanup;
 mod command;
+mod confirmation;
 mod credentials;
 mod log_filter;
 
@@ -16,6 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cleanup::ActiveCleanup;
+pub(super) use confirmation::AwaitedConfirmation;
 use futures::StreamExt as _;
 use futures::future::{AbortHandle, abortable};
 use futures::stream::FuturesUnordered;
@@ -31,6 +33,8 @@ use kubesup_settings::SignalTarget;
 use kubesup_settings::private::{self, Audience};
 use kubesup_settings::signal::KILL;
 use log_filter::LogFilter;
+use tokio::sync::watch;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, error};
 
@@ -72,6 +76,8 @@ pub(super) struct Jobs {
     pub(super) late_output: FuturesUnordered<Copying>,
     cleanup: Option<ActiveCleanup>,
     log_filter: LogFilter,
+    /// When the program last printed the text in `reconfigure-confirm`.
+    printed_at: watch::Sender<Option<Instant>>,
     oom: OomMonitor,
     /// A separate OOM monitor for hooks.
     hooks_oom: OomMonitor,
@@ -109,10 +115,16 @@ impl Jobs {
             late_output: FuturesUnordered::new(),
             cleanup: None,
             log_filter: LogFilter::default(),
+            printed_at: watch::Sender::new(None),
             oom: OomMonitor::current(),
             hooks_oom: OomMonitor::current(),
             reap_more: false,
         }
+    }
+
+    fn main_pid(&self) -> Option<i32> {
+        let main = self.children.iter().find(|child| child.job == Hook::Run);
+        main.map(|main| main.pid)
     }
 
     /// Returns the working directory for a child. If the directory no longer exists, the child inherits kubesup's

@@ -33,7 +33,7 @@ use futures::StreamExt as _;
 use handle::SupervisorChannels;
 pub use handle::{ClusterRequest, Handle};
 use history::HistoryWriter;
-use jobs::{JobEnd, Jobs};
+use jobs::{AwaitedConfirmation, JobEnd, Jobs};
 use kubesup_election::Moment;
 use kubesup_lifecycle::{Drained, Event, Now};
 use kubesup_os::process::{self, Signals};
@@ -84,6 +84,7 @@ struct Supervisor {
     cache: CacheWriter,
     worker: Worker,
     jobs: Jobs,
+    confirmation: AwaitedConfirmation,
     signals: Signals,
     /// The pending response to a drain request.
     draining: Option<oneshot::Receiver<Drained>>,
@@ -161,6 +162,7 @@ impl Supervisor {
                 dependencies.environment,
                 dependencies.directory,
             ),
+            confirmation: AwaitedConfirmation::default(),
             signals: dependencies.signals,
             draining: None,
             history_writer: HistoryWriter::default(),
@@ -212,6 +214,8 @@ impl Supervisor {
                 Wake::More => {}
             }
             self.process_inputs();
+            self.confirmation
+                .follow(&self.service, &self.jobs, self.start);
             self.writer.expire_freshness();
             self.history_writer
                 .schedule(self.service.history().sequence());
@@ -225,6 +229,7 @@ impl Supervisor {
         tokio::select! {
             Some((job, ended)) = self.jobs.running.next() => Wake::Ended(job, ended),
             Some(()) = self.jobs.late_output.next() => Wake::More,
+            confirmed = self.confirmation.next() => Wake::Input(Input::Lifecycle(confirmed)),
             drained = drain_response(&mut self.draining) => Wake::Input(Input::Lifecycle(Event::Drained(drained))),
             signal = self.signals.recv() => match signal {
                 process::Signal::Child => Wake::Reap,

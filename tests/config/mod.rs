@@ -2,6 +2,7 @@
 
 mod bad_config;
 mod check_hook;
+mod confirmation;
 pub mod delivery;
 pub mod edit_safety;
 mod editors;

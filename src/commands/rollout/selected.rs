@@ -196,8 +196,11 @@ impl<'a> SelectedGroup<'a> {
             (None, None) => None,
         };
         let settings = PodSettings::of(pod.unwrap_or_default());
+        let is_confirmed = settings.get(Key::ReconfigureConfirm).is_some();
         match settings.get(Key::Reconfigure).map(Reconfigure::parse) {
-            Some(Ok(Reconfigure::Signal(_) | Reconfigure::None)) => Reload::Unconfirmed,
+            Some(Ok(Reconfigure::Signal(_) | Reconfigure::None)) if !is_confirmed => {
+                Reload::Unconfirmed
+            }
             _ => Reload::Other,
         }
     }

@@ -126,7 +126,7 @@ impl Lifecycle {
             ControlAck::Rejected(RESTART_DUE)
         } else if !action::can_reconfigure(&rendered, self.reconfigures_by()) {
             ControlAck::Rejected(NO_RECONFIGURE)
-        } else if self.jobs.contains_key(&Hook::Reconfigure) {
+        } else if self.jobs.contains_key(&Hook::Reconfigure) || self.is_confirming() {
             self.hook_decision().map_or(
                 ControlAck::Rejected(HOOK_STILL_RUNNING),
                 ControlAck::Decision,

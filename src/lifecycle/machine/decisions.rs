@@ -174,7 +174,7 @@ impl Lifecycle {
         self.decisions.hook = self.decisions.pending;
     }
 
-    /// Records that one reload hook succeeded, and that the change also needs the other hook.
+    /// Records that a reload hook has ended without a failure, and that the change needs another hook run.
     pub(super) fn hook_continues(&mut self, commands: &mut Vec<Command>) {
         let id = self.decisions.hook.take();
         self.supersede(

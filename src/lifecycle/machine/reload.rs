@@ -11,7 +11,7 @@ use super::{Lifecycle, Running};
 use crate::action::{self, RELOAD_HOOKS};
 use crate::decision::DecisionState;
 use crate::exit::RESTART_EXIT_CODE;
-use crate::reconfigure::{Reconfigure, ReloadError, RunningReload};
+use crate::reconfigure::{Reconfigure, ReloadError, ReloadFailure, ReloadStep, RunningReload};
 use crate::status::TerminationReason;
 use crate::{Command, Files, Hook, Notice, Now, ReconfigureKind};
 
@@ -29,7 +29,7 @@ const SIGNAL_HOLD_WITHOUT_CHECK: Duration = Duration::from_secs(5);
 /// The time after a reload signal during which the program may discard another signal.
 ///
 /// Some programs, such as `HAProxy`, ignore signals while they reload, which rarely takes longer.
-const SIGNAL_BURST: Duration = Duration::from_secs(5);
+pub(super) const SIGNAL_BURST: Duration = Duration::from_secs(5);
 
 impl Lifecycle {
     /// Starts the next reload for the pending decision, unless a reload is running or the signal is held.
@@ -58,6 +58,8 @@ impl Lifecycle {
             overwritten: action::Paths::new(),
             hook,
             files,
+            since: now.mono,
+            step: ReloadStep::Notifying,
         });
         self.hook_begins();
         let timeout = match hook {
@@ -89,7 +91,7 @@ impl Lifecycle {
 
     /// Returns whether a reload is running, possibly for a previous main process.
     pub(super) fn is_reloading(&self) -> bool {
-        RELOAD_HOOKS.iter().any(|hook| self.jobs.contains_key(hook))
+        RELOAD_HOOKS.iter().any(|hook| self.jobs.contains_key(hook)) || self.is_confirming()
     }
 
     fn due_hooks(&self, files: &Files) -> Vec<Hook> {
@@ -100,7 +102,15 @@ impl Lifecycle {
         hook == Hook::Reconfigure && self.policy.reconfigure == ReconfigureKind::Signal
     }
 
-    /// Returns the end of the hold, if this hook is a signal that a starting program may not handle yet.
+    /// Returns whether this hook waits for the program to finish its startup or a previous reload.
+    ///
+    /// A starting program may not handle a signal yet, and its first workers and output would confirm any reload.
+    fn can_be_held(&self, hook: Hook) -> bool {
+        let notifies = self.policy.reconfigure != ReconfigureKind::None;
+        self.is_signal(hook) || (self.confirmation(hook).is_some() && notifies && !self.is_urgent)
+    }
+
+    /// Returns the end of the hold, if this hook must not run yet.
     pub(super) fn held_until(&self, hook: Hook, now: Now) -> Option<Duration> {
         let main = self.jobs.get(&Hook::Run)?;
         let hold = if self.has_check() {
@@ -108,14 +118,15 @@ impl Lifecycle {
         } else {
             SIGNAL_HOLD_WITHOUT_CHECK
         };
-        let until = main.since + hold;
-        (self.is_signal(hook) && !self.reconfigure.was_healthy && now.mono < until).then_some(until)
+        let startup = (!self.reconfigure.was_healthy).then_some(main.since + hold);
+        let until = startup.max(self.reconfigure.quiet_until)?;
+        (self.can_be_held(hook) && now.mono < until).then_some(until)
     }
 
-    /// Records a successful health check. The first one releases a held signal.
+    /// Records a successful health check. The first one releases a held reload.
     pub(super) fn release_signal(&mut self, now: Now) {
         let was_healthy = std::mem::replace(&mut self.reconfigure.was_healthy, true);
-        if !was_healthy && self.is_signal(Hook::Reconfigure) {
+        if !was_healthy && self.can_be_held(Hook::Reconfigure) {
             self.reconfigure.retry_at = self.reconfigure.retry_at.map(|_| now.mono);
         }
     }
@@ -144,20 +155,34 @@ impl Lifecycle {
             return;
         };
         match end.code {
+            0 if self.confirmation(attempt.hook).is_some() => {
+                self.await_confirmation(attempt, now, commands);
+            }
             0 => self.reloaded(attempt, now, commands),
             RESTART_EXIT_CODE => self.restart_for_hook(attempt.hook, commands),
             code => {
-                let error = end.error_without_process(ended, now);
-                self.reload_failed(attempt, code, error, now, commands);
+                let failure = match end.error_without_process(ended, now) {
+                    Some(cause) => ReloadFailure::NoProcess(cause),
+                    None => ReloadFailure::Status(code),
+                };
+                self.reload_failed(attempt, failure, now, commands);
             }
         }
     }
 
-    fn reloaded(&mut self, attempt: RunningReload, now: Now, commands: &mut Vec<Command>) {
-        let signaled = self.is_signal(attempt.hook);
+    pub(super) fn reloaded(
+        &mut self,
+        attempt: RunningReload,
+        now: Now,
+        commands: &mut Vec<Command>,
+    ) {
+        let signaled = self.is_signal(attempt.hook) && self.confirmation(attempt.hook).is_none();
         commands.push(Command::Notify(Notice::Reconfigured { signaled }));
         self.reconfigure.succeeded(attempt.hook);
         self.reconfigure.succeeded_at = Some(now.mono);
+        if attempt.hook == Hook::Reconfigure {
+            self.reconfigure.incomplete = None;
+        }
         if signaled {
             let previous = self.reconfigure.signaled_at.replace(now.mono);
             let is_burst = previous.is_some_and(|at| now.mono < at + SIGNAL_BURST);
@@ -195,22 +220,17 @@ impl Lifecycle {
         }
     }
 
-    fn reload_failed(
+    pub(super) fn reload_failed(
         &mut self,
         attempt: RunningReload,
-        code: i32,
-        error: Option<String>,
+        failure: ReloadFailure,
         now: Now,
         commands: &mut Vec<Command>,
     ) {
         let hook = attempt.hook;
         let has_newer_files = self.rendered.as_ref() != Some(&attempt.files);
         self.record_incomplete(attempt);
-        let error = ReloadError {
-            hook,
-            code,
-            cause: error,
-        };
+        let error = ReloadError { hook, failure };
         let retry = self
             .reconfigure
             .failed(error.clone(), now.mono, &mut self.jitter);
@@ -228,6 +248,7 @@ impl Lifecycle {
         self.applied.mark_unknown(attempt.overwritten);
         if attempt.hook == Hook::Reconfigure {
             self.applied.require_reconfigure();
+            self.reconfigure.incomplete = Some(attempt.files);
         }
     }
 }

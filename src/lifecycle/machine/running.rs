@@ -78,7 +78,8 @@ impl Lifecycle {
     }
 
     /// Returns how to notify the program of these files. A demotion and a proof require confirmation, so they restart a
-    /// program that is only signaled or that watches its own files.
+    /// program that is only signaled or that watches its own files. `reconfigure-confirm` is enough for a proof, but
+    /// not for a demotion, because the previous workers can still act as the leader.
     pub(super) fn method_for(&self, files: &Files, needs_proof: bool) -> ReconfigureKind {
         // The `file-updated` hook reports a result.
         let lacks_proof = || {
@@ -89,6 +90,11 @@ impl Lifecycle {
                     .is_empty()
         };
         match self.policy.reconfigure {
+            ReconfigureKind::Signal | ReconfigureKind::None
+                if !self.is_urgent && self.can_confirm(files) =>
+            {
+                ReconfigureKind::Setting
+            }
             ReconfigureKind::Signal | ReconfigureKind::None if self.is_urgent || lacks_proof() => {
                 ReconfigureKind::Restart
             }

@@ -2,6 +2,7 @@
 
 mod changes;
 mod cleanup;
+mod confirmation;
 mod control;
 mod demotion;
 mod drain;

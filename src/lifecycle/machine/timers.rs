@@ -14,9 +14,10 @@ type Act = fn(&mut Lifecycle, Now, &mut Vec<Command>);
 
 /// The timers in execution order. Each timer sees the effects of the earlier timers.
 #[rustfmt::skip]
-const TIMERS: [(Due, Act); 11] = [
+const TIMERS: [(Due, Act); 12] = [
     (|it| it.kills().map(|(_, at)| at).min(), Lifecycle::kill_overdue),
     (Lifecycle::restart_at,                   Lifecycle::begin_restart),
+    (Lifecycle::confirmation_deadline,        Lifecycle::end_confirmation),
     (Lifecycle::retry_at,                     Lifecycle::retry_reconfigure),
     (Lifecycle::repeat_at,                    Lifecycle::repeat_signal),
     (Lifecycle::drained_at,                   Lifecycle::finish_drain),

@@ -7,6 +7,7 @@
 //! consecutive scans are empty.
 
 mod scan;
+mod workers;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -18,6 +19,7 @@ use rustix::process::{Pid, PidfdFlags, kill_process, pidfd_open, pidfd_send_sign
 use scan::{Process, Scan, Tree};
 use tokio::time::Instant;
 use tracing::warn;
+pub use workers::new_worker;
 
 use super::kill::signal_from_number;
 

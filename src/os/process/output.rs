@@ -13,6 +13,7 @@ use super::format::{Format, LineFormatter, StderrTo};
 use super::log_file::LogAccess;
 use super::log_writer::LogWriter;
 use super::tail::{Tail, Tails};
+use super::text_watch::{TextSearch, TextWatch};
 use crate::clock;
 use crate::stdio::{self, OutputWriter};
 
@@ -54,6 +55,7 @@ pub(super) fn copiers(
     [stdout, stderr]: [Receiver; 2],
     tails: &Tails,
     format: &Format,
+    text_watch: Option<&TextWatch>,
     ended: &CancellationToken,
 ) -> [StreamCopier; 2] {
     let (files, backpressure) = match mode {
@@ -93,6 +95,7 @@ pub(super) fn copiers(
             ended: ended.clone(),
             tails: tails_of(&tails.stdout),
             retention,
+            search: text_watch.cloned().map(TextSearch::new),
             file: stdout_file,
             lines: format.stdout_lines(),
         },
@@ -103,6 +106,7 @@ pub(super) fn copiers(
             ended: ended.clone(),
             tails: tails_of(&tails.stderr),
             retention,
+            search: text_watch.cloned().map(TextSearch::new),
             file: stderr_file,
             lines: format.stderr_lines(),
         },
@@ -138,6 +142,7 @@ pub(super) struct StreamCopier {
     ended: CancellationToken,
     tails: Vec<Tail>,
     retention: Retention,
+    search: Option<TextSearch>,
     file: Option<LogWriter>,
     /// `None` copies the bytes unchanged.
     lines: Option<LineFormatter>,
@@ -170,6 +175,9 @@ impl StreamCopier {
             }
             if self.retention == Retention::Recent {
                 stdio::recent().push(&chunk);
+            }
+            if let Some(search) = &mut self.search {
+                search.push(&chunk);
             }
             if let Some(file) = &mut self.file {
                 file.write(&chunk);

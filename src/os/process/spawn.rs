@@ -24,6 +24,7 @@ use super::output::{self, OutputMode, StreamCopier};
 use super::reaper::{GroupRole, Processes};
 use super::tail::Tails;
 use super::terminal;
+use super::text_watch::TextWatch;
 use super::users::Ids;
 use super::{arch, interpreter, launch};
 
@@ -46,6 +47,8 @@ pub struct ProcessSpec {
     pub output: OutputMode,
     /// The format of the output.
     pub format: Format,
+    /// A text to find in the output. Has no effect on inherited output.
+    pub text_watch: Option<TextWatch>,
     /// The user to run as. `None` uses kubesup's user.
     pub user: Option<Ids>,
     /// The role of the processes that remain in the group after the child exits.
@@ -399,6 +402,7 @@ fn spawn(command: &ProcessSpec) -> Result<Spawned, SpawnError> {
             [stdout, stderr],
             &tails,
             &command.format,
+            command.text_watch.as_ref(),
             &late,
         ));
     }

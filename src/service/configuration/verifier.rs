@@ -19,7 +19,8 @@ const MAX_EXITS: u32 = 2;
 
 /// The number of failed reloads that fails an attempt of a rollout.
 ///
-/// A single failure can have another cause, such as a program that is busy.
+/// A single failure can have another cause, such as a program that is busy. A missing confirmation counts
+/// immediately, because the program has had the whole timeout.
 const MAX_RELOAD_FAILURES: u32 = 2;
 
 /// The time after a reload without a result before a health check counts for the rollout's attempt.
@@ -380,7 +381,7 @@ impl Verifier {
                 return Judgment::Failed(error.clone());
             }
             if let Some((count, error)) = &self.reload_failures
-                && *count >= MAX_RELOAD_FAILURES
+                && (*count >= MAX_RELOAD_FAILURES || error.is_unconfirmed())
             {
                 return Judgment::Failed(RevisionError::Reload(error.clone()));
             }

@@ -66,6 +66,7 @@ impl Service {
             From::Write(write) => {
                 self.secrets.record(&write);
                 self.lifecycle.await_write();
+                self.lifecycle.record_write(&write.revision.tracked, now);
                 self.outputs.push(Output::Write(write));
             }
             From::WriteEnded => self.lifecycle.write_ended(),

@@ -168,6 +168,11 @@ impl Service {
         self.lifecycle.changed_files()
     }
 
+    /// Returns the time from which the evidence in `reconfigure-confirm` counts, if a reload waits for it.
+    pub fn awaited_confirmation(&self) -> Option<Duration> {
+        self.lifecycle.awaited_confirmation()
+    }
+
     /// Returns whether shutdown has begun or is waiting for this member to step down.
     pub fn is_stopping(&self) -> bool {
         self.lifecycle.is_stopping() || self.shutdown != ShutdownState::No

@@ -105,6 +105,10 @@ pub struct Pod {
     /// A greeting with which the program can start, but which makes it exit a second after a reload.
     pub breaks_reload: Option<String>,
     exits_at: Option<Duration>,
+    /// A greeting with which the program can start, but which it silently ignores in a reload.
+    pub refuses_reload: Option<String>,
+    /// When the program last accepted a reload.
+    reloaded_at: Option<Duration>,
     /// Whether the program reloads its files on its own.
     pub watches_files: bool,
     /// The content that the running program has loaded.
@@ -148,6 +152,8 @@ impl Pod {
             crashes_with: None,
             breaks_reload: None,
             exits_at: None,
+            refuses_reload: None,
+            reloaded_at: None,
             watches_files: false,
             loaded: None,
             starts: Vec::new(),
@@ -337,6 +343,12 @@ impl Pod {
             self.shell.end(Hook::HealthCheck, code);
         }
         self.load_at_start();
+        if let Some(since) = self.shell.service.awaited_confirmation()
+            && self.reloaded_at >= Some(since)
+        {
+            self.shell
+                .send(Input::Lifecycle(Event::Confirmed { since }));
+        }
         if let Some(update) = self.shell.service.cache_update() {
             self.cache = Some(CachedState {
                 cached_at: "earlier".into(),
@@ -354,6 +366,12 @@ impl Pod {
     /// Loads content in the running program. `None` keeps the previous content.
     fn reload(&mut self, content: Option<Content>) {
         let Some(content) = content else { return };
+        if self.refuses_reload.as_ref() == Some(&content.greeting) {
+            return;
+        }
+        if !self.watches_files || self.loaded.as_ref() != Some(&content) {
+            self.reloaded_at = Some(self.shell.now);
+        }
         if self.breaks_reload.as_ref() == Some(&content.greeting)
             && self.running() != content.greeting
         {

@@ -1,6 +1,6 @@
 //! Tests canary rollouts with several simulated Pods.
 
-mod group;
+pub(super) mod group;
 
 use group::Group;
 use kubesup_rollout::Phase::{Complete, Failed};

@@ -39,6 +39,33 @@ fn built_in_defaults_resolve() {
 }
 
 #[test]
+fn confirmation_conflicts_name_setting_to_remove() {
+    let confirm = (Key::ReconfigureConfirm, "output:reloaded");
+    let none = (Key::Reconfigure, "none");
+    for (others, expected) in [
+        (
+            &[(Key::Reconfigure, "restart")][..],
+            "--reconfigure-confirm: reconfigure: restart has no reload",
+        ),
+        (
+            &[(Key::Tty, "true")],
+            "--reconfigure-confirm: cannot read the output",
+        ),
+        (
+            &[none, (Key::Check, "true")],
+            "--check: with reconfigure: none",
+        ),
+    ] {
+        let problems = problems(&[&[confirm], others].concat());
+        assert!(
+            matches!(&problems[..], [problem] if problem.contains(expected)),
+            "{problems:?}"
+        );
+    }
+    assert!(resolve(&layers(&[confirm, none]), None).is_ok());
+}
+
+#[test]
 fn unset_and_empty_values_use_defaults() {
     let defaults = resolve(&layers(&[]), None).expect("defaults");
     let without = resolve(&Layers::default(), None).expect("settings");

@@ -56,11 +56,7 @@ impl Jobs {
                 // Unlike a stop signal, the default target is the main process, as in systemd. The signal could
                 // terminate worker processes.
                 let to = settings.signal_target.unwrap_or(SignalTarget::Process);
-                let main = self
-                    .children
-                    .iter()
-                    .find(|child| child.job == Hook::Run)
-                    .map(|main| main.pid);
+                let main = self.main_pid();
                 let (processes, signal) = (self.processes.clone(), *signal);
                 Some(Box::pin(async move {
                     to_probe_result(send_reload_signal(&processes, main, signal, to))
@@ -79,6 +75,10 @@ impl Jobs {
                     post(&url, authorization.as_deref()).await
                 };
                 Some(Box::pin(async move { to_probe_result(posting.await) }))
+            }
+            // The program watches its own files, so only its confirmation remains.
+            (Hook::Reconfigure, _, Some(Reconfigure::None)) => {
+                Some(Box::pin(async { to_probe_result(Ok(())) }))
             }
             _ => None,
         }

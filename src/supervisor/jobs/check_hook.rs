@@ -94,6 +94,7 @@ impl Jobs {
                 forwarding: Forwarding::Deferred,
             },
             format: format(Hook::Check, &write.settings),
+            text_watch: None,
             user: context.user.clone(),
             group_role: GroupRole::Background,
         })

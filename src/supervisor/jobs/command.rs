@@ -90,6 +90,7 @@ impl Jobs {
         let mut env = self.environment_of(&service.package.metadata, from_objects);
         env.extend(changed);
         env.extend(stop_reason);
+        let text_watch = self.text_watch(settings).filter(|_| job == Hook::Run);
         Some(ProcessSpec {
             program,
             args,
@@ -99,8 +100,8 @@ impl Jobs {
             stdin: stdin(job, run, settings),
             output: match (job, settings.tty, settings.output) {
                 (Hook::Run, true, _) => OutputMode::Terminal,
-                (Hook::Run, false, Output::Inherit) => OutputMode::Inherit,
-                (Hook::Run, false, Output::Pipe) => OutputMode::Pipe,
+                (Hook::Run, false, Output::Inherit) if text_watch.is_none() => OutputMode::Inherit,
+                (Hook::Run, false, _) => OutputMode::Pipe,
                 _ => OutputMode::Logged {
                     stdout: log("stdout"),
                     stderr: log("stderr"),
@@ -113,6 +114,7 @@ impl Jobs {
                 },
             },
             format: format(job, settings),
+            text_watch,
             user: user.clone(),
             group_role: if job == Hook::Run {
                 GroupRole::Program

@@ -82,7 +82,10 @@ fn failed_file_updated_is_reported_and_retried_after_revert() {
     assert!(matches!(
         life.notified.last(),
         Some(Notice::ReconfigureFailed {
-            error: crate::ReloadError { code: 7, .. },
+            error: crate::ReloadError {
+                failure: crate::ReloadFailure::Status(7),
+                ..
+            },
             ..
         })
     ));

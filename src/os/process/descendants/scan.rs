@@ -16,6 +16,9 @@ const MAX_PROCESSES: usize = 131_072;
 /// The file contains a name of at most 64 bytes and 50 numbers.
 const STAT_BYTES: usize = 1024;
 
+/// `PF_FORKNOEXEC` in the flags of a process, from `include/linux/sched.h`.
+const FORKED_WITHOUT_EXEC: u32 = 0x40;
+
 /// A process, as described by `/proc/<pid>/stat`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Process {
@@ -25,6 +28,8 @@ pub(super) struct Process {
     /// The start time in clock ticks since boot. Together with the PID, it identifies a process uniquely.
     pub(super) started: u64,
     alive: bool,
+    /// Whether the process has not called `exec` since its fork.
+    pub(super) is_fork: bool,
 }
 
 /// A scan of `/proc` in progress.
@@ -122,6 +127,10 @@ impl<'a> Tree<'a> {
         self.pids.contains(&pid)
     }
 
+    pub(super) fn has_children(&self, pid: i32) -> bool {
+        self.children.contains_key(&pid)
+    }
+
     /// Returns the living descendants of `ancestor`, without excluded processes and their descendants.
     pub(super) fn descendants(
         &self,
@@ -185,8 +194,9 @@ fn parse(stat: &[u8]) -> Option<Process> {
         pid,
         parent: fields.next()?.parse().ok()?,
         group: fields.next()?.parse().ok()?,
-        // The start time is field 22, and the state is field 3.
-        started: fields.nth(16)?.parse().ok()?,
+        // The group is field 5, the flags are field 9, and the start time is field 22.
+        is_fork: fields.nth(3)?.parse::<u32>().ok()? & FORKED_WITHOUT_EXEC != 0,
+        started: fields.nth(12)?.parse().ok()?,
         alive: !matches!(state, "Z" | "X" | "x"),
     })
 }
@@ -197,7 +207,7 @@ mod tests {
 
     #[test]
     fn parses_stat_line_with_arbitrary_name() {
-        let line = b"12 (a) R 1) \xff) S 7 12 12 0 -1 1 2 3 4 5 6 7 8 9 10 11 12 13 4242 99\n";
+        let line = b"12 (a) R 1) \xff) S 7 12 12 0 -1 65 2 3 4 5 6 7 8 9 10 11 12 13 4242 99\n";
         assert_eq!(
             parse(line),
             Some(Process {
@@ -205,7 +215,8 @@ mod tests {
                 parent: 7,
                 group: 12,
                 started: 4242,
-                alive: true
+                alive: true,
+                is_fork: true,
             })
         );
     }
@@ -272,6 +283,7 @@ mod tests {
             group: pid,
             started: 1,
             alive: true,
+            is_fork: false,
         }
     }
 

@@ -1,0 +1,201 @@
+//! Waits for the evidence in `reconfigure-confirm` before a reload counts as successful.
+//!
+//! The evidence does not name the files that the program loaded. These rules attribute it to the right reload:
+//!
+//! - Only evidence that is newer than the change counts.
+//! - The next edit waits while the program may still confirm. See [`Lifecycle::may_confirm_until`].
+//! - If other files are written anyway, such as those of a rollback, the reload has no result and is repeated.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use kubesup_settings::{Confirmation, Settings};
+
+use super::Lifecycle;
+use super::reload::SIGNAL_BURST;
+use crate::reconfigure::{ReloadFailure, ReloadStep, RunningReload};
+use crate::{Command, Files, Hook, Now, ReconfigureKind};
+
+/// The time between a confirmation by output and the next reload.
+///
+/// A program can report success shortly before it handles signals again, and can report it more than once.
+const RELOAD_GAP: Duration = Duration::from_secs(1);
+
+impl Lifecycle {
+    /// Returns the evidence that must follow the success of this hook.
+    pub(super) fn confirmation(&self, hook: Hook) -> Option<&Confirmation> {
+        let expected = self.policy.settings.reconfigure_confirm.as_ref();
+        expected.filter(|_| hook == Hook::Reconfigure)
+    }
+
+    /// Returns whether the program can confirm that it has loaded these files.
+    ///
+    /// A program that watches its own files can load a path of the `watch` setting before kubesup notices the change.
+    pub(super) fn can_confirm(&self, files: &Files) -> bool {
+        let settings = &self.policy.settings;
+        let has_written_change = || {
+            let changed = self.applied.changed_for(Hook::Reconfigure, files);
+            changed.iter().any(|path| !is_watched(settings, path))
+        };
+        settings.reconfigure_confirm.is_some() && (!self.watches_files() || has_written_change())
+    }
+
+    fn watches_files(&self) -> bool {
+        self.policy.reconfigure == ReconfigureKind::None
+    }
+
+    /// Records that kubesup begins to write these files. A program that watches its files can confirm them from now on.
+    pub fn record_write(&mut self, files: &Files, now: Now) {
+        if !self.differing_data(files).is_empty() {
+            self.changed_at = now.mono;
+        }
+    }
+
+    /// Returns the reload that waits for its confirmation, and its timeout.
+    fn confirming(&self) -> Option<(&RunningReload, Duration)> {
+        let attempt = self.reconfigure.attempt.as_ref()?;
+        match attempt.step {
+            ReloadStep::Confirming { until } => Some((attempt, until)),
+            ReloadStep::Notifying => None,
+        }
+    }
+
+    pub(super) fn is_confirming(&self) -> bool {
+        self.confirming().is_some()
+    }
+
+    /// Returns the time from which evidence counts, if a reload waits for [`Event::Confirmed`](crate::Event::Confirmed).
+    pub fn awaited_confirmation(&self) -> Option<Duration> {
+        let (attempt, _) = self.confirming()?;
+        if self.awaits.write || self.stray.is_torn() {
+            // The evidence could be for the files of that write.
+            None
+        } else if self.watches_files() {
+            Some(self.changed_at)
+        } else {
+            Some(attempt.since)
+        }
+    }
+
+    /// Returns the time until which the program is expected to confirm files that it already has. The program is
+    /// unlikely to confirm a retry, which therefore does not delay a fix for the whole timeout.
+    pub fn may_confirm_until(&self) -> Option<Duration> {
+        let settings = &self.policy.settings;
+        settings.reconfigure_confirm.as_ref()?;
+        let running = self.reconfigure.attempt.as_ref().map(|attempt| {
+            if self.is_retry(attempt) {
+                attempt.since + SIGNAL_BURST.min(settings.reconfigure_timeout)
+            } else {
+                attempt.since + settings.reconfigure_timeout
+            }
+        });
+        // kubesup cannot hold the reload of such a program during its startup, so it holds the files.
+        let reading = if self.watches_files() {
+            self.reads_files_until()
+        } else {
+            None
+        };
+        running.max(reading).max(self.reconfigure.quiet_until)
+    }
+
+    fn is_retry(&self, attempt: &RunningReload) -> bool {
+        self.reconfigure.incomplete.as_ref() == Some(&attempt.files)
+    }
+
+    /// Continues a reload whose hook or method has succeeded.
+    pub(super) fn await_confirmation(
+        &mut self,
+        mut attempt: RunningReload,
+        now: Now,
+        commands: &mut Vec<Command>,
+    ) {
+        // A program that has refused the previous reload still has these files, and may report nothing.
+        if self.reconfigure.incomplete.is_some() && self.applied.is_restored_by(&attempt.files) {
+            self.reconfigure.quiet_until = Some(now.mono + SIGNAL_BURST);
+            return self.reloaded(attempt, now, commands);
+        }
+        let until = attempt.since + self.policy.settings.reconfigure_timeout;
+        attempt.step = ReloadStep::Confirming { until };
+        self.reconfigure.attempt = Some(attempt);
+    }
+
+    pub(super) fn on_confirmed(&mut self, since: Duration, now: Now, commands: &mut Vec<Command>) {
+        if self.awaited_confirmation() != Some(since) {
+            return;
+        }
+        let Some(attempt) = self.reconfigure.attempt.take() else {
+            return;
+        };
+        if let Some(Confirmation::Output(_)) = self.confirmation(attempt.hook) {
+            self.reconfigure.quiet_until = Some(now.mono + RELOAD_GAP);
+        }
+        if attempt.overwritten.is_empty() {
+            self.reconfigure.signaled_at = None;
+            self.reloaded(attempt, now, commands);
+        } else {
+            self.repeat_with_newer_files(attempt, now, commands);
+        }
+    }
+
+    /// Due at the timeout, or immediately if newer files must not wait for it.
+    pub(super) fn confirmation_deadline(&self) -> Option<Duration> {
+        let (attempt, until) = self.confirming()?;
+        Some(if self.is_superseded(attempt) {
+            Duration::ZERO
+        } else {
+            until
+        })
+    }
+
+    /// Returns whether newer files end the wait. A first attempt normally keeps waiting, so that frequent changes of the
+    /// cluster state cannot hide a refusal.
+    fn is_superseded(&self, attempt: &RunningReload) -> bool {
+        let is_rollback = || {
+            let rendered = self.rendered.as_ref();
+            rendered.is_some_and(|files| self.applied.is_restored_by(files))
+        };
+        !attempt.overwritten.is_empty()
+            && (self.is_retry(attempt) || self.is_urgent || self.watches_files() || is_rollback())
+    }
+
+    /// Ends a reload that the program has not confirmed.
+    pub(super) fn end_confirmation(&mut self, now: Now, commands: &mut Vec<Command>) {
+        let Some(attempt) = self.reconfigure.attempt.take() else {
+            return;
+        };
+        match self.confirmation(attempt.hook) {
+            Some(expected) if !self.is_superseded(&attempt) => {
+                let failure = ReloadFailure::Unconfirmed {
+                    expected: expected.clone(),
+                    timeout: self.policy.settings.reconfigure_timeout,
+                };
+                self.reload_failed(attempt, failure, now, commands);
+            }
+            _ => {
+                self.reconfigure.quiet_until = Some(attempt.since + SIGNAL_BURST);
+                self.repeat_with_newer_files(attempt, now, commands);
+            }
+        }
+    }
+
+    fn repeat_with_newer_files(
+        &mut self,
+        attempt: RunningReload,
+        now: Now,
+        commands: &mut Vec<Command>,
+    ) {
+        self.record_incomplete(attempt);
+        self.hook_continues(commands);
+        self.reconcile(now, commands);
+    }
+}
+
+/// Returns whether a file belongs to the `watch` setting. A watched directory and a mount can contain each other.
+fn is_watched(settings: &Settings, path: &str) -> bool {
+    let contains = |directory: &&Path| Path::new(path).starts_with(directory);
+    let watched = settings.watch.iter().map(PathBuf::as_path);
+    let mounts = settings.mounts().iter();
+    let mounted = mounts.map(|mount| Path::new(&mount.mount_path));
+    // The innermost directory sorts last.
+    watched.filter(contains).max() > mounted.filter(contains).max()
+}

@@ -1,0 +1,90 @@
+//! Tests `reconfigure-confirm` in one Pod and in a rollout.
+
+use kubesup_rollout::Phase::{Complete, Failed};
+
+use super::pod::{Edit, Pod};
+use super::rollout::group::Group;
+use super::*;
+
+const OLD: &str = "Good-0";
+const METHODS: [&str; 2] = ["signal:HUP", "none"];
+
+fn flags(method: &'static str) -> [(Key, &'static str); 3] {
+    [
+        (Key::Reconfigure, method),
+        (Key::ReconfigureConfirm, "workers"),
+        (Key::ReconfigureTimeout, "30s"),
+    ]
+}
+
+fn group(method: &'static str) -> Group {
+    let mut group = Group::with_flags(3, true, &flags(method));
+    group.each(|pod| pod.watches_files = method == "none");
+    group
+}
+
+fn is_applied(pod: &Pod) -> bool {
+    let snapshot = pod.shell.service.snapshot();
+    let states = snapshot.revision_states();
+    states.applied.map(|it| &it.id) == states.latest.map(|it| &it.id)
+}
+
+#[test]
+fn confirmed_edit_restarts_no_member() {
+    for method in METHODS {
+        let mut group = group(method);
+        let new = group.edit(Edit::Good, 1);
+        group.settle(Complete, &new);
+        for pod in &group.pods {
+            assert_eq!(pod.starts.len(), 1, "{method}");
+            assert!(is_applied(pod), "{method}");
+        }
+    }
+}
+
+#[test]
+fn one_refusal_fails_edit_on_canary() {
+    for method in METHODS {
+        let mut group = group(method);
+        let refused = group.edit(Edit::Good, 1);
+        group.each(|pod| pod.refuses_reload = Some(refused.clone()));
+        let canary = group.canary();
+        group.settle(Failed, OLD);
+        assert_eq!(group.reached(&refused).len(), 1, "{method}");
+        let message = "the program did not confirm the reload: waited 30s for a new worker process";
+        assert_eq!(group.reason(), message);
+        let canary = &group.pods[canary];
+        assert_eq!(canary.shell.logged(message).len(), 1, "{method}");
+        assert_eq!(canary.starts.len(), 1, "{method}");
+    }
+}
+
+#[test]
+fn refused_edit_is_never_applied_without_canary() {
+    for method in METHODS {
+        let mut pod = Pod::verified(true, &flags(method));
+        pod.watches_files = method == "none";
+        pod.refuses_reload = Some("Good-1".into());
+        pod.edit(Edit::Good);
+        for _ in 0..300 {
+            pod.run(1);
+            assert!(!is_applied(&pod), "{method}");
+        }
+        pod.edit(Edit::Good);
+        pod.run(7);
+        assert_eq!((pod.running(), is_applied(&pod)), ("Good-2", true));
+    }
+}
+
+#[test]
+fn next_edit_stays_off_disk_during_first_wait() {
+    let mut pod = Pod::verified(true, &flags("none"));
+    pod.refuses_reload = Some("Good-1".into());
+    pod.edit(Edit::Good);
+    pod.run(1);
+    pod.edit(Edit::Good);
+    pod.run(25);
+    assert_eq!(pod.disk().expect("files").greeting, "Good-1");
+    pod.run(6);
+    assert_eq!((pod.running(), is_applied(&pod)), ("Good-2", true));
+}
