@@ -2,6 +2,7 @@
 
 use std::io::{self, Read as _, Write as _};
 use std::net::TcpStream;
+use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
@@ -9,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::rules::{BlockKind, files};
 use crate::support::injected::InjectedPod;
-use crate::support::kubesup::Kubesup;
+use crate::support::kubesup::{Builder, Kubesup};
 use crate::support::package::TestDir;
 use crate::support::port::Port;
 use crate::support::{WAIT_TIMEOUT, network, repository, wait_for, wait_until};
@@ -26,6 +27,8 @@ struct Program {
     file: (&'static str, &'static str),
     /// The program's message for that setting.
     error: &'static str,
+    /// A replacement in the file that passes the check, but that the running program refuses.
+    refused: Option<(&'static str, &'static str)>,
     /// A request that leaves the connection open, and whose response contains `$VERSION`.
     request: &'static [u8],
 }
@@ -54,8 +57,13 @@ macro_rules! programs {
             #[test]
             #[ignore = "needs the recipe's program: run make test-system"]
             fn $test() {
-                verify_recipe(&$program);
-                verify_invalid_file_without_check(&$program);
+                let program = $program;
+                if program.recipe().contains("kubesup.dev/reconfigure") {
+                    verify_reloads(&program);
+                } else {
+                    verify_invalid_file_at_start(&program);
+                }
+                verify_invalid_file_without_check(&program);
             }
         )*
 
@@ -77,9 +85,11 @@ programs! {
             http {
                 access_log off; client_body_temp_path tmp; proxy_temp_path tmp;
                 fastcgi_temp_path tmp; uwsgi_temp_path tmp; scgi_temp_path tmp;
+                limit_req_zone $binary_remote_addr zone=clients:1m rate=1r/s;
                 server { listen 127.0.0.1:$PORT; return 200 $VERSION; }
             }"),
         error: "unknown directive",
+        refused: Some(("$binary_remote_addr", "$server_name")),
         request: HTTP_REQUEST,
     },
     haproxy: Program {
@@ -95,7 +105,21 @@ programs! {
             bind 127.0.0.1:$PORT
             http-request return content-type text/plain string $VERSION"),
         error: "unknown keyword",
+        refused: Some(("mode http", "mode http\nbind 192.0.2.1:$PORT")),
         request: HTTP_REQUEST,
+    },
+    nats: Program {
+        name: "NATS",
+        replacements: &[("docker-entrypoint.sh ", ""), ("/etc/nats", "$MOUNT")],
+        setup: None,
+        file: ("nats-server.conf", "listen: 127.0.0.1:$PORT
+            $TYPO
+            max_subscriptions: 100
+            client_advertise: '$VERSION:4222'"),
+        error: "unknown field",
+        refused: Some(("max_subscriptions: 100", "max_subscriptions: 200")),
+        // The server sends its address to each new client.
+        request: b"",
     },
     httpd: Program {
         name: "Apache httpd",
@@ -112,6 +136,7 @@ programs! {
             KeepAliveTimeout 3600
             Redirect / /$VERSION"),
         error: "Invalid command",
+        refused: None,
         request: HTTP_REQUEST,
     },
     pgbouncer: Program {
@@ -126,6 +151,7 @@ programs! {
             $TYPO
             server_reset_query = $VERSION"),
         error: "config file loading failed",
+        refused: None,
         // A startup message for the admin console, and a query.
         request: b"\0\0\0\x18\0\x03\0\0user\0pgbouncer\0\0Q\0\0\0\x10SHOW CONFIG\0",
     },
@@ -139,6 +165,7 @@ programs! {
         setup: None,
         file: ("prometheus.yml", "global: {external_labels: {version: $VERSION}, $TYPO}"),
         error: "Error reloading config",
+        refused: None,
         request: b"GET /api/v1/status/config HTTP/1.1\r\nHost: localhost\r\n\r\n",
     },
     php_fpm: Program {
@@ -156,6 +183,7 @@ programs! {
             ping.path = /ping
             ping.response = $VERSION"),
         error: "unknown entry",
+        refused: None,
         // FastCGI records: the start of a request, its parameters, their end, and an empty body.
         request: b"\x01\x01\0\x01\0\x08\0\0\0\x01\x01\0\0\0\0\0\
             \x01\x04\0\x01\0\x37\0\0\x0e\x03REQUEST_METHODGET\x0b\x05SCRIPT_NAME/ping\x0f\x01SCRIPT_FILENAME/\
@@ -173,6 +201,7 @@ programs! {
             $TYPO
             application_name = '$VERSION'"),
         error: "contains errors",
+        refused: None,
         // A startup message. The server responds with the session's parameters.
         request: b"\0\0\0\x17\0\x03\0\0user\0postgres\0\0",
     },
@@ -189,6 +218,7 @@ programs! {
             respond $VERSION
             }"),
         error: "unrecognized directive",
+        refused: Some(("bind 127.0.0.1", "bind 192.0.2.1")),
         request: HTTP_REQUEST,
     },
 }
@@ -248,10 +278,11 @@ impl Workload<'_> {
         }
         let values: Value = serde_yaml::from_str(&workload.expand(&recipe)).expect("YAML");
         workload.pod.annotations = values["podAnnotations"].clone();
-        // An edit must not become stable only because the machine is slow.
-        workload.pod.annotations["kubesup.dev/stability-window"] = json!("10m");
-        workload.pod.container["readinessProbe"] =
-            json!({"tcpSocket": {"port": workload.port.number()}, "timeoutSeconds": 30});
+        // These annotations need a cluster.
+        let canary = workload.remove("rollout");
+        assert_eq!(canary, Some(json!("canary")));
+        workload.remove("remove-annotations");
+        workload.pod.annotations["kubesup.dev/reconfigure-timeout"] = json!("15s");
         if let Some(setup) = program.setup {
             let output = Command::new(AS_NOBODY[0])
                 .args(&AS_NOBODY[1..])
@@ -264,6 +295,11 @@ impl Workload<'_> {
         workload
     }
 
+    fn remove(&mut self, setting: &str) -> Option<Value> {
+        let annotations = self.pod.annotations.as_object_mut().expect("an object");
+        annotations.remove(&format!("kubesup.dev/{setting}"))
+    }
+
     fn expand(&self, text: &str) -> String {
         let unpacked = network::programs().with_file_name("root");
         text.replace("$MOUNT", &self.pod.mount_path())
@@ -274,26 +310,34 @@ impl Workload<'_> {
     }
 
     fn edit(&mut self, version: &str, typo: &str) {
+        self.edit_with(version, ("$TYPO", typo));
+    }
+
+    fn edit_with(&mut self, version: &str, (from, to): (&str, &str)) {
         let (name, text) = self.program.file;
+        assert!(text.contains(from), "{from} is not in {text}");
         let text = self
-            .expand(text)
+            .expand(&text.replace(from, to))
             .replace("$VERSION", version)
-            .replace("$TYPO", typo);
+            .replace("$TYPO", "");
         let text: String = text.lines().flat_map(|line| [line.trim(), "\n"]).collect();
         self.pod.source.update(&[(name, text.as_bytes())]);
     }
 
-    fn start(&mut self) -> Kubesup {
-        self.edit("version-1", "");
+    fn kubesup(&self) -> Builder {
         let entrypoint = self.pod.annotations["kubesup.dev/entrypoint"].as_str();
         let mut builder = self.pod.kubesup().under(&AS_NOBODY);
         for name in ["PGDATA", "XDG_CONFIG_HOME", "XDG_DATA_HOME"] {
             builder = builder.env(name, &self.expand("$DATA"));
         }
-        let kubesup = builder
+        builder
             .flag("--entrypoint", entrypoint.expect("an entrypoint"))
             .env("PATH", &network::path())
-            .start();
+    }
+
+    fn start(&mut self) -> Kubesup {
+        self.edit("version-1", "");
+        let kubesup = self.kubesup().start();
         self.wait_served(&kubesup, "version-1");
         kubesup.wait_ready();
         // kubesup only warns about an invalid annotation.
@@ -340,39 +384,68 @@ fn wait_revision(kubesup: &Kubesup, state: &str) {
     });
 }
 
-fn verify_recipe(program: &Program) {
+/// Waits until the latest revision is applied, and returns it.
+fn wait_applied(kubesup: &Kubesup) -> Value {
+    let observe = || (status(kubesup), kubesup.log());
+    let (mut status, _) = wait_until("the edit is applied", observe, |(status, _)| {
+        let revisions = &status["revisions"];
+        revisions["applied"]["id"] == revisions["latest"]["id"]
+    });
+    status["revisions"]["applied"]["id"].take()
+}
+
+/// Waits until a reload has failed.
+fn wait_refused(workload: &Workload<'_>, kubesup: &Kubesup) {
+    match workload.pod.annotations["kubesup.dev/reconfigure-confirm"] {
+        Value::Null => kubesup.wait_readyz("failed with status 1"),
+        _ => kubesup.wait_readyz("the program did not confirm the reload: waited 15s"),
+    };
+}
+
+fn verify_reloads(program: &Program) {
     let mut workload = Workload::new(program);
     let kubesup = workload.start();
     let pid = kubesup.main_pid();
 
-    if workload.pod.annotations["kubesup.dev/check"].is_string() {
-        workload.edit("version-3", "typo = 1");
-        wait_revision(&kubesup, "rejected");
-        kubesup.wait_readyz("the check command");
-        assert_eq!(workload.query().expect("a response").0, "version-1");
-    }
+    workload.edit("version-3", "typo = 1");
+    wait_revision(&kubesup, "rejected");
+    kubesup.wait_readyz("the check command");
+    assert_eq!(workload.query().expect("a response").0, "version-1");
 
     workload.edit("version-2", "");
     let _idle_client = workload.wait_served(&kubesup, "version-2");
-    assert_eq!(kubesup.main_pid(), pid, "{}", kubesup.log());
+    let applied = wait_applied(&kubesup);
 
-    let restart = kubesup.run_subcommand(&["restart"]);
-    assert_eq!(restart.code, Some(0), "{restart:?}");
-    workload.wait_served(&kubesup, "version-2");
-    let history = kubesup.run_subcommand(&["history"]).stdout;
-    assert!(
-        history.contains("the program exited with status 0"),
-        "{history}{}",
-        kubesup.log()
-    );
+    if let Some(replacement) = program.refused {
+        workload.edit_with("version-3", replacement);
+        wait_refused(&workload, &kubesup);
+        assert_eq!(status(&kubesup)["revisions"]["applied"]["id"], applied);
+        assert_eq!(workload.query().expect("a response").0, "version-2");
+
+        workload.edit("version-1", "");
+        workload.wait_served(&kubesup, "version-1");
+        wait_applied(&kubesup);
+    }
+    assert_eq!(kubesup.main_pid(), pid, "{}", kubesup.log());
+}
+
+/// Step 1 relies on the failure of this start.
+fn verify_invalid_file_at_start(program: &Program) {
+    let mut workload = Workload::new(program);
+    workload.edit("version-3", "typo = 1");
+    let mut kubesup = workload.kubesup().spawn();
+    assert_eq!(kubesup.wait_exit(), 1, "{}", kubesup.log());
+    let observe = || kubesup.log() + &kubesup.output();
+    wait_until("the error is logged", observe, |log| log.contains("typo"));
 }
 
 fn verify_invalid_file_without_check(program: &Program) {
     let mut workload = Workload::new(program);
-    let annotations = workload.pod.annotations.as_object_mut().expect("an object");
-    annotations.remove("kubesup.dev/check");
+    workload.remove("check");
+    let method = workload.remove("reconfigure");
+    workload.pod.annotations["kubesup.dev/reconfigure"] = method.unwrap_or(json!("signal:HUP"));
     let kubesup = workload.start();
-    let pid = kubesup.main_pid();
+    let (pid, applied) = (kubesup.main_pid(), wait_applied(&kubesup));
 
     workload.edit("version-3", "typo = 1");
     wait_until(
@@ -381,24 +454,27 @@ fn verify_invalid_file_without_check(program: &Program) {
         |log| log.contains(program.error),
     );
 
-    let result = program.documented_result();
-    if result != "Exits" {
-        let expected = match &*result {
-            "Keeps" | "Reports" => "version-1",
-            "Resets" => DEFAULT_VALUE,
-            other => panic!("unknown result: {other}"),
-        };
-        workload.wait_served(&kubesup, expected);
-        assert_eq!(kubesup.main_pid(), pid, "{}", kubesup.log());
-        if result == "Reports" {
-            kubesup.wait_readyz("failed with status 1");
-        } else {
-            wait_revision(&kubesup, "signaled");
+    let expected = match &*program.documented_result() {
+        "Exits" => {
+            let exists = || Path::new(&format!("/proc/{pid}")).exists();
+            wait_until("the program exits", exists, |exists| !exists);
+            return assert!(!kubesup.log().contains("reconfigured the program"));
         }
-        // The canary relies on the failure of this start.
-        kubesup.run_subcommand(&["restart"]);
-    }
-    wait_revision(&kubesup, "failed");
-    workload.wait_served(&kubesup, "version-1");
-    assert_ne!(kubesup.main_pid(), pid);
+        "Keeps" | "Reports" => {
+            wait_refused(&workload, &kubesup);
+            assert_eq!(status(&kubesup)["revisions"]["applied"]["id"], applied);
+            "version-1"
+        }
+        result @ ("Ignores" | "Resets") => {
+            wait_revision(&kubesup, "signaled");
+            if result == "Resets" {
+                DEFAULT_VALUE
+            } else {
+                "version-1"
+            }
+        }
+        other => panic!("unknown result: {other}"),
+    };
+    workload.wait_served(&kubesup, expected);
+    assert_eq!(kubesup.main_pid(), pid, "{}", kubesup.log());
 }

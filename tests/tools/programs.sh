@@ -10,7 +10,7 @@ set -euo pipefail
 programs=("$@")
 [ ${#programs[@]} -gt 0 ] || programs=(
   redis-server redis-cli redis-check-rdb nginx haproxy prometheus promtool ip tini named dig postgres initdb psql
-  apache2 pgbouncer php-fpm caddy prometheus-blackbox-exporter
+  apache2 pgbouncer php-fpm caddy nats-server prometheus-blackbox-exporter
 )
 # The PATH of a regular user may lack the sbin directories.
 PATH=$PATH:/usr/sbin:/sbin
@@ -19,7 +19,7 @@ packages_of() { # PROGRAM
   case $1 in
     redis-server) echo redis-server ;;
     redis-cli | redis-check-rdb) echo redis-tools ;;
-    nginx | haproxy | prometheus | prometheus-blackbox-exporter | pgbouncer | caddy | tini | dumb-init) echo "$1" ;;
+    nginx | haproxy | prometheus | prometheus-blackbox-exporter | pgbouncer | caddy | nats-server | tini | dumb-init) echo "$1" ;;
     promtool) echo "prometheus $(apt-cache pkgnames promtool)" ;; # Newer releases have a separate package.
     apache2) echo apache2-bin ;;
     php-fpm) apt-cache depends php-fpm | grep -oE 'php[0-9.]+-fpm$' ;;
