@@ -21,6 +21,7 @@ spec:
       labels: {app.kubernetes.io/name: blackbox}
       annotations:
         kubesup.dev/templates: blackbox-templates
+        # The response reports a refused reload, so the request needs no reconfigure-confirm.
         kubesup.dev/reconfigure: http://:9115/-/reload
     spec:
       serviceAccountName: blackbox

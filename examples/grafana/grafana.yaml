@@ -29,6 +29,7 @@ spec:
       annotations:
         kubesup.dev/files: label:grafana_dashboard=1
         # Grafana polls the directory for changed dashboards. After you edit the provider, run `kubesup restart`.
+        # Nothing confirms that Grafana has loaded a dashboard, so kubesup reports each change as signaled.
         kubesup.dev/reconfigure: none
         kubesup.dev/templates: grafana-provisioning=provisioning/dashboards
     spec:

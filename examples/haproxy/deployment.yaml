@@ -20,6 +20,7 @@ spec:
         kubesup.dev/files: secret/haproxy-tls
         # On SIGUSR2, the HAProxy master starts a new worker and passes the listening sockets to it.
         kubesup.dev/reconfigure: signal:USR2
+        kubesup.dev/reconfigure-confirm: output:Loading success
         # Send a request through the proxy, so that the check fails if an edit breaks the routing.
         kubesup.dev/health-check: http://:8080/
         kubesup.dev/health-check-interval: 5s

@@ -24,7 +24,7 @@ configMapGenerator:
   - name: templates
     files: [nginx.conf]
   - name: hooks
-    files: [check, reconfigure]
+    files: [check]
 patches:
   # Allow kubesup to watch the generated ConfigMaps.
   - target: {kind: Role, name: kubesup}

@@ -15,6 +15,9 @@ spec:
         kubesup.dev/config: config
         kubesup.dev/templates: templates
         kubesup.dev/hooks: hooks
+        # If nginx refuses a reload, it only logs the error. A new worker confirms the reload.
+        kubesup.dev/reconfigure: signal:HUP
+        kubesup.dev/reconfigure-confirm: workers
         # A rollout uses the health check to verify each edit.
         kubesup.dev/health-check: http://:8080/
     spec:

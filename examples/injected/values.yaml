@@ -1,7 +1,7 @@
 # Helm values that produce the same objects as the kustomize overlay in this directory.
 #
 #   helm install shop manifests/helm -f examples/injected/values.yaml \
-#     --set-file 'templates.nginx\.conf=examples/injected/nginx.conf' --set-file hooks.reconfigure=examples/injected/reconfigure \
+#     --set-file 'templates.nginx\.conf=examples/injected/nginx.conf' \
 #     --set-file hooks.check=examples/injected/check
 components: {leader: true, roleLabel: true, readinessGate: true, events: true, networkPolicy: true}
 workload:
@@ -10,6 +10,9 @@ workload:
   image: nginx
   args: [nginx, -c, /kubesup/svc/shop/config/nginx.conf, -g, "daemon off;"]
   annotations:
+    # If nginx refuses a reload, it only logs the error. A new worker confirms the reload.
+    kubesup.dev/reconfigure: signal:HUP
+    kubesup.dev/reconfigure-confirm: workers
     kubesup.dev/health-check: http://:8080/
   container:
     ports:

@@ -17,6 +17,9 @@ spec:
         kubesup.dev/service: nginx-peers
         # Binds the Service `web` as `backend` for hooks and templates. The Service's Pods do not need to run kubesup.
         kubesup.dev/bind: backend:web
+        # If nginx refuses a reload, it only logs the error. A new worker confirms the reload.
+        kubesup.dev/reconfigure: signal:HUP
+        kubesup.dev/reconfigure-confirm: workers
     spec:
       serviceAccountName: nginx
       enableServiceLinks: false

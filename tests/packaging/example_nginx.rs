@@ -139,7 +139,14 @@ fn start(namespace: &Namespace<'_>, annotations: Value) -> Kubesup {
     start_package(namespace, annotations, &repository().join("examples/nginx"))
 }
 
-fn start_package(namespace: &Namespace<'_>, annotations: Value, package: &Path) -> Kubesup {
+fn start_package(namespace: &Namespace<'_>, mut annotations: Value, package: &Path) -> Kubesup {
+    // Reload as the example does.
+    let deployment = include_str!("../../examples/nginx/deployment.yaml");
+    let deployment: Value = serde_yaml::from_str(deployment).expect("an object");
+    for name in ["kubesup.dev/reconfigure", "kubesup.dev/reconfigure-confirm"] {
+        let value = deployment["spec"]["template"]["metadata"]["annotations"][name].as_str();
+        annotations[name] = value.expect("an annotation").into();
+    }
     // Grant exactly the permissions of the example.
     let rbac = include_str!("../../examples/nginx/rbac.yaml");
     let role = serde_yaml::Deserializer::from_str(rbac)

@@ -47,7 +47,6 @@ pub fn render_chart(more: &[&str]) -> Result<Vec<Value>, String> {
         "--values=examples/injected/values.yaml",
         "--set-file=templates.nginx\\.conf=examples/injected/nginx.conf",
         "--set-file=hooks.check=examples/injected/check",
-        "--set-file=hooks.reconfigure=examples/injected/reconfigure",
     ];
     helm(&[&arguments, more].concat()).map(|text| objects(&text))
 }
