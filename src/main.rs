@@ -121,10 +121,12 @@ fn run(arguments: app::Arguments, directory: Option<&Path>) -> Result<i32, Start
         piped,
         ..process_env()
     };
-    // Prevent hooks and the program, which run as the same user, from reading the gateway token in `/proc/1/environ`
-    // and the Secrets and service account token in memory.
-    rustix::process::set_dumpable_behavior(DumpableBehavior::NotDumpable)
-        .map_err(|error| unavailable("make the process non-dumpable", error.into()))?;
+    // The gateway token is the only secret that a program with the same user cannot read anyway. Hiding it also closes
+    // `/proc/1/fd`, through which many programs and hooks write to the container's log.
+    if process_env.token.as_ref().is_some_and(|it| !it.is_empty()) {
+        rustix::process::set_dumpable_behavior(DumpableBehavior::NotDumpable)
+            .map_err(|error| unavailable("make the process non-dumpable", error.into()))?;
+    }
     start_log(&process_env, log::WriteMode::Queued)?;
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()

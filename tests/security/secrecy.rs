@@ -365,16 +365,40 @@ fn root_owned_by_another_user_is_rejected() {
     assert!(!kubesup.file("hooks").exists());
 }
 
+#[test]
+#[ignore = "needs root: run make test-system"]
+fn program_can_log_through_proc_without_token() {
+    let dir = TestDir::new();
+    let path = dir.path().join("log");
+    let log = std::fs::File::create(&path).expect("a file");
+    for path in [dir.path(), &path] {
+        chown(path, Some(65534), Some(65534)).expect("root");
+    }
+    let outcome = Command::new(binary_for_any_user())
+        .args(["run", "--once", "--listen-http", "none", "-f", "."])
+        .args(["--root", "root", "--", "sh", "-c"])
+        .arg("echo logged >/proc/$PPID/fd/1")
+        .current_dir(dir.path())
+        .uid(65534)
+        .gid(65534)
+        .stdout(log)
+        .output()
+        .expect("kubesup");
+    assert!(outcome.status.success(), "{outcome:?}");
+    assert_eq!(std::fs::read_to_string(path).expect("a log"), "logged\n");
+}
+
 /// Files in `/proc/PID` belong to the user of the process if the process is dumpable, and to root otherwise.
 #[test]
 #[ignore = "needs root: run make test-system"]
-fn kubesup_is_not_dumpable() {
+fn kubesup_with_token_is_not_dumpable() {
     let dir = TestDir::new();
     chown(dir.path(), Some(65534), Some(65534)).expect("root");
     let mut child = Command::new(binary_for_any_user())
         .args(["run", "--listen-http", "none", "-f"])
         .arg(dir.path())
         .args(["--root", "root", "--", "sleep", "1000"])
+        .env("HAB_SUP_GATEWAY_AUTH_TOKEN", "hunter2")
         .current_dir(dir.path())
         .uid(65534)
         .gid(65534)
