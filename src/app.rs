@@ -331,8 +331,15 @@ fn listen(settings: &Settings) -> Result<Option<TcpListener>, StartError> {
     let Some(listen) = &settings.listen_http else {
         return Ok(None);
     };
-    let listener =
-        kubesup_http::bind(listen).map_err(|error| StartError::Unavailable(error.to_string()))?;
+    let listener = match kubesup_http::bind(listen) {
+        Ok(listener) => listener,
+        // The program would run without kubesup, and the kubelet does not probe this port.
+        Err(error) if settings.injection.is_some() => {
+            warn!(%error, "continuing without the HTTP API");
+            return Ok(None);
+        }
+        Err(error) => return Err(StartError::Unavailable(error.to_string())),
+    };
     if let Ok(address) = listener.local_addr() {
         info!(version = env!("CARGO_PKG_VERSION"), %address, "serving HTTP");
     }

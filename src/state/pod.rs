@@ -615,6 +615,17 @@ mod tests {
     }
 
     #[test]
+    fn labeled_pod_listens_on_loopback_by_default() {
+        let pod = pod(json!({
+            "metadata": {"name": "demo-0", "annotations": {"inject.kubesup.dev/container": "{name: demo}"}},
+            "spec": {"containers": [{"name": "demo", "command": ["kubesup", "run", "--injected=/pod"]}]},
+        }));
+        let own = LocalPod::from_api(&pod, &identity()).expect("a valid Pod");
+        let (layer, _) = layer(&pod, &own, &[]);
+        assert_eq!(layer.values[&Key::ListenHttp].text, "127.0.0.1:9631");
+    }
+
+    #[test]
     fn task_ignores_canary_annotation() {
         for (policy, expected) in [("Always", "canary"), ("Never", "parallel")] {
             let pod = pod(json!({

@@ -277,3 +277,15 @@ fn pod_joins_rollout_late_and_never_returns_to_volumes() {
     kubesup.wait_readyz("using the cached state");
     kubesup.wait_printed("second\n");
 }
+
+#[test]
+fn port_in_use_does_not_stop_program() {
+    let other = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
+    let address = other.local_addr().expect("an address").to_string();
+    let pod = InjectedPod::new(&[("app", b"first")], json!({}));
+    let program = ["sh", "-c", "echo started; exec sleep 600"];
+    let kubesup = pod.kubesup().command(&program).spawn_at(&address);
+    wait_output(&kubesup, "started\n");
+    let warns = |log: &String| log.contains("continuing without the HTTP API");
+    wait_until("the warning is logged", || kubesup.log(), warns);
+}

@@ -102,9 +102,8 @@ fn with_defaults(mut layer: Layer, injection: &Injection, is_probed: bool) -> La
             ));
         }
     }
-    if !is_probed {
-        defaults.push((Key::ListenHttp, "none".to_owned()));
-    }
+    // A port-forward connects to loopback, and the label must not expose a port to other Pods.
+    defaults.push((Key::ListenHttp, "127.0.0.1:9631".to_owned()));
     for (key, text) in defaults {
         if layer
             .values

@@ -4,7 +4,7 @@ use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::Pod;
 use serde_json::json;
 
-use super::{CHART, apply, assert_outcome, canary, cluster_flags, run};
+use super::{CHART, annotate, apply, assert_outcome, canary, cluster_flags, run};
 use crate::support::api_server::ApiServer;
 use crate::support::block_on;
 use crate::support::forwarding::{ForwardedPod, PortForwardServer};
@@ -46,12 +46,14 @@ fn status_and_history_use_exec_without_http_port() {
         Some(kubesup.file("../..")),
         Some(kubesup.address().to_owned()),
     );
+    let no_port = annotate(CHART, "kubesup.dev/listen-http: none");
     // Each Pod is reachable in at most one way.
     for (chart, is_injected, root, address, code, text) in [
-        (CHART, true, root, None, 0, "web-0"),
+        (&*no_port, true, root, None, 0, "web-0"),
+        (CHART, true, None, address.clone(), 0, "web-0"),
         (&canary(), true, None, address, 0, "web-0"),
         (
-            CHART,
+            &no_port,
             true,
             Some("/missing".into()),
             None,
