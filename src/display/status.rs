@@ -318,6 +318,10 @@ pub fn single(status: &Status, now: u64, width: Width, color: ColorMode) -> Stri
     for warning in &status.warnings {
         labeled_line(&mut text, "warning", warning, Tone::Warning, color);
     }
+    for path in &status.configuration.drifted {
+        let line = format!("another process changed {path}");
+        labeled_line(&mut text, "warning", &line, Tone::Warning, color);
+    }
     if let Some(stable) = &status.revisions.stable {
         let line = format!("revision {}, for {}", stable.id, ago(stable.since, now));
         labeled_line(&mut text, "stable", &line, Tone::Plain, color);

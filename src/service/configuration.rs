@@ -128,6 +128,7 @@ impl Configuration {
             Input::Package(base) => self.intake.set_package(base, now),
             Input::UserToml(text) => self.intake.set_user_toml(text, now),
             Input::WatchedFiles(digests) => self.intake.set_watched(digests, now),
+            Input::Drifted(paths) => self.current.set_drifted(paths),
             Input::Rescanned(text) => {
                 self.intake.set_user_toml(text, now);
                 self.revisions.retry_all();

@@ -100,6 +100,8 @@ pub enum Input {
     /// The digests of the watched files, in response to [`Output::WatchFiles`] and after each change. The first render
     /// waits for this input.
     WatchedFiles(Arc<Files>),
+    /// The files that another process has changed, if kubesup detects that between two writes.
+    Drifted(Vec<String>),
     /// The response to [`Output::Rescan`].
     Rescanned(UserToml),
     /// The stored history, in response to [`Output::PersistHistory`]. The first render waits for this input.

@@ -4,7 +4,7 @@
 
 pub(super) mod install;
 mod linking;
-mod mounts;
+pub(super) mod mounts;
 mod staging;
 mod startable;
 mod trusted;
@@ -48,6 +48,8 @@ pub(super) struct Disk {
     stale: bool,
     /// The files that are known to have drifted.
     drifted: Vec<String>,
+    /// The mounted files that had drifted at the last comparison, by absolute path.
+    drifted_in_mounts: Vec<String>,
     /// The symlinks through which the program reads its files.
     links: Option<Links>,
     /// Whether the symlinks were created successfully.
@@ -89,6 +91,7 @@ impl Disk {
             confirmed: (Arc::default(), Arc::default()),
             stale: true,
             drifted: Vec::new(),
+            drifted_in_mounts: Vec::new(),
             links: None,
             is_linked: false,
             mounted: BTreeMap::new(),
@@ -131,6 +134,11 @@ impl Disk {
         }
     }
 
+    /// Returns all files that are known to have drifted.
+    pub(super) fn all_drifted(&self) -> Vec<String> {
+        [&self.drifted[..], &self.drifted_in_mounts].concat()
+    }
+
     /// Makes the next write compare with the disk and overwrite any drift.
     pub(super) fn invalidate(&mut self) {
         self.stale = true;
@@ -162,7 +170,7 @@ impl Disk {
         }
         Ok(WriteReport {
             installed: self.is_installed(&revision.package.metadata),
-            drifted: self.drifted.clone(),
+            drifted: self.all_drifted(),
         })
     }
 

@@ -23,12 +23,14 @@ mod worker;
 mod writer;
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::time::Duration;
 
 use cache::CacheWriter;
 use check_hook::PendingCheck;
 pub use dependencies::Dependencies;
 use disk::Disk;
+use disk::mounts::COMPARE_INTERVAL;
 use futures::StreamExt as _;
 use handle::SupervisorChannels;
 pub use handle::{ClusterRequest, Handle};
@@ -79,6 +81,8 @@ struct Supervisor {
     user_toml: UserTomlFile,
     watched_files: WatchedFiles,
     writer: Writer,
+    /// When to compare the mounts of an injected container next.
+    compare_at: Instant,
     starts: PendingStarts,
     pending_check: Option<PendingCheck>,
     cache: CacheWriter,
@@ -108,6 +112,8 @@ enum Wake {
     Disk(Done),
     /// The files of a pending job were read. The flag is whether its working directory exists.
     Prefetched(Hook, bool),
+    /// A comparison of the mounts is due.
+    CompareMounts,
     /// A history write is due.
     SaveHistory,
     /// The channel of watch updates has closed.
@@ -153,6 +159,7 @@ impl Supervisor {
             user_toml: UserTomlFile::default(),
             watched_files: WatchedFiles::default(),
             writer: Writer::new(disk),
+            compare_at: Instant::now() + COMPARE_INTERVAL,
             starts: PendingStarts::default(),
             pending_check: None,
             cache,
@@ -208,6 +215,11 @@ impl Supervisor {
                 }
                 Wake::Disk(done) => self.on_disk_done(done),
                 Wake::Prefetched(job, has_directory) => self.on_prefetched(job, has_directory),
+                Wake::CompareMounts => {
+                    self.compare_at = Instant::now() + COMPARE_INTERVAL;
+                    let settings = Arc::clone(self.service.settings());
+                    self.writer.submit(Task::CompareMounts(settings));
+                }
                 Wake::SaveHistory => self
                     .history_writer
                     .write(&self.channels.publisher.history()),
@@ -226,6 +238,7 @@ impl Supervisor {
     async fn next(&mut self) -> Wake {
         let cleanup = self.jobs.cleanup_due();
         let accepts_shutdown = !self.service.is_stopping();
+        let may_compare = !self.service.settings().mounts().is_empty() && self.writer.is_idle();
         tokio::select! {
             Some((job, ended)) = self.jobs.running.next() => Wake::Ended(job, ended),
             Some(()) = self.jobs.late_output.next() => Wake::More,
@@ -262,6 +275,7 @@ impl Supervisor {
             },
             () = self.termination.flush(), if self.termination.is_busy() => Wake::More,
             (job, has_directory) = self.starts.prefetched() => Wake::Prefetched(job, has_directory),
+            () = tokio::time::sleep_until(self.compare_at), if may_compare => Wake::CompareMounts,
             () = cleanup => Wake::Cleanup,
             () = sleep_until(self.start, self.service.due()) => Wake::Input(Input::Tick),
         }

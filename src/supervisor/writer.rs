@@ -3,9 +3,11 @@
 
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
 use std::time::Duration;
 
 use kubesup_service::{DiskError, Write, WriteError, WriteReport};
+use kubesup_settings::Settings;
 
 use super::blocking::Blocking;
 use super::disk::{Disk, SpawnContext};
@@ -28,6 +30,8 @@ pub(super) enum Task {
     Invalidate,
     /// Restores drifted files.
     Restore,
+    /// Detects drift in the mounts of an injected container.
+    CompareMounts(Arc<Settings>),
     /// Writes the executable copy of the `run` hook.
     CopyRun,
     /// Writes the PID file, or removes the file for `None`.
@@ -43,6 +47,8 @@ pub(super) enum Done {
     Written(Result<WriteReport, WriteError>),
     /// The result of staging, with all errors on failure.
     Staged(Result<(), Vec<DiskError>>),
+    /// The list of drifted files has changed.
+    Drifted(Vec<String>),
     /// Any other task has completed.
     Other,
 }
@@ -130,6 +136,11 @@ impl Writer {
         self.before_hooks
     }
 
+    /// Returns whether no task is running or queued.
+    pub(super) fn is_idle(&self) -> bool {
+        self.is_done(self.submitted)
+    }
+
     /// Returns whether the ticket's tasks have completed.
     pub(super) fn is_done(&self, ticket: Ticket) -> bool {
         ticket <= self.completed
@@ -204,6 +215,11 @@ impl Disk {
             Task::Unstage => self.unstage(),
             Task::Invalidate => self.invalidate(),
             Task::Restore => self.restore(),
+            Task::CompareMounts(settings) => {
+                if self.compare_mounts(settings) {
+                    return Done::Drifted(self.all_drifted());
+                }
+            }
             Task::CopyRun => self.copy_run(),
             Task::UpdatePidFile(pid) => self.update_pid_file(*pid),
             Task::RecordInstall(status) => self.record_install(status),

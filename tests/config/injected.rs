@@ -289,3 +289,22 @@ fn port_in_use_does_not_stop_program() {
     let warns = |log: &String| log.contains("continuing without the HTTP API");
     wait_until("the warning is logged", || kubesup.log(), warns);
 }
+
+#[test]
+fn status_reports_mounted_file_that_program_rewrote() {
+    let mut pod = InjectedPod::new(&[("app", b"first")], json!({}));
+    let script = "sed -i s/first/forged/ $DIR/config/app; exec sleep 600";
+    let kubesup = run(&pod, pod.kubesup(), script);
+    let drifted = || {
+        let mut status: Value = serde_json::from_str(&kubesup.get("/v1/status").1).expect("JSON");
+        status["configuration"]["drifted"].take()
+    };
+    let path = format!("{}/app", pod.mount_path());
+    wait_until("drift is reported", drifted, |now| *now == json!([path]));
+    let status = kubesup.run_subcommand(&["status"]).stdout;
+    assert!(status.contains(&path), "{status}");
+
+    pod.source.update(&[("app", b"second")]);
+    wait_until("the edit ends the drift", drifted, |now| *now == json!([]));
+    assert_eq!(fs::read_to_string(path).expect("a file"), "second");
+}

@@ -19,6 +19,11 @@ const DATA: &str = "..data";
 /// The permissions that the kubelet adds to the files of a read-only volume if the Pod has an `fsGroup`.
 const FS_GROUP_BITS: u32 = 0o440;
 
+/// The maximum number of entries that a comparison lists in a volume.
+///
+/// A ConfigMap has fewer keys. At the limit, kubesup ignores further files that another process has added.
+const MAX_ENTRIES: usize = 16_384;
+
 /// A file to write.
 #[derive(Debug, Clone, Copy)]
 pub struct File<'a> {
@@ -49,11 +54,45 @@ pub fn read(directory: &Path) -> io::Result<BTreeMap<String, Vec<u8>>> {
 /// Replaces all files in one step. An error before the switch leaves the old files intact.
 pub fn write(directory: &Path, files: &[File<'_>]) -> Result<(), FilesError> {
     let tree = Tree::open(directory.to_owned(), None, SUPERVISOR_DIRECTORY)?;
+    for name in foreign_names(directory) {
+        tree.remove(&name)?;
+    }
     // A crash can leave an incomplete version behind.
     remove_obsolete(&tree);
     let result = switch(&tree, files);
     remove_obsolete(&tree);
     result
+}
+
+/// Returns the paths that another process has changed, removed or added since these files were written.
+pub fn differences(directory: &Path, files: &[File<'_>]) -> Result<BTreeSet<String>, FilesError> {
+    let tree = Tree::open(directory.to_owned(), None, SUPERVISOR_DIRECTORY)?;
+    let version = tree.read_link(DATA).unwrap_or_default();
+    let mut paths = foreign_names(directory);
+    for file in files {
+        let name = file.path.split('/').next().unwrap_or_default();
+        let is_linked = tree.path(name).symlink_metadata().is_ok();
+        let content = tree.read(&format!("{version}/{}", file.path), file.content.len());
+        if !is_linked || content.ok().flatten().as_deref() != Some(file.content) {
+            paths.insert(file.path.to_owned());
+        }
+    }
+    Ok(paths)
+}
+
+/// Returns the top-level files and symlinks that another process has created. A directory or an empty file can be a
+/// mount point.
+fn foreign_names(directory: &Path) -> BTreeSet<String> {
+    let is_foreign = |entry: &fs::DirEntry| match fs::read_link(entry.path()) {
+        Ok(target) => target != Path::new(DATA).join(entry.file_name()),
+        Err(_) => entry
+            .metadata()
+            .is_ok_and(|it| it.is_file() && it.len() > 0),
+    };
+    let entries = fs::read_dir(directory).into_iter().flatten().flatten();
+    let foreign = entries.take(MAX_ENTRIES).filter(is_foreign);
+    let names = foreign.map(|entry| entry.file_name().to_string_lossy().into_owned());
+    names.filter(|name| name != DATA).collect()
 }
 
 fn switch(tree: &Tree, files: &[File<'_>]) -> Result<(), FilesError> {
@@ -142,6 +181,28 @@ mod tests {
         assert_eq!(names, ["..2", "..data", "a", "mounted"]);
         assert!(top.join("mounted").is_dir());
         assert_eq!(read(top).unwrap()["a"], b"a");
+    }
+
+    #[test]
+    fn differences_last_until_next_write() {
+        let directory = tempfile::tempdir().unwrap();
+        let top = directory.path();
+        fs::create_dir(top.join("mounted")).unwrap();
+        fs::write(top.join("mounted-file"), "").unwrap();
+        let files = ["a/edited", "removed", "replaced", "unchanged"].map(file);
+        write(top, &files).unwrap();
+        assert!(differences(top, &files).unwrap().is_empty());
+        for name in ["removed", "replaced"] {
+            fs::remove_file(top.join(name)).unwrap();
+        }
+        for path in ["a/edited", "added", "replaced"] {
+            fs::write(top.join(path), "other").unwrap();
+        }
+        let found = Vec::from_iter(differences(top, &files).unwrap());
+        assert_eq!(found, ["a/edited", "added", "removed", "replaced"]);
+        write(top, &files).unwrap();
+        assert!(differences(top, &files).unwrap().is_empty());
+        assert!(top.join("mounted-file").exists());
     }
 
     #[test]

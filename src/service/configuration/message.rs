@@ -67,6 +67,8 @@ pub(crate) enum Input {
     UserToml(UserToml),
     /// The digests of the watched files changed.
     WatchedFiles(Arc<Files>),
+    /// The list of files that another process has changed is now this one.
+    Drifted(Vec<String>),
     /// A user asked for a new render, and `user.toml` was read again.
     Rescanned(UserToml),
     /// A user asked to try all failed and rejected changes again.

@@ -36,6 +36,7 @@ impl Service {
             Input::Package(base) => _ = self.configure(Configure::Package(base)),
             Input::UserToml(text) => _ = self.configure(Configure::UserToml(text)),
             Input::WatchedFiles(digests) => _ = self.configure(Configure::WatchedFiles(digests)),
+            Input::Drifted(paths) => _ = self.configure(Configure::Drifted(paths)),
             Input::Rescanned(text) => _ = self.configure(Configure::Rescanned(text)),
             Input::HistoryLoaded(record) => self.recorder.restore(&record),
             Input::Rendered(result) => _ = self.configure(Configure::Rendered(result)),
