@@ -79,6 +79,13 @@ impl fmt::Display for CheckError {
             CheckExit::TimedOut(timeout) => {
                 write!(f, "timed out after {timeout:?} and was killed")?;
             }
+            CheckExit::Exited { code, cause } if cause.out_of_memory.is_some() => {
+                let exit = cause.with_code(code);
+                write!(
+                    f,
+                    "{exit}; raise the container's memory limit, or remove the check"
+                )?;
+            }
             CheckExit::Exited { code, cause } if cause.signal.is_some() => {
                 f.write_str(&cause.with_code(code))?;
             }

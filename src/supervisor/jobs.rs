@@ -81,6 +81,8 @@ pub(super) struct Jobs {
     oom: OomMonitor,
     /// A separate OOM monitor for hooks.
     hooks_oom: OomMonitor,
+    /// The OOM monitor for the running check.
+    check_oom: OomMonitor,
     /// Whether more processes must be reaped after yielding to other work.
     pub(super) reap_more: bool,
 }
@@ -118,6 +120,7 @@ impl Jobs {
             printed_at: watch::Sender::new(None),
             oom: OomMonitor::current(),
             hooks_oom: OomMonitor::current(),
+            check_oom: OomMonitor::current(),
             reap_more: false,
         }
     }
@@ -306,6 +309,8 @@ impl Jobs {
                 self.hooks_oom.poll();
                 self.oom.poll()
             }
+            // A script can exit with any status if the kernel kills its command.
+            Hook::Check if exit.code() != 0 => self.check_oom.poll(),
             // A hook's OOM kill is also reported for the program, which may have lost processes too.
             _ if exit.code() == KILLED => self.hooks_oom.poll(),
             _ => None,

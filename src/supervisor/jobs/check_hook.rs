@@ -61,6 +61,8 @@ impl Jobs {
 
     /// Starts the `check` hook of a staged revision and returns the resulting event.
     pub(crate) fn start_check(&mut self, write: &Write, context: Option<&SpawnContext>) -> Event {
+        // Earlier kills do not concern this check.
+        self.check_oom.poll();
         match self.check_command(write, context) {
             Some(command) => self.spawn(Hook::Check, &command),
             None => not_started(Hook::Check, NOT_FOUND, Vec::new()),

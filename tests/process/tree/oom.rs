@@ -1,10 +1,13 @@
-//! Tests that kubesup reports an OOM kill of the program.
+//! Tests that kubesup reports an OOM kill of the program or of a check.
 //!
 //! Requires a memory cgroup. If the cgroup cannot be created, the test fails in CI and is skipped elsewhere.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use serde_json::json;
+
+use crate::support::injected::InjectedPod;
 use crate::support::kubesup::Kubesup;
 use crate::support::package::demo_package;
 use crate::support::wait_until;
@@ -14,7 +17,7 @@ struct Cgroup(PathBuf);
 
 impl Cgroup {
     /// Creates a child of the current cgroup (v1 or v2).
-    fn new() -> Result<Cgroup, String> {
+    fn new(name: &str) -> Result<Cgroup, String> {
         let own = fs::read_to_string("/proc/self/cgroup").map_err(|error| error.to_string())?;
         let old = own.lines().find_map(|line| line.split_once(":memory:"));
         let new = own.lines().find_map(|line| line.strip_prefix("0::"));
@@ -26,7 +29,7 @@ impl Cgroup {
             (None, Some(path)) => (format!("/sys/fs/cgroup{path}"), "memory.max"),
             (None, None) => return Err("cgroups are not available".to_owned()),
         };
-        let dir = Path::new(&parent).join(format!("test-memory-{}", std::process::id()));
+        let dir = Path::new(&parent).join(format!("test-{name}-{}", std::process::id()));
         fs::create_dir(&dir).map_err(|error| format!("{}: {error}", dir.display()))?;
         let cgroup = Cgroup(dir);
         fs::write(cgroup.0.join(limit), "67108864").map_err(|error| format!("{limit}: {error}"))?;
@@ -43,7 +46,7 @@ impl Drop for Cgroup {
 #[test]
 #[ignore = "needs root and cgroups: run make test-system"]
 fn oom_kill_is_reported_in_all_outputs() {
-    let cgroup = Cgroup::new().expect("a cgroup with a memory limit");
+    let cgroup = Cgroup::new("program").expect("a cgroup with a memory limit");
     let package = demo_package();
     // Both runs exceed the limit. The second run waits until the test has checked the first.
     package.write(
@@ -89,4 +92,28 @@ fn oom_kill_is_reported_in_all_outputs() {
         "{termination_log}"
     );
     drop(kubesup);
+}
+
+#[test]
+#[ignore = "needs root and cgroups: run make test-system"]
+fn oom_kill_of_check_names_memory_limit() {
+    let cgroup = Cgroup::new("check").expect("a cgroup with a memory limit");
+    let enter = format!("echo $$ > {}/cgroup.procs; exec \"$@\"", cgroup.0.display());
+    // `tail` keeps an endless line in memory. The check itself, or only its child, is killed.
+    for command in ["exec tail /dev/zero", "tail /dev/zero || exit 1"] {
+        let check = format!("sh -c 'grep -q small $FILE || {command}'");
+        let mut pod = InjectedPod::new(&[("app", b"small")], json!({"kubesup.dev/check": check}));
+        let kubesup = pod
+            .kubesup()
+            .under(&["sh", "-c", &enter, "sh"])
+            .env("FILE", &format!("{}/app", pod.mount_path()))
+            .command(&["sleep", "600"])
+            .start();
+        let pid = kubesup.main_pid();
+        pod.source.update(&[("app", b"large")]);
+        let report = kubesup.wait_readyz("the check command");
+        let reason = "out of memory (limit 64Mi); raise the container's memory limit";
+        assert!(report.contains(reason), "{report}");
+        assert_eq!(kubesup.main_pid(), pid);
+    }
 }
