@@ -39,6 +39,8 @@ items:
         expression: "variables.pod.?metadata.?annotations.orValue({})"
       - name: containerNames
         expression: "variables.pod.spec.containers.map(c, string(c.name))"
+      - name: containers
+        expression: "dyn(variables.pod.spec.containers) + dyn(variables.pod.spec.?initContainers.orValue([]))"
       - name: name
         expression: >-
           variables.label != 'true' ? variables.label :
@@ -68,11 +70,17 @@ items:
         expression: >-
           variables.annotations[?'kubesup.dev/remove-annotations'].orValue('').split(',').map(name, name.trim())
           .filter(name, name != '')
+      - name: checksums
+        expression: "variables.annotations.filter(key, key.matches('(?i)checksum')).map(key, string(key))"
+      # The environment takes precedence over an annotation.
       - name: settings
         expression: >-
-          ['reconfigure', 'hooks', 'package', 'watch', 'rollout', 'health-check', 'listen-http', 'key', 'certs', 'ca-certs']
-          .transformMapEntry(i, key, {key: variables.annotations[?(variables.name + '.kubesup.dev/' + key)]
-          .orValue(variables.annotations[?('kubesup.dev/' + key)].orValue('')).trim()})
+          ['reconfigure', 'reconfigure-confirm', 'hooks', 'package', 'watch', 'rollout', 'health-check', 'listen-http']
+          .transformMapEntry(i, key, {key:
+          optional.of(variables.envNames.lastIndexOf('KUBESUP_' + key.upperAscii().replace('-', '_')))
+          .optMap(n, n >= 0 ? string(variables.container.env[n].?value.orValue('')) :
+          string(variables.annotations[?(variables.name + '.kubesup.dev/' + key)]
+          .orValue(variables.annotations[?('kubesup.dev/' + key)].orValue('')))).value().trim()})
       - name: canary
         expression: "variables.settings.rollout == 'canary'"
       - name: hasHooks
@@ -90,18 +98,21 @@ items:
         expression: >-
           r'(?i:(SIG)?(HUP|INT|QUIT|ILL|TRAP|ABRT|BUS|FPE|USR[12]|SEGV|PIPE|ALRM|TERM|STKFLT|CHLD|CONT|TSTP|TTIN|TTOU|' +
           r'URG|XCPU|XFSZ|VTALRM|PROF|WINCH|IO|PWR|SYS|RTMIN|RTMAX|(RTMIN\+|RTMAX-)([12]?\d|30))|[1-8]|1[0-8]|[2-5]\d|6[0-4])'
-      # The environment takes precedence over an annotation.
       - name: reconfigure
-        expression: >-
-          !('KUBESUP_RECONFIGURE' in variables.envNames) ? variables.settings.reconfigure :
-          variables.container.env[variables.envNames.lastIndexOf('KUBESUP_RECONFIGURE')].?value.orValue('').trim()
+        expression: "variables.settings.reconfigure"
+      # `restart` is not a reload, because only the kubelet restarts a labeled program.
       - name: reloads
         expression: >-
           variables.reconfigure == '' ? variables.hasHooks :
-          variables.reconfigure.matches(r'^(restart|none|signal:\s*' + variables.signalPattern +
+          variables.reconfigure.matches(r'^(none|signal:\s*' + variables.signalPattern +
           r'|exec:\s*' + variables.commandPattern +
           r'|https?://(localhost|[\d.]+|\[[0-9a-fA-F:]+\])?(:' + variables.portPattern + r')?(/\S*)?)$') &&
           variables.reconfigure.findAll(r'^https?://([\d.]+|\[[^\]]+)').all(start, isIP(start.find(r'[^/\[]+$')))
+      # A hook, a request and a command confirm a reload by their result. kubesup cannot read a terminal's output.
+      - name: confirms
+        expression: >-
+          !variables.reconfigure.matches('^(none|signal:)') || variables.settings['reconfigure-confirm'] == 'workers' ||
+          variables.settings['reconfigure-confirm'].matches('(?s)^output:.') && !variables.container.?tty.orValue(false)
 
       # The mounts. Lookups in a map or a string replace nested loops, which would exceed the CEL cost limit.
       - name: volumes
@@ -117,6 +128,12 @@ items:
       - name: postStart
         expression: >-
           variables.container.?lifecycle.?postStart.?exec.?command.orValue([]).map(word, string(word)).join('\n')
+      - name: watchSetting
+        expression: "variables.settings.watch.split(',').map(path, path.trim()).filter(path, path != '')"
+      - name: watchIsValid
+        expression: "variables.watchSetting.all(path, path.startsWith('/') && !path.matches('^/+(kubesup(/.*)?)?$'))"
+      - name: listedPaths
+        expression: "variables.watchSetting.filter(path, variables.watchIsValid).map(path, path.find('(?s)^.*[^/]'))"
       # The treatment of each mount. The kubelet never updates a subPath mount. A postStart hook runs before kubesup has
       # written the managed files. A token would cause a reload at each rotation. The watch setting cannot express a
       # comma or a relative path. The sources of `projected: {}` are null.
@@ -125,7 +142,8 @@ items:
           variables.mounts.transformList(i, m, variables.volumes[?m.name].optMap(v,
           !has(v.configMap) && !has(v.secret) && !has(v.projected) ? 'other' :
           m.?subPath.orValue('') != '' || m.?subPathExpr.orValue('') != '' ? 'subPath' :
-          has(v.configMap) && m.mountPath.startsWith('/') && !variables.postStart.contains(variables.paths[i]) ? 'managed' :
+          has(v.configMap) && m.mountPath.startsWith('/') && !(variables.paths[i] in variables.listedPaths) &&
+          !variables.postStart.contains(variables.paths[i]) ? 'managed' :
           dyn(v.?projected.?sources.orValue([])) != null &&
           v.?projected.?sources.orValue([]).exists(s, has(s.serviceAccountToken)) ? 'other' :
           m.mountPath.matches('^/[^,]+$') ? 'watched' : 'other').orValue('other'))
@@ -142,62 +160,37 @@ items:
         expression: "variables.mounts.transformList(i, m, variables.treatments[i] == 'watched', string(m.mountPath))"
       - name: subPaths
         expression: "variables.paths.transformList(i, path, variables.treatments[i] == 'subPath', path)"
-      - name: watchSetting
-        expression: "variables.settings.watch.split(',').map(path, path.trim()).filter(path, path != '')"
-      - name: watchIsValid
-        expression: "variables.watchSetting.all(path, path.startsWith('/') && !path.matches('^/+(kubesup(/.*)?)?$'))"
       - name: hasFiles
-        expression: >-
-          variables.managed.size() > 0 || variables.watched.size() > 0 ||
-          variables.watchSetting.size() > 0 && variables.watchIsValid
+        expression: "variables.managed.size() + variables.watched.size() + variables.listedPaths.size() > 0"
 
-      # The readiness probe.
-      - name: probe
-        expression: "variables.container.readinessProbe"
-      - name: endpoint
-        expression: "has(variables.probe.httpGet) ? variables.probe.httpGet : variables.probe.tcpSocket"
-      - name: probeHost
-        expression: "string(variables.endpoint.?host.orValue(''))"
-      - name: probePort
+      # The uses of ConfigMaps and Secrets in all containers. No chart's checksum covers the cluster's CA.
+      - name: configMapVolumes
         expression: >-
-          type(variables.endpoint.port) != string ? int(variables.endpoint.port) :
-          variables.container.?ports.orValue([]).filter(p, p.?name.orValue('') == variables.endpoint.port)
-          .map(p, int(p.containerPort))[?0].orValue(0)
-      - name: runsProbe
+          variables.volumes.transformMap(name, v, has(v.configMap) ||
+          dyn(v.?projected.?sources.orValue([])) != null &&
+          v.?projected.?sources.orValue([]).exists(s, has(s.configMap) && s.configMap.name != 'kube-root-ca.crt'))
+      # The uses of a ConfigMap for which an edit needs a new Pod.
+      - name: staleUses
         expression: >-
-          has(variables.container.readinessProbe) && (has(variables.probe.exec) ||
-          (has(variables.probe.httpGet) || has(variables.probe.tcpSocket)) && variables.probePort > 0 &&
-          (variables.probeHost in ['', 'localhost'] || isIP(variables.probeHost)))
-      # The port at which the kubelet can reach kubesup, or 0.
-      - name: port
+          variables.mounts.transformList(i, m, variables.configMapVolumes[?m.name].orValue(false) &&
+          variables.treatments[i] != 'managed' &&
+          (variables.treatments[i] == 'subPath' || !(variables.paths[i] in variables.listedPaths)),
+          'the mount ' + strings.quote(m.mountPath)) +
+          variables.containers.filter(c, c.name != variables.name &&
+          c.?volumeMounts.orValue([]).exists(m, variables.configMapVolumes[?m.name].orValue(false)))
+          .map(c, 'a mount of container ' + string(c.name)) +
+          variables.containers.filter(c, c.?envFrom.orValue([]).exists(e, has(e.configMapRef)) ||
+          c.?env.orValue([]).exists(e, e.?valueFrom.?configMapKeyRef.hasValue()))
+          .map(c, 'a variable of container ' + string(c.name))
+      - name: usesSecret
         expression: >-
-          ['key', 'certs', 'ca-certs'].exists(key, variables.settings[key] != '') ||
-          ['LISTEN_HTTP', 'KEY', 'CERTS', 'CA_CERTS'].exists(name, 'KUBESUP_' + name in variables.envNames) ? 0 :
-          variables.settings['listen-http'] == '' ? 9631 :
-          variables.settings['listen-http'].matches(r'^((0\.0\.0\.0|\[::\])?:)?' + variables.portPattern + '$') ?
-          int(variables.settings['listen-http'].find('[0-9]+$')) : 0
-      - name: replacesProbe
-        expression: >-
-          variables.canary && variables.port > 0 && (variables.runsProbe || !has(variables.container.readinessProbe))
+          variables.volumes.exists(name, v, has(v.secret) ||
+          dyn(v.?projected.?sources.orValue([])) != null && v.?projected.?sources.orValue([]).exists(s, has(s.secret))) ||
+          variables.containers.exists(c, c.?envFrom.orValue([]).exists(e, has(e.secretRef)) ||
+          c.?env.orValue([]).exists(e, e.?valueFrom.?secretKeyRef.hasValue()))
 
-      # A canary restarts its program unless the reload reports a result. The liveness probe must allow for that restart.
-      - name: extendsLiveness
-        expression: >-
-          variables.canary && has(variables.container.livenessProbe) && !variables.reconfigure.matches('^(https?://|exec:)')
-      - name: gracePeriod
-        expression: "[[int(variables.pod.spec.?terminationGracePeriodSeconds.orValue(30)), 0].max(), 4294967295].min()"
-      - name: restartSeconds
-        expression: >-
-          variables.gracePeriod + variables.container.livenessProbe.?initialDelaySeconds.orValue(0) +
-          variables.container.?startupProbe
-          .optMap(p, p.?initialDelaySeconds.orValue(0) + p.periodSeconds * p.failureThreshold).orValue(0)
-      - name: livenessThreshold
-        expression: >-
-          variables.container.?livenessProbe.optMap(p, [2147483647,
-          int(p.failureThreshold + (variables.restartSeconds + p.periodSeconds - 1) / p.periodSeconds)].min()).value()
-
-      # Without KILL, kubesup cannot signal a program that has switched users. SETUID already lets a process become any
-      # user and signal that user's processes, so the container gains no privilege.
+      # Without KILL, kubesup cannot forward a signal to a program that has switched users. SETUID already lets a process
+      # become any user and signal that user's processes, so the container gains no privilege.
       - name: capabilities
         expression: >-
           ['add', 'drop'].transformMapEntry(i, list, {list: variables.container.?securityContext.?capabilities
@@ -206,8 +199,22 @@ items:
         expression: >-
           'ALL' in variables.capabilities.drop && 'SETUID' in variables.capabilities.add &&
           !('KILL' in variables.capabilities.add)
+      # Without privilege escalation, a program gets a file capability only if the process that starts it has that
+      # capability. The container runtime has it, and a non-root kubesup does not. -1 is the image's user.
+      - name: user
+        expression: >-
+          int(variables.container.?securityContext.?runAsUser
+          .orValue(variables.pod.spec.?securityContext.?runAsUser.orValue(-1)))
+      - name: losesLowPort
+        expression: >-
+          !variables.container.?securityContext.?allowPrivilegeEscalation.orValue(true) &&
+          ('NET_BIND_SERVICE' in variables.capabilities.add ? variables.user != 0 :
+          variables.user > 0 && !('ALL' in variables.capabilities.drop)) &&
+          variables.container.?ports.orValue([]).exists(p, p.containerPort < 1024) &&
+          !variables.pod.spec.?securityContext.?sysctls.orValue([]).exists(s, s.name == 'net.ipv4.ip_unprivileged_port_start')
 
-      # The annotation that describes the original container. src/settings/injection.rs defines its fields.
+      # The description of the original container. src/settings/injection.rs defines its fields. The kubelet does not
+      # expand the YAML escape for `$`.
       - name: mountsYaml
         expression: >-
           variables.configMaps.transformList(n, c,
@@ -216,18 +223,8 @@ items:
           c.?optional.orValue(false), c.?defaultMode.orValue(420),
           c.?items.orValue([]).map(item, '{key: %s, path: %s%s}'.format([strings.quote(item.key), strings.quote(item.path),
           has(item.mode) ? ', mode: ' + string(item.mode) : ''])).join(', ')])).join(', ')
-      - name: endpointYaml
-        expression: >-
-          'port: ' + string(variables.probePort) +
-          (variables.probeHost == '' ? '' : ', host: ' + strings.quote(variables.probeHost))
-      - name: actionYaml
-        expression: >-
-          has(variables.probe.exec) ?
-          'exec: {command: [%s]}'.format([variables.probe.exec.command.map(word, strings.quote(word)).join(', ')]) :
-          has(variables.probe.tcpSocket) ? 'tcpSocket: {%s}'.format([variables.endpointYaml]) :
-          'httpGet: {%s, path: %s, scheme: %s, httpHeaders: [%s]}'.format([variables.endpointYaml,
-          strings.quote(variables.endpoint.path), variables.endpoint.scheme, variables.endpoint.?httpHeaders.orValue([])
-          .map(h, '{name: %s, value: %s}'.format([strings.quote(h.name), strings.quote(h.?value.orValue(''))])).join(', ')])
+      - name: gracePeriod
+        expression: "[[int(variables.pod.spec.?terminationGracePeriodSeconds.orValue(30)), 0].max(), 4294967295].min()"
       - name: description
         expression: >-
           ['name: ' + strings.quote(variables.name),
@@ -235,11 +232,8 @@ items:
           'terminationGracePeriodSeconds: ' + string(variables.gracePeriod),
           variables.container.?tty.orValue(false) ? 'tty: true' : '',
           'mounts: [%s]'.format([variables.mountsYaml]),
-          'watch: [%s]'.format([variables.watched.map(path, strings.quote(path)).join(', ')]),
-          !variables.runsProbe ? '' :
-          'readinessProbe: {%s, initialDelaySeconds: %d, periodSeconds: %d, timeoutSeconds: %d, failureThreshold: %d}'
-          .format([variables.actionYaml, variables.probe.?initialDelaySeconds.orValue(0), variables.probe.periodSeconds,
-          variables.probe.timeoutSeconds, variables.probe.failureThreshold])].filter(line, line != '').join('\n')
+          'watch: [%s]'.format([variables.watched.map(path, strings.quote(path)).join(', ')])]
+          .filter(line, line != '').join('\n').replace('$', r'\x24')
 
       # The decision. A conflict also prevents a second injection.
       - name: conflicts
@@ -249,14 +243,12 @@ items:
           .filter(name, name.matches('^kubesup(-image|-pod|-source-.*)?$')) +
           (variables.paths + variables.container.?volumeDevices.orValue([]).map(d, string(d.devicePath)))
           .filter(path, path.matches('^/*kubesup(-image|-inject)?(/|$)'))
-      # The first three limits keep each expression under the CEL cost limit. The annotations of a Pod must not exceed
-      # 256 KiB, and the last limit leaves room for those that controllers add.
+      # The first three limits keep each expression under the CEL cost limit. Linux limits a variable to 128 KiB.
       - name: tooLarge
         expression: >-
           variables.mounts.size() > 1000 || variables.managed.size() * variables.pathLines.size() > 5000000 ||
           variables.configMaps.map(c, c.?items.orValue([]).size()).sum() > 5000 ||
-          variables.annotations.map(key, key.size() + bytes(variables.annotations[key]).size()).sum() +
-          bytes(variables.description).size() > 250000
+          bytes(variables.description).size() > 100000
       # The reason why kubesup cannot be injected, or an empty string.
       - name: obstacle
         expression: >-
@@ -282,9 +274,9 @@ items:
             'the Pod already has a volume or a mount path named ' + variables.conflicts.min() +
             '; rename it, or remove the label kubesup.dev/inject' :
           variables.tooLarge ?
-            'the Pod is too large for the policy; use fewer mounts, ConfigMap items or annotations' :
+            'the Pod is too large for the policy; use fewer mounts or ConfigMap items' :
           variables.description.matches(r'[^\n\P{Cc}]|[\x{2028}\x{2029}\x{FFFE}\x{FFFF}]') ?
-            'a mount or the readiness probe contains a control character; remove that character' : ''
+            'a mount contains a control character; remove that character' : ''
       # A validating policy sees a Pod after the mutation, and a workload without it.
       - name: supervised
         expression: >-
@@ -292,8 +284,33 @@ items:
           variables.index >= 0 && '--injected=/kubesup-inject' in variables.command
       - name: supervisedCanary
         expression: "variables.supervised && variables.canary"
-      - name: deliversEdits
-        expression: "variables.supervised && variables.reloads && variables.hasFiles"
+      - name: supervisedReload
+        expression: "variables.supervised && variables.reloads"
+      # The reason why the canary is off, or an empty string.
+      - name: canaryObstacle
+        expression: >-
+          !variables.canary ? 'set the annotation kubesup.dev/rollout to canary' :
+          variables.workload == '' ? 'the Pod needs a Deployment, StatefulSet or DaemonSet as its owner' :
+          !variables.pod.spec.?automountServiceAccountToken.orValue(true) &&
+          !('/var/run/secrets/kubernetes.io/serviceaccount' in variables.paths) ?
+            'the Pod has no service account token; set automountServiceAccountToken to true' : ''
+      # The reason why kubesup cannot replace a checksum, or an empty string.
+      - name: removalObstacle
+        expression: >-
+          variables.canaryObstacle != '' ? 'the canary is off: ' + variables.canaryObstacle :
+          !variables.reloads ?
+            'kubesup does not reload the program; set kubesup.dev/reconfigure to signal:NAME, a URL, exec:COMMAND or none' :
+          !variables.confirms ?
+            'the program does not confirm a reload; set kubesup.dev/reconfigure-confirm to workers, or without tty to output:TEXT' :
+          variables.staleUses.size() > 0 ?
+            'kubesup cannot deliver a ConfigMap edit to ' + variables.staleUses[0] +
+            '; use ConfigMaps only as directory mounts of container ' + variables.name +
+            ', and not in a projected volume or a postStart hook' :
+          variables.managed.size() == 0 ?
+            'kubesup manages no ConfigMap; mount the configuration as a ConfigMap directory' : ''
+      # Only the template of a workload loses annotations.
+      - name: requestsRemoval
+        expression: "variables.supervised && request.kind.kind != 'Pod' && variables.removals.size() > 0"
 
       # The additions. `$$` prevents expansion by the kubelet. CEL requires dyn() in a map with several value types.
       - name: containerPath
@@ -323,13 +340,13 @@ items:
         jsonPatch:
           expression: >-
             variables.obstacle != '' ? [] :
-            (has(object.metadata.annotations) ? [] : [JSONPatch{op: 'add', path: '/metadata/annotations', value: {}}]) +
             (variables.volumes.size() > 0 ? [] : [JSONPatch{op: 'add', path: '/spec/volumes', value: []}]) +
             (variables.mounts.size() > 0 ? [] :
               [JSONPatch{op: 'add', path: variables.containerPath + '/volumeMounts', value: []}]) +
             (variables.envNames.size() > 0 ? [] : [JSONPatch{op: 'add', path: variables.containerPath + '/env', value: []}]) +
-            [JSONPatch{op: 'add', path: '/metadata/annotations/inject.kubesup.dev~1container', value: variables.description},
-            JSONPatch{op: 'add', path: variables.containerPath + '/command', value: variables.newCommand},
+            [JSONPatch{op: 'add', path: variables.containerPath + '/command', value: variables.newCommand},
+            JSONPatch{op: 'add', path: variables.containerPath + '/env/-',
+              value: {'name': 'KUBESUP_INJECTION', 'value': variables.description}},
             JSONPatch{op: 'add', path: variables.containerPath + '/env/-',
               value: {'name': dyn('KUBESUP_POD_IP'), 'valueFrom': dyn({'fieldRef': {'fieldPath': 'status.podIP'}})}}] +
             variables.newVolumes.map(v, JSONPatch{op: 'add', path: '/spec/volumes/-', value: v}) +
@@ -339,13 +356,7 @@ items:
               value: {'name': dyn('kubesup'), 'subPath': dyn('mount-' + string(n)),
                 'mountPath': dyn(variables.mounts[i].mountPath), 'readOnly': dyn(variables.readOnly[n])}}) +
             (!variables.addsKill ? [] : [JSONPatch{
-              op: 'add', path: variables.containerPath + '/securityContext/capabilities/add/-', value: 'KILL'}]) +
-            (!variables.extendsLiveness ? [] : [JSONPatch{
-              op: 'add', path: variables.containerPath + '/livenessProbe/failureThreshold', value: variables.livenessThreshold}]) +
-            (!variables.replacesProbe ? [] : [JSONPatch{
-              op: 'add', path: variables.containerPath + '/readinessProbe',
-              value: {'httpGet': dyn({'path': dyn('/readyz'), 'port': dyn(variables.port)}),
-                'periodSeconds': dyn(1), 'timeoutSeconds': dyn(3), 'failureThreshold': dyn(2)}}])
+              op: 'add', path: variables.containerPath + '/securityContext/capabilities/add/-', value: 'KILL'}])
 
 - apiVersion: admissionregistration.k8s.io/v1
   kind: MutatingAdmissionPolicyBinding
@@ -357,7 +368,7 @@ items:
       # A label and an annotation can replace a container's command, so skip the namespaces with privileged Pods.
       namespaceSelector: {matchExpressions: [{key: kubernetes.io/metadata.name, operator: NotIn, values: [kube-system, kube-public, kube-node-lease]}]}
 
-# Removes the annotations in kubesup.dev/remove-annotations from a Pod template, if kubesup delivers the edits instead.
+# Removes the annotations in kubesup.dev/remove-annotations from a Pod template, if kubesup can replace a checksum.
 # Do not match ReplicaSets. If a ReplicaSet differs from its Deployment, the controller keeps creating new ones.
 - apiVersion: admissionregistration.k8s.io/v1
   kind: MutatingAdmissionPolicy
@@ -380,7 +391,7 @@ items:
       - patchType: JSONPatch
         jsonPatch:
           expression: >-
-            !variables.deliversEdits ? [] :
+            !variables.requestsRemoval || variables.removalObstacle != '' ? [] :
             variables.annotations.filter(key, key in variables.removals && !key.contains('kubesup.dev/') &&
             key != 'kubectl.kubernetes.io/default-container')
             .map(key, JSONPatch{op: 'remove', path: '/spec/template/metadata/annotations/' + jsonpatch.escapeKey(key)})
@@ -406,6 +417,8 @@ items:
         - {apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [pods]}
         - {apiGroups: [apps], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [deployments, statefulsets, daemonsets]}
         - {apiGroups: [batch], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [jobs, cronjobs]}
+        # The most common owner under which the canary is off.
+        - {apiGroups: [argoproj.io], apiVersions: [v1alpha1], operations: [CREATE, UPDATE], resources: [rollouts]}
     matchConditions:
       - name: labeled
         expression: >-
@@ -416,86 +429,67 @@ items:
       # Another injector can add a second container after the mutation.
       - expression: >-
           variables.supervised ||
-          request.kind.kind == 'Pod' && variables.name == '' && 'inject.kubesup.dev/container' in variables.annotations
+          request.kind.kind == 'Pod' && variables.name == '' && 'kubesup-pod' in variables.volumes
         messageExpression: >-
           'kubesup is not injected: ' + (variables.obstacle != '' ? variables.obstacle :
           'the MutatingAdmissionPolicy kubesup-inject did not change the Pod; install the policies again')
         message: "kubesup is not injected: the label kubesup.dev/inject selects no usable container; set it to a container name"
-      - expression: "!variables.supervised || variables.reloads"
+      - expression: "!variables.supervised || !variables.losesLowPort"
+        message: >-
+          with kubesup and without allowPrivilegeEscalation, a non-root program cannot use a file capability to bind a port
+          below 1024; set the Pod's sysctl net.ipv4.ip_unprivileged_port_start to 0, or with hostNetwork, set
+          allowPrivilegeEscalation to true
+      - expression: >-
+          !variables.supervisedCanary || variables.settings['listen-http'] != '' ||
+          !variables.pod.spec.?hostNetwork.orValue(false) && !variables.containers.exists(c, c.?ports.orValue([]).exists(p,
+          p.containerPort == 9631 && p.?protocol.orValue('TCP') == 'TCP' && p.?name.orValue('') != 'kubesup'))
         messageExpression: >-
-          'kubesup does not reload the program: the annotation kubesup.dev/reconfigure is ' +
-          (variables.reconfigure == '' ? 'missing' : 'invalid') +
-          '; set it to signal:HUP, http://:PORT/PATH, exec:COMMAND, restart or none'
-      - expression: "!variables.supervised || variables.hasFiles"
+          'kubesup opens port 9631, which ' +
+          (variables.pod.spec.?hostNetwork.orValue(false) ? 'hostNetwork puts on the node' : 'a container also uses') +
+          '; set the annotation kubesup.dev/listen-http to a free port'
+      - expression: "!variables.supervised || variables.watchIsValid"
+        message: "kubesup ignores the annotation kubesup.dev/watch: each path must be absolute and must not overlap /kubesup"
+      - expression: "!variables.supervised || variables.settings.rollout in ['', 'canary', 'parallel']"
+        message: "the canary is off: the annotation kubesup.dev/rollout is invalid; set it to canary or parallel"
+      - expression: "!variables.supervisedCanary || variables.requestsRemoval || variables.canaryObstacle == ''"
+        messageExpression: "'the canary is off: ' + variables.canaryObstacle"
+      - expression: "!variables.supervised || variables.reloads || variables.canary && variables.reconfigure == ''"
+        messageExpression: >-
+          variables.reconfigure == '' ?
+            'kubesup neither protects nor reloads the program; set the annotation kubesup.dev/rollout to canary' :
+          variables.reconfigure == 'restart' ?
+            'kubesup does not restart a labeled program; remove kubesup.dev/reconfigure, and keep the checksum annotation' :
+          'kubesup does not reload the program: the annotation kubesup.dev/reconfigure is invalid; ' +
+          'set it to signal:HUP, http://:PORT/PATH, exec:COMMAND or none'
+      - expression: "!variables.requestsRemoval || variables.removalObstacle == ''"
+        messageExpression: "'the annotations in kubesup.dev/remove-annotations stay, because ' + variables.removalObstacle"
+      - expression: "!variables.requestsRemoval || variables.removalObstacle != '' || !variables.usesSecret"
+        message: >-
+          the Pod uses a Secret, and kubesup cannot roll a Secret back; if a checksum in kubesup.dev/remove-annotations
+          also covers a Secret, take that checksum off the list
+
+      # The remaining warnings concern a reload in place.
+      - expression: "!variables.supervisedReload || variables.hasFiles || variables.requestsRemoval"
         messageExpression: >-
           'kubesup has no files to manage or watch in container ' + variables.name +
           '; mount a ConfigMap or Secret as a directory, or set the annotation kubesup.dev/watch'
-      - expression: "!variables.supervised || variables.watchIsValid"
-        message: "kubesup ignores the annotation kubesup.dev/watch: each path must be absolute and must not overlap /kubesup"
-      - expression: "!variables.supervised || variables.subPaths.size() == 0"
+      - expression: "!variables.supervisedReload || variables.checksums.size() > 0 || variables.subPaths.size() == 0"
         messageExpression: >-
           'edits do not reach the subPath mount ' + strings.quote(variables.subPaths[0]) +
           (variables.subPaths.size() == 1 ? '' : ' and %d more'.format([variables.subPaths.size() - 1])) +
           '; mount the volume as a directory, or restart the Pods after an edit'
       - expression: >-
-          !variables.supervised || !variables.mounts.exists(i, m, variables.treatments[i] == 'watched' &&
-          has(variables.volumes[m.name].configMap))
-        message: >-
-          kubesup cannot roll back a ConfigMap whose mount path occurs in the postStart hook; move the hook's files to
-          their own ConfigMap and directory
-      - expression: "!variables.supervised || variables.settings.rollout in ['', 'canary', 'parallel']"
-        message: "the canary is off: the annotation kubesup.dev/rollout is invalid; set it to canary or parallel"
-      - expression: "!variables.supervised || variables.canary || variables.reconfigure != 'restart'"
-        message: >-
-          an edit can restart every replica at the same time, because kubesup.dev/reconfigure is restart; set
-          kubesup.dev/rollout to canary
-      - expression: "!variables.supervised || variables.canary || variables.removals.size() == 0"
-        message: >-
-          with kubesup.dev/remove-annotations, a bad edit reaches every replica, and new Pods start with it; set
-          kubesup.dev/rollout to canary
-      - expression: >-
-          request.kind.kind == 'Pod' || !variables.deliversEdits ||
-          !variables.annotations.exists(key, key.matches('(?i)checksum'))
+          !variables.supervisedReload || variables.canary || variables.requestsRemoval || request.kind.kind == 'Pod' ||
+          variables.checksums.size() == 0
         messageExpression: >-
-          'an edit still replaces the Pods if it changes the annotation ' +
-          variables.annotations.filter(key, key.matches('(?i)checksum')).map(key, string(key)).sort().join(' or ') +
-          (variables.canary ?
-          '; if a checksum covers only mounted directories, add its name to kubesup.dev/remove-annotations' :
-          '; the old Pods now load the edit too, even if it stalls the update, so set kubesup.dev/rollout to canary')
-      - expression: "!variables.supervisedCanary || request.kind.kind != 'Pod' || variables.workload != ''"
-        message: "the canary is off: no workload owns the Pod; use a Deployment, StatefulSet or DaemonSet"
+          'the old Pods load an edit even if it stalls the rolling update that ' + variables.checksums.min() +
+          ' starts; set the annotation kubesup.dev/rollout to canary'
       - expression: >-
-          !variables.supervisedCanary || variables.pod.spec.?automountServiceAccountToken.orValue(true) ||
-          '/var/run/secrets/kubernetes.io/serviceaccount' in variables.paths
-        message: "the canary is off: the Pod has no service account token; set automountServiceAccountToken to true"
-      - expression: "!variables.supervisedCanary || !has(variables.container.readinessProbe) || variables.runsProbe"
-        message: >-
-          the canary cannot drain: kubesup cannot run a readiness probe with gRPC, a DNS name or an unknown port name;
-          use an httpGet, tcpSocket or exec probe of the container
-      - expression: "!variables.supervisedCanary || variables.port > 0"
-        message: >-
-          the canary cannot drain: the kubelet cannot probe kubesup; set the annotation kubesup.dev/listen-http to a
-          port, and remove KUBESUP_LISTEN_HTTP and the settings key, certs and ca-certs
-      - expression: >-
-          !variables.supervisedCanary || variables.runsProbe || variables.hasHooks ||
-          variables.settings['health-check'] != '' || 'KUBESUP_HEALTH_CHECK' in variables.envNames
+          !variables.supervisedReload || !variables.canary || has(variables.container.readinessProbe) ||
+          variables.hasHooks || variables.settings['health-check'] != ''
         message: >-
           the canary has no health check, so it accepts an edit that breaks the running program; add a readiness probe or
           the annotation kubesup.dev/health-check
-      - expression: >-
-          !variables.supervisedCanary || !variables.pod.spec.?hostNetwork.orValue(false) || variables.port == 0 ||
-          variables.settings['listen-http'] != ''
-        message: >-
-          with hostNetwork, kubesup opens port 9631 on the node; set the annotation kubesup.dev/listen-http to a port
-          that is free on every node
-      - expression: >-
-          !variables.supervisedCanary ||
-          ![dyn(variables.pod.spec.containers), dyn(variables.pod.spec.?initContainers.orValue([]))].exists(group,
-          group.exists(c, c.?ports.orValue([]).exists(p,
-          p.containerPort == variables.port && p.protocol == 'TCP' && p.?name.orValue('') != 'kubesup')))
-        messageExpression: >-
-          'kubesup and a container both use port ' + string(variables.port) +
-          '; set the annotation kubesup.dev/listen-http to a free port, or name the port kubesup if it is for kubesup'
 
 - apiVersion: admissionregistration.k8s.io/v1
   kind: ValidatingAdmissionPolicyBinding

@@ -1,7 +1,10 @@
 //! Finds the reasons why edits do not reach a labeled container, or reach it without protection.
+//!
+//! Without a reload, the chart's checksum delivers every edit, so most rules apply only with a reload.
 
-use kubesup_manifests::inject::{self, REMOVE_ANNOTATIONS};
-use kubesup_settings::{Key, Layer, PodField, Reconfigure, Rollout, Settings};
+use k8s_openapi::api::core::v1::{Container, PodSpec};
+use kubesup_manifests::inject::{self, REMOVE_ANNOTATIONS, Reload};
+use kubesup_settings::Key;
 
 use crate::finding::Finding;
 use crate::rule::Rule;
@@ -9,18 +12,80 @@ use crate::subject::Subject;
 use crate::target::Target;
 
 pub(crate) fn findings(target: &Target<'_>) -> Vec<Finding> {
-    let (subject, settings) = (target.subject, target.settings);
-    let mut findings = sub_paths(subject);
-    findings.extend(reload(subject, settings, target.pod_layer));
-    findings.extend(checksums(subject, settings));
-    findings.extend(drain(target));
-    findings
-}
-
-fn sub_paths(subject: &Subject) -> Vec<Finding> {
+    let subject = target.subject;
     let (Some(spec), Some(container)) = (&subject.pod.spec, subject.manifest()) else {
         return Vec::new();
     };
+    let metadata = &subject.pod.metadata;
+    let requests_canary = inject::setting(metadata, container, Key::Rollout.name()) == "canary";
+    let requests_removal = subject.has_workload
+        && inject::label(metadata).is_some()
+        && !inject::annotation(metadata, REMOVE_ANNOTATIONS).is_empty();
+    let mut findings = Vec::new();
+    if requests_removal {
+        findings.extend(removal(subject, spec, container));
+    }
+    match Reload::of(metadata, container) {
+        Reload::Unset if requests_canary => {}
+        Reload::Unset => findings.push(
+            Finding::new(
+                Rule::FilesNotReloaded,
+                "kubesup neither protects nor reloads the program",
+            )
+            .with_setting(Key::Rollout)
+            .with_suggestion(&["kubesup.dev/rollout: canary"]),
+        ),
+        Reload::Restart => findings.push(
+            Finding::new(
+                Rule::FilesNotReloaded,
+                "kubesup does not restart a labeled program",
+            )
+            .with_setting(Key::Reconfigure)
+            .with_suggestion(&["remove kubesup.dev/reconfigure, and keep the checksum annotation"]),
+        ),
+        Reload::Unconfirmed | Reload::Confirmed => {
+            match subject.checksum() {
+                None => findings.extend(sub_paths(subject, spec, container)),
+                Some(_) if requests_canary || requests_removal => {}
+                Some(name) => findings.push(unprotected_reload(name)),
+            }
+            if !requests_removal {
+                findings.extend(no_files(target));
+            }
+        }
+    }
+    findings
+}
+
+/// Reports why the policy keeps the listed annotations, or that they may cover a Secret.
+fn removal(subject: &Subject, spec: &PodSpec, container: &Container) -> Option<Finding> {
+    let finding = match inject::check_replaceable(&subject.pod.metadata, spec, container) {
+        Err(reason) => Finding::new(
+            Rule::Checksum,
+            format!("the annotations in {REMOVE_ANNOTATIONS} stay, because {reason}"),
+        ),
+        Ok(()) if inject::uses_secret(spec) => Finding::new(
+            Rule::NotChecked,
+            "the Pod uses a Secret, and kubesup cannot roll a Secret back",
+        )
+        .with_suggestion(&[format!(
+            "if a checksum in {REMOVE_ANNOTATIONS} also covers a Secret, take that checksum off the list"
+        )]),
+        Ok(()) => return None,
+    };
+    Some(finding.with_key(REMOVE_ANNOTATIONS))
+}
+
+fn unprotected_reload(checksum: &str) -> Finding {
+    let text = format!(
+        "the old Pods load an edit even if it stalls the rolling update that {checksum} starts"
+    );
+    Finding::new(Rule::Checksum, text)
+        .with_key(checksum)
+        .with_suggestion(&["kubesup.dev/rollout: canary"])
+}
+
+fn sub_paths(subject: &Subject, spec: &PodSpec, container: &Container) -> Vec<Finding> {
     let mut findings = Vec::new();
     for mount in container.volume_mounts.iter().flatten() {
         let is_config_map =
@@ -40,81 +105,18 @@ fn sub_paths(subject: &Subject) -> Vec<Finding> {
     findings
 }
 
-/// Warns if no edit can reach the program.
-fn reload(subject: &Subject, settings: &Settings, pod_layer: &Layer) -> Option<Finding> {
-    if settings.mounts().is_empty()
-        && settings.watch.is_empty()
-        && settings.needs_api_server().is_empty()
+fn no_files(target: &Target<'_>) -> Option<Finding> {
+    let settings = target.settings;
+    if !settings.mounts().is_empty()
+        || !settings.watch.is_empty()
+        || !settings.needs_api_server().is_empty()
     {
-        let text =
-            "kubesup watches no files: the container mounts no ConfigMap or Secret as a directory";
-        return Some(
-            Finding::new(Rule::MountNotUpdated, text)
-                .with_key(subject.container_field("volumeMounts")),
-        );
-    }
-    let is_default = matches!(
-        pod_layer.values.get(&Key::Reconfigure)?.field,
-        Some(PodField::Derived(_))
-    );
-    if !is_default || settings.reconfigure != Some(Reconfigure::None) {
         return None;
     }
-    let text = "the program is not notified when a mounted file changes";
+    let text =
+        "kubesup watches no files: the container mounts no ConfigMap or Secret as a directory";
     Some(
-        Finding::new(Rule::FilesNotReloaded, text)
-            .with_setting(Key::Reconfigure)
-            .with_suggestion(&[
-                "set kubesup.dev/reconfigure to a reload method such as signal:HUP, or to restart",
-                "or, if the program watches its own files, set kubesup.dev/reconfigure: none",
-            ]),
-    )
-}
-
-fn checksums(subject: &Subject, settings: &Settings) -> Vec<Finding> {
-    let metadata = &subject.pod.metadata;
-    let mut findings = Vec::new();
-    for (name, _) in metadata.annotations.iter().flatten() {
-        if name.contains("checksum") && subject.has_workload {
-            let text =
-                format!("annotation {name}: an edit that changes this checksum replaces the Pods");
-            let fix = match inject::label(metadata) {
-                Some(_) => format!("add it to {REMOVE_ANNOTATIONS}"),
-                None => "remove it in the patch".to_owned(),
-            };
-            findings.push(
-                Finding::new(Rule::Checksum, text)
-                    .with_key(name)
-                    .with_suggestion(&[format!(
-                        "if the checksum covers only mounted directories, {fix}"
-                    )]),
-            );
-        }
-    }
-    if !inject::annotation(metadata, REMOVE_ANNOTATIONS).is_empty()
-        && settings.rollout != Rollout::Canary
-    {
-        let text = "remove-annotations without a canary: every Pod tries a bad edit, and new Pods start with it";
-        findings.push(
-            Finding::new(Rule::Checksum, text)
-                .with_key(REMOVE_ANNOTATIONS)
-                .with_suggestion(&["kubesup.dev/rollout: canary"]),
-        );
-    }
-    findings
-}
-
-fn drain(target: &Target<'_>) -> Option<Finding> {
-    let (subject, settings) = (target.subject, target.settings);
-    let probes_kubesup =
-        subject.manifest()?.readiness_probe.is_some() && !target.readiness_tests_program();
-    if settings.rollout != Rollout::Canary || probes_kubesup {
-        return None;
-    }
-    let text = "the readiness probe does not test kubesup, so the canary receives requests while it tries an edit";
-    Some(
-        Finding::new(Rule::CanaryNoDrain, text)
-            .with_key(subject.container_field("readinessProbe"))
-            .with_suggestion(&["use an HTTP, TCP or exec probe without a host name, and keep the default of listen-http, without TLS"]),
+        Finding::new(Rule::MountNotUpdated, text)
+            .with_key(target.subject.container_field("volumeMounts")),
     )
 }

@@ -1,5 +1,6 @@
 //! Checks that a group rolls out its edits, and that a canary rollout can detect a bad edit.
 
+use kubesup_manifests::inject::{self, Reload};
 use kubesup_settings::{Hook, Key, ObjectKind, Origin, Reconfigure, Rollout};
 
 use crate::finding::Finding;
@@ -11,7 +12,11 @@ pub(crate) fn findings(target: &Target<'_>) -> Vec<Finding> {
     if target.settings.rollout != Rollout::Canary {
         return unset(target).into_iter().collect();
     }
-    let mut findings = verification(target);
+    let mut findings = Vec::new();
+    if applies_edits_in_place(target) {
+        findings.extend(no_health_check(target));
+        findings.extend(unconfirmed_reload(target));
+    }
     findings.extend(missing_objects(target));
     findings
 }
@@ -19,7 +24,7 @@ pub(crate) fn findings(target: &Target<'_>) -> Vec<Finding> {
 /// Warns if several replicas read ConfigMaps and `rollout` has only its default.
 fn unset(target: &Target<'_>) -> Option<Finding> {
     let (origin, _) = target.layers.find(target.pod_layer, Key::Rollout)?;
-    // In a labeled Pod, `Rule::Checksum` covers the loss of the rolling update.
+    // In a labeled Pod, `injected::findings` covers a missing canary.
     let applies = target.subject.is_replicated
         && *origin == Origin::Defaults
         && target.settings.injection.is_none()
@@ -62,7 +67,7 @@ fn missing_objects(target: &Target<'_>) -> Option<Finding> {
         missing.join(" and ")
     );
     let finding = if is_optional {
-        Finding::new(Rule::CanaryObjects, text)
+        Finding::new(Rule::NotChecked, text)
             .with_suggestion(&["apply the output of kubesup rbac, or add it to the manifests"])
     } else {
         Finding::new(Rule::Dependency, text).with_suggestion(&[
@@ -72,42 +77,55 @@ fn missing_objects(target: &Target<'_>) -> Option<Finding> {
     Some(finding.with_setting(Key::Rollout))
 }
 
-/// Warns if a member could count as healthy although the program does not work with the new revision.
-fn verification(target: &Target<'_>) -> Vec<Finding> {
-    let mut findings = Vec::new();
-    let Some(package) = target.package() else {
-        return findings;
+/// Returns `false` for a labeled container without a reload, in which only the kubelet tests an edit.
+fn applies_edits_in_place(target: &Target<'_>) -> bool {
+    let (Some(_), Some(container)) = (&target.settings.injection, target.subject.manifest()) else {
+        return true;
     };
-    let settings = target.settings;
-    let has_health_check = settings.has_health_check()
-        || package.hooks.contains_key(&Hook::HealthCheck)
-        || target.readiness_tests_program();
-    if !has_health_check {
-        let text = "no health check: a rollout continues as long as the program keeps running";
-        findings.push(
-            Finding::new(Rule::RolloutNoHealthCheck, text)
-                .with_setting(Key::Rollout)
-                .with_suggestion(&[
-                    "kubesup.dev/health-check: http://:PORT/PATH",
-                    "or add a health-check hook",
-                ]),
-        );
+    let reload = Reload::of(&target.subject.pod.metadata, container);
+    matches!(reload, Reload::Unconfirmed | Reload::Confirmed)
+}
+
+/// Warns if a member could count as healthy although the program does not work with the new revision.
+fn no_health_check(target: &Target<'_>) -> Option<Finding> {
+    if target.settings.health_check.is_some()
+        || target.package()?.hooks.contains_key(&Hook::HealthCheck)
+        || target.readiness_tests_program()
+    {
+        return None;
     }
-    let is_signal = matches!(settings.reconfigure, Some(Reconfigure::Signal(_)))
-        && settings.reconfigure_confirm.is_none();
-    let has_check = settings.check.is_some() || package.hooks.contains_key(&Hook::Check);
-    // In a larger group, the canary restarts to prove that the program accepts the edit.
-    if is_signal && !target.subject.is_replicated && !has_check {
-        let text = "reload by signal without a check: the only member of a group does not restart, so if the \
-                    program ignores an invalid configuration, the rollout completes and new Pods start with it";
-        findings.push(
-            Finding::new(Rule::RolloutUncheckedReload, text)
-                .with_setting(Key::Reconfigure)
-                .with_suggestion(&[
-                    "kubesup.dev/check: COMMAND   # such as nginx -t",
-                    "or add a check hook that validates the files",
-                ]),
-        );
+    let text = "no health check: a rollout continues as long as the program keeps running";
+    Some(
+        Finding::new(Rule::RolloutNoHealthCheck, text)
+            .with_setting(Key::Rollout)
+            .with_suggestion(&[
+                "kubesup.dev/health-check: http://:PORT/PATH",
+                "or add a health-check hook",
+            ]),
+    )
+}
+
+/// Warns if no reload can prove an edit, and no checksum starts a container that would.
+fn unconfirmed_reload(target: &Target<'_>) -> Option<Finding> {
+    let (subject, settings) = (target.subject, target.settings);
+    let reports_no_result = matches!(
+        settings.reconfigure,
+        Some(Reconfigure::Signal(_) | Reconfigure::None)
+    );
+    if !reports_no_result
+        || settings.reconfigure_confirm.is_some()
+        || subject.checksum().is_some()
+    {
+        return None;
     }
-    findings
+    let text = "the program does not confirm a reload, so an edit becomes stable only after a container has started \
+                with it; until then, kubesup rollout status --wait exits with status 3";
+    Some(
+        Finding::new(Rule::RolloutUnconfirmedReload, text)
+            .with_setting(Key::Reconfigure)
+            .with_suggestion(&[
+                "kubesup.dev/reconfigure-confirm: workers   # or output:TEXT",
+                "or reload with a request or a command that reports the result",
+            ]),
+    )
 }

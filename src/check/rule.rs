@@ -53,7 +53,7 @@ macro_rules! rules {
 rules! {
     Usage "usage" Error "kubesup check has an invalid flag or settings file, or has neither -f nor -k";
     NoPod "no-pod" Error "The manifests have no Pod that uses kubesup, or the Pod or its container cannot be determined";
-    NotChecked "not-checked" Note "A file was skipped, or an object or the package is not available to the check";
+    NotChecked "not-checked" Note "A file was skipped, an object or the package is not available to the check, or a removed checksum may cover a Secret";
     // `kubesup run` reports the same problems.
     Manifest "manifest" Error "A manifest cannot be read or decoded";
     UnknownField "unknown-field" Warning "An object has a field that kubesup does not recognize, such as a typo or a field from a newer Kubernetes version";
@@ -70,17 +70,15 @@ rules! {
     NotInjected "not-injected" Error "The policy cannot inject kubesup into a labeled Pod, or the Pod template lacks the label";
     NoToken "no-token" Error "The container has no service account token, which kubesup needs to call the API server";
     ServiceSelector "service-selector" Error "The Pod's Service does not select the Pod, so each Pod runs as a group of one";
-    MountNotUpdated "mount-not-updated" Warning "A labeled container mounts a ConfigMap with `subPath`, or has no mount that kubesup can update or watch";
+    MountNotUpdated "mount-not-updated" Warning "A labeled container that reloads has a `subPath` mount of a ConfigMap and no checksum, or has no mount that kubesup can update or watch";
     AlsoMounted "also-mounted" Warning "The container also mounts a watched ConfigMap or Secret, so the program can reload before the volume is updated";
     FilesNotReloaded "files-not-reloaded" Warning "No hook or setting notifies the program when a file, such as a certificate, changes";
     FileModes "file-modes" Warning "A file-modes path matches no file, so the mode is not applied";
     Cache "cache" Warning "The directory in the cache setting is not on a volume, so a container restart deletes the cache";
-    Checksum "checksum" Warning "A checksum annotation replaces the labeled Pods after each edit, or is removed without a canary rollout";
-    CanaryObjects "canary-objects" Warning "A labeled workload has a canary rollout, but the manifests lack the output of kubesup rbac, so the canary may be off";
-    CanaryNoDrain "canary-no-drain" Warning "A labeled container keeps its own readiness probe, so the canary cannot drain";
+    Checksum "checksum" Warning "kubesup cannot replace a checksum in remove-annotations, or labeled Pods with a checksum reload without a canary";
     RolloutUnset "rollout-unset" Warning "A workload has several replicas but does not set rollout, so a bad edit reaches all replicas together";
     RolloutNoHealthCheck "rollout-no-health-check" Warning "A canary rollout has no health check, so it detects a bad edit only if the program exits or rejects the edit";
-    RolloutUncheckedReload "rollout-unchecked-reload" Warning "A group of one reloads by signal without a check, so its canary rollout can complete with an edit that the program ignored";
+    RolloutUnconfirmedReload "rollout-unconfirmed-reload" Warning "A canary rollout reloads without a confirmation, so an edit becomes stable only after a container has started with it";
     // The Pod never starts.
     ProbeDeadlock "probe-deadlock" Error "A liveness or startup probe uses kubesup's /readyz, /services or /census, which fail while kubesup waits, so the kubelet kills the container";
     MinMembers "min-members" Error "The group can never reach min-members, for example because the StatefulSet uses `OrderedReady`";

@@ -7,7 +7,7 @@ use kubesup_settings::load::UnknownVariable;
 use kubesup_settings::names::HEALTHY_GATE;
 use kubesup_settings::private::Audience;
 use kubesup_settings::{
-    Key, Layer, Layers, Origin, PodField, Problem, ProblemKind, Settings, injection, resolve,
+    Key, Layer, Layers, Origin, PodField, Problem, ProblemKind, Settings, resolve,
 };
 use kubesup_state::pod::{gates, layer, owner};
 use kubesup_state::{LocalPod, PodIdentity};
@@ -160,7 +160,6 @@ fn unknown_container_annotations(pod: &Pod, own_pod: &LocalPod) -> Vec<Finding> 
     own_pod
         .annotations
         .keys()
-        .filter(|annotation| *annotation != injection::ANNOTATION)
         .filter_map(|annotation| Some((annotation, annotation.split_once(&marker)?.0)))
         .filter(|(_, container)| !names.contains(container))
         .map(|(annotation, container)| {

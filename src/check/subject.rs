@@ -48,6 +48,16 @@ impl Subject {
         containers(&self.pod).find(|container| container.name == *name)
     }
 
+    /// Returns the name of an annotation that probably replaces the workload's Pods after an edit.
+    pub(crate) fn checksum(&self) -> Option<&str> {
+        if !self.has_workload {
+            return None;
+        }
+        let annotations = self.pod.metadata.annotations.as_ref()?;
+        let mut names = annotations.keys().map(String::as_str);
+        names.find(|name| name.to_ascii_lowercase().contains("checksum"))
+    }
+
     /// Returns the key of a field of the container, such as `containers[web].args`.
     pub fn container_field(&self, field: &str) -> String {
         let name = self.container.as_deref().unwrap_or_default();

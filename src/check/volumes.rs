@@ -1,15 +1,13 @@
 //! Finds volume mounts that silently disable a feature: the reload of a file, the cache or the API server's token.
 
 use k8s_openapi::api::core::v1::{ServiceAccount, Volume};
+use kubesup_manifests::inject::TOKEN_PATH;
 use kubesup_settings::{Key, ObjectKind};
 
 use crate::finding::Finding;
 use crate::rule::Rule;
 use crate::subject::Subject;
 use crate::target::Target;
-
-/// The standard mount path of the service account token.
-const TOKEN: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 
 pub(crate) fn findings(target: &Target<'_>) -> Vec<Finding> {
     let mut findings = also_mounted(target);
@@ -112,7 +110,7 @@ pub fn missing_token(subject: &Subject, accounts: &[ServiceAccount]) -> Option<F
     let container = subject.manifest()?;
     let mut mounts = container.volume_mounts.iter().flatten();
     if mounts.any(|mount| {
-        mount.mount_path.trim_end_matches('/') == TOKEN && {
+        mount.mount_path.trim_end_matches('/') == TOKEN_PATH && {
             let mut volumes = spec.volumes.iter().flatten();
             volumes.any(|volume| volume.name == mount.name && has_token(volume))
         }
@@ -120,7 +118,7 @@ pub fn missing_token(subject: &Subject, accounts: &[ServiceAccount]) -> Option<F
         return None;
     }
     let text = format!(
-        "automountServiceAccountToken of {by} is false, and no token volume is mounted at {TOKEN}: kubesup \
+        "automountServiceAccountToken of {by} is false, and no token volume is mounted at {TOKEN_PATH}: kubesup \
          cannot call the API server"
     );
     Some(

@@ -1,20 +1,19 @@
 //! Predicts what the admission policies in `manifests/install/inject-policy.yaml` do to a labeled Pod.
 //!
-//! The prediction covers the command, the readiness probe and the annotations, which determine kubesup's settings. It
-//! omits the volumes, the variable and the liveness probe, which only a kubelet needs.
+//! The prediction covers the command, the description of the container and the annotations, which determine kubesup's
+//! settings. It omits the volumes, the capability and the Pod's address, which only a kubelet needs.
 
 mod annotations;
+mod checksum;
 mod mounts;
-mod probe;
 
-pub use annotations::annotation;
-use annotations::setting;
-use k8s_openapi::api::core::v1::{Container, Pod, PodSpec, PodTemplateSpec};
+pub use annotations::{Reload, annotation, has_confirmation, setting};
+pub use checksum::{ConfigMapUse, Irreplaceable, TOKEN_PATH, check_replaceable, uses_secret};
+use k8s_openapi::api::core::v1::{Container, EnvVar, Pod, PodSpec, PodTemplateSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use kubesup_settings::injection::{ANNOTATION, FLAG, Injection};
+use kubesup_settings::injection::{FLAG, Injection, VARIABLE};
 use kubesup_settings::keys::ANNOTATION_PREFIX;
 use kubesup_settings::names::DEFAULT_CONTAINER;
-use kubesup_settings::{Key, Reconfigure};
 use kubesup_state::DEFAULT_GRACE_SECONDS;
 pub use mounts::{is_sub_path, volume_of};
 
@@ -67,9 +66,8 @@ pub enum NotInjected {
 ///
 /// The Pod stays unchanged after an error, or if the policy or a patch has already injected kubesup.
 pub fn inject(pod: &mut Pod) -> Result<Injection, NotInjected> {
-    if injected_container(pod).is_some() {
-        return Injection::parse(annotation(&pod.metadata, ANNOTATION))
-            .map_err(|error| NotInjected::InvalidPatch(error.to_string()));
+    if let Some(description) = injected_container(pod).and_then(kubesup_state::pod::injection) {
+        return description.map_err(|error| NotInjected::InvalidPatch(error.to_string()));
     }
     let label = label(&pod.metadata).ok_or(NotInjected::Unlabeled)?;
     let spec = pod.spec.clone().unwrap_or_default();
@@ -94,7 +92,8 @@ pub fn inject(pod: &mut Pod) -> Result<Injection, NotInjected> {
     let grace = spec
         .termination_grace_period_seconds
         .unwrap_or(DEFAULT_GRACE_SECONDS);
-    let (mounts, watch) = mounts::classify(&spec, original);
+    let listed = mounts::listed_paths(&pod.metadata, original);
+    let (mounts, watch) = mounts::classify(&spec, original, &listed);
     let injection = Injection {
         name: original.name.clone(),
         workload: kubesup_state::pod::owner(pod).map(|owner| owner.name),
@@ -102,31 +101,24 @@ pub fn inject(pod: &mut Pod) -> Result<Injection, NotInjected> {
         tty: original.tty.unwrap_or_default(),
         mounts,
         watch,
-        readiness_probe: probe::describe(original),
+        readiness_probe: None,
     };
     let mut containers = pod.spec.iter_mut().flat_map(|spec| &mut spec.containers);
     if let Some(container) = containers.find(|container| container.name == original.name) {
         container.command = Some(command);
-        if let Some(probe) = probe::replacement(original, &pod.metadata) {
-            container.readiness_probe = Some(probe);
-        }
+        container.env.get_or_insert_default().push(EnvVar {
+            name: VARIABLE.to_owned(),
+            value: Some(serde_json::json!(injection).to_string()),
+            value_from: None,
+        });
     }
-    let annotations = pod.metadata.annotations.get_or_insert_default();
-    annotations.insert(
-        ANNOTATION.to_owned(),
-        serde_json::json!(injection).to_string(),
-    );
     Ok(injection)
 }
 
 /// Returns the container whose command runs an injected kubesup.
 pub fn injected_container(pod: &Pod) -> Option<&Container> {
-    pod.spec.as_ref()?.containers.iter().find(|container| {
-        let words = container.command.iter().flatten();
-        words
-            .take_while(|word| *word != "--")
-            .any(|word| word.split('=').next() == Some(FLAG))
-    })
+    let mut containers = pod.spec.as_ref()?.containers.iter();
+    containers.find(|container| kubesup_state::pod::injection(container).is_some())
 }
 
 /// Returns the value of [`LABEL`], unless it is `false`.
@@ -135,7 +127,7 @@ pub fn label(metadata: &ObjectMeta) -> Option<&str> {
     (value != "false").then_some(value)
 }
 
-/// Removes the annotations that a Pod template lists in [`REMOVE_ANNOTATIONS`], if kubesup delivers the edits instead.
+/// Removes the annotations that a Pod template lists in [`REMOVE_ANNOTATIONS`], if kubesup can replace a checksum.
 pub fn remove_annotations(template: &mut PodTemplateSpec) {
     let Some(metadata) = &mut template.metadata else {
         return;
@@ -146,10 +138,10 @@ pub fn remove_annotations(template: &mut PodTemplateSpec) {
         spec: template.spec.clone(),
         status: None,
     };
-    if injected_container(&pod).is_some() || !delivers_edits(pod) {
+    if injected_container(&pod).is_some() || !can_replace_checksum(pod) {
         return;
     }
-    for name in names.split(',').map(str::trim) {
+    for name in annotations::items(&names) {
         if let Some(annotations) = &mut metadata.annotations
             && !name.contains(ANNOTATION_PREFIX)
             && name != DEFAULT_CONTAINER
@@ -159,27 +151,14 @@ pub fn remove_annotations(template: &mut PodTemplateSpec) {
     }
 }
 
-/// Returns whether kubesup can be injected, and then has files and a reload method.
-fn delivers_edits(mut pod: Pod) -> bool {
-    let Ok(injection) = inject(&mut pod) else {
+fn can_replace_checksum(mut pod: Pod) -> bool {
+    if inject(&mut pod).is_err() {
+        return false;
+    }
+    let (Some(spec), Some(container)) = (&pod.spec, injected_container(&pod)) else {
         return false;
     };
-    let setting = |key| setting(&pod.metadata, &injection.name, key);
-    let variable = injected_container(&pod)
-        .and_then(|container| {
-            container
-                .env
-                .as_ref()?
-                .iter()
-                .rfind(|variable| variable.name == Key::Reconfigure.environment_name())
-        })
-        .map(|variable| variable.value.as_deref().unwrap_or_default().trim());
-    let reloads = match variable.unwrap_or(setting(Key::Reconfigure)) {
-        "" => !setting(Key::Hooks).is_empty() || !setting(Key::Package).is_empty(),
-        method => Reconfigure::parse(method).is_ok(),
-    };
-    let has_mounts = !injection.mounts.is_empty() || !injection.watch.is_empty();
-    reloads && (has_mounts || setting(Key::Watch).starts_with('/'))
+    check_replaceable(&pod.metadata, spec, container).is_ok()
 }
 
 fn select<'a>(

@@ -1,8 +1,8 @@
 //! Describes the container into which kubesup was injected.
 //!
-//! An injected kubesup may have no access to the API server, and the injection replaces the container's mounts and its
-//! readiness probe. The policy in `manifests/install/inject-policy.yaml` therefore records the originals in
-//! [`ANNOTATION`]. The fields have the names and the defaults of the Kubernetes API.
+//! An injected kubesup may have no access to the API server, and the injection replaces the container's mounts. The
+//! policy in `manifests/install/inject-policy.yaml` therefore records the originals in [`VARIABLE`]. The fields have
+//! the names and the defaults of the Kubernetes API.
 
 use std::path::{Path, PathBuf};
 
@@ -10,8 +10,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::{ObjectRef, ObjectSelector};
 
-/// The Pod annotation that contains an [`Injection`] as YAML.
-pub const ANNOTATION: &str = "inject.kubesup.dev/container";
+/// The container's variable that contains an [`Injection`] as YAML.
+///
+/// Unlike an annotation, a variable is immutable, and `kubectl debug --copy-to` copies it.
+pub const VARIABLE: &str = "KUBESUP_INJECTION";
 
 /// The flag of `kubesup run` that the injection adds.
 pub const FLAG: &str = "--injected";
@@ -36,7 +38,7 @@ pub struct Injection {
     /// The ConfigMap mounts whose files kubesup writes. See [`mount_directory`].
     #[serde(default)]
     pub mounts: Vec<Mount>,
-    /// The mount paths that the kubelet keeps updating, which are the default of the `watch` setting.
+    /// The mount paths that the kubelet keeps updating. kubesup watches them in addition to the `watch` setting.
     #[serde(default)]
     pub watch: Vec<String>,
     /// The readiness probe, if kubesup can run it.
@@ -158,15 +160,15 @@ fn root_path() -> String {
     "/".to_owned()
 }
 
-/// The reason why [`ANNOTATION`] is invalid.
+/// The reason why [`VARIABLE`] is invalid.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "invalid annotation {ANNOTATION}: {0}; correct the patch, or install the policy of this kubesup version"
+    "invalid variable {VARIABLE}: {0}; correct the patch, or install the policy of this kubesup version"
 )]
 pub struct InvalidInjection(#[from] serde_yaml::Error);
 
 impl Injection {
-    /// Parses the value of [`ANNOTATION`].
+    /// Parses the value of [`VARIABLE`].
     pub fn parse(text: &str) -> Result<Injection, InvalidInjection> {
         Ok(serde_yaml::from_str(text)?)
     }

@@ -40,6 +40,13 @@ pub fn resolve(layers: &Layers, pod: Option<&Layer>) -> Result<Settings, Vec<Pro
     }
     let mut settings = read(&mut reader);
     settings.injection = pod.and_then(|pod| pod.injection.as_deref().cloned());
+    // The `watch` setting adds to the mounts that the kubelet updates.
+    for path in settings.injection.iter().flat_map(|it| &it.watch) {
+        let path = PathBuf::from(path);
+        if !settings.watch.contains(&path) {
+            settings.watch.push(path);
+        }
+    }
     // kubesup's own writes to a mount must not count as further changes.
     for mount in settings.injection.iter().flat_map(|it| &it.mounts) {
         settings

@@ -19,6 +19,7 @@ use kubesup_settings::{Layer, Listen, Origin, PodField};
 use serde::{Deserialize, Serialize};
 
 use super::{Part, PodIdentity, Replicas, validate};
+pub use injected::injection;
 
 /// This Pod, as exposed to templates in `kube.pod` and used to resolve settings.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -446,8 +447,8 @@ fn resources(
 /// precedence over the restart policy.
 pub fn layer(pod: &Pod, own: &LocalPod, lower: &[Layer]) -> (Layer, Vec<IgnoredAnnotation>) {
     let mut layer = Layer::new(Origin::Pod(format!("{}/{}", own.namespace, own.name)));
-    if injected::is_injected(pod, own) {
-        return injected::layer(layer, own, lower);
+    if let Some(injection) = injected::own_injection(pod, own) {
+        return injected::layer(layer, injection, own, lower);
     }
     if let Some(subdomain) = pod.spec.as_ref().and_then(|spec| spec.subdomain.as_deref()) {
         layer = layer.with_field(Key::Service, subdomain, PodField::Subdomain);

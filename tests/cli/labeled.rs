@@ -29,19 +29,13 @@ fn canary() -> String {
 
 /// Returns the chart as a patch for older clusters leaves it, except for the volumes.
 fn patched() -> String {
-    let description = "inject.kubesup.dev/container: '{name: app, workload: web, readinessProbe: {tcpSocket: {port: 80}}, \
-                       mounts: [{mountPath: /etc/app, configMap: {name: web}}]}'";
-    let chart = edit(
-        &annotate(&canary(), description),
-        ", kubesup.dev/inject: app",
-        "",
-    );
-    let command = "server:1\n          command: [/bin/kubesup, run, --injected=/in, --, server]";
-    edit(
-        &edit(&chart, "port: http", "port: 9631"),
-        "server:1",
-        command,
-    )
+    let chart = edit(&canary(), ", kubesup.dev/inject: app", "");
+    let container = "server:1
+          command: [/bin/kubesup, run, --injected=/in, --, server]
+          env:
+            - name: KUBESUP_INJECTION
+              value: '{name: app, workload: web, mounts: [{mountPath: /etc/app, configMap: {name: web}}]}'";
+    edit(&chart, "server:1", container)
 }
 
 /// Runs a command with these manifests in `-f`.
@@ -92,7 +86,7 @@ fn render_and_config_name_omitted_mounts() {
 #[test]
 fn local_mode_writes_mounted_files_to_root() {
     let chart = edit(&canary(), "readinessProbe", "startupProbe");
-    let chart = edit(&chart, "signal:HUP", "restart");
+    let chart = edit(&chart, "kubesup.dev/reconfigure", "unrelated");
     let dir = TestDir::new();
     dir.write("chart.yaml", &chart);
     let root = tempfile::tempdir().expect("a directory");

@@ -123,6 +123,19 @@ fn rejected_edit_never_reaches_program() {
 }
 
 #[test]
+fn watch_setting_adds_to_watched_mounts() {
+    let mut pod = pod("first");
+    let mut volumes = [(); 2].map(|()| Volume::new(&[("tls", b"old")]));
+    pod.container["watch"] = json!([volumes[0].path()]);
+    pod.annotations["kubesup.dev/watch"] = json!(volumes[1].path());
+    let kubesup = start(&pod);
+    volumes[0].update(&[("tls", b"new")]);
+    kubesup.wait_printed("first\nfirst\n");
+    volumes[1].update(&[("tls", b"new")]);
+    kubesup.wait_printed("first\nfirst\nfirst\n");
+}
+
+#[test]
 fn restart_during_check_waits_for_previous_files() {
     let mut pod = pod("first");
     pod.annotations["kubesup.dev/check"] =
@@ -227,8 +240,8 @@ fn pod_joins_rollout_late_and_never_returns_to_volumes() {
     pod.annotations["kubesup.dev/stability-window"] = json!("1s");
     // The kubelet has not reported an address.
     let object = namespace.put::<Pod>(json!({
-        "metadata": {"name": "demo-0", "annotations": pod.all_annotations()},
-        "spec": {"containers": [{"name": "demo", "image": "demo", "command": ["kubesup", "run", "--injected=/x"]}]},
+        "metadata": {"name": "demo-0", "annotations": pod.annotations},
+        "spec": {"containers": [pod.api_container()]},
     }));
     let uid = object.metadata.uid.expect("a UID");
     pod.dir

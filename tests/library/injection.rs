@@ -8,7 +8,8 @@ mod warnings;
 
 use std::process::Command;
 
-use kubesup_settings::injection::{ANNOTATION, Injection};
+use k8s_openapi::api::core::v1::Pod;
+use kubesup_settings::injection::Injection;
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 
@@ -62,15 +63,25 @@ fn assert_predicted(original: &Value, admitted: &Value) {
     assert_eq!(description, injection(admitted), "{original}");
     let predicted = json!(predicted);
     for index in 0..2 {
-        for field in ["command", "readinessProbe/httpGet/port"] {
-            let path = format!("/spec/containers/{index}/{field}");
-            assert_eq!(
-                predicted.pointer(&path),
-                admitted.pointer(&path),
-                "{original}"
-            );
-        }
+        let path = format!("/spec/containers/{index}/command");
+        assert_eq!(
+            predicted.pointer(&path),
+            admitted.pointer(&path),
+            "{original}"
+        );
     }
+}
+
+/// Asserts that the object causes exactly these warnings.
+#[track_caller]
+fn assert_warns(admission: &Admission, object: &Value, expected: &[&str]) -> Value {
+    let (admitted, warnings) = admission.admit(object);
+    let lines = warnings.lines().filter(|line| line.contains("kubesup"));
+    assert_eq!(lines.count(), expected.len(), "{expected:?}: {warnings}");
+    for warning in expected {
+        assert!(warnings.contains(warning), "{warning}: {warnings}");
+    }
+    admitted
 }
 
 fn container(name: &str) -> Value {
@@ -159,6 +170,8 @@ const WORKLOADS: [&str; 3] = ["Deployment", "StatefulSet", "DaemonSet"];
 const LABEL: &str = "/metadata/labels kubesup.dev/inject";
 const ENTRYPOINT: &str = "/metadata/annotations kubesup.dev/entrypoint";
 const RECONFIGURE: &str = "/metadata/annotations kubesup.dev/reconfigure";
+const CONFIRM: &str = "/metadata/annotations kubesup.dev/reconfigure-confirm";
+const WATCH: &str = "/metadata/annotations kubesup.dev/watch";
 const ROLLOUT: &str = "/metadata/annotations kubesup.dev/rollout";
 const LISTEN: &str = "/metadata/annotations kubesup.dev/listen-http";
 const REMOVE: &str = "/metadata/annotations kubesup.dev/remove-annotations";
@@ -175,8 +188,10 @@ fn command(pod: &Value, container: usize) -> Vec<String> {
 
 /// Returns the description of the original container, if the Pod has one.
 fn injection(pod: &Value) -> Option<Injection> {
-    let text = pod["metadata"]["annotations"][ANNOTATION].as_str()?;
-    Some(Injection::parse(text).expect(text))
+    let pod: Pod = serde_json::from_value(pod.clone()).expect("a Pod");
+    let containers = pod.spec.expect("a spec").containers;
+    let description = containers.iter().find_map(kubesup_state::pod::injection)?;
+    Some(description.expect("a valid description"))
 }
 
 /// Starts an API server that has `MutatingAdmissionPolicy`, and returns it with the policy for its version.

@@ -57,7 +57,7 @@ pub struct InjectedPod {
     pub source: Volume,
     /// The description of the original container.
     pub container: Value,
-    /// The other annotations.
+    /// The Pod's annotations.
     pub annotations: Value,
 }
 
@@ -85,11 +85,12 @@ impl InjectedPod {
         self.dir.path().join("config").display().to_string()
     }
 
-    /// Returns the annotations after the injection.
-    pub fn all_annotations(&self) -> Value {
-        let mut all = self.annotations.clone();
-        all["inject.kubesup.dev/container"] = self.container.to_string().into();
-        all
+    /// Returns the container as the API server has it after the injection.
+    pub fn api_container(&self) -> Value {
+        json!({
+            "name": "demo", "image": "demo", "command": ["kubesup", "run", "--injected=/x"],
+            "env": [{"name": "KUBESUP_INJECTION", "value": self.container.to_string()}],
+        })
     }
 
     /// Prepares the first container.
@@ -99,8 +100,7 @@ impl InjectedPod {
 
     /// Prepares a container with this root directory.
     pub fn kubesup_in(&self, root: TempDir) -> Builder {
-        let annotations = self.all_annotations();
-        let entries = annotations.as_object().expect("an object").iter();
+        let entries = self.annotations.as_object().expect("an object").iter();
         let lines: Vec<_> = entries
             .map(|(name, value)| format!("{name}={value}"))
             .collect();
@@ -109,6 +109,7 @@ impl InjectedPod {
         symlink(root.path().join("mount-0"), self.mount_path()).expect("a link");
         Kubesup::builder()
             .root(root)
+            .env("KUBESUP_INJECTION", &self.container.to_string())
             .flag("--injected", &self.dir.path().display().to_string())
     }
 }

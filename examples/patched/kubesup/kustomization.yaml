@@ -12,33 +12,25 @@ patches:
         template:
           metadata:
             annotations:
-              kubesup.dev/reconfigure: signal:USR2
-              kubesup.dev/check: haproxy -c -f /usr/local/etc/haproxy/haproxy.cfg
-              kubesup.dev/stop-signal: USR1
-              kubesup.dev/shutdown-timeout: 10s
               kubesup.dev/rollout: canary
+              # Optional. These four lines reload the program in place, instead of replacing the Pods.
+              kubesup.dev/check: haproxy -c -f /usr/local/etc/haproxy/haproxy.cfg
+              kubesup.dev/reconfigure: signal:USR2
+              kubesup.dev/reconfigure-confirm: workers
               checksum/config: null
-              # The container as the chart defines it, with port numbers instead of names.
-              inject.kubesup.dev/container: |
-                name: haproxy
-                workload: lb
-                mounts:
-                  - {mountPath: /usr/local/etc/haproxy, configMap: {name: lb}}
-                readinessProbe: {httpGet: {path: /, port: 8080}, periodSeconds: 2}
           spec:
             containers:
               - name: haproxy
                 # Only if the chart sets no command.
                 command: [haproxy, -W, -db]
-                # Only with the canary.
-                readinessProbe:
-                  $patch: replace
-                  httpGet: {path: /readyz, port: 9631}
-                  periodSeconds: 1
-                  timeoutSeconds: 3
-                  failureThreshold: 2
-                # Only with the canary. Three more periods of 10 seconds allow for a restart of the program.
-                livenessProbe: {failureThreshold: 6}
+                env:
+                  # The container as the chart defines it.
+                  - name: KUBESUP_INJECTION
+                    value: |
+                      name: haproxy
+                      workload: lb
+                      mounts:
+                        - {mountPath: /usr/local/etc/haproxy, configMap: {name: lb}}
                 # Two mounts and one volume for each entry in `mounts`, numbered from 0.
                 volumeMounts:
                   - {name: kubesup, subPath: mount-0, mountPath: /usr/local/etc/haproxy, readOnly: true}

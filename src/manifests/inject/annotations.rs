@@ -1,15 +1,66 @@
-//! Reads a Pod's annotations as the injection policy does.
+//! Reads a Pod's annotations and settings as the injection policy does.
 
+use k8s_openapi::api::core::v1::Container;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use kubesup_settings::Key;
-use kubesup_settings::keys::ANNOTATION_PREFIX;
+use kubesup_settings::Reconfigure;
+use kubesup_settings::keys::{ANNOTATION_PREFIX, ENVIRONMENT_PREFIX};
 
-/// Returns the annotation of a setting. An annotation for this container takes precedence.
-pub(super) fn setting<'a>(metadata: &'a ObjectMeta, container: &str, key: Key) -> &'a str {
-    let name = format!("{ANNOTATION_PREFIX}{}", key.name());
-    match annotation(metadata, &format!("{container}.{name}")) {
-        "" => annotation(metadata, &name),
-        value => value,
+/// How an edit reaches the running program of a labeled container.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Reload {
+    /// No valid method is set.
+    Unset,
+    /// The method is `restart`, which has no effect in a labeled container.
+    Restart,
+    /// kubesup cannot determine whether the program has loaded the edit.
+    Unconfirmed,
+    /// A request, a command, a hook or `reconfigure-confirm` reports the result.
+    Confirmed,
+}
+
+impl Reload {
+    /// Returns the reload that the Pod's annotations and the container's variables request.
+    pub fn of(metadata: &ObjectMeta, container: &Container) -> Reload {
+        let setting = |name| setting(metadata, container, name);
+        let has_hooks = !setting("hooks").is_empty() || !setting("package").is_empty();
+        if setting("reconfigure").is_empty() && has_hooks {
+            return Reload::Confirmed;
+        }
+        match Reconfigure::parse(setting("reconfigure")) {
+            Err(_) => Reload::Unset,
+            Ok(Reconfigure::Restart) => Reload::Restart,
+            Ok(Reconfigure::Http(_) | Reconfigure::Exec(_)) => Reload::Confirmed,
+            Ok(_) if has_confirmation(metadata, container) => Reload::Confirmed,
+            Ok(Reconfigure::Signal(_) | Reconfigure::None) => Reload::Unconfirmed,
+        }
+    }
+}
+
+/// Returns whether `reconfigure-confirm` has a valid value. kubesup cannot read the output of a terminal.
+pub fn has_confirmation(metadata: &ObjectMeta, container: &Container) -> bool {
+    let value = setting(metadata, container, "reconfigure-confirm");
+    match value.strip_prefix("output:") {
+        Some(text) => !text.is_empty() && container.tty != Some(true),
+        None => value == "workers",
+    }
+}
+
+/// Returns the trimmed value of a setting from the container's variable, the annotation for this container or the
+/// Pod's annotation, in that order of precedence.
+pub fn setting<'a>(metadata: &'a ObjectMeta, container: &'a Container, name: &str) -> &'a str {
+    let variable_name = format!(
+        "{ENVIRONMENT_PREFIX}{}",
+        name.replace('-', "_").to_ascii_uppercase()
+    );
+    let mut variables = container.env.iter().flatten();
+    if let Some(variable) = variables.rfind(|variable| variable.name == variable_name) {
+        return variable.value.as_deref().unwrap_or_default().trim();
+    }
+    let shared = format!("{ANNOTATION_PREFIX}{name}");
+    let own = format!("{}.{shared}", container.name);
+    match metadata.annotations.as_ref().and_then(|all| all.get(&own)) {
+        Some(value) => value.trim(),
+        None => annotation(metadata, &shared),
     }
 }
 
@@ -17,4 +68,10 @@ pub(super) fn setting<'a>(metadata: &'a ObjectMeta, container: &str, key: Key) -
 pub fn annotation<'a>(metadata: &'a ObjectMeta, name: &str) -> &'a str {
     let value = metadata.annotations.as_ref().and_then(|all| all.get(name));
     value.map_or("", |value| value.trim())
+}
+
+/// Returns the items of a comma-separated list.
+pub(super) fn items(list: &str) -> impl Iterator<Item = &str> {
+    let items = list.split(',').map(str::trim);
+    items.filter(|item| !item.is_empty())
 }

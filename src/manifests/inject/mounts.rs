@@ -1,7 +1,10 @@
 //! Determines which mounts an injected kubesup writes, and which mounts it only watches.
 
 use k8s_openapi::api::core::v1::{ConfigMapVolumeSource, Container, PodSpec, Volume, VolumeMount};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kubesup_settings::injection::{ConfigMapVolume, Item, Mount};
+
+use super::annotations::{items, setting};
 
 /// Returns a volume name or a path that both the Pod and the injection use.
 pub(super) fn conflict<'a>(spec: &'a PodSpec, container: &'a Container) -> Option<&'a String> {
@@ -22,12 +25,32 @@ fn is_reserved_name(name: &str) -> bool {
 }
 
 fn is_reserved_path(path: &str) -> bool {
-    let top = path.trim_start_matches('/').split('/').next();
-    matches!(top, Some("kubesup" | "kubesup-image" | "kubesup-inject"))
+    ["kubesup", "kubesup-image", "kubesup-inject"].contains(&top_directory(path))
 }
 
-/// Returns the mounts that kubesup writes, and the paths that it watches.
-pub(super) fn classify(spec: &PodSpec, container: &Container) -> (Vec<Mount>, Vec<String>) {
+fn top_directory(path: &str) -> &str {
+    let mut segments = path.trim_start_matches('/').split('/');
+    segments.next().unwrap_or_default()
+}
+
+/// Returns the paths in the `watch` setting without trailing slashes, or no paths if the setting is invalid.
+pub(super) fn listed_paths<'a>(metadata: &'a ObjectMeta, container: &'a Container) -> Vec<&'a str> {
+    let paths = items(setting(metadata, container, "watch"));
+    let paths: Vec<_> = paths.map(|path| path.trim_end_matches('/')).collect();
+    let is_valid = |path: &&str| path.starts_with('/') && top_directory(path) != "kubesup";
+    if paths.iter().all(is_valid) {
+        paths
+    } else {
+        Vec::new()
+    }
+}
+
+/// Returns the mounts that kubesup writes, and the paths that it watches. A `listed` mount stays with the kubelet.
+pub(super) fn classify(
+    spec: &PodSpec,
+    container: &Container,
+    listed: &[&str],
+) -> (Vec<Mount>, Vec<String>) {
     let (mut managed, mut watched) = (Vec::new(), Vec::new());
     let post_start = post_start_command(container).unwrap_or_default();
     for mount in container.volume_mounts.iter().flatten() {
@@ -38,9 +61,11 @@ pub(super) fn classify(spec: &PodSpec, container: &Container) -> (Vec<Mount>, Ve
         if is_sub_path(mount) || !path.starts_with('/') {
             continue;
         }
+        let directory = path.trim_end_matches('/');
         // A postStart hook runs before kubesup has written the files.
         if let Some(source) = &volume.config_map
-            && !post_start.contains(path.trim_end_matches('/'))
+            && !post_start.contains(directory)
+            && !listed.contains(&directory)
         {
             managed.push(Mount {
                 mount_path: path.clone(),

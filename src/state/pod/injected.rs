@@ -1,33 +1,44 @@
 //! Builds the settings layer of a Pod into which kubesup was injected.
 
-use k8s_openapi::api::core::v1::Pod;
-use kubesup_settings::injection::{ANNOTATION, FLAG, Injection, peer_service};
+use k8s_openapi::api::core::v1::{Container, Pod};
+use kubesup_settings::injection::{FLAG, Injection, InvalidInjection, VARIABLE, peer_service};
 use kubesup_settings::{Key, Layer, Layers, PodField, Problem, ProblemKind, resolve};
 
 use super::{IgnoredAnnotation, LocalPod, with_annotations};
 
-/// Returns whether this container runs an injected kubesup. Unlike an annotation, the command is immutable.
-pub(super) fn is_injected(pod: &Pod, own: &LocalPod) -> bool {
-    let containers = pod.spec.iter().flat_map(|spec| &spec.containers);
-    containers
-        .filter(|container| container.name == own.container.name)
-        .flat_map(|container| container.command.iter().flatten())
+/// Returns the description of a container that runs an injected kubesup, or `None` for any other container.
+pub fn injection(container: &Container) -> Option<Result<Injection, InvalidInjection>> {
+    let words = container.command.iter().flatten();
+    words
         .take_while(|word| *word != "--")
-        .any(|word| word.split('=').next() == Some(FLAG))
+        .find(|word| word.split('=').next() == Some(FLAG))?;
+    let mut variables = container.env.iter().flatten();
+    let variable = variables.rfind(|variable| variable.name == VARIABLE);
+    let text = variable.and_then(|variable| variable.value.as_deref());
+    Some(Injection::parse(text.unwrap_or_default()))
+}
+
+/// Returns the description of this container, if it runs an injected kubesup.
+pub(super) fn own_injection(
+    pod: &Pod,
+    own: &LocalPod,
+) -> Option<Result<Injection, InvalidInjection>> {
+    let mut containers = pod.spec.iter().flat_map(|spec| &spec.containers);
+    injection(containers.find(|container| container.name == own.container.name)?)
 }
 
 /// Fills the Pod's empty layer. Ignores invalid annotations, because the program would start without kubesup.
 pub(super) fn layer(
     mut layer: Layer,
+    injection: Result<Injection, InvalidInjection>,
     own: &LocalPod,
     lower: &[Layer],
 ) -> (Layer, Vec<IgnoredAnnotation>) {
-    let text = own.annotations.get(ANNOTATION).map_or("", String::as_str);
-    let injection = match Injection::parse(text) {
+    let injection = match injection {
         Ok(injection) => injection,
         Err(error) => {
             let message = format!("{}: {error}", layer.origin);
-            let name = ANNOTATION.to_owned();
+            let name = VARIABLE.to_owned();
             return (layer, vec![IgnoredAnnotation { name, message }]);
         }
     };
@@ -63,7 +74,15 @@ fn remove_cause(annotated: &mut Layer, problem: &Problem) -> Option<IgnoredAnnot
     let PodField::Annotation(name) = annotated.values.remove(&key)?.field? else {
         return None;
     };
-    let message = format!("{}; ignoring {name}", problem.marked());
+    // A known owner has a default Service.
+    let message = if problem.kind == ProblemKind::ServiceRequired {
+        format!(
+            "{}: the canary is off: the Pod needs a Deployment, StatefulSet or DaemonSet as its owner; ignoring {name}",
+            problem.place
+        )
+    } else {
+        format!("{}; ignoring {name}", problem.marked())
+    };
     Some(IgnoredAnnotation { name, message })
 }
 
@@ -110,7 +129,7 @@ fn with_defaults(mut layer: Layer, injection: &Injection, is_probed: bool) -> La
             .get(&key)
             .is_none_or(|value| value.text.trim().is_empty())
         {
-            layer = layer.with_field(key, text, PodField::Derived(ANNOTATION));
+            layer = layer.with_field(key, text, PodField::Derived(VARIABLE));
         }
     }
     layer

@@ -46,17 +46,31 @@ fn canary_needs_state_config_map() {
 
 #[test]
 fn canary_warns_if_bad_edit_is_undetectable() {
-    let signal = "kubesup.dev/rollout: canary, kubesup.dev/reconfigure: 'signal:HUP'";
-    let no_health_check = ("rollout-no-health-check", "kubesup.dev/rollout");
-    let unchecked = ("rollout-unchecked-reload", "kubesup.dev/reconfigure");
-    // The canary of a larger group restarts.
-    assert_findings(&(workload(3, signal) + STATE), &[no_health_check]);
-    let single = workload(1, signal) + STATE;
-    assert_findings(&single, &[no_health_check, unchecked]);
-    let probed = with_field(&single, "readinessProbe: {exec: {command: [probe]}}");
-    assert_findings(&probed, &[unchecked]);
-    let hooked = workload(1, &format!("{signal}, kubesup.dev/hooks: hooks"));
-    assert_findings(&(hooked + STATE + &hooks(&["check", "health-check"])), &[]);
+    let request = "kubesup.dev/rollout: canary, kubesup.dev/reconfigure: 'http://:80/reload'";
+    let unprobed = workload(3, request) + STATE;
+    assert_findings(
+        &unprobed,
+        &[("rollout-no-health-check", "kubesup.dev/rollout")],
+    );
+    let probed = with_field(&unprobed, "readinessProbe: {exec: {command: [probe]}}");
+    assert_findings(&probed, &[]);
+    let hooked = workload(1, &format!("{request}, kubesup.dev/hooks: hooks"));
+    assert_findings(&(hooked + STATE + &hooks(&["health-check"])), &[]);
+}
+
+#[test]
+fn canary_warns_if_reload_is_unconfirmed() {
+    let canary = "kubesup.dev/rollout: canary, kubesup.dev/health-check: 'tcp://:80'";
+    let unconfirmed = ("rollout-unconfirmed-reload", "kubesup.dev/reconfigure");
+    for (method, expected) in [
+        ("'signal:HUP'", Some(unconfirmed)),
+        ("none", Some(unconfirmed)),
+        ("'signal:HUP', kubesup.dev/check: 'true'", Some(unconfirmed)),
+        ("restart", None),
+    ] {
+        let annotations = format!("{canary}, kubesup.dev/reconfigure: {method}");
+        assert_findings(&(workload(3, &annotations) + STATE), expected.as_slice());
+    }
 }
 
 #[test]

@@ -30,7 +30,7 @@ spec:
       labels: {app: web, version: v1, kubesup.dev/inject: app}
       annotations:
         kubesup.dev/entrypoint: /entrypoint.sh
-        kubesup.dev/reconfigure: signal:HUP
+        kubesup.dev/reconfigure: http://:80/reload
         kubesup.dev/check: test -d /
         # more annotations
     spec:

@@ -18,19 +18,47 @@ fn with_rbac(chart: &str) -> String {
     format!("{chart}---\n{}", run(&["rbac"], chart).stdout)
 }
 
+/// Returns the chart with the canary and a checksum.
+fn with_checksum() -> String {
+    annotate(&canary(), "checksum/config: a")
+}
+
+fn without_reload(chart: &str) -> String {
+    edit(chart, "kubesup.dev/reconfigure", "unrelated")
+}
+
+fn with_removal(chart: &str) -> String {
+    annotate(
+        chart,
+        "kubesup.dev/remove-annotations: other, checksum/config",
+    )
+}
+
+fn with_signal(chart: &str) -> String {
+    edit(chart, "http://:80/reload", "signal:HUP")
+}
+
+fn with_sub_path(chart: &str) -> String {
+    edit(chart, "/etc/app}", "/etc/app, subPath: conf}")
+}
+
 #[test]
 fn correct_chart_has_no_findings() {
-    let checksum = annotate(&canary(), "checksum/config: a");
-    let removed = annotate(
-        &checksum,
-        "kubesup.dev/remove-annotations: other, checksum/config",
-    );
+    let rolling_update = without_reload(&with_checksum());
     for chart in [
         edit(CHART, "Token: true", "Token: false"),
-        with_rbac(&removed),
-        with_rbac(&patched()),
+        with_sub_path(&rolling_update),
+        edit(&rolling_update, "readinessProbe", "startupProbe"),
+        rolling_update,
+        with_signal(&with_checksum()),
+        edit(
+            &with_removal(&with_checksum()),
+            "secret: {secretName: web}",
+            "emptyDir: {}",
+        ),
+        patched(),
     ] {
-        let outcome = run(&["check", "--strict"], &chart);
+        let outcome = run(&["check", "--strict"], &with_rbac(&chart));
         assert_outcome(
             &outcome,
             0,
@@ -44,6 +72,25 @@ fn mounted_config_map_may_be_missing() {
     let chart = edit(CHART, "configMap: {name: web", "configMap: {name: external");
     let note = "ConfigMap default/external is mounted, but is not in the manifests [not-checked]";
     assert_outcome(&run(&["check", "--strict"], &chart), 0, &[note]);
+}
+
+#[test]
+fn missing_canary_objects_and_secrets_are_notes() {
+    let outcome = run(&["check", "--strict"], &with_removal(&with_checksum()));
+    let notes = ["the manifests lack Service web-kubesup", "uses a Secret"];
+    assert_outcome(&outcome, 0, &notes);
+}
+
+#[test]
+fn unknown_owner_has_one_finding() {
+    let chart = edit(
+        &with_removal(&with_checksum()),
+        "apps/v1\nkind: Deployment",
+        "argoproj.io/v1alpha1\nkind: Rollout",
+    );
+    assert_eq!(problems(&chart), ["error setting"]);
+    let cause = "the canary is off: the Pod needs a Deployment, StatefulSet or DaemonSet";
+    assert_outcome(&run(&["check"], &chart), 1, &[cause]);
 }
 
 #[test]
@@ -90,14 +137,12 @@ fn each_mistake_has_one_finding() {
             edit(&complete, "Token: true", "Token: false"),
             "error no-token",
         ),
+        (without_reload(CHART), "warning files-not-reloaded"),
         (
-            edit(CHART, "kubesup.dev/reconfigure", "unrelated"),
+            edit(&with_checksum(), "http://:80/reload", "restart"),
             "warning files-not-reloaded",
         ),
-        (
-            edit(CHART, "/etc/app}", "/etc/app, subPath: conf}"),
-            "warning mount-not-updated",
-        ),
+        (with_sub_path(CHART), "warning mount-not-updated"),
         (annotate(CHART, "checksum/config: a"), "warning checksum"),
         (
             annotate(CHART, "kubesup.dev/remove-annotations: a"),
@@ -107,10 +152,18 @@ fn each_mistake_has_one_finding() {
             edit(CHART, "inject: app", "inject: ap"),
             "error not-injected",
         ),
-        (canary(), "warning canary-objects"),
         (
-            annotate(&complete, "kubesup.dev/listen-http: none"),
-            "warning canary-no-drain",
+            with_removal(&with_signal(&with_checksum())),
+            "warning checksum",
+        ),
+        (
+            with_removal(&with_sub_path(&with_checksum())),
+            "warning checksum",
+        ),
+        (with_signal(&canary()), "warning rollout-unconfirmed-reload"),
+        (
+            edit(&canary(), "readinessProbe", "startupProbe"),
+            "warning rollout-no-health-check",
         ),
     ] {
         assert_eq!(problems(&chart), [expected]);

@@ -28,9 +28,10 @@ pub(super) fn create_pod(namespace: &Namespace<'_>, chart: &str, is_injected: bo
             "--",
             "server"
         ]);
-        pod["metadata"]["annotations"]["inject.kubesup.dev/container"] = json!(
-            "{name: app, workload: web, mounts: [{mountPath: /etc/app, configMap: {name: web}}]}"
-        );
+        let description =
+            "{name: app, workload: web, mounts: [{mountPath: /etc/app, configMap: {name: web}}]}";
+        pod["spec"]["containers"][1]["env"] =
+            json!([{"name": "KUBESUP_INJECTION", "value": description}]);
     }
     namespace.put::<Pod>(pod);
     namespace.status("web-0", json!({"phase": "Running"}));

@@ -3,8 +3,8 @@
 use serde_json::{Value, json};
 
 use super::{
-    Admission, COMMAND, ENTRYPOINT, LABEL, LISTEN, MOUNTS, OWNERS, PROBE, RECONFIGURE, canary,
-    command, container, injection, owner, pod,
+    Admission, COMMAND, ENTRYPOINT, LABEL, MOUNTS, OWNERS, PROBE, WATCH, canary, command,
+    container, injection, owner, pod,
 };
 use crate::support::kubesup::binary;
 use crate::support::namespace::Namespace;
@@ -15,13 +15,12 @@ pub fn assert_all(admission: &Admission) {
     label_selects_container(admission);
     config_map_directories_are_managed(admission);
     owner_names_workload(admission);
-    // The `restricted` standard forbids a probe with a host.
-    canary_replaces_readiness_probe(&Admission(Namespace::new(admission.0.server)));
-    canary_extends_liveness_probe(admission);
+    listed_mount_stays_with_kubelet(admission);
+    canary_changes_no_probe(admission);
     container_that_switches_users_gets_kill(&Admission(Namespace::new(admission.0.server)));
     large_pods_are_admitted(admission);
     system_namespaces_are_skipped(admission);
-    injected_command_runs(admission);
+    copy_without_metadata_runs(admission);
 }
 
 fn description(pod: &Value) -> Value {
@@ -86,7 +85,7 @@ fn label_selects_container(admission: &Admission) {
 fn config_map_directories_are_managed(admission: &Admission) {
     let source = json!({
         "name": "123", "optional": true, "defaultMode": 0,
-        "items": [{"key": "no", "path": "a \"b\"/é: #", "mode": 256}],
+        "items": [{"key": "no", "path": "a \"b\"/é: # $$ \\$(HOME)", "mode": 256}],
     });
     let mounts = json!([
         {"name": "config", "mountPath": "/one.conf", "subPath": "one.conf"},
@@ -106,7 +105,6 @@ fn config_map_directories_are_managed(admission: &Admission) {
         ("/spec/containers/0 tty", json!(true)),
         (MOUNTS, mounts),
     ]));
-    assert!(warnings.contains("postStart hook"), "{warnings}");
     assert!(warnings.contains("\"/one.conf\" and 1 more"), "{warnings}");
     let described = description(&injected);
     let managed = ["/outer/", "/out"].map(|path| json!({"mountPath": path, "configMap": source}));
@@ -139,89 +137,50 @@ fn owner_names_workload(admission: &Admission) {
         let (injected, warnings) = admission.admit(&canary(&[(OWNERS, owners)]));
         assert_eq!(description(&injected)["workload"], workload);
         assert_eq!(
-            warnings.contains("no workload owns"),
+            warnings.contains("as its owner"),
             workload.is_null(),
             "{warnings}"
         );
     }
 }
 
-fn canary_replaces_readiness_probe(admission: &Admission) {
-    let headers = json!([{"name": "Host", "value": "a: 'b'"}, {"name": "Accept", "value": ""}]);
-    for (kind, action) in [
-        (
-            "httpGet",
-            json!({"host": "::1", "port": 1, "path": "/a?b=%s", "scheme": "HTTPS", "httpHeaders": headers}),
-        ),
-        ("tcpSocket", json!({"host": "localhost", "port": 1})),
-        (
-            "exec",
-            json!({"command": ["sh", "-c", "a \"$(B)\" \\\n\tc\n", ""]}),
-        ),
+fn listed_mount_stays_with_kubelet(admission: &Admission) {
+    let mounts = json!([
+        {"name": "config", "mountPath": "/etc/ca/"},
+        {"name": "config", "mountPath": "/etc/web"},
+        {"name": "tls", "mountPath": "/etc/tls"},
+    ]);
+    for (watch, expected) in [
+        ("/other, /etc/ca", json!(["/etc/ca/", "/etc/tls"])),
+        ("/etc/web/,", json!(["/etc/web", "/etc/tls"])),
+        ("/etc", json!(["/etc/tls"])),
+        // kubesup ignores an invalid setting.
+        ("/etc/ca, relative", json!(["/etc/tls"])),
+        ("/etc/ca, /kubesup/a", json!(["/etc/tls"])),
     ] {
-        let probe = json!({kind: action, "initialDelaySeconds": 4, "periodSeconds": 5, "timeoutSeconds": 6, "failureThreshold": 7});
-        let (injected, _) = admission.admit(&canary(&[(PROBE, probe.clone())]));
-        assert_eq!(description(&injected)["readinessProbe"], probe);
-    }
-    let env = json!([{"name": "KUBESUP_LISTEN_HTTP", "value": "1"}]);
-    for (path, value, port) in [
-        (LISTEN, Value::Null, Some(9631)),
-        (PROBE, Value::Null, Some(9631)),
-        (LISTEN, json!("65535"), Some(65535)),
-        (LISTEN, json!("[::]:81"), Some(81)),
-        (
-            "/metadata/annotations web.kubesup.dev/listen-http",
-            json!("0.0.0.0:82"),
-            Some(82),
-        ),
-        (LISTEN, json!("65536"), None),
-        (LISTEN, json!("0"), None),
-        (LISTEN, json!("none"), None),
-        (LISTEN, json!("127.0.0.1:9631"), None),
-        (
-            "/metadata/annotations kubesup.dev/certs",
-            json!("/tls.crt"),
-            None,
-        ),
-        ("/spec/containers/0 env", env, None),
-        (PROBE, json!({"grpc": {"port": 1}}), None),
-        (PROBE, json!({"tcpSocket": {"port": 1, "host": "db"}}), None),
-        (PROBE, json!({"tcpSocket": {"port": "unknown"}}), None),
-    ] {
-        let (injected, warnings) = admission.admit(&canary(&[(path, value.clone())]));
-        let probe = &injected["spec"]["containers"][0]["readinessProbe"];
-        assert_eq!(probe["httpGet"]["port"], json!(port), "{value}");
-        assert_eq!(
-            warnings.contains("cannot drain"),
-            port.is_none(),
-            "{value}: {warnings}"
-        );
+        let changes = [(MOUNTS, mounts.clone()), (WATCH, json!(watch))];
+        let (injected, _) = admission.admit(&pod(&changes));
+        assert_eq!(description(&injected)["watch"], expected, "{watch}");
+        let first = &injected["spec"]["containers"][0]["volumeMounts"][0];
+        assert_eq!(first["name"] == "config", expected[0] == "/etc/ca/");
     }
 }
 
-fn canary_extends_liveness_probe(admission: &Admission) {
+fn canary_changes_no_probe(admission: &Admission) {
     let probe = json!({"tcpSocket": {"port": 1}, "initialDelaySeconds": 11});
-    let liveness = ("/spec/containers/0 livenessProbe", probe.clone());
-    for (change, threshold) in [
-        ((RECONFIGURE, json!("restart")), 3 + 62),
-        (("/spec/containers/0 startupProbe", probe), 3 + 66),
-        ((RECONFIGURE, json!("exec:reload")), 3),
-        ((RECONFIGURE, json!("http://:80/reload")), 3),
-        ((super::ROLLOUT, Value::Null), 3),
-        (
-            (
-                "/spec/containers/0/livenessProbe failureThreshold",
-                json!(i32::MAX),
-            ),
-            i32::MAX,
-        ),
-    ] {
-        let (injected, _) = admission.admit(&canary(&[liveness.clone(), change]));
-        assert!(injection(&injected).is_some());
-        assert_eq!(
-            injected["spec"]["containers"][0]["livenessProbe"]["failureThreshold"],
-            threshold
-        );
+    for readiness in [probe.clone(), Value::Null] {
+        let probes = |label: &str| {
+            let (admitted, _) = admission.admit(&canary(&[
+                (LABEL, json!(label)),
+                (PROBE, readiness.clone()),
+                ("/spec/containers/0 livenessProbe", probe.clone()),
+                ("/spec/containers/0 startupProbe", probe.clone()),
+            ]));
+            assert_eq!(injection(&admitted).is_some(), label == "web");
+            let web = &admitted["spec"]["containers"][0];
+            ["readinessProbe", "livenessProbe", "startupProbe"].map(|name| web[name].clone())
+        };
+        assert_eq!(probes("web"), probes("false"));
     }
 }
 
@@ -267,24 +226,26 @@ fn system_namespaces_are_skipped(admission: &Admission) {
     }
 }
 
+/// `kubectl debug --copy-to` copies a Pod without its labels and annotations.
 #[expect(clippy::disallowed_methods, reason = "kubesup is a child of the test")]
-fn injected_command_runs(admission: &Admission) {
-    let entrypoint = r#"/bin/sh -c 'printf "[%s]" "$@"; [ $$ -gt 0 ] && exit 7' sh "a b" c\ d"#;
-    let changes = [(COMMAND, Value::Null), (ENTRYPOINT, json!(entrypoint))];
-    let (injected, _) = admission.admit(&pod(&changes));
-    let annotations = injected["metadata"]["annotations"]
-        .as_object()
-        .expect("annotations");
-    let lines: Vec<_> = annotations
-        .iter()
-        .map(|(name, value)| format!("{name}={value}"))
-        .collect();
+fn copy_without_metadata_runs(admission: &Admission) {
+    let entrypoint = r#"/bin/sh -c 'printf "[%s]" "$@" $KUBESUP_INJECTION; [ $$ -gt 0 ] && exit 7' sh "a b" c\ d"#;
+    let (injected, _) = admission.admit(&pod(&[
+        (COMMAND, Value::Null),
+        (ENTRYPOINT, json!(entrypoint)),
+        (
+            "/spec/volumes/0/configMap items",
+            json!([{"key": "web.conf", "path": "$$.conf"}]),
+        ),
+    ]));
+    let variable = &injected["spec"]["containers"][0]["env"][0];
+    let [name, value] = ["name", "value"].map(|field| variable[field].as_str().expect("a string"));
     let dir = TestDir::new();
     dir.write("kubesup-inject/pod/name", "web")
         .write("kubesup-inject/pod/namespace", "default")
         .write("kubesup-inject/pod/uid", "1")
         .write("kubesup-inject/pod/labels", "")
-        .write("kubesup-inject/pod/annotations", &lines.join("\n"))
+        .write("kubesup-inject/pod/annotations", "")
         .write("kubesup-inject/source-0/web.conf", "text");
     // The kubelet removes the escapes and appends `args`.
     let arguments = command(&injected, 0).into_iter().skip(1);
@@ -293,10 +254,11 @@ fn injected_command_runs(admission: &Admission) {
         .args(arguments.map(|word| word.replace("$$", "$").replace("=/kubesup", &moved)))
         .args(["-g", "daemon off;"])
         .env_clear()
+        .env(name, value.replace("$$", "$"))
         .output()
         .expect("kubesup");
     assert_eq!(output.status.code(), Some(7), "{output:?}");
     assert_eq!(output.stdout, b"[a b][c d][-g][daemon off;]");
-    let file = std::fs::read(dir.path().join("kubesup/mount-0/web.conf"));
+    let file = std::fs::read(dir.path().join("kubesup/mount-0/$$.conf"));
     assert_eq!(file.expect("the managed file"), b"text");
 }

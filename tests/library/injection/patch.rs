@@ -1,6 +1,6 @@
 //! Compares the kustomize patch for older clusters with the policy.
 
-use kubesup_settings::injection::ANNOTATION;
+use kubesup_settings::injection::VARIABLE;
 use serde_json::{Value, json};
 
 use super::{Admission, WORKLOADS, documents, injection, owner};
@@ -13,7 +13,6 @@ pub fn assert_all(admission: &Admission) {
         let (original, patched) = build(kind);
         let mut labeled = original;
         labeled["metadata"] = patched["metadata"].clone();
-        labeled["metadata"]["annotations"][ANNOTATION] = json!("");
         labeled["metadata"]["labels"]["kubesup.dev/inject"] = json!("haproxy");
         labeled["spec"]["containers"][1]["command"] = json!(["haproxy", "-W", "-db"]);
         let [labeled, patched] = [labeled, patched].map(|mut pod| {
@@ -64,7 +63,7 @@ fn build(kind: &str) -> (Value, Value) {
     )
 }
 
-/// Removes the delivery of the binary, and sorts the lists of objects, which kustomize reorders.
+/// Removes the delivery of the binary and the text of the description, and sorts the lists of objects, which kustomize reorders.
 fn without_binary(value: &Value) -> Value {
     match value {
         Value::Object(fields) => fields
@@ -74,7 +73,7 @@ fn without_binary(value: &Value) -> Value {
             .collect(),
         Value::Array(items) if items.iter().all(Value::is_object) => {
             let mut items: Vec<_> = items.iter().map(without_binary).collect();
-            items.retain(|item| item["name"] != "kubesup-image");
+            items.retain(|item| item["name"] != "kubesup-image" && item["name"] != VARIABLE);
             items.sort_by_key(Value::to_string);
             items.into()
         }

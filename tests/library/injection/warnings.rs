@@ -5,30 +5,30 @@ use serde_json::{Value, json};
 
 use super::{
     Admission, CHECKSUM, COMMAND, ENTRYPOINT, LABEL, LISTEN, MOUNTS, PROBE, RECONFIGURE, REMOVE,
-    ROLLOUT, WORKLOADS, canary, command, injection, pod, template, workload,
+    ROLLOUT, WATCH, WORKLOADS, assert_warns, canary, command, injection, pod, template, workload,
 };
+use crate::support::kubectl::in_namespace;
+use crate::support::namespace::Namespace;
+use crate::support::wait_until;
 
 pub fn assert_all(admission: &Admission) {
     skipped_pods_warn(admission);
     skipped_workloads_warn(admission);
     simultaneous_mistakes_all_warn(admission);
-    correct_canary_is_silent(admission);
+    canary_with_checksum_is_silent(admission);
+    canary_with_reload_is_silent(admission);
+    unknown_owner_warns_once(admission);
+    // The `restricted` standard forbids root and privilege escalation.
+    lost_file_capability_warns(&Admission(Namespace::new(admission.0.server)));
     reconfigure_warning_agrees_with_parser(admission);
-}
-
-/// Asserts that the object causes exactly these warnings.
-fn assert_warns(admission: &Admission, object: &Value, expected: &[&str]) -> Value {
-    let (admitted, warnings) = admission.admit(object);
-    let lines = warnings.lines().filter(|line| line.contains("kubesup"));
-    assert_eq!(lines.count(), expected.len(), "{expected:?}: {warnings}");
-    for warning in expected {
-        assert!(warnings.contains(warning), "{warning}: {warnings}");
-    }
-    admitted
 }
 
 fn skipped_pods_warn(admission: &Admission) {
     let mount = |path: &str| vec![(MOUNTS, json!([{"name": "tmp", "mountPath": path}]))];
+    let config_at = |name: &str| {
+        let mount = json!({"name": "config", "mountPath": format!("/{name}")});
+        vec![(MOUNTS, json!([mount]))]
+    };
     let device = vec![
         (
             "/spec volumes",
@@ -67,14 +67,8 @@ fn skipped_pods_warn(admission: &Admission) {
             ],
             "named kubesup-source-0;",
         ),
-        (
-            vec![("/metadata/annotations a", json!("é".repeat(131_000)))],
-            "too large",
-        ),
-        (
-            vec![(PROBE, json!({"exec": {"command": ["\u{1b}"]}}))],
-            "control character",
-        ),
+        (config_at(&"é".repeat(51_000)), "too large"),
+        (config_at("\u{1b}"), "control character"),
     ] {
         let pod = pod(&changes);
         let admitted = assert_warns(admission, &pod, &[warning]);
@@ -100,56 +94,73 @@ fn skipped_workloads_warn(admission: &Admission) {
     assert_warns(admission, &misplaced, &["in the Pod template"]);
 }
 
+fn sub_path() -> (&'static str, Value) {
+    let mount = json!({"name": "config", "mountPath": "/a", "subPath": "a"});
+    (MOUNTS, json!([mount]))
+}
+
 fn simultaneous_mistakes_all_warn(admission: &Admission) {
-    let parallel = pod(&[
-        (ROLLOUT, json!("Canary")),
-        (RECONFIGURE, json!("restart")),
-        (REMOVE, json!("checksum/cnofig")),
-        (CHECKSUM, json!("1")),
-    ]);
+    let checksum = (CHECKSUM, json!("1"));
+    let parallel = pod(&[(ROLLOUT, json!("Canary")), checksum.clone()]);
     let expected = [
         "rollout is invalid",
-        "restart every replica",
-        "a bad edit reaches every replica",
-        "annotation checksum/config; the old Pods now load the edit too",
+        "the old Pods load an edit even if it stalls the rolling update that checksum/config starts",
     ];
     assert_warns(admission, &workload("StatefulSet", &parallel), &expected);
 
     let broken = canary(&[
-        (RECONFIGURE, Value::Null),
-        (
-            MOUNTS,
-            json!([{"name": "config", "mountPath": "/a", "subPath": "a"}]),
-        ),
-        (
-            "/metadata/annotations kubesup.dev/watch",
-            json!("/a, relative"),
-        ),
+        sub_path(),
+        (WATCH, json!("/a, relative")),
         ("/spec automountServiceAccountToken", json!(false)),
-        (PROBE, json!({"grpc": {"port": 1}})),
+        (PROBE, Value::Null),
         ("/spec hostNetwork", json!(true)),
-        ("/spec/containers/1 ports", json!([{"containerPort": 9631}])),
     ]);
     let expected = [
-        "reconfigure is missing",
         "no files to manage or watch",
         "subPath mount \"/a\"",
         "must be absolute",
         "set automountServiceAccountToken",
-        "cannot drain",
         "no health check",
-        "with hostNetwork",
-        "both use port 9631",
+        "port 9631, which hostNetwork puts on the node",
     ];
     assert_warns(admission, &workload("DaemonSet", &broken), &expected);
-    let no_probe = workload("Deployment", &canary(&[(PROBE, Value::Null)]));
-    assert_warns(admission, &no_probe, &["no health check"]);
+
+    for (pod, warning) in [
+        (
+            pod(&[(RECONFIGURE, Value::Null), (CHECKSUM, json!("1"))]),
+            "neither protects nor",
+        ),
+        (
+            canary(&[(RECONFIGURE, json!("restart")), checksum]),
+            "keep the checksum",
+        ),
+        (
+            canary(&[("/spec/containers/1 ports", json!([{"containerPort": 9631}]))]),
+            "port 9631, which a container also uses",
+        ),
+    ] {
+        assert_warns(admission, &workload("Deployment", &pod), &[warning]);
+    }
 }
 
-fn correct_canary_is_silent(admission: &Admission) {
-    assert_warns(admission, &canary(&[]), &[]);
+fn canary_with_checksum_is_silent(admission: &Admission) {
+    let hook = json!({"postStart": {"exec": {"command": ["/etc/web/start"]}}});
+    for change in [
+        sub_path(),
+        (MOUNTS, Value::Null),
+        (PROBE, Value::Null),
+        (PROBE, json!({"grpc": {"port": 1}})),
+        ("/spec/containers/0 lifecycle", hook),
+        (RECONFIGURE, json!("signal:HUP")),
+    ] {
+        let pod = canary(&[(RECONFIGURE, Value::Null), (CHECKSUM, json!("1")), change]);
+        assert_warns(admission, &pod, &[]);
+        assert_warns(admission, &workload("Deployment", &pod), &[]);
+    }
+}
+
+fn canary_with_reload_is_silent(admission: &Admission) {
     let fixed = canary(&[
-        (RECONFIGURE, json!("restart")),
         (PROBE, Value::Null),
         (
             "/metadata/annotations kubesup.dev/health-check",
@@ -161,6 +172,68 @@ fn correct_canary_is_silent(admission: &Admission) {
     ]);
     for kind in WORKLOADS {
         assert_warns(admission, &workload(kind, &fixed), &[]);
+    }
+}
+
+fn unknown_owner_warns_once(admission: &Admission) {
+    let schema = json!({"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": true}});
+    let definition = json!({
+        "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
+        "metadata": {"name": "rollouts.argoproj.io"},
+        "spec": {
+            "group": "argoproj.io", "scope": "Namespaced", "names": {"kind": "Rollout", "plural": "rollouts"},
+            "versions": [{"name": "v1alpha1", "served": true, "storage": true, "schema": schema}],
+        },
+    });
+    in_namespace(&admission.0, &["apply", "-f", "-"], &definition.to_string()).expect("a CRD");
+    wait_until(
+        "the API server serves the kind",
+        || in_namespace(&admission.0, &["get", "rollouts"], "").err(),
+        Option::is_none,
+    );
+    for removal in [Value::Null, json!("checksum/config")] {
+        let pod = canary(&[(CHECKSUM, json!("1")), (REMOVE, removal)]);
+        let mut rollout = workload("Rollout", &pod);
+        rollout["apiVersion"] = json!("argoproj.io/v1alpha1");
+        let warning = "the canary is off: the Pod needs a Deployment, StatefulSet or DaemonSet";
+        let admitted = assert_warns(admission, &rollout, &[warning]);
+        assert_eq!(admitted["spec"], rollout["spec"]);
+    }
+}
+
+fn lost_file_capability_warns(admission: &Admission) {
+    let capabilities = "/spec/containers/0/securityContext capabilities";
+    let user = "/spec/securityContext runAsUser";
+    let sysctl = json!([{"name": "net.ipv4.ip_unprivileged_port_start", "value": "0"}]);
+    let dns = [
+        ("/spec/containers/0/ports/0 containerPort", json!(53)),
+        (
+            capabilities,
+            json!({"drop": ["ALL"], "add": ["NET_BIND_SERVICE"]}),
+        ),
+    ];
+    for (changes, warns) in [
+        (vec![], true),
+        (vec![(capabilities, Value::Null), (user, json!(1))], true),
+        (vec![(capabilities, Value::Null)], false),
+        (
+            vec![(capabilities, json!({"drop": ["ALL"]})), (user, json!(1))],
+            false,
+        ),
+        (vec![(user, json!(0))], false),
+        (vec![("/spec/securityContext sysctls", sysctl)], false),
+        (vec![(dns[0].0, json!(1024))], false),
+        (
+            vec![(
+                "/spec/containers/0/securityContext allowPrivilegeEscalation",
+                Value::Null,
+            )],
+            false,
+        ),
+    ] {
+        let pod = pod(&[&dns[..], &changes].concat());
+        let warning = warns.then_some("ip_unprivileged_port_start to 0");
+        assert_warns(admission, &workload("Deployment", &pod), warning.as_slice());
     }
 }
 

@@ -3,5 +3,3 @@
   N
   /kind: MutatingAdmissionPolicy/ s|/v1|/v1beta1|
 }
-# Kubernetes 1.34 rejects this CEL function in a new policy. It only orders the names in one warning.
-s/\.sort()//

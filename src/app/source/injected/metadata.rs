@@ -1,12 +1,12 @@
-//! Builds the Pod object of an injected kubesup from a Downward API volume.
+//! Builds the Pod object of an injected kubesup from a Downward API volume and the environment.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use k8s_openapi::api::core::v1::{Container, Pod, PodSpec, PodStatus};
+use k8s_openapi::api::core::v1::{Container, EnvVar, Pod, PodSpec, PodStatus};
 use kube::core::ObjectMeta;
-use kubesup_settings::injection::{ANNOTATION, FLAG, Injection, InvalidInjection};
+use kubesup_settings::injection::{FLAG, Injection, InvalidInjection, VARIABLE};
 use kubesup_state::PodIdentity;
 
 use crate::app::source::no_cluster;
@@ -20,7 +20,7 @@ pub(crate) enum Error {
     #[error("cannot read {}: {source}; mount the Pod's metadata as a Downward API volume", path.display())]
     Read { path: PathBuf, source: io::Error },
     #[error(transparent)]
-    Annotation(#[from] InvalidInjection),
+    Description(#[from] InvalidInjection),
 }
 
 /// Reads the files `name`, `namespace`, `uid`, `labels` and `annotations`.
@@ -38,7 +38,8 @@ pub(super) fn read(
     let mut annotations = parse_map(&file("annotations")?);
     // The kubelet adds these annotations, and changes one of them when it restarts.
     annotations.retain(|name, _| !name.starts_with("kubernetes.io/config."));
-    let injection = Injection::parse(annotations.get(ANNOTATION).map_or("", String::as_str))?;
+    let description = environment.get(VARIABLE).cloned().unwrap_or_default();
+    let injection = Injection::parse(&description)?;
     let identity = PodIdentity {
         namespace: file("namespace")?,
         pod_name: file("name")?,
@@ -60,6 +61,11 @@ pub(super) fn read(
         spec: Some(PodSpec {
             containers: vec![Container {
                 command: Some(vec![FLAG.to_owned()]),
+                env: Some(vec![EnvVar {
+                    name: VARIABLE.to_owned(),
+                    value: Some(description),
+                    value_from: None,
+                }]),
                 ..no_cluster::container(injection.name)
             }],
             termination_grace_period_seconds: Some(
