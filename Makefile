@@ -28,7 +28,7 @@ summary = status=$$?; [ $$status = 0 ] && result=ok || result=FAILED; echo "make
 other_tiers := make test, make test-system, make soak
 rest_of_node := $(other_tiers), the rest of make test-node
 
-.PHONY: help demo demo-cluster demo-node node-programs build demo-program manual-program image release docs test test-system test-versions test-node test-node-short test-node-rollout compare compare-short recording soak attack fuzz lint lint-release audit format bench fleet
+.PHONY: help demo demo-cluster demo-node node-programs build demo-program manual-program image release docs test test-system test-versions test-node test-node-short test-node-rollout compare compare-short compare-node compare-node-short recording soak attack fuzz lint lint-release audit format bench fleet
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -96,7 +96,7 @@ test-node: export TEST_KUBERNETES ?= newest
 test-node: node-programs ## Run the tests on a real node with the newest supported Kubernetes (needs root and Go; installs missing packages with apt-get)
 	@$(node); $(call summary,$(other_tiers))
 
-test-node-short: node-programs ## Run the README's example and the labeled charts on a real node with prebuilt Kubernetes, as CI does
+test-node-short: node-programs ## Run the README's example and the tests of the label on a real node with prebuilt Kubernetes, as CI does
 	@$(node) tests/node/readme.sh && $(node) tests/node/injection.sh; $(call summary,$(rest_of_node))
 
 test-node-rollout: node-programs ## Run ten rolling updates under load on a real node, to verify a change to draining
@@ -111,6 +111,12 @@ compare-short: ## Run four scenarios of the comparison with the debug binary, as
 	@# Reuse the build of `make test`. `cargo build` would select other features and rebuild the dependencies.
 	cargo test --locked --workspace --no-run
 	KUBESUP=target/debug/kubesup tests/compare/compare.py good-edit unhealthy-edit env-secret-with-edit signal-refused-edit
+
+compare-node: node-programs ## Compare labeled charts with plain charts on a real node, with real programs: [SCENARIOS="typo good-edit:step-2"] [JOBS=10] [KEEP=yes]
+	$(node) tests/node/compare/compare.py $(if $(JOBS),--jobs $(JOBS)) $(if $(KEEP),--keep) $(SCENARIOS)
+
+compare-node-short: node-programs ## Run a subset of that comparison, as CI does
+	$(node) tests/node/compare/compare.py --short
 
 recording: node-programs ## Record the README's terminal session on a real node (needs root)
 	$(node) tests/node/record.sh $(CURDIR)/docs/images/canary.svg

@@ -69,6 +69,8 @@ shift
 
 # All traffic is local, so disable proxies.
 unset HTTP_PROXY HTTPS_PROXY ALL_PROXY http_proxy https_proxy all_proxy
+# Go programs use less CPU time if they collect garbage less often.
+export GOGC=400
 work=$NODE_WORK
 mkdir -p "$work"/{log,etcd,kubelet,conf,ipam,containerd,logs}
 mount --make-rshared /
@@ -153,6 +155,8 @@ state = "/run/containerd"
 [plugins."io.containerd.cri.v1.runtime"]
   disable_apparmor = true
   restrict_oom_score_adj = true
+  # The default of one second uses much CPU time, and no test reads the statistics.
+  stats_collect_period = "1m"
   [plugins."io.containerd.cri.v1.runtime".cni]
     bin_dirs = ["/usr/lib/cni"]
     conf_dir = "$work/conf/cni"

@@ -92,12 +92,25 @@ prepare_example() {
   export HELM
   example_images="$images/kubesup.tar $("$here/rootfs.sh" nginx SIGQUIT /usr/sbin/nginx nginx)"
 }
+# Builds Helm and the images for tests/node/compare/programs.
+prepare_comparison() {
+  prepare_example
+  "$here/rootfs.sh" prometheus SIGTERM /usr/bin/prometheus prometheus >"$images/prometheus" &
+  haproxy=$("$here/rootfs.sh" haproxy SIGTERM /usr/sbin/haproxy haproxy)
+  nats=$("$here/rootfs.sh" nats SIGTERM /usr/sbin/nats-server nats-server)
+  redis=$("$here/rootfs.sh" redis SIGTERM /usr/bin/redis-server redis-server)
+  wait $!
+  comparison_images="$example_images $haproxy $nats $redis $(cat "$images/prometheus")"
+}
 machine_state >"$images/before"
 if [ $# -gt 1 ]; then
   shift
   if [ "$1" -ef "$here/injection.sh" ]; then
     prepare_charts
     NODE_IMAGES=$chart_images
+  elif [ "$1" -ef "$here/compare/compare.py" ]; then
+    prepare_comparison
+    NODE_IMAGES=$comparison_images
   elif [[ $1 -ef $here/demo-node.sh || $1 -ef $here/record.sh || $1 -ef $here/readme.sh ]]; then
     prepare_example
     NODE_IMAGES=$example_images
@@ -144,10 +157,6 @@ assert_no_leaks "the injection tests"
 echo "# edits to HAProxy and nginx under load"
 NODE_IMAGES="$haproxy $nginx" "$here/node.sh" "$here/edits.sh"
 assert_no_leaks "the edit tests"
-
-echo "# reloads by signal under load"
-NODE_IMAGES="$haproxy $nginx $pgbouncer $postgres" "$here/node.sh" "$here/signals.sh"
-assert_no_leaks "the signal tests"
 
 echo "# the etcd example"
 etcd=$("$here/rootfs.sh" etcd SIGTERM /usr/bin/etcd etcd-server etcd-client grep sed)

@@ -1,0 +1,13 @@
+apiVersion: v1
+metadata:
+  name: app
+{{- if eq .Values.delivery "secret" }}
+kind: Secret
+stringData:
+{{- else }}
+kind: ConfigMap
+data:
+{{- end }}
+  {{- range $name, $content := .Values.files }}
+  {{ $name }}: {{ tpl $content $ | quote }}
+  {{- end }}

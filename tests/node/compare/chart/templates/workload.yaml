@@ -1,0 +1,89 @@
+{{- $restricted := dict "allowPrivilegeEscalation" false "readOnlyRootFilesystem" true "capabilities" (dict "drop" (list "ALL")) }}
+{{- $image := printf "%s:node" .Values.program }}
+apiVersion: apps/v1
+kind: {{ .Values.kind }}
+metadata:
+  name: app
+spec:
+  {{- if ne .Values.kind "DaemonSet" }}
+  replicas: {{ .Values.replicas }}
+  {{- end }}
+  {{- if eq .Values.kind "StatefulSet" }}
+  serviceName: app
+  {{- end }}
+  {{- with .Values.workload }}{{ toYaml . | nindent 2 }}{{ end }}
+  selector:
+    matchLabels: {app: app}
+  template:
+    metadata:
+      labels:
+        app: app
+        {{- with .Values.podLabels }}{{ toYaml . | nindent 8 }}{{ end }}
+      annotations:
+        {{- if .Values.checksum }}
+        checksum/config: {{ include (print .Template.BasePath "/config.yaml") . | sha256sum }}
+        {{- end }}
+        {{- if .Values.secretChecksum }}
+        checksum/secret: {{ toJson .Values.secret | sha256sum }}
+        {{- end }}
+        {{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
+    spec:
+      serviceAccountName: app
+      # The node has no DNS server.
+      dnsPolicy: Default
+      terminationGracePeriodSeconds: 15
+      securityContext: {runAsNonRoot: true, runAsUser: 65534, seccompProfile: {type: RuntimeDefault}}
+      {{- with .Values.pod }}{{ toYaml . | nindent 6 }}{{ end }}
+      {{- if eq .Values.delivery "initContainer" }}
+      initContainers:
+        - name: copy
+          image: {{ $image }}
+          command: [sh, -c, cp /source/* /copy]
+          securityContext: {{ toJson $restricted }}
+          volumeMounts: [{name: config, mountPath: /source}, {name: copy, mountPath: /copy}]
+      {{- end }}
+      containers:
+        # The preStop hook keeps the program running until even a busy node has removed the Pod from the Service.
+        {{- $defaults := dict "image" $image "lifecycle" (dict "preStop" (dict "sleep" (dict "seconds" 10))) }}
+        - name: {{ .Values.program }}
+          {{- mergeOverwrite $defaults .Values.container | toYaml | nindent 10 }}
+          ports: [{name: main, containerPort: 8080}]
+          securityContext: {{ toJson $restricted }}
+          volumeMounts:
+            - {name: tmp, mountPath: /tmp}
+            {{- if eq .Values.delivery "subPath" }}
+            {{- range $name, $_ := .Values.files }}
+            - {name: config, mountPath: {{ $.Values.configPath }}/{{ $name }}, subPath: {{ $name }}}
+            {{- end }}
+            {{- else if eq .Values.delivery "initContainer" }}
+            - {name: copy, mountPath: {{ .Values.configPath }}}
+            {{- else }}
+            - {name: config, mountPath: {{ .Values.configPath }}}
+            {{- end }}
+            {{- if .Values.secret }}
+            - {name: secret, mountPath: /etc/secret}
+            {{- end }}
+            {{- if .Values.bundle }}
+            - {name: bundle, mountPath: /etc/bundle}
+            {{- end }}
+        {{- range .Values.sidecars }}
+        - {{ merge . (dict "image" $image "securityContext" $restricted) | toJson }}
+        {{- end }}
+      volumes:
+        - {name: tmp, emptyDir: {}}
+        {{- if eq .Values.delivery "secret" }}
+        - {name: config, secret: {secretName: app}}
+        {{- else if eq .Values.delivery "projected" }}
+        - {name: config, projected: {sources: [{configMap: {name: app}}]}}
+        {{- else }}
+        - {name: config, configMap: {name: app}}
+        {{- end }}
+        {{- if eq .Values.delivery "initContainer" }}
+        - {name: copy, emptyDir: {}}
+        {{- end }}
+        {{- if .Values.secret }}
+        - {name: secret, secret: {secretName: app-secret}}
+        {{- end }}
+        {{- if .Values.bundle }}
+        - {name: bundle, configMap: {name: app-bundle}}
+        {{- end }}

@@ -1,0 +1,531 @@
+"""Runs one scenario in one way, in its own namespace. `Trial` has the steps and the assertions that scenarios use."""
+
+import contextlib
+import enum
+import itertools
+import json
+import os
+import re
+import signal
+import subprocess
+import time
+from collections import defaultdict
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import TypeVar
+
+from load import REQUESTS_PER_SECOND, Client, Load, Response
+from node import ApiServer, Pod, PodWatch, Process
+from programs import NGINX, Program, Request
+
+HERE = Path(__file__).resolve().parent
+CHART = str(HERE / "chart")
+T = TypeVar("T")
+
+# The seconds to wait for something that must happen. Only a failing trial waits that long.
+TIMEOUT = 150
+# The seconds to wait for something that must not happen, such as the success of a stalled update.
+STALL_TIMEOUT = 15
+# These settings only shorten the scenarios. The timeouts must allow for a busy machine.
+STABILITY_WINDOW = 5
+ROLLOUT_TIMEOUT = 45
+SHORT_SETTINGS = {
+    "stability-window": f"{STABILITY_WINDOW}s",
+    "reconfigure-timeout": "15s",
+    "rollout-timeout": f"{ROLLOUT_TIMEOUT}s",
+}
+
+
+class Way(enum.Enum):
+    PLAIN = "plain"
+    """The chart without kubesup."""
+    STEP_1 = "step-1"
+    """The label and the canary. The chart's checksum still replaces the Pods."""
+    STEP_2 = "step-2"
+    """Also a check and a confirmed reload, and the removal of the checksum."""
+
+
+class Gate(enum.Enum):
+    """The result of `kubesup rollout status --wait`."""
+
+    SUCCESS = 0
+    FAILED = 1
+    CANNOT_QUERY = 2
+    UNCONFIRMED = 3
+    WAITING = None
+
+
+class Violation(Exception):
+    """A condition does not hold. The trial ends."""
+
+
+@dataclass(frozen=True)
+class Scenario:
+    name: str
+    steps: Callable[["Trial"], None]
+    is_short: bool
+
+
+SCENARIOS: dict[str, Scenario] = {}
+
+
+def scenario(short: bool = False) -> Callable[[Callable], Callable]:
+    """Registers a function as a scenario. `short` adds it to the subset that CI runs."""
+
+    def register(steps: Callable[["Trial"], None]) -> Callable:
+        name = steps.__name__.replace("_", "-")
+        SCENARIOS[name] = Scenario(name, steps, short)
+        return steps
+
+    return register
+
+
+@dataclass(frozen=True)
+class Allowance:
+    """How much worse than plain a trial may be."""
+
+    seconds: float
+    reason: str
+
+
+@dataclass
+class Result:
+    requests: int = 0
+    failed_requests: int = 0
+    failed_during_outage: int = 0
+    """The failures that the scenario itself caused, which are not compared."""
+    served: list[Response] = field(default_factory=list)
+    """The response of each Pod at the end."""
+    new_pods_work: list[bool] = field(default_factory=list)
+    container_restarts: int = 0
+    """Counts only the Pods that were once Ready."""
+    program_restarts: int = 0
+    """The restarts inside a container that was once Ready."""
+    release_seconds: list[float] = field(default_factory=list)
+    helm_succeeded: list[bool] = field(default_factory=list)
+    gates: list[Gate] = field(default_factory=list)
+    gate_seconds: float = 0
+    error_allowance: Allowance | None = None
+    time_allowance: Allowance | None = None
+    violations: list[str] = field(default_factory=list)
+
+    def allowed_failures(self) -> float:
+        return self.error_allowance.seconds * REQUESTS_PER_SECOND if self.error_allowance else 0
+
+
+class Trial:
+    def __init__(self, api: ApiServer, name: str, way: Way, directory: Path) -> None:
+        self.way = way
+        self.namespace = f"{name}-{way.value}"
+        self.result = Result()
+        self.warnings = ""
+        """The warnings of the latest Helm command."""
+        self.original_pods: list[Pod] = []
+        """The Pods of the first release."""
+        self._api = api
+        self._directory = directory
+        self._started = time.monotonic()
+        self._file_numbers = itertools.count(1)
+        self._program = NGINX
+        self._values: dict = {}
+        self._value_flags: list[str] = []
+        self._edit = "first"
+        self._checks: list[Request] = []
+        self._seen: dict[str, Pod] = {}
+        self._once_ready: set[str] = set()
+        self._main_processes: dict[str, set[Process]] = defaultdict(set)
+        self._load: Load | None = None
+
+    # The lifecycle of a trial
+
+    def run(self, steps: Callable[["Trial"], None], keep: bool) -> Result:
+        """Runs the steps, and saves the state of the namespace. Unless `keep` is set, deletes the workload."""
+        self._directory.mkdir(parents=True)
+        self._delete_namespace()
+        labels = {"pod-security.kubernetes.io/enforce": "restricted"}
+        self._api.request("POST", "/api/v1/namespaces", {"metadata": {"name": self.namespace, "labels": labels}})
+        self._watch = PodWatch(self._api, self.namespace, self._record)
+        with contextlib.closing(self._watch):
+            try:
+                steps(self)
+            except Violation as violation:
+                self.log(f"FAILED: {violation}")
+                self.result.violations.append(str(violation))
+            finally:
+                self._finish()
+            # The comparison with plain comes later, so any failed request can turn out to be a violation.
+            if self.result.violations or self.result.failed_requests or self.result.time_allowance:
+                self._save_state()
+        if not keep:
+            # Deleting the namespace would cost the API server much more CPU time.
+            self._api.request("DELETE", f"/api/v1/namespaces/{self.namespace}/services/app")
+            self._api.request("DELETE", f"/apis/apps/v1/namespaces/{self.namespace}/{self.workload.replace('/', 's/')}")
+        return self.result
+
+    def _delete_namespace(self) -> None:
+        """Removes the namespace of an earlier comparison on the same node."""
+        path = f"/api/v1/namespaces/{self.namespace}"
+        if self._api.request("DELETE", path):
+            self.wait_until("the previous namespace is deleted", lambda: not self._api.request("GET", path))
+
+    def _record(self, pod: Pod) -> None:
+        previous = self._seen.get(pod.uid)
+        self._seen[pod.uid] = pod
+        state = (pod.is_ready, pod.restarts, pod.is_deleted)
+        if not previous or state != (previous.is_ready, previous.restarts, previous.is_deleted):
+            self.log(f"{pod.name}: ready={pod.is_ready} restarts={pod.restarts} deleted={pod.is_deleted}")
+        if pod.is_ready:
+            self._once_ready.add(pod.uid)
+        self._record_main_process(pod)
+
+    def _record_main_process(self, pod: Pod) -> None:
+        if not pod.is_deleted and (pod.is_ready or pod.container_id in self._main_processes):
+            self._main_processes[pod.container_id].update(pod.processes(self._program.executable)[:1])
+
+    def _finish(self) -> None:
+        result = self.result
+        if self._load:
+            if not self._load.is_running():
+                result.violations.append("the load generator stopped early")
+            self._load.stop()
+            result.requests = len(self._load.responses)
+            result.failed_requests = sum(not response.edit for response in self._load.responses)
+            result.failed_during_outage = sum(not response.edit for response in self._load.outage_responses)
+            result.served = [self.request(pod) for pod in self.pods()]
+        for pod in self.pods():
+            self._record_main_process(pod)
+        result.container_restarts = sum(self._seen[uid].restarts for uid in self._once_ready.copy())
+        result.program_restarts = sum(max(len(main) - 1, 0) for main in self._main_processes.copy().values())
+
+    def _save_state(self) -> None:
+        commands = {
+            "pods.yaml": ["get", "pods", "--output=yaml"],
+            "config-maps.yaml": ["get", "configmaps", "--output=yaml"],
+            "events": ["get", "events", "--sort-by=.lastTimestamp"],
+        }
+        for pod in self._watch.pods():
+            commands[f"{pod.name}.log"] = ["logs", pod.name, "--timestamps", f"--container={self._program.container}"]
+            if pod.restarts:
+                commands[f"{pod.name}.previous.log"] = [*commands[f"{pod.name}.log"], "--previous"]
+        for name, arguments in commands.items():
+            with open(self._directory / name, "w") as file:
+                command = [os.environ["KUBECTL"], f"--namespace={self.namespace}", *arguments]
+                subprocess.run(command, stdout=file, stderr=subprocess.STDOUT)
+
+    def log(self, message: str) -> None:
+        with open(self._directory / "timeline", "a") as timeline:
+            timeline.write(f"{time.strftime('%T')} {time.monotonic() - self._started:6.1f} {message.rstrip()}\n")
+
+    # Conditions
+
+    def expect(self, condition: object, description: str) -> None:
+        if not condition:
+            raise Violation(f"expected that {description}")
+
+    def wait_until(self, description: str, condition: Callable[[], T], seconds: float = TIMEOUT) -> T:
+        """Returns the first true value of the condition."""
+        self.log(f"waiting until {description}")
+        deadline = time.monotonic() + seconds
+        while not (value := condition()):
+            if time.monotonic() > deadline:
+                raise Violation(f"timed out after {seconds} s waiting until {description}")
+            time.sleep(0.5)
+        return value
+
+    def observe(self, seconds: float) -> None:
+        """Keeps measuring, to show that something does not happen."""
+        self.log(f"observing for {seconds} s")
+        time.sleep(seconds)
+
+    def allow_errors(self, seconds: float, because: str) -> None:
+        """Allows more failed requests than plain, in seconds of a complete outage."""
+        self.result.error_allowance = Allowance(seconds, because)
+
+    def compare_release_time(self, extra_seconds: float, because: str) -> None:
+        """Requires that the releases take no longer than in plain, apart from an allowance."""
+        self.result.time_allowance = Allowance(extra_seconds, because)
+
+    def begin_outage(self, because: str) -> None:
+        """Stops comparing failed requests, because the next step causes errors in every way."""
+        self.log(f"an outage begins, because {because}")
+        self._load.is_outage = True
+
+    def end_outage(self) -> None:
+        self._wait_for_service("the Service works again", lambda response: response.edit)
+        self._load.is_outage = False
+
+    # Commands
+
+    def _execute(self, command: list[str], timeout: float, stdin: str = "") -> tuple[int | None, str, str]:
+        """Returns the exit status, the output and the error output. The status is None after the timeout."""
+        self.log(f"$ {Path(command[0]).name} {' '.join(command[1:])}")
+        pipe = subprocess.PIPE
+        with subprocess.Popen(command, stdin=pipe, stdout=pipe, stderr=pipe, text=True, errors="replace") as process:
+            try:
+                output, errors = process.communicate(stdin, timeout)
+                return process.returncode, output, errors
+            except subprocess.TimeoutExpired:
+                process.kill()
+                return None, *process.communicate()
+
+    def _output_of(self, variable: str, *arguments: str, stdin: str = "") -> str:
+        """Runs the client that an environment variable names. The command must succeed."""
+        command = [os.environ[variable], *arguments, f"--namespace={self.namespace}"]
+        status, output, errors = self._execute(command, TIMEOUT, stdin)
+        if status != 0:
+            raise Violation(f"{Path(command[0]).name} {arguments[0]} failed: {errors}")
+        return output
+
+    def kubectl(self, *arguments: str, stdin: str = "") -> str:
+        return self._output_of("KUBECTL", *arguments, stdin=stdin)
+
+    def helm(self, *arguments: str) -> bool:
+        """Returns whether the command succeeds."""
+        command = [os.environ["HELM"], *arguments, f"--namespace={self.namespace}"]
+        status, _, self.warnings = self._execute(command, 2 * TIMEOUT)
+        self.expect(status is not None, "Helm exits")
+        self.log(f"Helm exited with status {status}\n{self.warnings}")
+        return status == 0
+
+    def status(self, pod: Pod) -> str:
+        """Returns the output of `kubesup status`."""
+        command = [os.environ["KUBECTL"], "exec", f"--namespace={self.namespace}", pod.name]
+        return self._execute([*command, "--", "/kubesup-image/bin/kubesup", "status"], timeout=TIMEOUT)[1]
+
+    # Releases
+
+    @property
+    def workload(self) -> str:
+        return f"{self._values.get('kind', 'Deployment').lower()}/app"
+
+    def _values_flag(self, values: dict) -> str:
+        file = self._directory / f"values-{next(self._file_numbers)}.json"
+        file.write_text(json.dumps(values, indent=2))
+        return f"--values={file}"
+
+    def configure(
+        self,
+        program: Program = NGINX,
+        settings: dict[str, str | None] | None = None,
+        reload: dict[str, str | None] | None = None,
+        **values: object,
+    ) -> None:
+        """Chooses the values. `settings` applies to both steps, and `reload` to step 2. None omits a setting."""
+        self._program, self._values, self.client = program, values, Client(program.request)
+        self._value_flags = [f"--values={HERE}/programs/{program.values}.yaml", self._values_flag(values)]
+        if self.way is Way.PLAIN:
+            return
+        chosen = {"entrypoint": program.executable, "rollout": "canary", **SHORT_SETTINGS, **(settings or {})}
+        if "command" in values.get("container", {}):
+            del chosen["entrypoint"]
+        if self.way is Way.STEP_2:
+            chosen |= {**program.reload, "remove-annotations": "checksum/config", **(reload or {})}
+        kubesup_values = {
+            "podLabels": {"kubesup.dev/inject": program.container},
+            "podAnnotations": {f"kubesup.dev/{name}": value for name, value in chosen.items() if value is not None},
+        }
+        self._value_flags.append(self._values_flag(kubesup_values))
+
+    def apply_rbac(self) -> None:
+        if self.way is not Way.PLAIN:
+            manifests = self._output_of("HELM", "template", "app", CHART, *self._value_flags)
+            objects = self._output_of("NODE_KUBESUP", "rbac", "--filename=-", stdin=manifests)
+            self.kubectl("apply", "--validate=false", "--filename=-", stdin=objects)
+
+    def _upgrade(self, *flags: str) -> bool:
+        return self.helm("upgrade", "-i", "app", CHART, "--disable-openapi-validation", *self._value_flags, *flags)
+
+    def create_release(self) -> None:
+        """Installs the chart with the edit "first", and does not wait."""
+        self.expect(self._upgrade(), f"Helm installs the chart: {self.warnings}")
+
+    def start_load(self) -> None:
+        """Waits until every Pod serves the first release, and then starts to measure."""
+        self._wait_for_pods("first")
+        self.original_pods = self.pods()
+        for pod in self.original_pods:
+            self.expect(self._main_processes[pod.container_id], f"{pod.name} has a main process")
+            is_injected = "/kubesup-image/bin/kubesup" in pod.container_spec.get("command", [])
+            self.expect(is_injected == (self.way is not Way.PLAIN), "only the labeled Pods run kubesup")
+        address = self._api.request("GET", f"/api/v1/namespaces/{self.namespace}/services/app")["spec"]["clusterIP"]
+        self.wait_until("the Service responds", lambda: self.client.request(address, timeout=2).edit)
+        self._load = Load(self.client, address, self.pods, self.log)
+
+    def install(self, program: Program = NGINX, **options: object) -> None:
+        """Installs the chart and the output of `kubesup rbac`, and starts to measure. `configure` has the options."""
+        self.configure(program, **options)
+        self.apply_rbac()
+        self.create_release()
+        self.start_load()
+        self.expect_gate(Gate.SUCCESS)
+        self.result.gates, self.result.gate_seconds = [], 0
+
+    def release(self, edit: str, *flags: str, sync: bool = True, **values: object) -> bool:
+        """Runs `helm upgrade`, and returns whether it succeeds. The values apply only to this release."""
+        self._edit = edit
+        started = time.monotonic()
+        succeeded = self._upgrade(self._values_flag({"edit": edit, **values}), *flags)
+        self.result.release_seconds.append(time.monotonic() - started)
+        self.result.helm_succeeded.append(succeeded)
+        if sync:
+            self.sync_volumes()
+        return succeeded
+
+    def release_and_wait(self, edit: str, **values: object) -> None:
+        """Expects that `helm upgrade --wait` succeeds."""
+        succeeded = self.release(edit, "--wait", f"--timeout={TIMEOUT}s", **values)
+        self.expect(succeeded, f"helm upgrade --wait succeeds: {self.warnings}")
+
+    def roll_back(self, revision: int, edit: str) -> None:
+        """Runs `helm rollback` to the revision that has an edit."""
+        self._edit = edit
+        succeeded = self.helm("rollback", "app", str(revision), "--wait", f"--timeout={TIMEOUT}s")
+        self.result.helm_succeeded.append(succeeded)
+        self.expect(succeeded, f"helm rollback succeeds: {self.warnings}")
+
+    def sync_volumes(self) -> None:
+        """Makes the kubelet update the volumes now. Without a change to the Pod, it takes up to 90 s."""
+        for pod in self.pods():
+            patch = {"metadata": {"annotations": {"sync": str(time.time())}}}
+            self._api.request("PATCH", f"/api/v1/namespaces/{self.namespace}/pods/{pod.name}", patch)
+
+    # The gate
+
+    def run_gate(self, seconds: float = STALL_TIMEOUT) -> tuple[Gate | None, str]:
+        """Runs the gate, unless the way is plain. If it succeeds, every Pod must work and have the latest edit."""
+        if self.way is Way.PLAIN:
+            return None, ""
+        command = [os.environ["NODE_KUBESUP"], "rollout", "status", self.workload, "--wait", "-n", self.namespace]
+        started = time.monotonic()
+        status, output, errors = self._execute(command, timeout=seconds)
+        self.result.gate_seconds += time.monotonic() - started
+        self.log(f"the gate exited with status {status}\n{output}{errors}")
+        self.expect(status in [gate.value for gate in Gate], f"the gate has a known status, not {status}: {errors}")
+        gate = Gate(status)
+        self.result.gates.append(gate)
+        if gate is Gate.SUCCESS:
+            for pod in self.pods():
+                for request in [self._program.request, *self._checks]:
+                    response = self.client.request(pod.address, request=request)
+                    if response.edit != self._edit:
+                        raise Violation(f"the gate succeeded for {self._edit}, but {pod.name} responds with {response}")
+        return gate, output + errors
+
+    def check_at_gate(self, request: Request) -> None:
+        """Adds a request that each Pod must serve whenever the gate succeeds."""
+        self._checks.append(request)
+
+    def expect_gate(self, *expected: Gate, mentions: str = "") -> None:
+        """Expects one of the results, and output that matches a pattern."""
+        gate, output = self.run_gate(TIMEOUT)
+        if gate is not None:
+            names = " or ".join(result.name for result in expected)
+            self.expect(gate in expected, f"the gate's result is {names}, not {gate.name}")
+            self.expect(re.search(mentions, output), f'the gate mentions "{mentions}"')
+
+    def expect_no_gate_success(self) -> None:
+        self.expect(self.run_gate()[0] is not Gate.SUCCESS, "the gate does not succeed")
+
+    # Pods
+
+    def pods(self) -> list[Pod]:
+        """Returns the Pods that are not being deleted."""
+        return [pod for pod in self._watch.pods() if not pod.is_deleted]
+
+    def old_pods(self) -> list[Pod]:
+        """Returns the Pods that have the template of the first release."""
+        return [pod for pod in self.pods() if pod.template == self.original_pods[0].template]
+
+    def current(self, pod: Pod) -> Pod:
+        """Returns the latest state of a Pod."""
+        return self._seen[pod.uid]
+
+    def was_ready(self, pod: Pod) -> bool:
+        return pod.uid in self._once_ready
+
+    def has_failed_probe(self, pod: Pod) -> bool:
+        """Returns whether the kubelet has reported a probe that failed although the program was listening."""
+        selector = f"fieldSelector=involvedObject.uid={pod.uid},reason=Unhealthy"
+        events = self._api.request("GET", f"/api/v1/namespaces/{self.namespace}/events?{selector}")["items"]
+        return any("connection refused" not in event["message"] for event in events)
+
+    def request(self, pod: Pod) -> Response:
+        return self.client.request(pod.address)
+
+    def edits_served_by(self, pod: Pod) -> set[str]:
+        return self._load.edits[pod.uid].copy()
+
+    def pods_that_served(self, *edits: str) -> list[Pod]:
+        return [pod for pod in self._seen.copy().values() if self.edits_served_by(pod).intersection(edits)]
+
+    def disrupted_pods(self) -> list[Pod]:
+        """Returns the Pods that failed a request after they had served one."""
+        return [self._seen[uid] for uid in self._load.disrupted.copy()]
+
+    def pods_that_logged(self, text: str) -> list[Pod]:
+        return [pod for pod in self.pods() if text in self.kubectl("logs", pod.name)]
+
+    def file(self, pod: Pod, path: str) -> Path:
+        """Returns the location on the node of a file in the Pod's main container."""
+        return self.wait_until(f"{pod.name} runs", lambda: self.current(pod).processes())[0].path(path)
+
+    def _wait_for_pods(self, edit: str) -> None:
+        replicas = self._values.get("replicas", 3)
+
+        def all_serve() -> bool:
+            pods = self.pods()
+            return len(pods) >= replicas and all(pod.is_ready and self.request(pod).edit == edit for pod in pods)
+
+        self.wait_until(f"every Pod is Ready and serves {edit}", all_serve)
+
+    def _wait_for_service(self, description: str, is_expected: Callable[[Response], object]) -> None:
+        """Waits for 20 consecutive responses, which very probably include every endpoint."""
+        responses = self._load.outage_responses if self._load.is_outage else self._load.responses
+        start = len(responses)
+        self.wait_until(description, lambda: len(responses) >= start + 20 and all(map(is_expected, responses[-20:])))
+
+    def expect_service(self, edit: str) -> None:
+        self._wait_for_service(f"the Service serves {edit}", lambda response: response.edit == edit)
+
+    def expect_serving(self, edit: str) -> None:
+        """Waits until every Pod and the Service respond with an edit."""
+        self._wait_for_pods(edit)
+        self.expect_service(edit)
+
+    def expect_same_containers(self) -> None:
+        original = {pod.container_id for pod in self.original_pods}
+        self.expect({pod.container_id for pod in self.pods()} == original, "no Pod or container is replaced")
+
+    def delete_pod(self, pod: Pod) -> Pod:
+        """Returns the replacement."""
+        known = set(self._seen.copy())
+        self.log(f"deleting {pod.name}")
+        self._api.request("DELETE", f"/api/v1/namespaces/{self.namespace}/pods/{pod.name}")
+
+        def replacements() -> list[Pod]:
+            return [new for new in self.pods() if new.uid not in known and new.template == pod.template]
+
+        return self.wait_until(f"{pod.name} has a replacement", replacements)[0]
+
+    def kill_container(self, pod: Pod) -> None:
+        """Kills the main container, and waits until the kubelet has started another."""
+        pod = self.current(pod)
+        self.log(f"killing the container of {pod.name}")
+        os.kill(pod.processes()[0].pid, signal.SIGKILL)
+        self.wait_until(f"{pod.name} restarts", lambda: self.current(pod).restarts > pod.restarts)
+
+    def expect_start(self, pod: Pod, edit: str | None, restarts: int = 0) -> None:
+        """Expects that the Pod's new container serves an edit from its start, or fails if the edit is None."""
+
+        def first_response() -> Response | None:
+            current = self.current(pod)
+            if current.restarts > restarts:
+                return Response(error="the container exited")
+            response = self.request(current)
+            return response if response.is_rejection or (response.edit and current.is_ready) else None
+
+        response = self.wait_until(f"{pod.name} works or fails", first_response)
+        self.result.new_pods_work.append(bool(response.edit))
+        if response.edit != edit:
+            raise Violation(f"the new container in {pod.name} responds with {response} instead of {edit or 'an error'}")
