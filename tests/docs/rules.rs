@@ -63,6 +63,18 @@ const COMMANDS: &[(&str, Mode)] = &[
     ("helm install web ", Mode::Skip(NEEDS_NODE)),
     ("helm upgrade web ", Mode::Skip(NEEDS_NODE)),
     ("helm upgrade --install web ", Mode::Skip(NEEDS_NODE)),
+    (
+        "kubectl rollout undo deployment/web",
+        Mode::Skip(NEEDS_NODE),
+    ),
+    (
+        "kubectl scale deployment/web --replicas=4",
+        Mode::Skip(NEEDS_NODE),
+    ),
+    (
+        "kubectl rollout status deployment/web",
+        Mode::Skip(NEEDS_NODE),
+    ),
     ("kubectl exec deployment/web ", Mode::Skip(NEEDS_NODE)),
     (
         "kubesup rollout status deployment/web ",
@@ -167,6 +179,7 @@ const FILES: &[(&str, &str, BlockKind)] = &[
     ("text", "The edit to ", BlockKind::RolloutFailure),
     ("text", "", BlockKind::Message),
     ("yaml", "podLabels:\n", BlockKind::OtherTool),
+    ("yaml", "podAnnotations:\n  kubesup", BlockKind::OtherTool),
     ("yaml", "ignoreDifferences:", BlockKind::OtherTool),
     ("dockerfile", "", BlockKind::OtherTool),
 ];

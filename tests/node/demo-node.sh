@@ -9,6 +9,7 @@ enter_directory "$NODE_WORK/demo" README.md
 for command in "${commands[@]:0:2}"; do
   output=$(eval "$command" 2>&1) || fail "$command: $output"
 done
+block README.md yaml 2 >reload.yaml
 start_load default
 
 # readme.sh runs the indented lines.
@@ -19,18 +20,20 @@ Three nginx Pods are running. In another terminal, become root and connect to th
   export KUBECONFIG=${KUBECONFIG@Q} PATH=${NODE_WORK@Q}/bin:"\$PATH"
   cd ${PWD@Q}
 
-Make a bad edit. It stops at one Pod:
+Release a typo. The rolling update stalls, and Helm fails:
 
-  ${commands[2]}
-  ${commands[3]}
+  ${commands[2]%%  *}
 
-Add a Pod. It starts, although the ConfigMap still contains the typo:
+Undo the update, and add a Pod. It starts, although the ConfigMap still contains the typo:
 
-  $scale_up
+  ${commands[3]%%  *}
+  ${commands[4]%%  *}
+  ${commands[5]%%  *}
 
-Make a good edit. One Pod returns the new greeting first, and the others follow after 30 seconds:
+Turn on reloads, and make a good edit. One Pod returns the new greeting first, and the others follow after 30 seconds:
 
-  helm upgrade web examples/chart -f values.yaml --set greeting=Bonjour
+  helm upgrade web examples/chart -f values.yaml -f reload.yaml --wait
+  helm upgrade web examples/chart -f values.yaml -f reload.yaml --set greeting=Bonjour
   kubesup rollout status deployment/web
 
 Press Ctrl-C here to delete the cluster.

@@ -22,84 +22,78 @@ enter_page() { # NAMESPACE PAGE
   kubectl config set-context --current --namespace="$1"
 } >/dev/null
 
-test_readme() {
-  local address addresses before
-  enter_page readme README.md
-  start_load readme
-  trap 'kill $load' EXIT
-  expect 0 "${commands[0]}"
-  expect 0 "${commands[1]}"
-  expect 0 "${commands[2]}"
-  before=$(wc -l <requests)
-  expect 1 "${commands[3]}" "$nginx_error"
-  expect 0 "$scale_up"
-  expect 0 "kubectl get configmap web -o yaml" 'return oops'
-  [ "$(kubectl get replicasets -o name | wc -l)" = 1 ] || fail "the edit started a rolling update"
-  [ "$(each_pod '{..restartCount}' | xargs)" = "0 0 0 0" ] || fail "expected four Pods without restarts"
-  addresses=$(each_pod '{.status.podIP}') && [ -n "$addresses" ] || fail "cannot list the Pods"
-  for address in $addresses; do expect 0 "on-node curl -fsS $address:8080" '^Hello$'; done
-  [ "$(sort -u requests)" = "ok Hello" ] && [ "$(wc -l <requests)" -gt $((before + 20)) ] ||
+assert_only_successes() {
+  [ "$(sort -u requests)" = "ok Hello" ] && [ "$(wc -l <requests)" -gt 20 ] ||
     fail "expected continuous, successful requests: $(uniq -c requests)"
-  pass "the README's edit fails with nginx's error, and a new Pod starts. $(count_requests)"
 }
 
-# nginx accepts this edit, so only the readiness probe can detect it.
-test_unhealthy() {
-  enter_page unhealthy README.md
-  start_load unhealthy
+test_step_1() {
+  local address addresses
+  enter_page step-1 README.md
+  start_load step-1
   trap 'kill $load' EXIT
   expect 0 "${commands[0]}"
   expect 0 "${commands[1]}"
-  expect 0 "${commands[2]/oops/500}"
-  await_success "the canary is unhealthy" eval 'kubectl logs --selector=app=web | grep "readiness probe.*500"'
-  expect 0 "$scale_up"
-  expect 1 "${commands[3]}" 'rolled back: .*health'
-  [ "$(sort -u requests)" = "ok Hello" ] || fail "expected only successful requests: $(uniq -c requests)"
-  pass "an unhealthy edit is rolled back, also on a Pod that started with it. $(count_requests)"
+  expect 1 "${commands[2]}" 'UPGRADE FAILED'
+  expect 0 "${commands[3]}"
+  expect 0 "${commands[4]}"
+  expect 0 "kubectl get configmap web -o yaml" 'return oops'
+  expect 0 "${commands[5]}"
+  await "only four Pods without restarts exist" 60 '[ "$(each_pod "{..restartCount}" | xargs)" = "0 0 0 0" ]'
+  addresses=$(each_pod '{.status.podIP}')
+  for address in $addresses; do expect 0 "on-node curl -fsS $address:8080" '^Hello$'; done
+  assert_only_successes
+  pass "the README's typo fails the upgrade, and a new Pod starts. $(count_requests)"
 }
 
-# The other side of the README's comparison.
-test_checksum() {
-  local old
-  enter_page checksum README.md
-  : >values.yaml
-  # The image with Debian's nginx lacks the CMD of the official image.
-  rm examples
-  mkdir examples
-  cp -r "$root/examples/chart" examples
-  sed -i 's/^\( *\)image: .*/&\n\1args: [-g, "daemon off;"]/' examples/chart/templates/deployment.yaml
+test_step_2() {
+  local before
+  enter_page step-2 README.md
+  start_load step-2
+  trap 'kill $load' EXIT
+  expect 0 "${commands[0]}"
   expect 0 "${commands[1]}"
-  old=$(each_pod '{.metadata.labels.pod-template-hash}' | uniq)
-  expect 0 "${commands[2]}"
-  expect 0 "kubectl scale deployment/web --replicas=5"
-  await_success "a new Pod of the old ReplicaSet fails" eval 'kubectl logs --selector=pod-template-hash=$old | grep "$nginx_error"'
-  pass "without kubesup, a Pod that starts after the edit fails"
+  add_reload_annotations README.md
+  expect 0 "${reload_commands[0]}"
+  await "the old Pods are deleted" 60 '[ "$(containers | wc -l)" = 3 ]'
+  before=$(containers)
+  expect 0 "${reload_commands[1]}"
+  expect 1 "${reload_commands[2]}" "$nginx_error"
+  [ "$(containers)" = "$before" ] || fail "the edit replaced a Pod or restarted a container"
+  assert_only_successes
+  pass "with a reload, the README's typo fails with nginx's error. $(count_requests)"
 }
 
+# Runs the guide's sh blocks in order, and adds the second yaml block to the values at its position on the page.
 test_guide() {
-  local page=docs/how-to/add-kubesup-to-a-chart.md steps step
+  local page=docs/how-to/add-kubesup-to-a-chart.md languages language step steps
+  local -A seen=([sh]=0 [yaml]=0)
   enter_page guide $page
-  mapfile -t steps < <(blocks $page sh)
-  grep -q '^kubectl exec ' < <(printf '%s\n' "${steps[@]:1}") || fail "$page has no step that shows the status"
-  expect 0 "${steps[0]}" 'Warning: .*checksum/config'
-  expect 0 "kubectl exec deployment/web -- cat /proc/1/comm" '^kubesup$'
-  # The text names the annotations for the canary.
-  grep -oE '`kubesup.dev/(rollout|remove-annotations): [^`]+' "$root/$page" | sed 's/`/  /' >>values.yaml
-  for step in "${steps[@]:1}"; do
-    expect 0 "$step"
-    [[ $step != "kubectl exec "* ]] || { grep -q '^ *rollout' output && ! grep -q 'canary is off' output; } ||
-      fail "the status does not show the canary: $(cat output)"
+  mapfile -t languages < <(sed -n -E 's/^ *```(sh|yaml)$/\1/p' "$root/$page")
+  for language in "${languages[@]}"; do
+    seen[$language]=$((${seen[$language]} + 1))
+    if [ "$language" = sh ]; then
+      mapfile -t steps < <(block $page sh "${seen[sh]}")
+      for step in "${steps[@]}"; do
+        expect 0 "$step"
+        [[ $step != "kubectl exec "*" status" ]] || { grep -q '^ *rollout' output && ! grep -q 'canary is off' output; } ||
+          fail "the status does not show the canary: $(cat output)"
+      done
+    elif [ "${seen[yaml]}" = 2 ]; then
+      add_reload_annotations $page
+    fi
   done
-  pass "the guide adds the label and then the canary"
+  [ "${seen[yaml]}" = 2 ] || fail "expected two yaml blocks in $page: the values of step 1, and the annotations of step 2"
+  expect 0 "kubectl exec deployment/web -- cat /proc/1/comm" '^kubesup$'
+  ! kubectl get deployment web -o 'jsonpath={.spec.template.metadata.annotations}' | grep -q '"checksum/config":' ||
+    fail "the guide does not remove the checksum"
+  pass "the guide adds the label and then the reload"
 }
 
 test_demo() {
-  [ ${#printed[@]} = 7 ] || fail "expected seven commands: $(cat "$work/demo.log")"
-  expect 0 "${printed[2]}"
-  expect 1 "${printed[3]}" "$nginx_error"
-  expect 0 "${printed[4]}"
-  expect 0 "${printed[5]}"
-  expect 0 "${printed[6]}"
+  [ ${#printed[@]} = 9 ] || fail "expected nine commands: $(cat "$work/demo.log")"
+  expect 1 "${printed[2]}" 'UPGRADE FAILED'
+  for command in "${printed[@]:3}"; do expect 0 "$command"; done
   await_success "the demo shows both greetings" grep 'Now: Bonjour/Hello$' "$work/demo.log"
   expect 0 "tail -n 1 ${work@Q}/demo.log" ' [1-9][0-9]+ succeeded, 0 failed'
   pass "the demo's commands work in another terminal, and no request fails"
@@ -120,7 +114,7 @@ eval "${printed[0]}; ${printed[1]}"
 pass "the demo starts"
 
 tests=()
-for name in readme unhealthy checksum guide demo; do
+for name in step_1 step_2 guide demo; do
   "test_$name" &
   tests+=($!)
 done

@@ -16,10 +16,11 @@ for command in "${commands[@]:0:2}"; do eval "$command"; done
 start_load default
 await_success "a request succeeds" grep ^ok requests
 {
-  show "${commands[2]%%  *} >/dev/null"
-  ! show "${commands[3]}" || fail "the edit succeeded"
-  show "${scale_up% && *}"
-  kubectl rollout status deployment/web --timeout=2m >&2
+  ! show "${commands[2]}" || fail "the upgrade succeeded"
+  show "${commands[3]}"
+  show "${commands[4]}"
+  eval "${commands[5]}" >&2
+  await "the Pod with the typo is deleted" 60 '[ "$(containers | wc -l)" = 4 ]'
   show "kubectl get pods --sort-by=.metadata.creationTimestamp"
   count_requests
 } | tee session

@@ -23,7 +23,7 @@ for line in lines:
     elif line == lines[-1]:  # the new Pod
         style = SUCCESS
     else:
-        style = ERROR if "failed" in line or "oops" in line else OUTPUT
+        style = ERROR if "FAILED" in line else OUTPUT
     for row in textwrap.wrap(line, COLUMNS, break_on_hyphens=False):
         y += LINE_HEIGHT
         draw(row, style)

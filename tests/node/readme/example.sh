@@ -8,24 +8,30 @@ success_timeout=180
 k() { kubectl "$@"; }
 diagnose() { k get pods && k logs --selector=app=web --prefix --tail=20; }
 
-# Prints the first COUNT code blocks of a language, or all of them, without the indentation of their fences.
-blocks() { # PAGE LANGUAGE [COUNT]
-  awk -v fence="\`\`\`$2" -v count="${3:-}" '
-    column && $1 == "```" { column = 0; if (++seen == count) exit }
+# Prints one of a page's code blocks in a language, without the indentation of its fence. The first block has number 1.
+block() { # PAGE LANGUAGE NUMBER
+  awk -v fence="\`\`\`$2" -v number="$3" '
+    column && $1 == "```" { exit }
     column { print substr($0, column) }
-    $1 == fence { column = index($0, fence) }' "$root/$1"
+    $1 == fence && ++seen == number { column = index($0, fence) }' "$root/$1"
 }
-# The commands create the Role, install the chart, make a bad edit and wait for the rollout.
-mapfile -t commands < <(blocks README.md sh 1)
-[ ${#commands[@]} = 4 ] || { echo "invalid example in README.md: expected four commands in the first sh block" >&2; exit 1; }
-scale_up='kubectl scale deployment/web --replicas=4 && kubectl rollout status deployment/web'
+# The commands of step 1 create the Role, install the chart, release a typo, undo it, scale up and wait for the new Pod.
+mapfile -t commands < <(block README.md sh 1)
+# The commands of step 2 release the new annotations, release a typo and wait for the rollout.
+mapfile -t reload_commands < <(block README.md sh 2)
+[ ${#commands[@]} = 6 ] && [ ${#reload_commands[@]} = 3 ] ||
+  { echo "invalid example in README.md: expected six commands in the first sh block, and three in the second" >&2; exit 1; }
 
 # Changes to a new directory that has the examples and the page's values.yaml.
 enter_directory() { # DIRECTORY PAGE
   mkdir "$1"
   cd "$1"
   ln -s "$root/examples" examples
-  blocks "$2" yaml 1 >values.yaml
+  block "$2" yaml 1 >values.yaml
+}
+# Appends the annotations in the page's second yaml block to values.yaml, which must end with its annotations.
+add_reload_annotations() { # PAGE
+  block "$1" yaml 2 | sed -n 's/^ *kubesup\.dev/  kubesup.dev/p' | grep . >>values.yaml || fail "$1 has no second block with annotations"
 }
 
 # Puts the clients in PATH, and installs the policy. Must run on the node.
