@@ -34,10 +34,10 @@ harmless_failure() { # NAME RULE REASON
   pass "the $1 edit fails without a failed request"
 }
 
-unhealthy_reload() {
+unhealthy_reload() { # RULE
   local started canary address elapsed_ms
   started=$(now_ms)
-  edit unhealthy "return 503;"
+  edit unhealthy "$1"
   await "a canary serves the unhealthy edit" 30 '[ -n "$(pods_with unhealthy)" ]'
   canary=$(pods_with unhealthy | sed -n 1p)
   address=$(address_of "$canary")
@@ -102,27 +102,25 @@ deploy_backend
 (
   proxy=nginx
   copy_example
-  deploy_proxy "kubesup.dev/health-check: 'http://:8080/'"
+  deploy_proxy "kubesup.dev/health-check: 'http://:8080/', kubesup.dev/reconfigure-timeout: 10s"
   start_load "start_client http" "start_client http"
   confirmed_edit
   harmless_failure rejected "no-such-directive;" "check hook"
   # The check passes, but nginx cannot listen on kubesup's port.
-  harmless_failure busy-port "listen 9631;" "the reload failed"
-  unhealthy_reload
+  harmless_failure busy-port "listen 9631;" "did not confirm the reload"
+  unhealthy_reload "return 503;"
   stop_load
 ) &
 nginx_tests=$!
 
 proxy=haproxy
 copy_example
-# The timeout includes the drain before the restart of the canary, which can take 13 s.
-deploy_proxy "kubesup.dev/rollout-timeout: 30s"
+deploy_proxy
 start_load "start_client http" "start_client https"
 good_edit
 harmless_failure rejected "no-such-directive;" "check hook"
 new_pod rejected
-# HAProxy reloads on a signal, so the canary restarts with the edit and never becomes ready.
-harmless_failure unhealthy "http-request return status 503" health
+unhealthy_reload "http-request return status 503"
 new_pod unhealthy
 wait $nginx_tests
 # The ConfigMap still contains the failed edit, which must not block the endpoints or the certificate.

@@ -1,5 +1,5 @@
 # Deploys examples/haproxy or examples/nginx in front of a backend, and sends requests through the example's Service.
-# Sourced by tests/node/edits.sh and tests/node/signals.sh. Requires the images haproxy:node and nginx:node.
+# Sourced by tests/node/edits.sh. Requires the images haproxy:node and nginx:node.
 . "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 : "${KUBECTL:?}" "${KUBECONFIG:?}" "${NODE_WORK:?}" "${NODE_KUBESUP:?}"
 work=$NODE_WORK/proxies

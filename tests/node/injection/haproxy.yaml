@@ -3,6 +3,5 @@ podLabels:
 podAnnotations:
   kubesup.dev/entrypoint: /usr/sbin/haproxy
   kubesup.dev/reconfigure: signal:USR2
+  kubesup.dev/reconfigure-confirm: workers
   kubesup.dev/check: haproxy -c -f /usr/local/etc/haproxy/haproxy.cfg
-  kubesup.dev/stop-signal: USR1
-  kubesup.dev/remove-annotations: checksum/config

@@ -4,5 +4,3 @@ podAnnotations:
   kubesup.dev/entrypoint: /usr/sbin/apache2
   kubesup.dev/reconfigure: signal:USR1
   kubesup.dev/check: apache2 -t -f /etc/httpd/httpd.conf
-  kubesup.dev/stop-signal: WINCH
-  kubesup.dev/remove-annotations: checksum/config

@@ -5,4 +5,3 @@ podAnnotations:
   kubesup.dev/reconfigure: signal:HUP
   kubesup.dev/check: promtool check config /etc/config/prometheus.yml
   kubesup.dev/health-check: http://:8080/-/ready
-  kubesup.dev/remove-annotations: checksum/config

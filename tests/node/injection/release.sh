@@ -29,14 +29,15 @@ prints() { grep -E -- "$1" <<<"$("${@:2}" 2>&1)"; } # PATTERN COMMAND...
 annotate() { values+=(--set-string "podAnnotations.kubesup\\.dev/$1"); } # SETTING=VALUE
 # Adds the values that a user would write, and a window that keeps the tests short.
 use_label() {
-  values=(--values "$here/injection/$program.yaml")
+  values+=(--values "$here/injection/$program.yaml")
   annotate stability-window=5s
 }
 use_canary() {
   use_label
   annotate rollout=canary
-  # httpd keeps the default timeout, so its liveness probe kills an unhealthy canary first.
-  [ "$program" = httpd ] || annotate rollout-timeout=30s
+  annotate remove-annotations=checksum/config
+  # The checksum stays unless the reload confirms.
+  [ "$program" != prometheus ] || annotate reconfigure=http://:8080/-/reload
 }
 helm() { "$HELM" --namespace="$namespace" "$@" 2>"$dir/warnings" || fail "helm $1 failed: $(cat "$dir/warnings")"; }
 template() { helm template app "$here/charts/$program" "${values[@]}" "$@"; }

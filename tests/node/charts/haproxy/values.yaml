@@ -1,8 +1,7 @@
-tag: node
+checksum: true
 podLabels: {}
 podAnnotations: {}
 # The program reports this name to its clients.
 edit: first
 extraConfig: ""
 port: 8080
-livenessProbe: {tcpSocket: {port: main}}

@@ -1,4 +1,4 @@
-tag: node
+checksum: true
 podLabels: {}
 podAnnotations: {}
 # The program reports this name to its clients.

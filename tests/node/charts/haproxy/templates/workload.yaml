@@ -25,18 +25,20 @@ spec:
         app: haproxy
         {{- with .Values.podLabels }}{{ toYaml . | nindent 8 }}{{ end }}
       annotations:
+        {{- if .Values.checksum }}
         checksum/config: {{ include (print .Template.BasePath "/config.yaml") . | sha256sum }}
+        {{- end }}
         {{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
     spec:
       serviceAccountName: {{ .Release.Name }}
       securityContext: {runAsNonRoot: true, runAsUser: 65534, seccompProfile: {type: RuntimeDefault}}
       containers:
         - name: haproxy
-          image: haproxy:{{ .Values.tag }}
+          image: haproxy:node
           securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
           ports: [{name: main, containerPort: 8080}]
           readinessProbe: {tcpSocket: {port: main}, periodSeconds: 2}
-          livenessProbe: {{ toJson .Values.livenessProbe }}
+          livenessProbe: {tcpSocket: {port: main}}
           args: [-W, -db, -f, /usr/local/etc/haproxy/haproxy.cfg]
           lifecycle: {preStop: {sleep: {seconds: 10}}}
           volumeMounts:

@@ -25,7 +25,9 @@ spec:
         app: httpd
         {{- with .Values.podLabels }}{{ toYaml . | nindent 8 }}{{ end }}
       annotations:
+        {{- if .Values.checksum }}
         checksum/config: {{ include (print .Template.BasePath "/config.yaml") . | sha256sum }}
+        {{- end }}
         {{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
     spec:
       serviceAccountName: {{ .Release.Name }}
@@ -33,7 +35,7 @@ spec:
       terminationGracePeriodSeconds: 10
       containers:
         - name: httpd
-          image: httpd:{{ .Values.tag }}
+          image: httpd:node
           securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
           ports: [{name: main, containerPort: 8080}]
           readinessProbe: {tcpSocket: {port: main}, periodSeconds: 2}

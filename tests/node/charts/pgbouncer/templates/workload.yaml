@@ -25,14 +25,16 @@ spec:
         app: pgbouncer
         {{- with .Values.podLabels }}{{ toYaml . | nindent 8 }}{{ end }}
       annotations:
+        {{- if .Values.checksum }}
         checksum/config: {{ include (print .Template.BasePath "/config.yaml") . | sha256sum }}
+        {{- end }}
         {{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
     spec:
       serviceAccountName: {{ .Release.Name }}
       securityContext: {runAsNonRoot: true, runAsUser: 65534, fsGroup: 2000, seccompProfile: {type: RuntimeDefault}}
       containers:
         - name: pgbouncer
-          image: pgbouncer:{{ .Values.tag }}
+          image: pgbouncer:node
           securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
           ports: [{name: main, containerPort: 8080}]
           readinessProbe: {tcpSocket: {port: main}, periodSeconds: 2}

@@ -27,14 +27,16 @@ spec:
         app: prometheus
         {{- with .Values.podLabels }}{{ toYaml . | nindent 8 }}{{ end }}
       annotations:
+        {{- if .Values.checksum }}
         checksum/config: {{ include (print .Template.BasePath "/config.yaml") . | sha256sum }}
+        {{- end }}
         {{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
     spec:
       serviceAccountName: {{ .Release.Name }}
       securityContext: {runAsNonRoot: true, runAsUser: 65534, seccompProfile: {type: RuntimeDefault}}
       containers:
         - name: prometheus
-          image: prometheus:{{ .Values.tag }}
+          image: prometheus:node
           securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
           ports: [{name: main, containerPort: 8080}]
           readinessProbe: {tcpSocket: {port: main}, periodSeconds: 2}
@@ -43,6 +45,7 @@ spec:
             - --config.file=/etc/config/prometheus.yml
             - --web.config.file=/etc/config/web.yml
             - --web.listen-address=:8080
+            - --web.enable-lifecycle
             - --storage.tsdb.path=/data
             - --log.level=warn
           volumeMounts: [{name: config, mountPath: /etc/config, readOnly: true}, {name: data, mountPath: /data}]
