@@ -145,9 +145,10 @@ def print_table(results: dict[Key, Result], violations: dict[Key, list[str]]) ->
     print("\nFailed requests: those in parentheses fell in an outage that the scenario causes in every way.")
     print("New Pod: also a new container in an old Pod. Restarts: of containers / of the program in a container.\n")
     for (name, way), result in results.items():
-        for subject, allowance in (("errors", result.error_allowance), ("Helm", result.time_allowance)):
+        for subject, allowance in (("of errors", result.error_allowance), ("for Helm", result.time_allowance)):
             if allowance:
-                print(f"{name}:{way.value} allows {allowance.seconds} s more of {subject}, because {allowance.reason}.")
+                amount = f"{allowance.seconds:.0f} s more {subject}"
+                print(f"{name}:{way.value} allows {amount} than plain, because {allowance.reason}.")
 
 
 def report_failures(violations: dict[Key, list[str]], log_directory: Path) -> None:

@@ -247,13 +247,9 @@ class Trial:
         self.result.time_allowance = Allowance(extra_seconds, because)
 
     def begin_outage(self, because: str) -> None:
-        """Stops comparing failed requests, because the next step causes errors in every way."""
+        """Stops comparing failed requests for the rest of the trial, because the next step causes them in every way."""
         self.log(f"an outage begins, because {because}")
         self._load.is_outage = True
-
-    def end_outage(self) -> None:
-        self._wait_for_service("the Service works again", lambda response: response.edit)
-        self._load.is_outage = False
 
     # Commands
 
@@ -479,14 +475,15 @@ class Trial:
 
         self.wait_until(f"every Pod is Ready and serves {edit}", all_serve)
 
-    def _wait_for_service(self, description: str, is_expected: Callable[[Response], object]) -> None:
-        """Waits for 20 consecutive responses, which very probably include every endpoint."""
+    def expect_service(self, edit: str) -> None:
+        """Waits for 20 consecutive responses with an edit, which very probably include every endpoint."""
         responses = self._load.outage_responses if self._load.is_outage else self._load.responses
         start = len(responses)
-        self.wait_until(description, lambda: len(responses) >= start + 20 and all(map(is_expected, responses[-20:])))
 
-    def expect_service(self, edit: str) -> None:
-        self._wait_for_service(f"the Service serves {edit}", lambda response: response.edit == edit)
+        def serves_edit() -> bool:
+            return len(responses) >= start + 20 and all(response.edit == edit for response in responses[-20:])
+
+        self.wait_until(f"the Service serves {edit}", serves_edit)
 
     def expect_serving(self, edit: str) -> None:
         """Waits until every Pod and the Service respond with an edit."""
