@@ -40,8 +40,8 @@ cache-secrets: false
 cache-max-size: 32Mi
 
 # Port or address for the HTTP API, such as 9631 or 127.0.0.1:9631, or "none" to disable. [::]:9631, :9631 and 9631
-# listen on IPv4 and IPv6, or only on IPv4 if IPv6 is unavailable. In local mode, the default is 127.0.0.1:9631. Not
-# available as an annotation.
+# listen on IPv4 and IPv6, or only on IPv4 if IPv6 is unavailable. In local mode and in a labeled Pod, the default is
+# 127.0.0.1:9631. Not available as an annotation.
 listen-http: "[::]:9631"
 
 # PEM file with the private key for HTTPS. Requires --certs. Not available as an annotation.
@@ -208,7 +208,8 @@ service-restart-cooldown-period: 300s
 restart-budget: 5/5m
 
 # Action when the main process exits: "restart" or "exit". With "exit", kubesup exits with the status of the main
-# process. The default is "exit" if the container's restart policy is not Always, as in a Job or an init container.
+# process. The default is "exit" if the container's restart policy is not Always, as in a Job or an init container. In a
+# labeled Pod, kubesup always exits.
 on-exit: restart
 
 # Time to wait for the main process to stop before sending SIGKILL [default: the package's shutdown timeout, or the rest
@@ -329,8 +330,8 @@ debounce-max: 500ms
 # manifests/components/rollout). It behaves as "parallel" without a cluster, and in Jobs and init containers.
 rollout: parallel
 
-# Maximum number or percentage of members that can apply an edit or restart together in a rollout. A percentage is
-# rounded down, to a minimum of one member. Use the same rollout settings for all members of a group.
+# Maximum number or percentage of members that can apply an edit, load a Secret or restart together in a rollout. A
+# percentage is rounded down, to a minimum of one member. Use the same rollout settings for all members of a group.
 rollout-max-unavailable: 25%
 
 # Time that a member can take to become healthy with a new revision before the rollout fails.

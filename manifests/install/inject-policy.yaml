@@ -440,7 +440,7 @@ items:
           below 1024; set the Pod's sysctl net.ipv4.ip_unprivileged_port_start to 0, or with hostNetwork, set
           allowPrivilegeEscalation to true
       - expression: >-
-          !variables.supervisedCanary || variables.settings['listen-http'] != '' ||
+          !variables.supervised || variables.settings['listen-http'] != '' ||
           !variables.pod.spec.?hostNetwork.orValue(false) && !variables.containers.exists(c, c.?ports.orValue([]).exists(p,
           p.containerPort == 9631 && p.?protocol.orValue('TCP') == 'TCP' && p.?name.orValue('') != 'kubesup'))
         messageExpression: >-

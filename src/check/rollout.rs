@@ -1,6 +1,6 @@
 //! Checks that a group rolls out its edits, and that a canary rollout can detect a bad edit.
 
-use kubesup_manifests::inject::{self, Reload};
+use kubesup_manifests::inject::Reload;
 use kubesup_settings::{Hook, Key, ObjectKind, Origin, Reconfigure, Rollout};
 
 use crate::finding::Finding;
@@ -112,9 +112,7 @@ fn unconfirmed_reload(target: &Target<'_>) -> Option<Finding> {
         settings.reconfigure,
         Some(Reconfigure::Signal(_) | Reconfigure::None)
     );
-    if !reports_no_result
-        || settings.reconfigure_confirm.is_some()
-        || subject.checksum().is_some()
+    if !reports_no_result || settings.reconfigure_confirm.is_some() || subject.checksum().is_some()
     {
         return None;
     }

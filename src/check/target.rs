@@ -78,7 +78,12 @@ impl Target<'_> {
     /// Returns whether the kubelet's readiness probe tests the program instead of kubesup's port.
     pub(crate) fn readiness_tests_program(&self) -> bool {
         let container = self.subject.manifest();
-        let probe = container.and_then(kubesup_state::pod::ReadinessProbe::of);
+        let probe = container.and_then(|it| {
+            Some(kubesup_state::pod::probes::ProbeTiming::of(
+                it.readiness_probe.as_ref()?,
+                it,
+            ))
+        });
         probe.is_some_and(|probe| probe.tests_program(self.settings.listen_http))
     }
 }

@@ -22,9 +22,6 @@ pub enum Unmet {
     /// A permission or an object is missing.
     #[error("{0}")]
     Missing(RolloutError),
-    /// The rollout is set up, but the Role predates one of the mounts. The user relies on the canary in that case.
-    #[error("{0}; edits wait until then")]
-    OutdatedRole(RolloutError),
 }
 
 impl From<RolloutError> for Unmet {
@@ -66,15 +63,8 @@ pub async fn read(
     }
     for mount in settings.mounts() {
         let volume = &mount.config_map;
-        match config_map_exists(client, identity, &volume.name).await {
-            Ok(false) if !volume.optional => {
-                return Err(missing("ConfigMap", &volume.name, "create it"));
-            }
-            Ok(_) => {}
-            Err(error) if error.kind == ErrorKind::Rejected => {
-                return Err(Unmet::OutdatedRole(error));
-            }
-            Err(error) => return Err(error.into()),
+        if !config_map_exists(client, identity, &volume.name).await? && !volume.optional {
+            return Err(missing("ConfigMap", &volume.name, "create it"));
         }
     }
     Ok([

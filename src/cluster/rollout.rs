@@ -64,6 +64,7 @@ fn annotation(metadata: &ObjectMeta) -> Option<&str> {
 
 /// An update from [`GroupRollout::watch`].
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[expect(clippy::large_enum_variant, reason = "most values have a state")]
 pub enum StateUpdate {
     /// The current state, or an error of the kind [`ErrorKind::Missing`].
     Seen(Result<StoredState, RolloutError>),

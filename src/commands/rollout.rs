@@ -34,6 +34,14 @@ const MIN_OBSERVATION: Duration = Duration::from_secs(2);
 /// A member writes about twice in a rollout, so repeated conflicts are rare.
 const MAX_ATTEMPTS: usize = 10;
 
+/// How long `kubesup rollout status --wait` waits for a ready Pod to take part, before it asks that Pod for the cause.
+///
+/// A Pod joins within ten seconds after its Role has been applied.
+const SILENCE_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// The exit status of `kubesup rollout status --wait` if a program has not confirmed that it loaded the edit.
+const EXIT_UNCONFIRMED: i32 = 3;
+
 /// Shows or controls the rollout.
 pub async fn rollout(arguments: Arguments, process_env: ProcessEnv) -> Result<i32, StartError> {
     exit_code(Box::pin(execute(&arguments, &process_env)).await)
@@ -97,7 +105,11 @@ async fn wait(
         return Ok(EXIT_FAILURE);
     }
     print_new(report.lines(), &mut printed)?;
-    Ok(0)
+    Ok(if report.phase() == Phase::Unconfirmed {
+        EXIT_UNCONFIRMED
+    } else {
+        0
+    })
 }
 
 /// Prints each step, and returns the first report with a result that was read after `earliest`.
@@ -106,6 +118,7 @@ async fn poll(
     earliest: Instant,
     printed: &mut Vec<String>,
 ) -> Result<Report, Failure> {
+    let mut silent: Option<(String, Instant)> = None;
     loop {
         let is_early = Instant::now() < earliest;
         match group.report().await {
@@ -116,6 +129,20 @@ async fn poll(
             }) => return Err(error.into()),
             Ok(report) if report.phase() == Phase::Progressing => {
                 print_new(report.lines(), printed)?;
+                if let Some(problem) = report.fatal_problem() {
+                    return Err(Failure::Query(problem.to_string()));
+                }
+                let previous = silent.take();
+                if let Some(pod) = report.silent_pod() {
+                    let mut since = previous
+                        .filter(|it| it.0 == pod)
+                        .map_or_else(Instant::now, |it| it.1);
+                    if since.elapsed() >= SILENCE_TIMEOUT {
+                        Box::pin(group.explain_silence(pod)).await?;
+                        since = Instant::now();
+                    }
+                    silent = Some((pod.to_owned(), since));
+                }
             }
             Ok(_) if is_early => {
                 tokio::time::sleep_until(earliest).await;

@@ -31,8 +31,6 @@ pub(super) struct HealthChecks {
     pub(super) next: Option<Duration>,
     /// When the last check that passed began.
     pub(super) passed_since: Option<Duration>,
-    /// When the running check began, if only its readiness probe remains.
-    pub(super) first_step_since: Option<Duration>,
     /// When the next regular check is due. An earlier check is an extra check, which can succeed but never counts as a
     /// failure.
     due: Duration,

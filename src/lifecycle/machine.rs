@@ -38,8 +38,8 @@ pub struct Lifecycle {
     /// Whether actions run immediately, even during shutdown. Set from [`Event::Demote`] until
     /// [`Lifecycle::end_urgency`].
     is_urgent: bool,
-    /// See [`Lifecycle::set_needs_proof`].
-    needs_proof: bool,
+    /// See [`Lifecycle::set_prefers_restart`].
+    prefers_restart: bool,
     stray: Stray,
     awaits: Awaits,
     verification: Verification,
@@ -68,8 +68,6 @@ pub struct Lifecycle {
     deleted_since: Option<Duration>,
     /// When a held stop signal arrived.
     held_since: Option<Duration>,
-    /// When kubesup last forwarded a signal to the program.
-    forwarded_at: Option<Duration>,
     pid_since: u64,
     last_process: Option<LastProcess>,
     last_end: Option<Arc<Ended>>,
@@ -193,7 +191,7 @@ impl Lifecycle {
             rendered_in: EnvironmentDigest::default(),
             applied: Applied::default(),
             is_urgent: false,
-            needs_proof: false,
+            prefers_restart: false,
             stray: Stray::default(),
             awaits: Awaits::default(),
             verification: Verification::default(),
@@ -215,7 +213,6 @@ impl Lifecycle {
             deleted: None,
             deleted_since: None,
             held_since: None,
-            forwarded_at: None,
             pid_since: 0,
             last_process: None,
             last_end: None,
@@ -236,10 +233,10 @@ impl Lifecycle {
         self.environment = environment;
     }
 
-    /// Sets whether the program must prove that it accepts the files of the next render event. A signal proves nothing,
-    /// and neither does a program that watches its own files, so such a program restarts.
-    pub fn set_needs_proof(&mut self, needs_proof: bool) {
-        self.needs_proof = needs_proof;
+    /// Sets whether the next render event restarts a program whose reload reports no result, because the program may
+    /// not be able to reload yet.
+    pub fn set_prefers_restart(&mut self, prefers_restart: bool) {
+        self.prefers_restart = prefers_restart;
     }
 
     /// Returns the externally visible status.
@@ -328,7 +325,7 @@ impl Lifecycle {
         }
         self.reconfigure = Reconfigure::default();
         self.restart_due = None;
-        self.needs_proof = false;
+        self.prefers_restart = false;
         self.cleanup_mode = CleanupMode::Graceful;
         // After a failed write, restoring the files may fail too.
         self.stray.read |= self.stray.is_torn();

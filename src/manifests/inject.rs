@@ -101,7 +101,6 @@ pub fn inject(pod: &mut Pod) -> Result<Injection, NotInjected> {
         tty: original.tty.unwrap_or_default(),
         mounts,
         watch,
-        readiness_probe: None,
     };
     let mut containers = pod.spec.iter_mut().flat_map(|spec| &mut spec.containers);
     if let Some(container) = containers.find(|container| container.name == original.name) {

@@ -217,7 +217,7 @@ impl Metrics {
             rejected: new.add("kubesup_configuration_rejected", "1 if the latest revision was rejected or has failed, otherwise 0", &[], Gauge::default()),
             unapplied: new.add("kubesup_configuration_unapplied", "1 if the files on disk are neither applied nor signaled, for example after a failed reconfigure hook, \
              otherwise 0", &[], Gauge::default()),
-            rollout_phase: new.add("kubesup_rollout_phase", "1 for the phase of the group's rollout (Progressing, Complete or Failed), otherwise 0. Always 0 \
+            rollout_phase: new.add("kubesup_rollout_phase", "1 for the phase of the group's rollout (Progressing, Complete, Unconfirmed or Failed), otherwise 0. Always 0 \
              unless rollout is canary", &["phase"], Family::default()),
             checks: new.add("kubesup_readiness_check", "1 if this /readyz check passes, otherwise 0", &["check"], Family::default()),
             renders: new.add("kubesup_renders_total", "Number of renders, by result: accepted or rejected", &["result"], Family::default()),
@@ -370,7 +370,7 @@ impl Metrics {
         }
         self.rejected.set(i64::from(values.rejected));
         self.unapplied.set(i64::from(values.unapplied));
-        for phase in ["Progressing", "Complete", "Failed"] {
+        for phase in ["Progressing", "Complete", "Unconfirmed", "Failed"] {
             let series = self.rollout_phase.get_or_create(&[("phase", phase)]);
             series.set(i64::from(values.rollout_phase.as_deref() == Some(phase)));
         }

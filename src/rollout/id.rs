@@ -68,6 +68,19 @@ impl TemplateId {
     }
 }
 
+/// The identity of a Pod's template according to its label `pod-template-hash` or `controller-revision-hash`.
+///
+/// Unlike a [`TemplateId`], it is also known for a Pod that is created from a previous template.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct TemplateHash(Digest);
+
+impl TemplateHash {
+    /// Hashes the value of the label.
+    pub fn of(label: &str) -> TemplateHash {
+        TemplateHash(Digest::of([label]))
+    }
+}
+
 /// The first eight characters of a Pod's UID.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(from = "String", into = "String")]

@@ -13,32 +13,41 @@
 //! # Rules
 //!
 //! A [`Slot`] is a member's recorded permission to disrupt its program. A member's *own copy* is the last stable
-//! revision that it ran, or else the revision with which it first became healthy. A member is *down* if its program is
+//! revision that it ran, or else the revision with which it first became healthy and available. A member is *down* if its program is
 //! not healthy or its endpoint is not available.
 //!
 //! 1. **The ConfigMaps are the source of truth.** Until a container has been healthy once, it follows the latest
-//!    revision without a slot. If that revision has failed, it uses its own copy or the stored stable revision. A member
-//!    makes the latest revision the target after a consistent read, so an old edit cannot replace a new edit.
-//! 2. **Kubernetes rolls out a release that changes the Pod template.** During the workload's update, only a failing
+//!    revision without a slot, with the exceptions in rule 2. A member makes the latest revision the target after a
+//!    consistent read, so an old edit cannot replace a new edit.
+//! 2. **A container starts with the stable revision** if the latest revision has failed, belongs to another Pod template,
+//!    or is about to be tried by a working Pod. It uses its own copy, or else the stored copy. If the program exits
+//!    before it was ever healthy, it next starts with the other revision, which proves nothing for the group. A Pod of
+//!    a new template uses the stable revision only in place of a failed revision.
+//! 3. **Kubernetes rolls out a release that changes the Pod template.** During the workload's update, only a failing
 //!    member of the new template applies an edit. If that template is undone, the running members never apply the edit.
 //!    Each edit waits five seconds for an update to begin. A return to the own copy does not wait.
-//! 3. **One canary goes first.** Members delay their writes, so that it is an available follower if possible. An
-//!    available member can replace a canary that was down. If the edit repairs such a canary, the other members that
-//!    are down follow immediately.
-//! 4. **The program must prove that it accepts the edit.** See [`Permission::needs_proof`].
-//! 5. **The other members follow once any member has passed the stability window.** The first of them goes alone. Each
-//!    change and each planned restart needs a slot, which the member frees when it is healthy and ready. A member that
-//!    is not down restarts only if enough other members are available.
-//! 6. **A member that worked before it applied the edit can fail it**, until the rollout is complete. It returns to its
-//!    own copy immediately, and the others follow with slots. A member that was down fails the edit only in place of a
-//!    working canary, and only after `rollout-timeout`. A new container also does so only in place of a working canary,
-//!    and only if another member is available without the edit.
+//! 4. **One canary goes first,** and also tries each edit that arrives before it has finished. Members delay their
+//!    writes, so that it is an available follower if possible. An available member can replace a canary that was down.
+//!    If the edit repairs such a canary, the other members that are down follow immediately.
+//! 5. **The other members follow once any member has been healthy and available for the stability window.** Each change
+//!    and each planned restart needs a slot, which the member frees when it is healthy and ready. A member that is not
+//!    down restarts only if enough other members are available. With [`Control::Files`], a member needs no slot and
+//!    waits for no canary.
+//! 6. **A member that worked before it applied the edit can fail it**, until the rollout has ended. A Pod that stays
+//!    unready fails the edit too. The member returns to its own copy immediately, and the others follow with slots. A
+//!    member that was down fails the edit only in place of a working canary, and only after `rollout-timeout`.
 //! 7. **A failure is not final.** The edit gets another canary after each change of the Pod template, once the new
-//!    Pods are available. While no member of the newest template is available without the edit, one member retries it
-//!    with backoff. Another member takes over after `rollout-timeout` and one window, in case the Pod is at fault.
+//!    Pods are available. If only its reload was refused, those Pods start with it. An edit that was rejected or
+//!    refused also gets another canary after a Secret changes. While no member of the newest template is available
+//!    without the edit, one member retries it with backoff. Another member takes over after `rollout-timeout` and one
+//!    window, in case the Pod is at fault.
 //! 8. **The target becomes stable** one stability window after every available member has it, or when the next edit
-//!    arrives in that window. A revision that is the own copy of all members also becomes stable.
-//! 9. **The stored copy is only for a member that has no other revision to return to.**
+//!    arrives in that window. A revision that is the own copy of all members also becomes stable. In each case, a
+//!    program must have [confirmed](Outcome::Confirmed) the revision. Until then, the target is only
+//!    [delivered](Stage::Delivered): running programs return to it from a later edit, but new programs do not.
+//! 9. **A Secret or a watched file takes a slot too,** unless the member is down. If fewer Pods work afterward, no
+//!    working member loads a Secret or an edit until the group has recovered. A working Pod that a rolling update is
+//!    about to replace loads no Secret.
 //!
 //! A member whose annotations name other ConfigMaps than the state joins after the previous members have left.
 //! Without a usable state, a healthy member keeps its revision, and other members follow the latest revision.
@@ -56,8 +65,9 @@
 //! - **Ask before every planned restart**, including one that applies the permitted revision: set
 //!   [`Local::wants_restart`], and wait for [`Member::may_restart`]. Then step down if necessary, drain and restart,
 //!   even if the permission ends. A restart after an exit, or for a change of leadership, needs no permission.
-//! - **Keep the container running while [`Member::awaits_verdict`]**, even if the program keeps exiting. Otherwise, this
-//!   unavailable Pod can block the canary's restart, and no member fails the edit.
+//! - **Ask before loading a Secret or a watched file:** report [`Secrets::Waiting`], and wait for
+//!   [`Member::may_load_secrets`].
+//! - **Cache [`Member::own_copy`] and [`Member::unproven_start`]** for the next container.
 //! - **Send [`Input::Tick`]** at [`Member::next_deadline`].
 //! - **Log each new element of [`Member::problems`].** [`Member::summary`] provides the status.
 //! - **Keep stepping while the Pod terminates**, so that the member can remove its row.
@@ -88,17 +98,20 @@ mod tests;
 mod workload;
 
 pub use error::{ErrorKind, RolloutError};
-pub use id::{PodId, SnapshotId, TemplateId};
+pub use id::{PodId, SnapshotId, TemplateHash, TemplateId};
 pub use kubesup_settings::MaxUnavailable;
 pub use member::Member;
 pub use message::{
-    Cause, Event, Health, Input, Local, MemberConfig, Output, Permission, Progress, Request,
-    Response, RolloutWatchUpdate,
+    Cause, Control, Event, Health, Input, Local, MemberConfig, Output, Permission, Progress,
+    Request, Response, RolloutWatchUpdate, Secrets,
 };
 pub use patch::Patch;
 pub use settings::Settings;
 pub use snapshot::{ConfigMapSnapshot, Contents, MAX_SNAPSHOT_BYTES, SnapshotError, snapshot_key};
-pub use state::{Canary, CommandError, Failure, Group, Phase, Row, Slot, Stage, State, StateError};
+pub use state::{
+    Canary, CommandError, Failure, Group, Outcome, Phase, Row, Slot, StableTemplate, Stage, State,
+    StateError,
+};
 pub use summary::{MAX_MEMBERS, MemberSummary, Peer, Problem, Summary, Wait};
 pub use workload::{Owner, Update, Workload, WorkloadKind, WorkloadRef};
 

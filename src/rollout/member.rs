@@ -1,7 +1,8 @@
-//! Implements one member's state machine. This file records the inputs, `select` chooses the revision, and `plan`
-//! computes the next write.
+//! Implements one member's state machine. This file records the inputs, `select` chooses the revision, `secrets`
+//! decides when a Secret may be loaded, and `plan` computes the next write.
 
 mod plan;
+mod secrets;
 mod select;
 
 use std::time::Duration;
@@ -9,9 +10,9 @@ use std::time::Duration;
 use crate::client::{Client, Urgency, Watch};
 use crate::roster::Roster;
 use crate::{
-    ConfigMapSnapshot, Event, Group, Health, Input, Local, MemberConfig, Output, Owner, Peer,
-    Permission, Phase, Problem, Progress, Request, Row, Slot, SnapshotId, Stage, Summary,
-    TemplateId, Workload,
+    Cause, ConfigMapSnapshot, Control, Event, Failure, Group, Health, Input, Local, MemberConfig,
+    Output, Owner, Peer, Permission, Phase, Problem, Progress, Request, Row, Secrets, Slot,
+    SnapshotId, Stage, Summary, TemplateId, Workload,
 };
 
 /// The delay between the writes of members with consecutive ranks.
@@ -26,9 +27,9 @@ const LEADER_DELAY: Duration = Duration::from_secs(1);
 /// Helm and kubectl apply the ConfigMaps of a release before its workload.
 const RELEASE_DELAY: Duration = Duration::from_secs(5);
 
-/// The delay before the failure of a new container can count against an edit.
-/// An available member has become the canary by then, if one may go first.
-const CANARY_DELAY: Duration = Duration::from_secs(8);
+/// How long the first start waits for the workload, which shows whether the latest revision belongs to this Pod.
+/// The watch of the workload starts together with the watch of the state.
+const WORKLOAD_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// How long a member keeps a reload slot while it waits for a restart that the group cannot afford.
 /// If the program has reloaded instead, it has passed a health check by then.
@@ -46,18 +47,28 @@ pub struct Member {
     roster: Roster,
     /// `None` until the first report.
     owner: Option<Owner>,
-    /// The workload's Pod template when this Pod first read it.
+    /// This Pod's template if the state names it, or else the workload's template when this Pod first read it.
     template: Option<TemplateId>,
     client: Client,
     history: ContainerHistory,
+    /// Whether a previous container of this Pod has joined the group.
+    has_restarted: bool,
     attempt: Option<Attempt>,
     own_copy: Option<OwnCopy>,
+    /// The last revision that the program confirmed.
+    confirmed: Option<ConfigMapSnapshot>,
+    /// An unconfirmed revision whose rollout has ended. The running program returns to it instead of the own copy.
+    delivered: Option<ConfigMapSnapshot>,
+    /// The last revision with which the program failed before it was ever healthy.
+    exited_with: Option<SnapshotId>,
     /// A failure on this member that the state does not reflect yet.
-    failed: Option<(SnapshotId, String)>,
+    failed: Option<(SnapshotId, Failure)>,
+    /// The failed target, and [`Local::secret_changes`] when this member first observed the failure.
+    secrets_at_failure: Option<(SnapshotId, u64)>,
     /// A revision that this member could not apply, because its restart would have left too few members available.
     needs_restart: Option<SnapshotId>,
-    /// Whether the planned restart may proceed without a slot.
-    is_restart_overdue: bool,
+    /// Whether the planned restart or the Secret may proceed without a slot.
+    is_overdue: bool,
     /// The number of retries of a failed edit since the program was last healthy.
     retries: u32,
     since: Since,
@@ -68,6 +79,9 @@ pub struct Member {
 enum ContainerHistory {
     New,
     Healthy,
+    /// The Pod has also been available.
+    Available,
+    /// Both have lasted for a stability window.
     Verified,
 }
 
@@ -81,8 +95,21 @@ struct Attempt {
     since: Duration,
     /// Whether the member was down when it selected the revision.
     was_down: bool,
-    /// Whether the member has been healthy and available with the revision.
-    has_worked: bool,
+    /// When the program had loaded the revision.
+    loaded_at: Option<Duration>,
+    milestone: Milestone,
+    /// Whether [`Output::Exit`] was sent.
+    has_exited: bool,
+}
+
+/// The furthest point that an attempt has reached.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+enum Milestone {
+    Selected,
+    /// The member has been healthy and available.
+    Worked,
+    /// The member has been so for a whole stability window.
+    Verified,
 }
 
 /// Why a member selected a revision.
@@ -92,6 +119,8 @@ enum Reason {
     Start,
     /// The member changed the revision of a running program.
     Edit,
+    /// The member changed only the files.
+    Follow,
     /// The member retries an edit that is still marked as failed.
     Retry,
     /// The previous revision did not work on this member.
@@ -111,8 +140,14 @@ struct OwnCopy {
 struct Since {
     /// The latest revision is unchanged.
     latest: Duration,
+    /// The watch of the state works, so this member probably knows whether it is available.
+    live: Option<Duration>,
     /// The program is healthy and available with the permitted revision.
     ready: Option<Duration>,
+    /// The program has loaded the permitted revision and has not failed, but the Pod is not available.
+    unready: Option<Duration>,
+    /// A change to the Secrets is waiting or loading.
+    secrets: Option<Duration>,
     /// The program is failing with the permitted revision.
     failing: Option<Duration>,
     /// This member holds a slot, and whether it was down when it received the slot.
@@ -133,14 +168,18 @@ impl Attempt {
         self.permission.config_maps.revision()
     }
 
+    fn has_worked(&self) -> bool {
+        self.milestone >= Milestone::Worked
+    }
+
     /// Returns whether the program worked before or after it applied the revision in place.
     fn is_witness(&self) -> bool {
-        self.reason == Reason::Edit && (!self.was_down || self.has_worked)
+        self.reason == Reason::Edit && (!self.was_down || self.has_worked())
     }
 
     /// Returns whether the program has yet to recover from a revision that failed on this member.
     fn is_recovering(&self) -> bool {
-        self.reason == Reason::Return && !self.has_worked
+        self.reason == Reason::Return && !self.has_worked()
     }
 }
 
@@ -155,11 +194,16 @@ impl Member {
             template: None,
             client: Client::default(),
             history: ContainerHistory::New,
+            has_restarted: false,
             attempt: None,
             own_copy: None,
+            confirmed: None,
+            delivered: None,
+            exited_with: None,
             failed: None,
+            secrets_at_failure: None,
             needs_restart: None,
-            is_restart_overdue: false,
+            is_overdue: false,
             retries: 0,
             since: Since::default(),
         }
@@ -173,13 +217,19 @@ impl Member {
             events.extend(self.select(now));
             self.track_conditions(now);
         }
-        if self.restart_deadline().is_some_and(|at| at <= now) {
-            self.is_restart_overdue = true;
+        if self.slot_deadline().is_some_and(|at| at <= now) {
+            self.is_overdue = true;
             events.push(Event::SlotTimeout);
         }
-        let request = self.schedule(now).map(Output::Request);
-        let events = events.into_iter().map(Output::Event);
-        events.chain(request).collect()
+        let mut outputs: Vec<_> = events.into_iter().map(Output::Event).collect();
+        outputs.extend(self.schedule(now).map(Output::Request));
+        if self.exit_deadline().is_some_and(|at| at <= now)
+            && let Some(attempt) = &mut self.attempt
+        {
+            attempt.has_exited = true;
+            outputs.push(Output::Exit);
+        }
+        outputs
     }
 
     /// Returns the ConfigMaps that the service must use, or `None` if it must wait.
@@ -188,9 +238,15 @@ impl Member {
     }
 
     /// Returns the revision that this member returns to if an edit fails: the last stable revision that it ran, or else
-    /// the revision with which it first became healthy. The service caches it for the next container.
+    /// the revision with which it first became healthy and available. The service caches it for the next container.
     pub fn own_copy(&self) -> Option<&ConfigMapSnapshot> {
         self.own_copy.as_ref().map(|own| &own.config_maps)
+    }
+
+    /// Returns the revision of a program that has never been healthy. The service caches it for the next container.
+    pub fn unproven_start(&self) -> Option<SnapshotId> {
+        let start = self.permitted().or(self.local.previous_start);
+        start.filter(|_| self.history == ContainerHistory::New)
     }
 
     /// Returns the last known state of the group, unless it describes other ConfigMaps.
@@ -218,7 +274,7 @@ impl Member {
         let (since, settings) = (self.since, self.config.settings);
         let after = |start: Option<Duration>, delay| start?.checked_add(delay);
         let attempt = self.attempt.as_ref();
-        let unfinished = attempt.filter(|attempt| !attempt.has_worked);
+        let unfinished = attempt.filter(|attempt| !attempt.has_worked());
         let timers = [
             Some(since.latest + RELEASE_DELAY),
             after(since.ready, self.min_ready()),
@@ -226,9 +282,15 @@ impl Member {
             after(since.restart, settings.timeout),
             after(since.spread.map(|(_, at)| at), settings.stability_window),
             after(unfinished.map(|attempt| attempt.since), settings.timeout),
-            after(unfinished.map(|attempt| attempt.since), CANARY_DELAY),
+            Some(since.latest + WORKLOAD_TIMEOUT),
+            after(since.ready, settings.stability_window),
+            after(since.live, settings.stability_window),
+            after(since.secrets, RELEASE_DELAY),
+            after(since.secrets, settings.timeout),
+            self.readiness_deadline(),
+            self.exit_deadline(),
             after(unfinished.map(|attempt| attempt.since), CHECK_DELAY),
-            self.restart_deadline(),
+            self.slot_deadline(),
             self.retry_deadline(),
         ];
         let timers = timers.into_iter().flatten();
@@ -255,6 +317,20 @@ impl Member {
         problems.extend(self.client.error().cloned().map(Problem::Request));
         if let Some(Owner::Unreadable(error)) = &self.owner {
             problems.push(Problem::Workload(error.clone()));
+        }
+        if self.config.control != Control::Full
+            && let (Some(latest), Some(permission)) = (&self.local.latest, self.permission())
+            && self.has_failed(latest.revision())
+        {
+            let (before, after) = (permission.config_maps.contents(), latest.contents());
+            let mut edited = self.config.config_maps.clone();
+            edited.retain(|name| before.get(name) != after.get(name));
+            if edited.len() > 1 {
+                problems.push(Problem::HeldTogether(edited));
+            }
+        }
+        if self.local.secrets == Secrets::Waiting && self.is_being_replaced() {
+            problems.push(Problem::SecretHeld);
         }
         if let Some(group) = &self.client.state().group {
             if self.group().is_none() && !self.is_workload_updating() {
@@ -288,8 +364,15 @@ impl Member {
                 if is_first && let Some(row) = self.row().copied() {
                     // The previous container wrote this row, and may have started before a template change.
                     self.template = row.template.or(self.template);
-                    let reason = "the container exited after it had applied the revision";
-                    self.failed = row.exit_fails.then(|| (row.revision, reason.to_owned()));
+                    self.has_restarted = true;
+                    let cause = self.local.exit_cause.as_ref().map(|it| format!("; {it}"));
+                    let reason = format!(
+                        "the container exited during or after the reload{}",
+                        cause.unwrap_or_default()
+                    );
+                    self.failed = row
+                        .exit_fails
+                        .then(|| (row.revision, self.own_failure(&reason, Cause::Exit)));
                 }
             }
             Input::Response(response) => return self.client.receive(self.config.id, response, now),
@@ -304,33 +387,109 @@ impl Member {
         let group = self.client.state().group.as_ref();
         self.roster.refresh(self.config.id, group, is_live, now);
 
-        let progress = self.progress();
-        let is_verified = progress == Some(&Progress::Verified);
-        let is_ready = (is_verified || progress == Some(&Progress::Healthy)) && !self.is_down();
-        let has_failed = matches!(progress, Some(Progress::Failed(..)));
-        let is_failing = has_failed && self.local.health == Health::Failing;
-        track(&mut self.since.ready, is_ready, now);
-        track(&mut self.since.failing, is_failing, now);
-        if is_verified {
-            self.history = ContainerHistory::Verified;
-        } else if self.local.health == Health::Healthy {
-            self.history = self.history.max(ContainerHistory::Healthy);
+        if let Some(template) = self.stable_template() {
+            self.template = Some(template);
         }
-        if is_ready && let Some(attempt) = &mut self.attempt {
-            attempt.has_worked = true;
+
+        let progress = self.progress();
+        let is_healthy = matches!(progress, Some(Progress::Healthy | Progress::Verified));
+        let has_failed = matches!(progress, Some(Progress::Failed(..)));
+        let is_confirmed = self.permitted().is_some() && self.local.confirmed == self.permitted();
+        let is_loaded = is_healthy || (is_confirmed && !has_failed);
+        let is_ready = is_healthy && !self.is_down();
+        let is_unready =
+            is_loaded && !self.local.wants_restart && !self.roster.is_available(self.config.id);
+        let is_failing = has_failed && self.local.health == Health::Failing;
+        track(&mut self.since.live, is_live, now);
+        track(&mut self.since.ready, is_ready, now);
+        track(&mut self.since.unready, is_unready, now);
+        track(&mut self.since.failing, is_failing, now);
+        let history = if self.has_passed_window(now) {
+            ContainerHistory::Verified
+        } else if !self.is_down() {
+            ContainerHistory::Available
+        } else if self.local.health == Health::Healthy {
+            ContainerHistory::Healthy
+        } else {
+            ContainerHistory::New
+        };
+        self.history = self.history.max(history);
+        let reached = if self.has_passed_window(now) {
+            Milestone::Verified
+        } else if is_ready {
+            Milestone::Worked
+        } else {
+            Milestone::Selected
+        };
+        if let Some(attempt) = &mut self.attempt {
+            attempt.milestone = attempt.milestone.max(reached);
+            if is_loaded {
+                attempt.loaded_at.get_or_insert(now);
+            }
+            if is_confirmed {
+                self.confirmed = Some(attempt.permission.config_maps.clone());
+            }
+        }
+        if is_ready {
             self.retries = 0;
         }
+        self.track_secrets(now);
 
         let has_slot = self.row().is_some_and(|row| row.slot.is_some());
         self.since.slot = has_slot.then(|| self.since.slot.unwrap_or((now, self.is_down())));
-        if !self.local.wants_restart {
-            self.is_restart_overdue = false;
+        if !self.local.wants_restart && self.local.secrets == Secrets::Settled {
+            self.is_overdue = false;
         }
         track(&mut self.since.restart, self.local.wants_restart, now);
         self.since.spread = match (self.spread_target(), self.since.spread) {
             (Some(target), Some((previous, at))) if target == previous => Some((target, at)),
             (target, _) => target.map(|target| (target, now)),
         };
+    }
+
+    /// Returns whether the program has been healthy, and the whole Pod ready, for the last stability window.
+    fn has_passed_window(&self, now: Duration) -> bool {
+        let window = self.config.settings.stability_window;
+        let has_lasted =
+            |since: Option<Duration>| since.is_some_and(|at| at.saturating_add(window) <= now);
+        self.progress() == Some(&Progress::Verified)
+            && has_lasted(self.since.ready)
+            && has_lasted(self.since.live)
+    }
+
+    /// Returns when a Pod that is not ready with the permitted revision has failed.
+    fn readiness_deadline(&self) -> Option<Duration> {
+        let (attempt, timeout) = (self.attempt.as_ref()?, self.config.settings.timeout);
+        let recovery = match self.config.control {
+            Control::Reload { recovery } => recovery.min(timeout),
+            // A restarted program can take long to pass the kubelet's probes.
+            Control::Full | Control::Files => timeout,
+        };
+        let deadline = self.since.unready?.saturating_add(recovery);
+        match (attempt.milestone, attempt.loaded_at, self.since.live) {
+            // A Pod that keeps switching between ready and unready would never get a verdict.
+            (Milestone::Selected | Milestone::Worked, Some(loaded_at), Some(live)) => {
+                Some(deadline.min(loaded_at.max(live).saturating_add(timeout)))
+            }
+            _ => Some(deadline),
+        }
+    }
+
+    /// Returns when a labeled Pod that has not recovered from a failed edit needs a new container.
+    fn exit_deadline(&self) -> Option<Duration> {
+        let (Control::Reload { recovery }, Some(attempt)) = (self.config.control, &self.attempt)
+        else {
+            return None;
+        };
+        let is_stuck = attempt.is_recovering()
+            && !attempt.has_exited
+            && !self.roster.is_available(self.config.id);
+        is_stuck.then(|| {
+            attempt
+                .loaded_at
+                .unwrap_or(attempt.since)
+                .saturating_add(recovery)
+        })
     }
 
     /// Returns the target if it only has to pass the last stability window.
@@ -351,11 +510,11 @@ impl Member {
     /// Returns whether a planned restart must wait for a slot.
     fn restart_needs_slot(&self) -> bool {
         let is_exempt = self.history == ContainerHistory::New
-            || self.is_restart_overdue
+            || self.is_overdue
             || self.roster.get(self.config.id).is_none()
             || self.attempt.as_ref().is_some_and(Attempt::is_recovering)
             || self.group().is_some_and(|it| it.stage == Stage::Promoted)
-            || (self.local.health == Health::Failing && !self.can_claim());
+            || self.may_fix_without_slot();
         !is_exempt
     }
 
@@ -368,18 +527,32 @@ impl Member {
             && self.roster.peers().len() <= crate::MAX_MEMBERS
     }
 
-    /// Returns the time at which a restart proceeds without a slot, because the state cannot grant one. Members time
-    /// out one after another, because they usually start waiting together.
-    fn restart_deadline(&self) -> Option<Duration> {
-        if self.may_restart() || self.can_claim() {
+    /// Returns the time at which a restart or a Secret proceeds without a slot, because the state cannot grant one.
+    /// Members time out one after another, because they usually start waiting together.
+    fn slot_deadline(&self) -> Option<Duration> {
+        let is_waiting = (self.local.wants_restart && !self.may_restart())
+            || (self.local.secrets == Secrets::Waiting
+                && !self.may_load_secrets()
+                && !self.is_being_replaced());
+        if !is_waiting || self.can_claim() {
             return None;
         }
         let settings = self.config.settings;
         let delay = settings
             .stability_window
             .saturating_mul(self.rank(|_| true));
-        let since = self.since.restart?;
-        since.checked_add(settings.timeout)?.checked_add(delay)
+        self.waiting_since()?
+            .checked_add(settings.timeout)?
+            .checked_add(delay)
+    }
+
+    /// Returns when the planned restart or the Secret began to wait.
+    fn waiting_since(&self) -> Option<Duration> {
+        self.since
+            .restart
+            .into_iter()
+            .chain(self.since.secrets)
+            .min()
     }
 
     /// Returns when this member next switches between a failed edit and the revision that it returned to.
@@ -482,7 +655,19 @@ impl Member {
     }
 
     fn is_own_copy(&self, revision: SnapshotId) -> bool {
-        self.own_copy().map(ConfigMapSnapshot::revision) == Some(revision)
+        let mut copies = self.own_copy().into_iter().chain(&self.delivered);
+        copies.any(|copy| copy.revision() == revision)
+    }
+
+    /// Returns the stable revision's Pod template, if this Pod has that template.
+    fn stable_template(&self) -> Option<TemplateId> {
+        let stable = self.group()?.stable_template?;
+        (Some(stable.hash) == self.config.template_hash).then_some(stable.id)
+    }
+
+    /// Returns whether this may be one of many containers that keep exiting, whatever their revision is.
+    fn may_be_crash_looping(&self) -> bool {
+        self.has_restarted && self.history < ContainerHistory::Verified
     }
 
     /// Returns the progress of the permitted revision.
@@ -505,6 +690,22 @@ impl Member {
 
     fn is_down(&self) -> bool {
         self.local.health != Health::Healthy || !self.roster.is_available(self.config.id)
+    }
+
+    /// Returns whether the program is failing, or its Pod has never been available.
+    fn needs_fix(&self) -> bool {
+        let is_listed = self.roster.get(self.config.id).is_some();
+        self.local.health == Health::Failing
+            || (is_listed && self.history < ContainerHistory::Available)
+    }
+
+    /// Returns whether a change may be the fix that this member needs, and no slot can be granted for it.
+    fn may_fix_without_slot(&self) -> bool {
+        if self.group().is_none() && *self.client.watch() == Watch::Live {
+            // Only a member that has been available can create the group.
+            return self.needs_fix();
+        }
+        self.local.health == Health::Failing && !self.can_claim()
     }
 
     /// Returns whether this member is down for another reason than the change that it makes with its slot.

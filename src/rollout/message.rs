@@ -2,10 +2,13 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
 
 use crate::{
     ConfigMapSnapshot, Failure, Owner, Patch, Peer, PodId, RolloutError, Settings, SnapshotError,
-    SnapshotId, State, StateError,
+    SnapshotId, State, StateError, TemplateHash,
 };
 
 /// The fixed properties of a member. If one changes, create a new member.
@@ -19,6 +22,24 @@ pub struct MemberConfig {
     pub config_maps: Vec<String>,
     /// This member's settings.
     pub settings: Settings,
+    /// This Pod's revision hash label.
+    pub template_hash: Option<TemplateHash>,
+    /// What kubesup can do with the program.
+    pub control: Control,
+}
+
+/// What kubesup can do with a member's program.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum Control {
+    /// kubesup reloads and restarts the program, as in the user's own image.
+    Full,
+    /// kubesup reloads the program of a labeled Pod. Only the kubelet restarts it.
+    Reload {
+        /// How long the Pod can take to become Ready again after its program has recovered.
+        recovery: Duration,
+    },
+    /// kubesup only writes the files of a labeled Pod, which disrupts nothing.
+    Files,
 }
 
 /// An input to the state machine.
@@ -48,6 +69,16 @@ pub struct Local {
     pub running: Option<ConfigMapSnapshot>,
     /// The previous container's [own copy](crate::Member::own_copy), from the cache.
     pub cached: Option<ConfigMapSnapshot>,
+    /// The previous container's [unproven start](crate::Member::unproven_start), from the cache.
+    pub previous_start: Option<SnapshotId>,
+    /// The likely cause of the previous container's exit, such as `it was OOM-killed`.
+    pub exit_cause: Option<String>,
+    /// The permitted revision, if the program started with it or confirmed its reload.
+    pub confirmed: Option<SnapshotId>,
+    /// The progress of a change to the Secrets or the watched files.
+    pub secrets: Secrets,
+    /// The number of changes to the Secrets and the watched files that this container has observed.
+    pub secret_changes: u64,
     /// A [`Permission::attempt`] and its progress. The member ignores the progress of an earlier attempt.
     pub progress: Option<(u64, Progress)>,
     /// The program's health.
@@ -60,6 +91,18 @@ pub struct Local {
     pub terminating: bool,
 }
 
+/// The progress of a change to the Secrets or the watched files.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
+pub enum Secrets {
+    /// No change is waiting. The last one has passed a health check, or was rejected.
+    #[default]
+    Settled,
+    /// A change waits for [`Member::may_load_secrets`](crate::Member::may_load_secrets).
+    Waiting,
+    /// The service is loading a change, or the program has not passed a health check with it.
+    Loading,
+}
+
 /// The ConfigMaps that the service must use.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Permission {
@@ -67,10 +110,9 @@ pub struct Permission {
     pub config_maps: ConfigMapSnapshot,
     /// A number that changes with each selection. The service then starts to judge the program again.
     pub attempt: u64,
-    /// Whether the program must restart if its reload reports no result. That is the case if no member of a group of
-    /// several has accepted the revision yet, if the revision takes back an edit with which such a member started, or
-    /// if the program never worked with the previous revision.
-    pub needs_proof: bool,
+    /// Whether the program must restart if its reload reports no result, because it never worked with the previous
+    /// revision and may not handle signals yet.
+    pub prefers_restart: bool,
     /// Whether the content comes from the state object, and not from the ConfigMaps.
     pub is_stored: bool,
 }
@@ -90,11 +132,12 @@ pub enum Progress {
 }
 
 /// The kind of a failure.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub enum Cause {
     /// Validation, rendering or the check rejected the revision, so the program still has its previous files.
     Rejected,
-    /// The reload failed twice.
+    /// The program refused the reload, or the revision needs a restart that kubesup cannot perform.
     Reload,
     /// The program exited.
     Exit,
@@ -116,6 +159,7 @@ pub enum Health {
 
 /// The status of the state object. Observations must be in order, so the watch must list with a consistent read.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
+#[expect(clippy::large_enum_variant, reason = "almost every update has a state")]
 pub enum RolloutWatchUpdate {
     /// The object exists. Send this again after the watch has recovered, even if the object is unchanged.
     Present {
@@ -137,6 +181,8 @@ pub enum Output {
     Request(Request),
     /// Log the event, and record it as a Kubernetes Event.
     Event(Event),
+    /// End the container unless it is Ready, because a reload has not repaired what a failed edit broke.
+    Exit,
 }
 
 /// A request to the API server. Every read must be a new, consistent read, which bypasses all caches.
@@ -176,7 +222,9 @@ pub enum Event {
     Failed(SnapshotId, Failure),
     /// This revision became the stable revision.
     Complete(SnapshotId),
-    /// A planned restart proceeds, because it has waited too long for a slot.
+    /// This target has reached all members, but no program has confirmed it.
+    Delivered(SnapshotId),
+    /// A planned restart or a Secret proceeds, because it has waited too long for a slot.
     SlotTimeout,
     /// This member loads the stored copy of this stable revision.
     StoredCopy(SnapshotId),
@@ -189,6 +237,7 @@ impl Event {
             Event::Started(_) => "RolloutStarted",
             Event::Failed(..) => "RolloutFailed",
             Event::Complete(_) => "RolloutComplete",
+            Event::Delivered(_) => "RolloutUnconfirmed",
             Event::SlotTimeout => "RolloutSlotTimeout",
             Event::StoredCopy(_) => "RolloutStoredCopy",
         }
@@ -204,16 +253,20 @@ impl fmt::Display for Event {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Event::Started(revision) => write!(f, "started the rollout of revision {revision}"),
-            Event::Failed(revision, Failure { pod, reason }) => {
+            Event::Failed(revision, Failure { pod, reason, .. }) => {
                 write!(f, "revision {revision} failed on Pod {pod}: {reason}")
             }
             Event::Complete(revision) => write!(f, "revision {revision} is stable"),
+            Event::Delivered(revision) => write!(
+                f,
+                "revision {revision} is delivered, but becomes stable only after a container has started with it"
+            ),
             Event::SlotTimeout => {
-                f.write_str("restarting without a slot, because rollout-timeout has expired")
+                f.write_str("proceeding without a slot, because rollout-timeout has expired")
             }
             Event::StoredCopy(revision) => write!(
                 f,
-                "loading the stored copy of stable revision {revision}, because the latest revision has failed"
+                "loading the stored copy of stable revision {revision}, because the latest revision has failed or is unproven"
             ),
         }
     }

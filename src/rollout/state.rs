@@ -7,10 +7,13 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::id::Digest;
-use crate::{PodId, STATE_ANNOTATION, Settings, SnapshotId, TemplateId, Workload, WorkloadRef};
+use crate::{
+    Cause, Peer, PodId, STATE_ANNOTATION, Settings, SnapshotId, TemplateHash, TemplateId, Workload,
+    WorkloadRef,
+};
 
 /// The version of the JSON format.
-const VERSION: u64 = 2;
+const VERSION: u64 = 3;
 
 /// The content of the state annotation.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
@@ -33,6 +36,8 @@ pub struct Group {
     pub config_maps: Vec<String>,
     /// The revision that a new Pod starts with if the target has failed.
     pub stable: SnapshotId,
+    /// The Pod template with which `stable` is known to work.
+    pub stable_template: Option<StableTemplate>,
     /// The size of the stable revision's snapshot in bytes, or `None` if no snapshot is stored.
     pub snapshot_size: Option<usize>,
     /// The latest revision, as recorded for the group.
@@ -41,11 +46,22 @@ pub struct Group {
     pub stage: Stage,
     /// The member that tries the target first, or that retries it after a failure.
     pub canary: Option<Canary>,
-    /// Whether the target arrived together with a Pod template other than `template`.
+    /// Whether the target arrived together with a Pod template other than `stable_template`.
     pub is_release: bool,
+    /// The number of Pods that worked when a member began to load a Secret. It is kept until that many work again.
+    pub secret_floor: Option<usize>,
     /// The members that have joined.
     #[serde(with = "grouped")]
     pub rows: BTreeMap<PodId, Row>,
+}
+
+/// The two identities of the stable revision's Pod template.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct StableTemplate {
+    /// The identity that a Pod compares with its own label.
+    pub hash: TemplateHash,
+    /// The identity that a Pod compares with the workload.
+    pub id: TemplateId,
 }
 
 /// What the group knows about its target.
@@ -58,6 +74,8 @@ pub enum Stage {
     Repairing,
     /// A member was healthy with the target for the stability window, so all members may follow.
     Proven,
+    /// The rollout has ended, but no program has confirmed the target, so the target is not stable yet.
+    Delivered,
     /// All members apply the target without slots or rollback.
     Promoted,
     /// The target has failed.
@@ -81,6 +99,8 @@ pub struct Failure {
     pub pod: String,
     /// The cause, without the output of the program or any other private text.
     pub reason: String,
+    /// The kind of the failure.
+    pub cause: Cause,
 }
 
 /// The record of one member.
@@ -91,15 +111,32 @@ pub struct Row {
     pub revision: SnapshotId,
     /// The member's slot.
     pub slot: Option<Slot>,
-    /// Whether `revision` is the member's [own copy](crate::Member::own_copy).
+    /// What the program has made of `revision`.
+    pub outcome: Outcome,
+    /// Whether the member returns to `revision` if an edit fails.
     pub is_own_copy: bool,
-    /// Whether an exit of the container fails `revision`: the program worked before it applied the revision in place,
-    /// or the container started with the revision and takes the place of the canary.
+    /// Whether an exit of the container fails `revision`, because the program worked before it applied the revision.
     pub exit_fails: bool,
-    /// The workload's Pod template at the time that the Pod first read it.
+    /// The Pod's template, or else the workload's template at the time that the Pod first read it.
     pub template: Option<TemplateId>,
+    /// The Pod's revision hash label.
+    pub template_hash: Option<TemplateHash>,
     /// The member's settings.
     pub settings: Settings,
+}
+
+/// What a program has made of the revision in its row.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Outcome {
+    /// The Pod has not been healthy and ready with the revision.
+    Pending,
+    /// The Pod has been healthy and ready with the files, but nothing shows that the program loaded them.
+    Unconfirmed,
+    /// The program started with the revision or confirmed its reload, and the Pod has been healthy and ready since.
+    Confirmed,
+    /// The program worked until it loaded a Secret, and has not recovered.
+    Broken,
 }
 
 /// A member's recorded permission to disrupt its program.
@@ -119,6 +156,8 @@ pub enum Phase {
     Progressing,
     /// The target is the stable revision.
     Complete,
+    /// The rollout has ended, but a program has not confirmed that it loaded the target.
+    Unconfirmed,
     /// The target has failed.
     Failed,
 }
@@ -206,21 +245,20 @@ impl State {
         let mut group = self.group.clone().ok_or(CommandError::NoMembers)?;
         if group.failure().is_some() {
             group.begin();
-        } else if group.is_release {
-            // A canary that has already begun must remain the only one.
-            group.is_release = false;
-        } else {
+        } else if !group.is_release {
             return Err(CommandError::NotFailed(group.target));
         }
+        group.is_release = false;
         Ok(State::new(Some(group)))
     }
 
     /// Returns the state after `kubesup rollout promote`. The members apply the target without slots or rollback, even
-    /// during a rolling update, and perform the restarts that are waiting for a slot.
+    /// during a rolling update, and load the Secrets and perform the restarts that are waiting for a slot.
     pub fn promote(&self) -> Result<State, CommandError> {
         let mut group = self.group.clone().ok_or(CommandError::NoMembers)?;
         group.begin();
         group.stage = Stage::Promoted;
+        (group.is_release, group.secret_floor) = (false, None);
         Ok(State::new(Some(group)))
     }
 
@@ -241,9 +279,17 @@ impl Group {
     pub fn phase(&self) -> Phase {
         match self.stage {
             Stage::Failed(_) => Phase::Failed,
-            _ if self.target == self.stable => Phase::Complete,
-            _ => Phase::Progressing,
+            Stage::Delivered => Phase::Unconfirmed,
+            _ if self.target != self.stable => Phase::Progressing,
+            _ if self.has_outcome(self.target, Outcome::Unconfirmed) => Phase::Unconfirmed,
+            _ => Phase::Complete,
         }
+    }
+
+    /// Returns whether a member has this outcome with the revision.
+    pub(crate) fn has_outcome(&self, revision: SnapshotId, outcome: Outcome) -> bool {
+        let mut rows = self.rows.values();
+        rows.any(|row| row.revision == revision && row.outcome == outcome)
     }
 
     /// Returns the failure of the target.
@@ -261,19 +307,27 @@ impl Group {
             return false;
         }
         // If the new edit fails, the members must not also undo an edit that all of them already run.
-        let is_accepted = matches!(self.stage, Stage::Proven | Stage::Promoted);
-        if is_accepted && latest != self.stable && self.common_revision() == Some(self.target) {
+        if self.has_accepted(self.target)
+            && latest != self.stable
+            && self.common_revision() == Some(self.target)
+            && self.has_outcome(self.target, Outcome::Confirmed)
+        {
             self.set_stable(self.target);
         }
-        self.target = latest;
+        // A canary that still has the previous edit also tries this one, so that no second Pod has an unproven edit.
+        let canary = self.canary.filter(|canary| {
+            let row = self.rows.get(&canary.pod);
+            !canary.was_down && row.is_some_and(|row| !row.is_own_copy)
+        });
+        (self.target, self.is_release) = (latest, false);
         self.begin();
+        self.canary = canary;
         true
     }
 
     /// Begins a new attempt to roll out the target.
     pub(crate) fn begin(&mut self) {
         self.canary = None;
-        self.is_release = false;
         self.stage = if self.target == self.stable {
             Stage::Proven
         } else {
@@ -283,13 +337,16 @@ impl Group {
 
     /// Returns whether the workload has returned to its previous Pod template, and the target has not.
     pub(crate) fn is_undone(&self, workload: &Workload) -> bool {
-        self.is_release && self.template == Some(workload.template)
+        self.is_release && self.stable_template.map(|it| it.id) == Some(workload.template)
     }
 
-    /// Returns whether a program has shown that it accepts `revision`, or the user has promoted it.
+    /// Returns whether `revision` has passed its canary, or the user has promoted it.
     pub(crate) fn has_accepted(&self, revision: SnapshotId) -> bool {
-        let is_open = matches!(self.stage, Stage::Canary | Stage::Failed(_));
-        revision == self.stable || (revision == self.target && !is_open)
+        let has_passed = matches!(
+            self.stage,
+            Stage::Proven | Stage::Delivered | Stage::Promoted
+        );
+        revision == self.stable || (revision == self.target && has_passed)
     }
 
     /// Returns whether a member can still fail `revision`.
@@ -307,16 +364,41 @@ impl Group {
             .then_some(revision)
     }
 
-    /// Makes `revision` stable. The members that run it make it their own copy, so their rows change in the same write.
+    /// Makes `revision` stable.
     pub(crate) fn set_stable(&mut self, revision: SnapshotId) {
         if self.stable != revision {
             (self.stable, self.snapshot_size) = (revision, None);
         }
+        self.is_release &= revision != self.target;
+        self.end_trial(revision);
+    }
+
+    /// Records that the members that run `revision` can no longer fail it, and return to it from later edits.
+    pub(crate) fn end_trial(&mut self, revision: SnapshotId) {
         for row in self.rows.values_mut() {
             if row.revision == revision {
                 (row.is_own_copy, row.exit_fails) = (true, false);
             }
         }
+    }
+
+    /// Returns how many of the peers are available, and not broken by a Secret.
+    pub(crate) fn working(&self, peers: &[Peer]) -> usize {
+        let is_broken = |id| {
+            self.rows
+                .get(id)
+                .is_some_and(|row| row.outcome == Outcome::Broken)
+        };
+        let working = peers
+            .iter()
+            .filter(|peer| peer.is_available() && !is_broken(&peer.id));
+        working.count()
+    }
+
+    /// Returns whether fewer Pods work than before a member loaded a Secret.
+    pub(crate) fn is_below_floor(&self, peers: &[Peer], desired: usize) -> bool {
+        self.secret_floor
+            .is_some_and(|floor| self.working(peers) < floor.min(desired))
     }
 
     /// Returns how many of this many members may hold a slot. The strictest setting of any member applies.

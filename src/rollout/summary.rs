@@ -3,8 +3,8 @@
 use std::fmt;
 
 use crate::{
-    Group, Phase, PodId, RolloutError, Row, Settings, SnapshotError, SnapshotId, Stage, State,
-    StateError, Update, Workload,
+    Group, Outcome, Phase, PodId, RolloutError, Row, Settings, SnapshotError, SnapshotId, Stage,
+    State, StateError, Update, Workload,
 };
 
 /// The maximum number of members in a group that uses `rollout: canary`.
@@ -82,6 +82,10 @@ pub enum Wait {
         /// The desired number of Pods.
         desired: usize,
     },
+    /// These members have the target's files, but their program has not worked with them.
+    Load(Vec<String>),
+    /// A Secret has broken these Pods, so no other member changes.
+    Secret(Vec<String>),
     /// These members can apply the target.
     Claim(Vec<String>),
     /// These members still run the failed target.
@@ -134,7 +138,14 @@ impl fmt::Display for Wait {
                 "{} to become healthy and ready within rollout-timeout; if this lasts, check the Pod's log",
                 Names(pods)
             ),
-            Wait::Canary(pod) => write!(f, "the canary {pod} to pass the stability window"),
+            Wait::Canary(pod) => write!(f, "the canary {pod} to pass the stability window, which each edit restarts"),
+            Wait::Load(pods) => write!(f, "{} to load the revision; if this lasts, check the log", Names(pods)),
+            Wait::Secret(pods) => write!(
+                f,
+                "{} to recover from a change to a Secret or a watched file; fix that change, or run kubesup rollout \
+                 promote to load it on the other Pods",
+                if pods.is_empty() { "a Pod".to_owned() } else { Names(pods).to_string() }
+            ),
             Wait::Unavailable(pods) => write!(f, "{} to become available; {FIX}", Names(pods)),
             Wait::Replicas { available, desired } => write!(
                 f,
@@ -171,6 +182,17 @@ pub enum Problem {
     /// The workload cannot be read.
     #[error("{0}; kubesup assumes that no rolling update is in progress")]
     Workload(RolloutError),
+    /// The failed revision of a labeled Pod changes these ConfigMaps.
+    #[error(
+        "the edits of the ConfigMaps {} wait together, because they have failed as one revision; to update a mount on its own, add its path to kubesup.dev/watch",
+        .0.join(", ")
+    )]
+    HeldTogether(Vec<String>),
+    /// A Secret waits, because this Pod has an old template.
+    #[error(
+        "a change to a Secret or a watched file waits, because the rolling update replaces this Pod; finish or undo the update, or run kubesup rollout promote"
+    )]
+    SecretHeld,
     /// Two members have these settings.
     #[error(
         "members have different rollout settings ({0}, and {1}), so the lowest rollout-max-unavailable applies; use the same settings in all Pods"
@@ -199,11 +221,7 @@ impl Summary {
             .collect();
         members.sort_by(|a, b| a.name.cmp(&b.name));
         let waiting = match group {
-            Some(group) => {
-                let canary = group.canary.map(|canary| canary.pod);
-                let canary = peers.iter().find(|peer| Some(peer.id) == canary);
-                wait(group, &members, canary, workload)
-            }
+            Some(group) => wait(group, &members, peers, workload),
             None => Some(Wait::Join),
         };
         Summary {
@@ -215,7 +233,7 @@ impl Summary {
     }
 
     /// Returns the outcome for the revision of the live ConfigMaps. It is `Complete` only if that revision is stable,
-    /// no update is in progress, and the desired number of Pods is available with the revision.
+    /// no update is in progress, and the desired number of Pods is available and has confirmed the revision.
     pub fn phase_of(&self, live: SnapshotId) -> Phase {
         let Some(group) = self.group.as_ref().filter(|group| group.target == live) else {
             return Phase::Progressing;
@@ -233,7 +251,7 @@ impl Summary {
 fn wait(
     group: &Group,
     members: &[MemberSummary],
-    canary: Option<&Peer>,
+    peers: &[Peer],
     workload: Option<&Workload>,
 ) -> Option<Wait> {
     let names = |filter: &dyn Fn(&MemberSummary) -> bool| -> Vec<String> {
@@ -253,6 +271,10 @@ fn wait(
             return Some(Wait::Undone);
         }
     }
+    let canary = group.canary.map(|canary| canary.pod);
+    let canary = peers.iter().find(|peer| Some(peer.id) == canary);
+    let desired = workload.map_or(members.len().max(1), |workload| workload.replicas);
+    let outcome = |member: &MemberSummary| member.row.map(|row| row.outcome);
     let holders = names(&|member| member.row.is_some_and(|row| row.slot.is_some()));
     if group.phase() == Phase::Failed {
         let affected = names(&|member| has_target(member) == Some(true));
@@ -273,10 +295,14 @@ fn wait(
         return Some(Wait::Canary(canary.name.clone()));
     }
     let available = members.len() - unavailable.len();
-    let desired = workload.map_or(members.len().max(1), |workload| workload.replicas);
+    let pending = names(&|member| member.available && outcome(member) == Some(Outcome::Pending));
     let behind = names(&|member| member.available && has_target(member) == Some(false));
     let newcomers = names(&|member| member.available && member.row.is_none());
-    if available < desired && !unavailable.is_empty() {
+    if group.is_below_floor(peers, desired) {
+        Some(Wait::Secret(names(&|member| {
+            !member.available || outcome(member) == Some(Outcome::Broken)
+        })))
+    } else if available < desired && !unavailable.is_empty() {
         Some(Wait::Unavailable(unavailable))
     } else if available < desired {
         Some(Wait::Replicas { available, desired })
@@ -284,6 +310,8 @@ fn wait(
         Some(Wait::Claim(behind))
     } else if !newcomers.is_empty() {
         Some(Wait::Newcomers(newcomers))
+    } else if !pending.is_empty() {
+        Some(Wait::Load(pending))
     } else {
         (group.phase() == Phase::Progressing).then_some(Wait::Completion)
     }

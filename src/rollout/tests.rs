@@ -2,6 +2,7 @@
 
 mod faults;
 mod formats;
+mod labeled;
 mod model;
 mod rules;
 mod world;

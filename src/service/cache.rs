@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use k8s_openapi::api::core::v1::Pod;
+use kubesup_rollout::SnapshotId;
 use kubesup_state::{CachedState, ClusterState, Inputs, RevisionId};
 use serde::{Deserialize, Serialize};
 
@@ -55,6 +56,8 @@ pub struct UnverifiedRevision {
     pub attempts: u32,
     /// Whether kubesup rolled the revision back.
     pub is_failed: bool,
+    /// The ConfigMaps with which a rollout started a program that has never been healthy.
+    pub unproven_start: Option<SnapshotId>,
 }
 
 /// The failure counts of a change, which outlive the container.

@@ -19,8 +19,10 @@ mod current;
 mod intake;
 mod message;
 mod min_members;
+mod probes;
 mod revisions;
 mod schedule;
+mod secrets;
 mod start_gate;
 mod startup;
 mod status;
@@ -41,10 +43,13 @@ use kubesup_settings::Settings;
 pub(crate) use message::{
     Conclusion, Delivery, DeliveryKind, Facts, Grant, Input, Output, RestartTurn,
 };
+use probes::ProbeCopies;
+pub use probes::ProbeResults;
 use revisions::{Revision, Revisions};
 use schedule::NextJob;
+use secrets::Admission;
 pub use start_gate::StartGate;
-pub(crate) use startup::EX_CONFIG;
+pub(crate) use startup::{EX_CONFIG, exit_cause};
 use startup::{EX_USAGE, Startup};
 pub(crate) use verifier::Judgment;
 use verifier::Verifier;
@@ -78,6 +83,12 @@ pub(crate) struct Configuration {
     delivered: Option<DiskUpdate>,
     /// The last update that the program loaded.
     loaded: Option<DiskUpdate>,
+    /// The last revision that the program started with, or whose reload it confirmed.
+    confirmed: Option<Revision>,
+    copies: ProbeCopies,
+    admission: Admission,
+    /// The number of observed changes to the Secrets and the watched files.
+    secret_changes: u64,
     /// The rollback target when it last passed the stability window, for the status.
     last_known_good: Option<RevisionInfo>,
     /// The failure after which the rollout has returned to this member's own copy, until the rollback begins.
@@ -109,6 +120,10 @@ impl Configuration {
             demotion: Demotion::Settled,
             delivered: None,
             loaded: None,
+            confirmed: None,
+            copies: ProbeCopies::default(),
+            admission: Admission::default(),
+            secret_changes: 0,
             last_known_good: None,
             rollout_failure: None,
             awaits_restart: false,
@@ -127,8 +142,16 @@ impl Configuration {
             Input::Cache(previous) => self.revisions.continue_after(*previous),
             Input::Package(base) => self.intake.set_package(base, now),
             Input::UserToml(text) => self.intake.set_user_toml(text, now),
-            Input::WatchedFiles(digests) => self.intake.set_watched(digests, now),
             Input::Drifted(paths) => self.current.set_drifted(paths),
+            Input::WatchedFiles(digests) => {
+                self.secret_changes += 1;
+                self.intake.set_watched(digests);
+                if self.revisions.permission().is_none() {
+                    self.intake.admit_watched(now);
+                }
+            }
+            Input::AdmitSecrets => self.admit_secrets(facts),
+            Input::Probed(results) => self.copies.end_round(results),
             Input::Rescanned(text) => {
                 self.intake.set_user_toml(text, now);
                 self.revisions.retry_all();
@@ -188,6 +211,7 @@ impl Configuration {
         if is_due(self.applier.check_deadline()) {
             self.applier.time_out_check(&mut self.outputs);
         }
+        let probes_at = self.run_probe_copies(facts);
         self.verify(facts);
         if !self.applier.is_busy() && self.startup.resume_check(facts.program) {
             self.applier.invalidate();
@@ -196,6 +220,7 @@ impl Configuration {
         if self.applier.is_idle() && !self.revisions.has_held() {
             self.awaits_restart = false;
         }
+        let admission_at = self.follow_admission(facts);
         let start_deadline = self.start_deadline(facts);
         if let Some(timeout) = start_deadline.filter(|at| *at <= now) {
             self.outputs.push(Output::StartTimedOut(timeout));
@@ -211,6 +236,8 @@ impl Configuration {
             self.applier.check_deadline(),
             self.verification_deadline(facts),
             next_job_at,
+            probes_at,
+            admission_at,
             start_deadline,
         ];
         self.due = deadlines.into_iter().flatten().min();
@@ -256,6 +283,16 @@ impl Configuration {
             return;
         };
         let inputs = Arc::clone(&state.inputs);
+        if let Some(latest) = self.latest()
+            && !Arc::ptr_eq(latest, &inputs)
+            && latest
+                .sources
+                .changes(&inputs.sources)
+                .iter()
+                .any(kubesup_state::Part::is_secret)
+        {
+            self.secret_changes += 1;
+        }
         self.revisions
             .observe(Revision { inputs, base }, facts.is_offline(), facts.now());
         self.restore_revisions(facts);

@@ -105,12 +105,14 @@ pub(crate) enum ApplyError {
     RenderTimeout(Duration),
     Check(CheckError),
     Disk(Vec<DiskError>),
+    /// The program of a labeled Pod would have to restart.
+    NeedsRestart,
 }
 
 impl ApplyError {
     /// Returns whether a retry can succeed without a change to the revision or the cluster state.
     pub(crate) fn is_temporary(&self) -> bool {
-        !matches!(self, ApplyError::Config(_))
+        !matches!(self, ApplyError::Config(_) | ApplyError::NeedsRestart)
     }
 
     /// Returns the output of a failed check, if it printed any.
@@ -129,6 +131,11 @@ impl ApplyError {
                 "cannot render the configuration: timed out after {timeout:?}; give kubesup more CPU, or \
                  shorten the loops in the templates"
             )],
+            ApplyError::NeedsRestart => vec![
+                "cannot apply the change: it needs a restart, and only Kubernetes restarts a labeled program; run \
+                 kubectl rollout restart"
+                    .to_owned(),
+            ],
             ApplyError::Check(error) => vec![error.to_string()],
             ApplyError::Disk(errors) => errors.iter().map(DiskError::to_string).collect(),
         };
@@ -153,6 +160,9 @@ pub(crate) enum RevisionError {
         health: Health,
         reason: Option<Arc<str>>,
     },
+    /// A copy of one of the container's probes fails.
+    #[error("{0}")]
+    Probe(Arc<str>),
     #[error("the program did not become healthy within {0:?}")]
     Timeout(Duration),
     /// The rollout state reports a failure. Another Pod wrote the text.
@@ -165,7 +175,9 @@ impl RevisionError {
     pub(crate) fn concerns_health(&self) -> bool {
         match self {
             RevisionError::Exited(notice) => matches!(**notice, Notice::Unhealthy { .. }),
-            RevisionError::Unhealthy { .. } | RevisionError::Timeout(_) => true,
+            RevisionError::Unhealthy { .. }
+            | RevisionError::Probe(_)
+            | RevisionError::Timeout(_) => true,
             _ => false,
         }
     }

@@ -54,7 +54,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 pub use cache::{CacheUpdate, LoadedCache, UnverifiedRevision};
-pub use configuration::StartGate;
+pub use configuration::{ProbeResults, StartGate};
 pub use error::DiskError;
 use kubesup_election::{self as election, ElectionConfig, Moment};
 use kubesup_lifecycle::control::{ControlRequest, ControlResponse};
@@ -65,7 +65,7 @@ pub use kubesup_rollout::{ErrorKind as RolloutErrorKind, RolloutError};
 pub use kubesup_settings::log_record::{Level, LogRecord};
 use kubesup_settings::paths::Paths;
 use kubesup_settings::{Settings, SignalTarget, TerminationLog};
-use kubesup_state::{ClusterState, Store, WatchUpdate};
+use kubesup_state::{ClusterState, LocalPod, Store, WatchUpdate};
 pub use leadership::{ElectionMode, LeaseEvent, LeaseSnapshot};
 pub use paths::{paths, user_toml};
 pub use recorder::MetricUpdate;
@@ -102,6 +102,8 @@ pub enum Input {
     WatchedFiles(Arc<Files>),
     /// The files that another process has changed, if kubesup detects that between two writes.
     Drifted(Vec<String>),
+    /// The response to [`Output::Probe`].
+    Probed(ProbeResults),
     /// The response to [`Output::Rescan`].
     Rescanned(UserToml),
     /// The stored history, in response to [`Output::PersistHistory`]. The first render waits for this input.
@@ -178,6 +180,8 @@ pub enum Output {
     /// Write the files that differ and respond with [`Input::WriteReport`]. Only one write runs at a time, and the
     /// program does not start during a write.
     Write(Write),
+    /// Run the copies of this Pod's probes once, and respond with [`Input::Probed`].
+    Probe(Arc<LocalPod>),
     /// Execute a process command.
     Run(Command),
     /// Forward a signal to the main process.

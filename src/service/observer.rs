@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kubesup_rollout::SnapshotId;
 use kubesup_settings::Settings;
 use kubesup_state::{
     CachedState, ObservedState, PodTermination, Store, WatchError, WatchKey, WatchUpdate,
@@ -37,6 +38,8 @@ pub(crate) struct Observer {
     is_loading: bool,
     /// The cached state, while an offline start is still possible.
     cached: Option<CachedState>,
+    /// The ConfigMaps with which the previous container started, if its program was never healthy.
+    previous_start: Option<SnapshotId>,
     /// Whether the API server was unreachable at the last attempt.
     server_unreachable: bool,
     /// When to stop waiting for the remaining watches.
@@ -52,9 +55,14 @@ impl Observer {
             termination: None,
             is_loading: false,
             cached: None,
+            previous_start: None,
             server_unreachable: false,
             partial_sync_at: None,
         }
+    }
+
+    pub(crate) fn previous_start(&self) -> Option<SnapshotId> {
+        self.previous_start
     }
 
     pub(crate) fn store(&self) -> &Store {
@@ -92,6 +100,7 @@ impl Observer {
         outputs: &mut Vec<Output>,
     ) -> Option<PreviousContainer> {
         self.is_loading = false;
+        self.previous_start = cache.unverified.as_ref().and_then(|it| it.unproven_start);
         let cached = cache.cached?;
         // Two containers in a Pod may share a root directory.
         let own = self.store.container();

@@ -42,12 +42,13 @@ pub(super) fn policy(
             .stop_signal
             .or_else(|| pod.and_then(container_stop_signal))
             .unwrap_or(signal::TERM),
-        check: if settings.has_health_check() {
+        check: if settings.health_check.is_some() {
             CheckKind::Setting
         } else {
             CheckKind::Hook
         },
-        drain: Some(Drain {
+        // The kubelet stops and restarts a labeled program.
+        drain: settings.injection.is_none().then(|| Drain {
             linger: settings.drain_delay,
             max: settings.drain_timeout,
             probe_delay: pod.map_or(Duration::ZERO, |pod| probe_delay(settings, pod)),
@@ -58,7 +59,7 @@ pub(super) fn policy(
 
 /// Returns how long a readiness probe of kubesup takes to notice a drain. A probe of the program never notices it.
 fn probe_delay(settings: &Settings, pod: &LocalPod) -> Duration {
-    match pod.container.readiness_probe {
+    match pod.container.probes.readiness {
         Some(probe) if !probe.tests_program(settings.listen_http) => probe.time_to_fail,
         _ => Duration::ZERO,
     }
@@ -67,6 +68,7 @@ fn probe_delay(settings: &Settings, pod: &LocalPod) -> Duration {
 /// Returns the method that reloads the program.
 fn reconfigure_kind(settings: &Settings) -> ReconfigureKind {
     match settings.reconfigure {
+        _ if !settings.notifies_program() => ReconfigureKind::None,
         None => ReconfigureKind::Hook,
         Some(Reconfigure::Signal(_)) => ReconfigureKind::Signal,
         Some(Reconfigure::Http { .. } | Reconfigure::Exec(_)) => ReconfigureKind::Setting,

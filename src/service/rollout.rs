@@ -12,14 +12,14 @@ use kubesup_lifecycle::status::{Condition, Phase};
 use kubesup_rollout::{
     self as protocol, Cause, ConfigMapSnapshot, ErrorKind, Group, Health, Local, Member,
     MemberConfig, Owner, PodId, Progress, Request, Response, RolloutError, RolloutWatchUpdate,
-    WorkloadRef,
+    SnapshotId, TemplateHash, WorkloadRef,
 };
 use kubesup_settings::{Settings, private};
 use kubesup_state::{ClusterState, Inputs, Members, ObservedState, WatchError, WatchErrorKind};
 pub use status::RolloutStatus;
 
 use crate::configuration::{self, Configuration, Facts, Grant, Judgment};
-use crate::error::RevisionError;
+use crate::error::{ApplyError, RevisionError};
 use crate::{Output, config_maps};
 
 /// An operation on the group's rollout state.
@@ -47,6 +47,7 @@ pub enum RolloutRequest {
 
 /// An event that concerns the group's rollout state.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[expect(clippy::large_enum_variant, reason = "most events have a state")]
 pub enum RolloutEvent {
     /// The watch delivered the state, or found that the object does not exist.
     Seen(RolloutWatchUpdate),
@@ -79,7 +80,11 @@ pub(super) struct Rollout {
     /// The decisions that the configuration last received.
     grant: Grant,
     /// A failure of the latest revision on this member that the state does not show yet.
-    failure: Option<(protocol::SnapshotId, RevisionError)>,
+    failure: Option<(SnapshotId, RevisionError)>,
+    /// The unproven start of the previous container.
+    previous_start: Option<SnapshotId>,
+    /// Whether the member has asked for a new container.
+    wants_exit: bool,
     status: Arc<RolloutStatus>,
     due: Option<Duration>,
 }
@@ -89,6 +94,7 @@ impl Rollout {
     pub(super) fn start(
         settings: &Settings,
         observed: &ObservedState,
+        previous_start: Option<SnapshotId>,
         outputs: &mut Vec<Output>,
     ) -> Option<Rollout> {
         settings.rollout_state_name()?;
@@ -97,7 +103,10 @@ impl Rollout {
             group: settings.group.clone(),
             owner: observed.pod.as_ref().and_then(|pod| pod.owner.clone()),
         }));
-        Some(Rollout::default())
+        Some(Rollout {
+            previous_start,
+            ..Rollout::default()
+        })
     }
 
     fn member(&self) -> Option<&Member> {
@@ -108,9 +117,19 @@ impl Rollout {
         self.due
     }
 
-    /// Returns whether health checks must run often.
-    pub(super) fn is_watching(&self) -> bool {
-        self.member().is_some_and(Member::is_watching)
+    /// Returns the ConfigMaps of a program that has never been healthy.
+    pub(super) fn unproven_start(&self) -> Option<SnapshotId> {
+        self.member().and_then(Member::unproven_start)
+    }
+
+    /// Returns whether the changed Secrets and watched files may be loaded.
+    pub(super) fn may_load_secrets(&self) -> bool {
+        self.member().is_some_and(Member::may_load_secrets)
+    }
+
+    /// Returns, once, that the container must exit unless it is ready.
+    pub(super) fn take_exit(&mut self) -> bool {
+        std::mem::take(&mut self.wants_exit)
     }
 
     /// Passes an event to the member, and keeps it for a later member.
@@ -226,6 +245,8 @@ impl Rollout {
         self.local = Local {
             running: configuration.selected().and_then(snapshot_of),
             cached: configuration.target().and_then(snapshot_of),
+            previous_start: self.previous_start.take(),
+            exit_cause: configuration::exit_cause(facts),
             ..Local::default()
         };
         let (stability_window, timeout) = configuration.verification_times(facts);
@@ -238,6 +259,8 @@ impl Rollout {
                 stability_window,
                 timeout,
             },
+            template_hash: state.pod.template_hash().map(TemplateHash::of),
+            control: configuration.control(facts),
         };
         self.member = Some((config.clone(), Member::new(config)));
         (self.peers, self.grant) = (None, Grant::default());
@@ -276,8 +299,14 @@ impl Rollout {
         let is_restarting = self.local.wants_restart
             && facts.program.is_restart_permitted()
             && health != Health::Starting;
+        let (secrets, secret_changes) = configuration.secrets();
         Local {
             latest,
+            previous_start: self.local.previous_start,
+            exit_cause: self.local.exit_cause.clone(),
+            confirmed: configuration.confirmed(),
+            secrets,
+            secret_changes,
             running: self.local.running.clone(),
             cached: self.local.cached.clone(),
             progress: progress.map(|(attempt, judgment)| (*attempt, to_progress(judgment))),
@@ -308,7 +337,7 @@ impl Rollout {
         let grant = Grant {
             permission: member.permission().cloned(),
             own_copy: member.own_copy().cloned(),
-            awaits_verdict: member.awaits_verdict(),
+            is_watching: member.is_watching(),
         };
         if grant == self.grant {
             return None;
@@ -365,6 +394,10 @@ impl Rollout {
                     })
                 }
                 protocol::Output::Event(event) => Output::Log(status.record(&event)),
+                protocol::Output::Exit => {
+                    self.wants_exit = true;
+                    continue;
+                }
             });
         }
         self.due = member.next_deadline(now);
@@ -380,8 +413,10 @@ fn to_progress(judgment: &Judgment) -> Progress {
         Judgment::Failed(error) => error,
     };
     let cause = match error {
+        RevisionError::Reload(_) | RevisionError::Rejected(ApplyError::NeedsRestart) => {
+            Cause::Reload
+        }
         RevisionError::Rejected(_) => Cause::Rejected,
-        RevisionError::Reload(_) => Cause::Reload,
         _ if error.concerns_health() => Cause::Health,
         _ => Cause::Exit,
     };

@@ -11,6 +11,7 @@ mod views;
 
 use std::time::Duration;
 
+use kubesup_lifecycle::control::ControlRequest;
 use kubesup_lifecycle::suitability::SuitabilityHook;
 use kubesup_lifecycle::{Event, Lifecycle};
 
@@ -25,7 +26,7 @@ use crate::recorder::Recorder;
 use crate::rollout::Rollout;
 use crate::secrets::KnownSecrets;
 use crate::shutdown::ShutdownState;
-use crate::{Clocks, DrainMode, ElectionMode, Input, Output, ServiceParams};
+use crate::{Clocks, DrainMode, ElectionMode, Input, LogRecord, Output, ServiceParams};
 
 /// The maximum interval between checks of the leadership clock.
 ///
@@ -146,10 +147,7 @@ impl Service {
         self.apply_election();
         let has_configured = self.configure(configuration::Input::Tick);
         let has_granted = self.advance_rollout();
-        let mut verification = self.configuration.verification(&self.facts());
-        if self.rollout.as_ref().is_some_and(|it| it.is_watching()) {
-            verification.checks_often = true;
-        }
+        let verification = self.configuration.verification(&self.facts());
         self.lifecycle
             .set_verification(verification, self.clocks.lifecycle);
         // The configuration must follow a new permission before the program restarts.
@@ -165,12 +163,22 @@ impl Service {
         let wants_slot = self.restart_gate.wants_slot();
         let grant = rollout.advance(&self.configuration, &self.facts(), wants_slot, &mut outputs);
         self.outputs.append(&mut outputs);
+        let (admits_secrets, wants_exit) = (rollout.may_load_secrets(), rollout.take_exit());
         self.rollout = Some(rollout);
-        let Some(grant) = grant else {
-            return false;
-        };
-        self.configure(grant);
-        true
+        if wants_exit && !self.facts().store.is_container_ready() {
+            self.log(LogRecord::warn(
+                "the program is still unready after the rollback, ending the container",
+            ));
+            self.feed(Event::Control(ControlRequest::Restart));
+        }
+        let has_changed = grant.is_some() || admits_secrets;
+        for input in grant
+            .into_iter()
+            .chain(admits_secrets.then_some(configuration::Input::AdmitSecrets))
+        {
+            self.configure(input);
+        }
+        has_changed
     }
 
     /// Lets a planned restart proceed as soon as the group allows it. Returns whether it has proceeded.

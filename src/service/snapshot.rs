@@ -214,7 +214,7 @@ impl CurrentConfig {
 
     /// Returns whether the `health-check` setting or hook exists.
     pub fn has_health_check(&self) -> bool {
-        self.settings.has_health_check() || self.package.hooks.contains_key(&Hook::HealthCheck)
+        self.settings.health_check.is_some() || self.package.hooks.contains_key(&Hook::HealthCheck)
     }
 
     /// Returns the Secret values that the program and its hooks can read.

@@ -41,8 +41,6 @@ pub struct Injection {
     /// The mount paths that the kubelet keeps updating. kubesup watches them in addition to the `watch` setting.
     #[serde(default)]
     pub watch: Vec<String>,
-    /// The readiness probe, if kubesup can run it.
-    pub readiness_probe: Option<Probe>,
 }
 
 /// A ConfigMap that the container mounted as a directory.
@@ -84,80 +82,8 @@ pub struct Item {
     pub mode: Option<u32>,
 }
 
-/// A readiness probe.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct Probe {
-    /// The test.
-    #[serde(flatten)]
-    pub action: ProbeAction,
-    /// The delay between the start of the program and the first test.
-    #[serde(default)]
-    pub initial_delay_seconds: u32,
-    /// The interval between tests.
-    #[serde(default = "number::<10>")]
-    pub period_seconds: u32,
-    /// The timeout of one test.
-    #[serde(default = "number::<1>")]
-    pub timeout_seconds: u32,
-    /// The number of consecutive failures that makes the container unready.
-    #[serde(default = "number::<3>")]
-    pub failure_threshold: u32,
-}
-
-/// The test of a probe. A `host` is an IP address or `localhost`, and defaults to the Pod's address.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(
-    rename_all = "camelCase",
-    rename_all_fields = "camelCase",
-    deny_unknown_fields
-)]
-#[expect(missing_docs, reason = "the Kubernetes API documents the fields")]
-pub enum ProbeAction {
-    /// A GET request, which succeeds with a status from 200 to 399.
-    HttpGet {
-        host: Option<String>,
-        port: u16,
-        #[serde(default = "root_path")]
-        path: String,
-        #[serde(default)]
-        scheme: Scheme,
-        #[serde(default)]
-        http_headers: Vec<Header>,
-    },
-    /// A TCP connection.
-    TcpSocket { host: Option<String>, port: u16 },
-    /// A command, which succeeds with status 0.
-    Exec { command: Vec<String> },
-}
-
-/// The scheme of an HTTP probe.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[serde(rename_all = "UPPERCASE")]
-pub enum Scheme {
-    /// Plain HTTP.
-    #[default]
-    Http,
-    /// HTTP over TLS, without verification of the certificate.
-    Https,
-}
-
-/// A request header of an HTTP probe.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Header {
-    /// The name of the header.
-    pub name: String,
-    /// The value of the header.
-    #[serde(default)]
-    pub value: String,
-}
-
 fn number<const N: u32>() -> u32 {
     N
-}
-
-fn root_path() -> String {
-    "/".to_owned()
 }
 
 /// The reason why [`VARIABLE`] is invalid.
@@ -211,10 +137,9 @@ mod tests {
 
     #[test]
     fn omitted_fields_have_kubernetes_defaults() {
-        let short = "{name: a, mounts: [{mountPath: /a, configMap: {name: b}}], readinessProbe: {httpGet: {port: 80}}}";
+        let short = "{name: a, mounts: [{mountPath: /a, configMap: {name: b}}]}";
         let long = "{name: a, terminationGracePeriodSeconds: 30, mounts: [{mountPath: /a, configMap: {name: b, \
-                    optional: false, defaultMode: 420}}], readinessProbe: {httpGet: {port: 80, path: /, scheme: HTTP}, \
-                    periodSeconds: 10, timeoutSeconds: 1, failureThreshold: 3}}";
+                    optional: false, defaultMode: 420}}]}";
         assert_eq!(
             Injection::parse(short).unwrap(),
             Injection::parse(long).unwrap()

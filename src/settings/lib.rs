@@ -121,14 +121,15 @@ impl Settings {
         self.injection.as_ref().map_or(&[], |it| &it.mounts)
     }
 
-    /// Returns the readiness probe that an injected kubesup runs as part of each health check.
-    pub fn readiness_probe(&self) -> Option<&injection::Probe> {
-        self.injection.as_ref()?.readiness_probe.as_ref()
-    }
-
-    /// Returns whether the program has a health check other than the hook.
-    pub fn has_health_check(&self) -> bool {
-        self.health_check.is_some() || self.readiness_probe().is_some()
+    /// Returns whether kubesup tells the program about changed files. Only Kubernetes restarts the program of a labeled
+    /// Pod, so without a reload, kubesup only writes the files.
+    pub fn notifies_program(&self) -> bool {
+        match self.reconfigure {
+            _ if self.injection.is_none() => true,
+            Some(Reconfigure::Restart) => false,
+            Some(_) => true,
+            None => !self.hooks.is_empty() || self.package.is_some(),
+        }
     }
 
     /// Returns whether kubesup contacts the API server from a Pod. With the label alone, it reads only volumes.

@@ -1,23 +1,23 @@
 //! Extracts this Pod's metadata, container and settings layer from the API object.
 
 mod injected;
+pub mod probes;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use k8s_openapi::api::core::v1::{
     Container as ApiContainer, ContainerStatus, Pod, ResourceRequirements,
 };
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
-use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kubesup_rollout::{WorkloadKind, WorkloadRef};
 use kubesup_settings::injection::POLICY_ANNOTATIONS;
 use kubesup_settings::keys::{self, ANNOTATION_PREFIX, Key, KeyScope};
 use kubesup_settings::names::ROLE_LABEL;
 use kubesup_settings::quantity;
-use kubesup_settings::{Layer, Listen, Origin, PodField};
+use kubesup_settings::{Layer, Origin, PodField};
 use serde::{Deserialize, Serialize};
 
+use self::probes::Probes;
 use super::{Part, PodIdentity, Replicas, validate};
 pub use injected::injection;
 
@@ -89,9 +89,9 @@ pub struct Container {
     /// The names of the variables in `env` that come from a `secretKeyRef`, or that expand a possibly secret variable.
     #[serde(skip)]
     pub secret_variables: BTreeSet<String>,
-    /// The readiness probe.
+    /// The probes of this container and of the others in its Pod.
     #[serde(skip)]
-    pub readiness_probe: Option<ReadinessProbe>,
+    pub probes: Probes,
 }
 
 impl Container {
@@ -126,47 +126,6 @@ impl Container {
             container.variables.insert(variable.name.clone());
         }
         container
-    }
-}
-
-/// The readiness probe of a container.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct ReadinessProbe {
-    /// The port of an HTTP or TCP probe.
-    port: Option<i32>,
-    /// The longest time between a failure of the program and the kubelet's verdict.
-    pub time_to_fail: Duration,
-}
-
-impl ReadinessProbe {
-    /// Returns the probe of this container. Omitted fields have the defaults of the Kubernetes API.
-    pub fn of(container: &ApiContainer) -> Option<ReadinessProbe> {
-        let probe = container.readiness_probe.as_ref()?;
-        let http = probe.http_get.as_ref().map(|get| &get.port);
-        let port = match http.or(probe.tcp_socket.as_ref().map(|socket| &socket.port)) {
-            Some(IntOrString::Int(number)) => Some(*number),
-            Some(IntOrString::String(name)) => ports(container).get(name).copied(),
-            None => None,
-        };
-        let value = |field: Option<i32>, default| field.map_or(default, i32::unsigned_abs);
-        let period = Duration::from_secs(value(probe.period_seconds, 10).into());
-        let timeout = Duration::from_secs(value(probe.timeout_seconds, 1).into());
-        let attempts = period
-            .max(timeout)
-            .saturating_mul(value(probe.failure_threshold, 3));
-        Some(ReadinessProbe {
-            port,
-            time_to_fail: attempts + timeout,
-        })
-    }
-
-    /// Returns whether the probe tests the program instead of kubesup, which listens at `listen`.
-    pub fn tests_program(self, listen: Option<Listen>) -> bool {
-        let own = listen.map(|listen| match listen {
-            Listen::Any(port) => port,
-            Listen::At(address) => address.port(),
-        });
-        self.port.is_none() || self.port != own.map(Into::into)
     }
 }
 
@@ -259,6 +218,15 @@ impl LocalPod {
         })
     }
 
+    /// Returns the label with which the workload's controller identifies the Pod's template.
+    pub fn template_hash(&self) -> Option<&str> {
+        let label = match self.owner.as_ref()?.kind {
+            WorkloadKind::Deployment => "pod-template-hash",
+            WorkloadKind::StatefulSet | WorkloadKind::DaemonSet => "controller-revision-hash",
+        };
+        self.labels.get(label).map(String::as_str)
+    }
+
     /// Returns Habitat's `member_id`: the Pod's UID without dashes.
     pub fn member_id(&self) -> String {
         self.uid.replace('-', "")
@@ -331,7 +299,7 @@ fn container(pod: &Pod, identity: &PodIdentity) -> Result<Container, ContainerEr
             .and_then(|lifecycle| lifecycle.stop_signal.clone())
             .or_else(|| status?.stop_signal.clone()),
         probe_grace: probe_grace(found),
-        readiness_probe: ReadinessProbe::of(found),
+        probes: Probes::of(spec, found),
         is_task: is_task(pod, &found.name),
         ..Container::with_environment(found)
     })
@@ -618,8 +586,9 @@ mod tests {
     #[test]
     fn labeled_pod_listens_on_loopback_by_default() {
         let pod = pod(json!({
-            "metadata": {"name": "demo-0", "annotations": {"inject.kubesup.dev/container": "{name: demo}"}},
-            "spec": {"containers": [{"name": "demo", "command": ["kubesup", "run", "--injected=/pod"]}]},
+            "metadata": {"name": "demo-0"},
+            "spec": {"containers": [{"name": "demo", "command": ["kubesup", "run", "--injected=/pod"],
+                "env": [{"name": "KUBESUP_INJECTION", "value": "{name: demo}"}]}]},
         }));
         let own = LocalPod::from_api(&pod, &identity()).expect("a valid Pod");
         let (layer, _) = layer(&pod, &own, &[]);

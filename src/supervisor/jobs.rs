@@ -254,10 +254,7 @@ impl Jobs {
             let output = streams.map(|bytes| String::from_utf8_lossy(bytes).into_owned());
             self.health_output = Some(Arc::new(output));
         }
-        // The kubelet does not write the output of a probe to the container's log either.
-        let is_probe = job == Hook::HealthCheck && service.settings().readiness_probe().is_some();
-        if !is_probe && LogFilter::applies_to(job) && self.log_filter.should_print(job, exit.code())
-        {
+        if LogFilter::applies_to(job) && self.log_filter.should_print(job, exit.code()) {
             self.print_deferred_output(job, &exit, service);
         }
         self.children.retain(|child| child.job != job);

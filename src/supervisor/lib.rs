@@ -32,6 +32,8 @@ pub use dependencies::Dependencies;
 use disk::Disk;
 use disk::mounts::COMPARE_INTERVAL;
 use futures::StreamExt as _;
+use futures::future::LocalBoxFuture;
+use futures::stream::FuturesUnordered;
 use handle::SupervisorChannels;
 pub use handle::{ClusterRequest, Handle};
 use history::HistoryWriter;
@@ -42,7 +44,7 @@ use kubesup_os::process::{self, Signals};
 use kubesup_os::stdio;
 use kubesup_os::{blocking, clock};
 use kubesup_render::package::BasePackage;
-use kubesup_service::{Clocks, Input, Service, Signal};
+use kubesup_service::{Clocks, Input, ProbeResults, Service, Signal};
 use kubesup_settings::Hook;
 use kubesup_settings::LogFormat;
 use kubesup_state::WatchUpdate;
@@ -89,6 +91,8 @@ struct Supervisor {
     worker: Worker,
     jobs: Jobs,
     confirmation: AwaitedConfirmation,
+    /// The running round of the copies of the container's probes.
+    probes: FuturesUnordered<LocalBoxFuture<'static, ProbeResults>>,
     signals: Signals,
     /// The pending response to a drain request.
     draining: Option<oneshot::Receiver<Drained>>,
@@ -172,6 +176,7 @@ impl Supervisor {
             confirmation: AwaitedConfirmation::default(),
             signals: dependencies.signals,
             draining: None,
+            probes: FuturesUnordered::new(),
             history_writer: HistoryWriter::default(),
             termination: TerminationWriter::default(),
             shutdown: dependencies.shutdown,
@@ -241,6 +246,7 @@ impl Supervisor {
         let may_compare = !self.service.settings().mounts().is_empty() && self.writer.is_idle();
         tokio::select! {
             Some((job, ended)) = self.jobs.running.next() => Wake::Ended(job, ended),
+            Some(results) = self.probes.next() => Wake::Input(Input::Probed(results)),
             Some(()) = self.jobs.late_output.next() => Wake::More,
             confirmed = self.confirmation.next() => Wake::Input(Input::Lifecycle(confirmed)),
             drained = drain_response(&mut self.draining) => Wake::Input(Input::Lifecycle(Event::Drained(drained))),

@@ -15,7 +15,7 @@ use tracing::{debug, error, info, warn};
 
 use super::watched_files::WatchedFiles;
 use super::writer::Task;
-use super::{ClusterRequest, Supervisor};
+use super::{ClusterRequest, Supervisor, probe};
 
 impl Supervisor {
     pub(super) fn execute(&mut self, output: Output) {
@@ -25,6 +25,7 @@ impl Supervisor {
             Output::Write(write) => drop(self.writer.submit(Task::Write(write))),
             Output::Check(write) => self.check(write),
             Output::Run(command) => self.run_command(command),
+            Output::Probe(pod) => self.probes.push(Box::pin(probe::copies(pod))),
             Output::Forward { signal, to } => self.jobs.forward(signal, to),
             Output::Drain(uid) => self.drain(uid),
             Output::WatchUserToml(path) if self.service.settings().once => {

@@ -5,14 +5,19 @@ mod tls;
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::sync::Arc;
 
+use futures::future::join_all;
 use http::header::{HeaderMap, HeaderName, HeaderValue};
 use http::{Method, header};
 use kubesup_os::http_client::{self, Response};
-use kubesup_settings::injection::{Header, ProbeAction, Scheme};
+use kubesup_service::ProbeResults;
 use kubesup_settings::supervision::{Host, Url};
 use kubesup_settings::{HealthCheck, private};
+use kubesup_state::LocalPod;
+use kubesup_state::pod::probes::ProbeCopy;
 use tokio::net::TcpStream;
+use tokio::time::timeout;
 use tracing::debug;
 
 /// The hook exit status for a healthy program.
@@ -68,61 +73,48 @@ pub(super) fn probe(check: &HealthCheck) -> Option<impl Future<Output = ProbeRes
     })
 }
 
-/// Returns a future that runs a readiness probe as the kubelet would, or `None` for an `exec` probe.
-pub(super) fn readiness(
-    action: &ProbeAction,
-    pod_ip: &str,
-) -> Option<impl Future<Output = ProbeResult> + use<>> {
-    let (ProbeAction::HttpGet { host, port, .. } | ProbeAction::TcpSocket { host, port }) = action
-    else {
-        return None;
-    };
-    let host = host
-        .as_deref()
-        .unwrap_or(pod_ip)
-        .parse()
-        .map_or(Host::Localhost, Host::Address);
-    let (action, port) = (action.clone(), *port);
-    let test = async move {
-        let ProbeAction::HttpGet {
-            path,
-            scheme,
-            http_headers,
-            ..
-        } = action
-        else {
-            return connect(host, port).await.map(drop);
+/// Runs the copies of the container's probes together.
+pub(super) async fn copies(pod: Arc<LocalPod>) -> ProbeResults {
+    let attempts = pod.container.probes.copies.iter().map(|copy| async {
+        let result = timeout(copy.timeout, attempt(copy, &pod.ip)).await;
+        let error = match result {
+            Ok(Ok(())) => return Ok(()),
+            Ok(Err(error)) => error.to_string(),
+            Err(_) => format!("no response within {:?}", copy.timeout),
         };
-        let path = format!("/{}", path.strip_prefix('/').unwrap_or(&path)).replace(' ', "%20");
-        let url = Url {
-            is_https: scheme == Scheme::Https,
-            host,
-            port,
-            path,
-        };
-        get(
-            &url,
-            probe_headers(&http_headers).map_err(io::Error::other)?,
+        Err(format!(
+            "the {} probe on port {} fails since the reload: {error}",
+            copy.kind, copy.port
         )
-        .await
-    };
-    Some(async move {
-        match test.await {
-            Ok(()) => ProbeResult {
-                code: OK,
-                reason: None,
-            },
-            Err(error) => ProbeResult {
-                code: CRITICAL,
-                reason: Some(format!("readiness probe on port {port}: {error}")),
-            },
-        }
-    })
+        .into())
+    });
+    join_all(attempts).await
 }
 
-fn probe_headers(custom: &[Header]) -> Result<HeaderMap, http::Error> {
+async fn attempt(copy: &ProbeCopy, pod_ip: &str) -> io::Result<()> {
+    let host = copy
+        .host
+        .or(pod_ip.parse().ok())
+        .map_or(Host::Localhost, Host::Address);
+    let Some(request) = &copy.request else {
+        return connect(host, copy.port).await.map(drop);
+    };
+    let url = Url {
+        is_https: request.is_https,
+        host,
+        port: copy.port,
+        path: request.path.clone(),
+    };
+    get(
+        &url,
+        probe_headers(&request.headers).map_err(io::Error::other)?,
+    )
+    .await
+}
+
+fn probe_headers(custom: &[(String, String)]) -> Result<HeaderMap, http::Error> {
     let mut headers = HeaderMap::new();
-    for Header { name, value } in custom {
+    for (name, value) in custom {
         headers.append(HeaderName::try_from(name)?, value.parse()?);
     }
     // Servers recognize probes by the prefix of the user agent, for example to omit them from the access log.

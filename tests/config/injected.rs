@@ -1,4 +1,4 @@
-//! Tests an injected kubesup: mounted ConfigMaps, the `check` setting, the readiness probe and signals.
+//! Tests an injected kubesup: mounted ConfigMaps, the `check` setting, exits and signals.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
@@ -23,13 +23,13 @@ trap load HUP; load; while :; do sleep 0.1; done";
 const CHECK: &str = "sh -c 'sleep 0.5; ! grep typo $DIR/config/app && test ! -e $DIR/reject'";
 
 fn pod(text: &str) -> InjectedPod {
-    let annotations =
-        json!({"kubesup.dev/reconfigure": "signal:HUP", "kubesup.dev/stability-window": "10m"});
-    let mut pod = InjectedPod::new(&[("app", text.as_bytes())], annotations);
-    pod.container["readinessProbe"] = json!({
-        "exec": {"command": ["grep", "-qv", "unready", "$(DIR)/loaded"]}, "timeoutSeconds": 30, "failureThreshold": 2,
+    let annotations = json!({
+        "kubesup.dev/reconfigure": "signal:HUP",
+        "kubesup.dev/stability-window": "10m",
+        "kubesup.dev/health-check": "exec:sh -c 'grep -qsv unhealthy $DIR/loaded || exit 2'",
+        "kubesup.dev/health-check-threshold": "2",
     });
-    pod
+    InjectedPod::new(&[("app", text.as_bytes())], annotations)
 }
 
 fn checked_pod(text: &str) -> InjectedPod {
@@ -58,6 +58,11 @@ fn next_container(pod: &InjectedPod, mut kubesup: Kubesup) -> Builder {
     kubesup.signal(15);
     kubesup.wait_exit();
     pod.kubesup_in(kubesup.into_root())
+}
+
+fn wait_file(pod: &InjectedPod, text: &str) {
+    let read = || fs::read_to_string(pod.dir.path().join("config/app")).unwrap_or_default();
+    wait_until(text, read, |content| content == text);
 }
 
 fn wait_output(kubesup: &Kubesup, start: &str) {
@@ -136,11 +141,11 @@ fn watch_setting_adds_to_watched_mounts() {
 }
 
 #[test]
-fn restart_during_check_waits_for_previous_files() {
+fn restart_during_check_ends_container_and_keeps_previous_files() {
     let mut pod = pod("first");
     pod.annotations["kubesup.dev/check"] =
         json!("sh -c '! grep typo $DIR/config/app || { touch $DIR/checking; sleep 3; false; }'");
-    let kubesup = start(&pod);
+    let mut kubesup = start(&pod);
     pod.source.update(&[("app", b"typo")]);
     wait_until(
         "the check runs",
@@ -148,7 +153,9 @@ fn restart_during_check_waits_for_previous_files() {
         |exists| *exists,
     );
     kubesup.run_subcommand(&["restart"]);
-    kubesup.wait_printed("first\nfirst\n");
+    kubesup.wait_exit();
+    assert_eq!(kubesup.output(), "first\n");
+    run(&pod, pod.kubesup_in(kubesup.into_root()), PROGRAM).wait_printed("first\n");
 }
 
 #[test]
@@ -165,25 +172,41 @@ fn check_delays_reload_for_watched_file_but_not_first_start() {
 }
 
 #[test]
-fn exit_after_edit_rolls_back_in_same_container() {
+fn exit_after_edit_ends_container_and_rolls_back() {
     let mut pod = pod("first");
-    let kubesup = start(&pod);
+    pod.annotations["kubesup.dev/on-exit"] = json!("restart");
+    let mut kubesup = start(&pod);
     pod.source.update(&[("app", b"typo")]);
-    kubesup.wait_printed("first\ntypo\ntypo\nfirst\n");
-    kubesup.wait_ready();
-    run(&pod, next_container(&pod, kubesup), PROGRAM).wait_printed("first\n");
+    assert_eq!(kubesup.wait_exit(), 1);
+    assert_eq!(kubesup.output(), "first\ntypo\n");
+    // A single exit can have another cause.
+    let mut kubesup = run(&pod, pod.kubesup_in(kubesup.into_root()), PROGRAM);
+    assert_eq!(kubesup.wait_exit(), 1);
+    run(&pod, pod.kubesup_in(kubesup.into_root()), PROGRAM).wait_printed("first\n");
 }
 
 #[test]
-fn either_probe_or_health_check_rolls_edit_back() {
-    for edit in ["unready", "unhealthy"] {
-        let mut pod = pod("first");
-        pod.annotations["kubesup.dev/health-check"] =
-            json!("exec:sh -c '! grep -q unhealthy $DIR/loaded || exit 2'");
-        let kubesup = start(&pod);
-        pod.source.update(&[("app", edit.as_bytes())]);
-        wait_output(&kubesup, &format!("first\n{edit}\nfirst\n"));
+fn health_check_rolls_edit_back() {
+    let mut pod = pod("first");
+    let kubesup = start(&pod);
+    pod.source.update(&[("app", b"unhealthy")]);
+    wait_output(&kubesup, "first\nunhealthy\nfirst\n");
+}
+
+#[test]
+fn reload_by_restart_only_writes_files() {
+    let mut pod = pod("first");
+    pod.annotations["kubesup.dev/reconfigure"] = json!("restart");
+    let kubesup = start(&pod);
+    let pid = kubesup.main_pid();
+    for text in ["second", "third"] {
+        pod.source.update(&[("app", text.as_bytes())]);
+        wait_file(&pod, text);
     }
+    assert_eq!(
+        (kubesup.main_pid(), kubesup.output()),
+        (pid, "first\n".to_owned())
+    );
 }
 
 #[test]
@@ -210,16 +233,6 @@ fn program_receives_every_signal_without_deadline() {
 }
 
 #[test]
-fn unknown_stop_signal_ends_container_during_window() {
-    let mut pod = pod("first");
-    let mut kubesup = start(&pod);
-    pod.source.update(&[("app", b"second")]);
-    kubesup.wait_printed("first\nsecond\n");
-    kubesup.signal(10);
-    assert_eq!(kubesup.wait_exit(), 128 + 10);
-}
-
-#[test]
 fn program_starts_despite_invalid_annotation_and_missing_token() {
     let mut pod = pod("first");
     pod.annotations["kubesup.dev/reconfigure"] = json!("SIGHUP");
@@ -230,11 +243,8 @@ fn program_starts_despite_invalid_annotation_and_missing_token() {
     }
 }
 
-#[test]
-#[ignore = "needs an API server: run make test"]
-fn pod_joins_rollout_late_and_never_returns_to_volumes() {
-    let namespace = Namespace::new(ApiServer::shared());
-    let mut pod = pod("first");
+/// Turns the canary on, and creates the Pod object and a ConfigMap with the value `second`.
+fn create_canary_pod(namespace: &Namespace, pod: &mut InjectedPod) {
     pod.annotations["kubesup.dev/rollout"] = json!("canary");
     pod.annotations["kubesup.dev/service"] = json!(SERVICE);
     pod.annotations["kubesup.dev/stability-window"] = json!("1s");
@@ -248,6 +258,56 @@ fn pod_joins_rollout_late_and_never_returns_to_volumes() {
         .write("pod/uid", &uid)
         .write("pod/namespace", namespace.name());
     namespace.config_map("demo-config", json!({"app": "second"}));
+}
+
+/// Lets the Pod watch and patch these ConfigMaps.
+fn grant(namespace: &Namespace, names: &[&str]) {
+    let verbs = ["list", "watch", "patch"];
+    let rule = json!({"apiGroups": [""], "resources": ["configmaps"], "resourceNames": names, "verbs": verbs});
+    namespace.role(minimal_rules(&[rule]));
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn files_follow_volume_without_api_server() {
+    let namespace = Namespace::new(ApiServer::shared());
+    let mut pod = pod("second");
+    pod.annotations
+        .as_object_mut()
+        .expect("an object")
+        .remove("kubesup.dev/reconfigure");
+    create_canary_pod(&namespace, &mut pod);
+    grant(&namespace, &["kubesup.demo.default.rollout", "demo-config"]);
+    namespace.endpoints(&[]);
+    namespace.put::<ConfigMap>(json!({"metadata": {"name": "kubesup.demo.default.rollout"}}));
+    let proxy = TcpProxy::to(namespace.server());
+    let kubeconfig = proxy.kubeconfig(&namespace.server().kubeconfig(User::Kubesup));
+    let builder = pod
+        .kubesup()
+        .flag("--kubeconfig", &kubeconfig.display().to_string());
+    let kubesup = run(&pod, builder, PROGRAM);
+    kubesup.wait_ready();
+    wait_until(
+        "the Pod joins",
+        || kubesup.log(),
+        |log| log.contains("joining the canary rollout"),
+    );
+    namespace.config_map("demo-config", json!({"app": "third"}));
+    wait_file(&pod, "third");
+
+    proxy.close();
+    kubesup.wait_readyz("demo-config");
+    pod.source.update(&[("app", b"fourth")]);
+    wait_file(&pod, "fourth");
+    assert_eq!(kubesup.output(), "second\n");
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn pod_joins_rollout_late_and_never_returns_to_volumes() {
+    let namespace = Namespace::new(ApiServer::shared());
+    let mut pod = pod("first");
+    create_canary_pod(&namespace, &mut pod);
     let proxy = TcpProxy::to(namespace.server());
 
     let kubeconfig = proxy
@@ -261,28 +321,23 @@ fn pod_joins_rollout_late_and_never_returns_to_volumes() {
     );
     kubesup.wait_ready();
     kubesup.wait_readyz("the canary is off: cannot read this Pod: 403 forbidden");
-    pod.source.update(&[("app", b"second")]);
-    kubesup.wait_printed("first\nsecond\n");
+    // The edit waits for the canary.
+    pod.source.update(&[("app", b"typo")]);
 
-    let grant = |names: &[&str]| {
-        let verbs = ["list", "watch", "patch"];
-        let rule = json!({"apiGroups": [""], "resources": ["configmaps"], "resourceNames": names, "verbs": verbs});
-        namespace.role(minimal_rules(&[rule]));
-    };
-    grant(&["kubesup.demo.default.rollout"]);
+    grant(&namespace, &["kubesup.demo.default.rollout"]);
     kubesup.wait_readyz("the canary is off: Service demo does not exist");
     namespace.endpoints(&[]);
     kubesup.wait_readyz("kubesup.demo.default.rollout does not exist");
     namespace.put::<ConfigMap>(json!({"metadata": {"name": "kubesup.demo.default.rollout"}}));
     // A chart gains a mount, and the user forgets to update the Role.
-    kubesup.wait_readyz("edits wait until then");
-    pod.source.update(&[("app", b"typo")]);
-    grant(&["kubesup.demo.default.rollout", "demo-config"]);
+    kubesup.wait_readyz("demo-config");
+    assert_eq!(kubesup.output(), "first\n");
+    grant(&namespace, &["kubesup.demo.default.rollout", "demo-config"]);
     let status = || serde_json::from_str::<Value>(&kubesup.get("/v1/status").1).expect("JSON");
     wait_until("the Pod joins", status, |status| {
         status["rollout"]["revision"].is_string()
     });
-    assert_eq!(kubesup.output(), "first\nsecond\n");
+    kubesup.wait_printed("first\nsecond\n");
 
     let next = next_container(&pod, kubesup).flag("--kubeconfig", &kubeconfig);
     proxy.close();

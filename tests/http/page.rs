@@ -8,7 +8,6 @@ use serde_json::{Value, json};
 
 use crate::support::api_server::ApiServer;
 use crate::support::browser::{Browser, WIDE};
-use crate::support::injected::InjectedPod;
 use crate::support::kubesup::{Builder, Kubesup};
 use crate::support::namespace::{Namespace, minimal_rules};
 use crate::support::network::in_own_network_with_the_api_server;
@@ -437,16 +436,28 @@ fn redacted_data_is_not_shown() {
     assert!(!text.to_string().contains("8080"), "{text}");
 }
 
-/// Rolls back an edit in an injected Pod, which has no hooks, and returns the failure that the page shows.
+/// Rolls back an edit of a program without hooks, and returns the failure that the page shows.
 fn rolled_back_edit(output: &str) -> String {
-    let annotations = json!({"kubesup.dev/reconfigure": "restart", "kubesup.dev/stability-window": "10m", "kubesup.dev/output": output});
-    let mut pod = InjectedPod::new(&[("app", b"good")], annotations);
-    let script = format!(
-        "grep bold {}/app && exit 1; exec sleep 1000",
-        pod.mount_path()
+    let (dir, root) = (
+        TestDir::new(),
+        tempfile::tempdir().expect("a root directory"),
     );
-    let (kubesup, browser) = open(pod.kubesup().command(&["sh", "-c", &script]));
-    pod.source.update(&[("app", HTML_INJECTION.as_bytes())]);
+    let annotations = json!({
+        "kubesup.dev/files": "demo-config", "kubesup.dev/reconfigure": "restart",
+        "kubesup.dev/stability-window": "10m", "kubesup.dev/output": output,
+    });
+    let pod = json!({
+        "apiVersion": "v1", "kind": "Pod", "metadata": {"name": "demo-0", "annotations": annotations},
+        "spec": {"containers": [{"name": "demo"}]},
+    });
+    dir.write("pod.yaml", &pod.to_string());
+    write_greeting(&dir, "good");
+    let script = format!(
+        "grep -h bold {}/svc/*/files/app.toml && exit 1; exec sleep 1000",
+        root.path().display()
+    );
+    let (kubesup, browser) = open(local(&dir).root(root).command(&["sh", "-c", &script]));
+    write_greeting(&dir, HTML_INJECTION);
     let failure = browser.wait_text("#failure", "The edit failed and was rolled back");
     for part in [
         "the program exited with status 1",
@@ -468,7 +479,7 @@ fn rolled_back_edit(output: &str) -> String {
             "{text}"
         );
     }
-    pod.source.update(&[("app", b"fixed")]);
+    write_greeting(&dir, "fixed");
     wait_until(
         "the failure disappears",
         || browser.text("#failure"),

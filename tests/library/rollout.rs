@@ -77,6 +77,8 @@ fn record(stable: &str, target: &str, rows: &[(&str, Option<Slot>)]) -> Record {
         let row = Row {
             revision: revision(greeting),
             slot: *slot,
+            outcome: kubesup_rollout::Outcome::Confirmed,
+            template_hash: None,
             is_own_copy: *greeting == stable,
             exit_fails: false,
             template: None,
@@ -92,6 +94,8 @@ fn record(stable: &str, target: &str, rows: &[(&str, Option<Slot>)]) -> Record {
         snapshot_size: Some(snapshot(stable).size()),
         target: revision(target),
         stage: Stage::Proven,
+        secret_floor: None,
+        stable_template: None,
         canary: None,
         is_release: false,
         rows: rows.collect(),

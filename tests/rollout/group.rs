@@ -283,8 +283,10 @@ impl Group {
     /// Creates a Pod and starts its container.
     pub fn create_pod(&mut self, number: u8) {
         let name = format!("demo-{number}");
-        let labels = json!({"app.kubernetes.io/name": "demo", "pod-template-hash": "5d8"});
-        let owner = json!({"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "demo-5d8", "uid": "5d8", "controller": true});
+        // Only the annotations of the template change.
+        let hash = format::revision("template", &self.annotations.to_string());
+        let labels = json!({"app.kubernetes.io/name": "demo", "pod-template-hash": hash});
+        let owner = json!({"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": format!("demo-{hash}"), "uid": hash, "controller": true});
         self.namespace.put::<Pod>(json!({
             "metadata": {"name": name, "labels": labels, "annotations": self.annotations, "ownerReferences": [owner]},
             "spec": {"nodeName": "node", "containers": [{"name": "demo", "image": "demo"}]},

@@ -25,7 +25,8 @@ impl Group {
         );
         let mut state = self.state();
         state["stable"] = json!(revision);
-        state["stage"] = json!({"failed": {"pod": "demo-0", "reason": "a forged failure"}});
+        state["stage"] =
+            json!({"failed": {"pod": "demo-0", "reason": "a forged failure", "cause": "exit"}});
         self.merge(json!({
             "metadata": {"annotations": {ANNOTATION: format::annotation(&state)}},
             "binaryData": {format!("snapshot-{revision}"): snapshot},
@@ -177,7 +178,7 @@ fn forged_stable_revision_reaches_only_new_pods_which_report_it() {
     group.expect_status("a forged failure");
     group.expect_start(2, "forged");
     let event = format!(
-        "demo-2 RolloutStoredCopy: loading the stored copy of stable revision {forged}, because the latest revision has failed"
+        "demo-2 RolloutStoredCopy: loading the stored copy of stable revision {forged}, because the latest revision has failed or is unproven"
     );
     group.until(&event, Group::events, |events| events.contains(&event));
     let cause = format!("loading revision {forged} from the stored copy in the rollout state");

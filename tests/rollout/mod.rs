@@ -130,7 +130,6 @@ fn single_member_rotates_secret_after_failure_and_stays_idle() {
     let mut group = Group::new(1);
     group.edit("crashing");
     group.settle("Failed", "old");
-    let version = group.object().metadata.resource_version;
     let secret = json!({"metadata": {"name": "tls"}, "stringData": {"tls.crt": "renewed"}});
     group.namespace.put::<Secret>(secret);
     group.until(
@@ -139,6 +138,8 @@ fn single_member_rotates_secret_after_failure_and_stays_idle() {
         |revision| revision.contains("Secret"),
     );
     assert_eq!(group.kubesup(0).read("files/tls.crt"), "renewed");
+    group.settle("Failed", "old");
+    let version = group.object().metadata.resource_version;
 
     // A required ConfigMap that returns with the same content is the same revision.
     group.namespace.delete::<ConfigMap>("demo-config");

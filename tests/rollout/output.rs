@@ -235,37 +235,21 @@ fn wait_succeeds_only_for_new_config_map_name_with_available_pods() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn signal_is_confirmed_only_by_restart_of_canary() {
+fn signal_is_reported_as_unconfirmed() {
     let mut group = Group::empty().with_reload_signal().with_members(2);
-    group.edit("crashing");
-    group.settle("Failed", "old");
-    assert_eq!(group.reached("crashing").len(), 1);
-
     // The program ignores the signal, like a program that cannot reload an option.
     group.edit("new");
-    let caveat = "successfully rolled out; the reload reports no result, so only Pods that started or restarted with this revision confirmed it";
-    assert_outcome(&group.wait("3m"), 0, caveat);
-    let [canary] = group.reached("new")[..] else {
-        panic!("only the canary restarts: {:?}", group.running());
-    };
-    for (number, state, other) in [
-        (canary, "applied", "signaled"),
-        (1 - canary, "signaled", "applied"),
-    ] {
-        let revisions = group.status(number)["revisions"].take();
-        assert_eq!(revisions[state]["id"], group.latest, "{revisions}");
-        assert_ne!(revisions[other]["id"], group.latest, "{revisions}");
-    }
-}
-
-#[test]
-#[ignore = "needs an API server: run make test"]
-fn signal_to_only_member_is_reported_as_unconfirmed() {
-    let mut group = Group::empty().with_reload_signal().with_members(1);
-    group.edit("new");
-    assert_outcome(&group.wait("3m"), 0, "the reload is not confirmed");
+    assert_outcome(&group.wait("3m"), 3, "2 of 2 Pods have not confirmed");
     group.expect_state_everywhere("signaled");
-    assert_eq!(group.journal(0), ["old"]);
+    for number in [0, 1] {
+        assert_eq!(group.journal(number), ["old"]);
+        let status = group.status(number);
+        assert_ne!(
+            status["revisions"]["applied"]["id"], group.latest,
+            "{status}"
+        );
+        assert_ne!(status["rollout"]["stable"], group.latest, "{status}");
+    }
 }
 
 #[test]

@@ -1,8 +1,8 @@
 //! Provides the cluster state of a Pod into which kubesup was injected.
 //!
 //! The Pod's metadata and its ConfigMaps come from volumes, which need no permissions. With `rollout: canary`, the API
-//! server replaces the volumes as soon as the rollout's prerequisites exist. The Pod never returns to the volumes,
-//! because they can contain an edit that has failed on another Pod.
+//! server replaces the volumes as soon as the rollout's prerequisites exist. A Pod that reloads its program then
+//! takes edits only from the API server, because the volumes can contain an edit that has failed on another Pod.
 
 mod metadata;
 mod volumes;
@@ -16,7 +16,7 @@ use kubesup_cluster::client::{self, Access, ClientError};
 use kubesup_cluster::freshness::Freshness;
 use kubesup_cluster::prerequisites::{self, Unmet};
 use kubesup_cluster::timeouts::Timeouts;
-use kubesup_settings::{Layer, Layers, Settings};
+use kubesup_settings::{Layer, Layers, Rollout, Settings};
 use kubesup_state::{LocalPod, PodIdentity, WatchError, WatchUpdate, pod};
 use kubesup_supervisor::Handle;
 use kubesup_supervisor::cache_dir::Cache;
@@ -25,6 +25,7 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
+use self::volumes::{Edits, Volumes};
 use super::{StartError, Tasks, serve_requests};
 pub(crate) use metadata::POD_IP_VARIABLE;
 
@@ -35,7 +36,7 @@ const STARTUP_RETRY: Duration = Duration::from_millis(250);
 
 /// The interval between later attempts.
 ///
-/// An edit that arrives before the Pod has joined has no canary, but the kubelet usually takes longer to deliver it.
+/// A Role that is applied after the release takes effect within seconds.
 const JOIN_RETRY: Duration = Duration::from_secs(5);
 
 /// The inputs that the injection provides.
@@ -78,14 +79,16 @@ impl Injected {
         settings: &Settings,
     ) -> Result<(), StartError> {
         let updates = supervisor.updates_tx.clone();
-        let edits = CancellationToken::new();
-        let volumes = volumes::publish(
-            self.pod,
-            self.directory,
-            settings.mounts().to_vec(),
-            updates.clone(),
-            edits.clone(),
-        );
+        let edits = if settings.rollout == Rollout::Canary && settings.notifies_program() {
+            Edits::Wait
+        } else {
+            Edits::Follow
+        };
+        let sources = Volumes::new(&self.directory, settings.mounts());
+        let volumes = {
+            let (sources, updates) = (sources.clone(), updates.clone());
+            async move { sources.publish(self.pod, edits, &updates).await }
+        };
         if !settings.uses_api_server() {
             tasks.spawn_until("volumes", volumes);
             return Ok(());
@@ -106,7 +109,7 @@ impl Injected {
                 return Ok(());
             }
         };
-        let client = connection.client();
+        let (client, snapshots) = (connection.client(), supervisor.snapshots_rx.clone());
         let watches = serve_requests(
             connection,
             self.identity.clone(),
@@ -114,7 +117,7 @@ impl Injected {
             supervisor,
             self.freshness_tx,
         );
-        if is_required || has_joined(&self.identity, settings) {
+        if is_required || (edits == Edits::Wait && has_joined(&self.identity, settings)) {
             tasks.spawn("cluster", watches);
             return Ok(());
         }
@@ -132,7 +135,7 @@ impl Injected {
                 volumes.await;
             };
             let objects = tokio::select! {
-                objects = await_prerequisites(&client, &self.identity, &settings, &updates, &fallback, &edits) => objects,
+                objects = await_prerequisites(&client, &self.identity, &settings, &updates, &fallback) => objects,
                 () = reading_volumes => return,
             };
             // The rollout needs the Pod's owner and its peers, and must control the first ConfigMap from a watch.
@@ -141,7 +144,13 @@ impl Injected {
             }
             report(&updates, None).await;
             info!("joining the canary rollout");
-            watches.await;
+            match edits {
+                Edits::Wait => watches.await,
+                Edits::Follow => tokio::select! {
+                    () = watches => {}
+                    () = sources.replace_failed_watches(snapshots, &updates) => {}
+                },
+            }
         });
         Ok(())
     }
@@ -158,15 +167,13 @@ fn has_joined(identity: &PodIdentity, settings: &Settings) -> bool {
         .is_some_and(|cached| cached.pod.metadata.resource_version.is_some())
 }
 
-/// Reports each missing prerequisite until all exist. Cancels `fallback` as soon as the program should not wait, and
-/// `edits` if the volumes must deliver no further edits.
+/// Reports each missing prerequisite until all exist. Cancels `fallback` as soon as the program should not wait.
 async fn await_prerequisites(
     client: &kube::Client,
     identity: &PodIdentity,
     settings: &Settings,
     updates: &mpsc::Sender<WatchUpdate>,
     fallback: &CancellationToken,
-    edits: &CancellationToken,
 ) -> [WatchUpdate; 2] {
     let mut logged = None;
     loop {
@@ -175,13 +182,8 @@ async fn await_prerequisites(
             Err(cause) => cause,
         };
         report(updates, Some(cause.to_string())).await;
-        match cause {
-            Unmet::Temporary(_) => {}
-            Unmet::Missing(_) => fallback.cancel(),
-            Unmet::OutdatedRole(_) => {
-                fallback.cancel();
-                edits.cancel();
-            }
+        if matches!(cause, Unmet::Missing(_)) {
+            fallback.cancel();
         }
         if !fallback.is_cancelled() {
             sleep(STARTUP_RETRY).await;

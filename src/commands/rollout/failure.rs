@@ -1,6 +1,6 @@
 //! Describes a failed edit: the outcome, the program's own error, and what the Pods run now.
 
-use kubesup_rollout::{Group, Phase};
+use kubesup_rollout::{Cause, Group, Phase};
 use kubesup_settings::printable;
 
 use super::report::Report;
@@ -46,6 +46,12 @@ pub(super) fn lines(report: &Report) -> Option<Vec<String>> {
         Some(workload) => format!(" {:?}/{}", workload.kind, workload.name).to_lowercase(),
         None => String::new(),
     };
+    if failure.cause == Cause::Reload {
+        lines.push(format!(
+            "If the edit is correct, it needs a restart. Release it with a change of the Pod template, or run kubectl \
+             rollout restart{workload}."
+        ));
+    }
     lines.push(format!(
         "If the cause was temporary, run kubesup rollout retry{workload} to try revision {} again.",
         group.target

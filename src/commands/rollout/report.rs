@@ -2,8 +2,8 @@
 
 use kubesup_cluster::workload::WorkloadObject;
 use kubesup_rollout::{
-    ConfigMapSnapshot, Group, MemberSummary, Phase, Problem, RolloutError, Slot, Stage, Summary,
-    Wait,
+    ConfigMapSnapshot, Group, MemberSummary, Outcome, Phase, Problem, RolloutError, Slot, Stage,
+    Summary, Wait,
 };
 use kubesup_settings::printable;
 use serde_json::{Value, json};
@@ -42,21 +42,10 @@ impl Owner {
 /// The facts that only a final report contains.
 #[derive(Default)]
 pub(super) struct Details {
-    pub(super) reload: Reload,
     /// The stored copy of the stable revision, if it is usable.
     pub(super) stable: Option<ConfigMapSnapshot>,
     /// The error that the program or its hook printed on the failed Pod.
     pub(super) program_error: Vec<String>,
-}
-
-/// How the members reload their program.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(super) enum Reload {
-    /// The setting `reconfigure` is a signal or `none`.
-    Unconfirmed,
-    /// The reload reports a result, or the method is unknown.
-    #[default]
-    Other,
 }
 
 const NO_WORKLOAD: &str = "the members cannot read a Deployment, StatefulSet or DaemonSet that owns them, so edits do \
@@ -76,6 +65,21 @@ impl Report {
             .chain(self.join_hint())
             .chain([self.progress()])
             .collect()
+    }
+
+    /// Returns a problem with which the rollout cannot finish.
+    pub(super) fn fatal_problem(&self) -> Option<&Problem> {
+        let mut problems = self.summary.problems.iter();
+        problems.find(|problem| matches!(problem, Problem::TooManyMembers(_)))
+    }
+
+    /// Returns a ready Pod that has not joined, or that has not noticed the latest revision.
+    pub(super) fn silent_pod(&self) -> Option<&str> {
+        let target = self.summary.group.as_ref().map(|group| group.target);
+        let is_noticed = target == Some(self.latest.revision());
+        let mut members = self.summary.members.iter();
+        let member = members.find(|it| it.available && (it.row.is_none() || !is_noticed))?;
+        Some(&member.name)
     }
 
     /// Names a Pod that serves without having joined. Only that Pod knows the cause, such as a missing permission.
@@ -114,7 +118,19 @@ impl Report {
             let (pod, reason) = (&failure.pod, &failure.reason);
             format!("revision {latest} failed on {pod}: {reason}{next}")
         } else if self.phase() == Phase::Complete {
-            format!("revision {latest} successfully rolled out{}", self.caveat())
+            format!("revision {latest} successfully rolled out")
+        } else if self.phase() == Phase::Unconfirmed {
+            let members = self.summary.members.iter();
+            let unconfirmed = members.filter(|it| {
+                it.row
+                    .is_some_and(|row| row.outcome == Outcome::Unconfirmed)
+            });
+            format!(
+                "revision {latest} is delivered, but {} of {} Pods have not confirmed that they loaded it; set \
+                 reconfigure-confirm, or run kubectl rollout restart",
+                unconfirmed.count(),
+                self.summary.members.len()
+            )
         } else {
             let members = &self.summary.members;
             let rows = members.iter().filter_map(|member| member.row);
@@ -123,19 +139,6 @@ impl Report {
             format!("revision {latest}: {updated} of {members} members updated{next}")
         };
         printable::line(&line).into_owned()
-    }
-
-    /// Returns the limit of what a complete rollout proves.
-    fn caveat(&self) -> &'static str {
-        match (self.details.reload, self.summary.members.len()) {
-            (Reload::Other, _) | (Reload::Unconfirmed, 0) => "",
-            (Reload::Unconfirmed, 1) => {
-                "; the reload is not confirmed, because it reports no result and the only member does not restart"
-            }
-            (Reload::Unconfirmed, _) => {
-                "; the reload reports no result, so only Pods that started or restarted with this revision confirmed it"
-            }
-        }
     }
 
     /// Returns one line for each problem.
@@ -242,16 +245,14 @@ impl Report {
     fn state(&self, member: &MemberSummary) -> Option<&'static str> {
         let (group, row) = (self.summary.group.as_ref()?, member.row?);
         let is_target = row.revision == group.target;
-        // The canary restarts, unless it is the only member.
-        let has_restarted = self.is_canary(member) && self.summary.members.len() > 1;
         Some(if is_target && group.failure().is_some() {
             "failed"
+        } else if row.outcome == Outcome::Unconfirmed {
+            "signaled"
         } else if row.revision == group.stable {
             "stable"
-        } else if is_target && row.slot.is_some() {
+        } else if row.outcome != Outcome::Confirmed || (is_target && row.slot.is_some()) {
             "latest"
-        } else if self.details.reload == Reload::Unconfirmed && !has_restarted {
-            "signaled"
         } else {
             "applied"
         })

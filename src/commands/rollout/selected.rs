@@ -8,23 +8,25 @@ use kubesup_cluster::rollout::{ErrorKind, GroupRollout, RolloutError};
 use kubesup_cluster::workload::{self, Workloads};
 use kubesup_manifests::inject::injected_container;
 use kubesup_rollout::{Phase, Problem, SnapshotId, State, Summary, WorkloadRef};
-use kubesup_settings::{Key, Reconfigure, Settings};
+use kubesup_service::status_body::StatusBody;
+use kubesup_settings::{Settings, printable};
 use kubesup_state::rbac::{self, PodFeatures, ROLLOUT_WRITES};
+use serde::de::IgnoredAny;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::arguments::{Action, Arguments};
 use super::program_error::program_error;
 use super::progress::{POLL_INTERVAL, print_new};
-use super::report::{Details, Owner, Reload, Report};
+use super::report::{Details, Owner, Report};
 use crate::app::ProcessEnv;
 use crate::commands::failure::Failure;
-use crate::commands::group_target::{self, GroupName, GroupTarget, PodSettings};
+use crate::commands::group_target::{self, GroupName, GroupTarget};
 use crate::commands::live;
 
-/// The time that a report waits for the failed Pod's history.
+/// The time that a report waits for the response of a Pod.
 ///
-/// The report is useful without the history, and the Pod may be unreachable.
-const HISTORY_TIMEOUT: Duration = Duration::from_secs(5);
+/// The report is useful without the response, and the Pod may be unreachable.
+const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 
 const ALTERNATIVE: &str = "or specify the group with --service SERVICE [--group GROUP] or a workload such as deployment/web";
 
@@ -153,7 +155,6 @@ impl<'a> SelectedGroup<'a> {
 
     /// Adds the facts that are too expensive for each poll. Omits a fact that the caller cannot read.
     pub(super) async fn add_details(&self, report: &mut Report) {
-        report.details.reload = self.reload(report).await;
         let Some(group) = &report.summary.group else {
             return;
         };
@@ -161,8 +162,10 @@ impl<'a> SelectedGroup<'a> {
         if report.phase() == Phase::Failed
             && let Some(failure) = group.failure()
         {
-            let history = timeout(HISTORY_TIMEOUT, self.history(&failure.pod)).await;
-            let history = history.ok().flatten().unwrap_or_default();
+            let history = self
+                .query(&failure.pod, "/v1/history")
+                .await
+                .unwrap_or_default();
             report.details.program_error = program_error(&history, group.target, &failure.reason);
         }
         if group.snapshot_size.is_none() {
@@ -184,35 +187,37 @@ impl<'a> SelectedGroup<'a> {
         group.is_some_and(|group| group.stable == revision)
     }
 
-    /// Returns how the members reload, according to the Pod template or else a member's Pod.
-    async fn reload(&self, report: &Report) -> Reload {
-        let pod = match (report.owner.object(), report.summary.members.first()) {
-            (Some(object), _) => Some(group_target::template_pod(object)),
-            (None, Some(member)) => {
-                let (client, namespace) = (self.target.client.clone(), &self.target.namespace);
-                let pod = access::pod(client, namespace, &member.name).await;
-                pod.ok().flatten()
-            }
-            (None, None) => None,
+    /// Fails with the reason why a ready Pod takes no part in the rollout, if the Pod reports one.
+    pub(super) async fn explain_silence(&self, pod: &str) -> Result<(), Failure> {
+        let text = self.query(pod, "/v1/status").await.unwrap_or_default();
+        let Ok(status) = serde_json::from_str::<StatusBody<IgnoredAny>>(&text) else {
+            return Ok(());
         };
-        let settings = PodSettings::of(pod.unwrap_or_default());
-        let is_confirmed = settings.get(Key::ReconfigureConfirm).is_some();
-        match settings.get(Key::Reconfigure).map(Reconfigure::parse) {
-            Some(Ok(Reconfigure::Signal(_) | Reconfigure::None)) if !is_confirmed => {
-                Reload::Unconfirmed
-            }
-            _ => Reload::Other,
+        let reasons = |name: &str| {
+            let checks = status.checks.iter().filter(|check| check.name == name);
+            checks
+                .flat_map(|check| check.reasons.clone())
+                .collect::<Vec<_>>()
+        };
+        let causes = match &status.rollout {
+            Some(rollout) => [rollout.errors.clone(), reasons("watches")].concat(),
+            None => reasons("rollout"),
+        };
+        if causes.is_empty() {
+            return Ok(());
         }
+        let message = format!("edits do not reach {pod}: {}", causes.join("; "));
+        Err(Failure::Query(printable::line(&message).into_owned()))
     }
 
-    /// Returns a Pod's `/v1/history`, if the caller may forward the Pod's port.
-    async fn history(&self, pod: &str) -> Option<String> {
+    /// Returns a Pod's response to a request for this path, if the caller may forward the Pod's port.
+    async fn query(&self, pod: &str, path: &str) -> Option<String> {
         let (options, process_env) = (&self.arguments.cluster_options, self.process_env);
         let mut target = port_forward::local_target(options, &process_env.environment).ok()?;
         target.namespace.clone_from(&self.target.namespace);
         let cluster = Cluster::new(target).ok()?;
-        let history = live::query_pod(&cluster, pod, "/v1/history", process_env).await;
-        history.ok()
+        let querying = live::query_pod(&cluster, pod, path, process_env);
+        timeout(QUERY_TIMEOUT, querying).await.ok()?.ok()
     }
 }
 

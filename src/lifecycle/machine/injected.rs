@@ -1,10 +1,9 @@
 //! Keeps an injected kubesup invisible: the program gets its signals, and the container ends when the program does.
 
-use kubesup_settings::injection::Probe;
 use kubesup_settings::{Hook, OnExit};
 
 use super::{Lifecycle, NextStep, Stage};
-use crate::{Command, Now};
+use crate::Command;
 
 impl Lifecycle {
     pub(super) fn is_injected(&self) -> bool {
@@ -22,11 +21,6 @@ impl Lifecycle {
         self.is_injected() && !is_stop && self.serves() && self.is_up()
     }
 
-    /// Records that kubesup has forwarded a signal to the program.
-    pub fn record_forwarded_signal(&mut self, now: Now) {
-        self.forwarded_at = Some(now.mono);
-    }
-
     /// Passes a stop signal on without a drain or a timeout, because the kubelet owns the deadline.
     pub(super) fn stop_injected(&mut self, signal: i32, commands: &mut Vec<Command>) {
         self.end_drain(commands);
@@ -39,26 +33,9 @@ impl Lifecycle {
         self.abandon_hooks(commands);
     }
 
-    /// Returns whether an unexpected exit of the program also ends kubesup.
-    ///
-    /// An injected kubesup stays to roll an edit back, because the kubelet's backoff would extend the outage. However,
-    /// any recent signal can be the image's `STOPSIGNAL`, which kubesup does not know.
-    pub(super) fn exits_with_program(&self, now: Now) -> bool {
-        let was_signaled = self
-            .forwarded_at
-            .is_some_and(|at| now.mono <= at + self.policy.grace);
-        let rolls_back = self.is_injected() && self.verification.can_roll_back && !was_signaled;
-        self.policy.settings.on_exit == OnExit::Exit && !rolls_back
-    }
-
-    /// Returns the readiness probe if it is the current step of the health check. It runs after the `health-check`
-    /// setting or hook has passed.
-    pub fn current_probe(&self) -> Option<&Probe> {
-        let settings = &self.policy.settings;
-        let has_first_step = settings.health_check.is_some() || self.has_hook(Hook::HealthCheck);
-        if has_first_step && self.checks.first_step_since.is_none() {
-            return None;
-        }
-        settings.readiness_probe()
+    /// Returns whether an exit of the program also ends kubesup. Only the kubelet restarts an injected program, because
+    /// it also provides the lifecycle hooks, the probes and a fresh file system.
+    pub(super) fn exits_with_program(&self) -> bool {
+        self.policy.settings.on_exit == OnExit::Exit || self.is_injected()
     }
 }

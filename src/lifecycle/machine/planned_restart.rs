@@ -23,18 +23,18 @@ impl Lifecycle {
     }
 
     /// Returns whether these files and this environment would make the running program restart. See
-    /// [`Lifecycle::set_needs_proof`].
+    /// [`Lifecycle::set_prefers_restart`].
     pub fn would_restart(
         &self,
         files: &crate::Files,
         environment: kubesup_settings::EnvironmentDigest,
-        needs_proof: bool,
+        prefers_restart: bool,
     ) -> bool {
         let action = crate::action::required_action(
             &self.applied,
             files,
             environment,
-            self.method_for(files, needs_proof),
+            self.method_for(files, prefers_restart),
         );
         self.stage == Stage::Running && matches!(action, crate::action::Action::Restart(_))
     }

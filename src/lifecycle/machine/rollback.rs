@@ -14,6 +14,9 @@ impl Lifecycle {
         if verification.checks_often && !self.verification.checks_often {
             self.checks.hasten(now.mono);
         }
+        if verification.is_container_ready == Some(true) && self.is_up() {
+            self.release_signal(now);
+        }
         self.awaits.rollback = verification.is_rolling_back;
         self.verification = verification;
     }

@@ -1,7 +1,6 @@
 //! Handles new renders, health checks and `post-run` while the main process is running.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use kubesup_settings::OnHealthFailure;
 
@@ -72,18 +71,18 @@ impl Lifecycle {
     /// Returns how to notify the program of the files on disk.
     pub(super) fn reconfigures_by(&self) -> ReconfigureKind {
         match &self.rendered {
-            Some(rendered) => self.method_for(rendered, self.needs_proof),
+            Some(rendered) => self.method_for(rendered, self.prefers_restart),
             None => self.policy.reconfigure,
         }
     }
 
-    /// Returns how to notify the program of these files. A demotion and a proof require confirmation, so they restart a
-    /// program that is only signaled or that watches its own files. `reconfigure-confirm` is enough for a proof, but
-    /// not for a demotion, because the previous workers can still act as the leader.
-    pub(super) fn method_for(&self, files: &Files, needs_proof: bool) -> ReconfigureKind {
+    /// Returns how to notify the program of these files. A demotion restarts a program that is only signaled or that
+    /// watches its own files. `reconfigure-confirm` is not enough, because the previous workers can still act as the
+    /// leader.
+    pub(super) fn method_for(&self, files: &Files, prefers_restart: bool) -> ReconfigureKind {
         // The `file-updated` hook reports a result.
-        let lacks_proof = || {
-            needs_proof
+        let is_unconfirmed = || {
+            prefers_restart
                 && !self
                     .applied
                     .changed_for(Hook::Reconfigure, files)
@@ -95,7 +94,9 @@ impl Lifecycle {
             {
                 ReconfigureKind::Setting
             }
-            ReconfigureKind::Signal | ReconfigureKind::None if self.is_urgent || lacks_proof() => {
+            ReconfigureKind::Signal | ReconfigureKind::None
+                if self.is_urgent || is_unconfirmed() =>
+            {
                 ReconfigureKind::Restart
             }
             kind => kind,
@@ -123,10 +124,7 @@ impl Lifecycle {
 
     pub(super) fn begin_health_check(&mut self, now: Now, commands: &mut Vec<Command>) {
         self.checks.next = None;
-        let timeout = match self.current_probe() {
-            Some(probe) => Duration::from_secs(probe.timeout_seconds.into()),
-            None => self.policy.settings.health_check_timeout,
-        };
+        let timeout = self.policy.settings.health_check_timeout;
         self.begin(Hook::HealthCheck, Some(now.mono + timeout), now, commands);
     }
 
@@ -138,21 +136,11 @@ impl Lifecycle {
         commands: &mut Vec<Command>,
     ) {
         let code = end.code;
-        let is_probe = self.current_probe().is_some();
         let result = match (ended.killed, self.policy.check) {
-            _ if is_probe && code != 0 => Health::Critical,
             (false, _) => health::meaning(code),
             (true, CheckKind::Setting) => Health::Critical,
             (true, CheckKind::Hook) => Health::Unknown,
         };
-        if health::is_healthy(result)
-            && !is_probe
-            && self.policy.settings.readiness_probe().is_some()
-        {
-            self.checks.first_step_since = Some(ended.since);
-            return self.begin_health_check(now, commands);
-        }
-        let since = self.checks.first_step_since.take().unwrap_or(ended.since);
         let shown = self.checks.record(
             now.mono,
             result,
@@ -163,7 +151,7 @@ impl Lifecycle {
         let reason = (result != Health::Ok).then(|| end.describe_check(ended, now).into());
         self.set_health(shown, reason, commands);
         if health::is_healthy(result) {
-            self.checks.passed_since = Some(since);
+            self.checks.passed_since = Some(ended.since);
             self.release_signal(now);
         }
         if self.checks.take_request() {

@@ -35,11 +35,6 @@ impl LocalLayers {
         }
     }
 
-    /// Returns the value of an environment variable.
-    pub fn variable(&self, name: &str) -> Option<&str> {
-        self.environment.get(name).map(String::as_str)
-    }
-
     /// Returns the values of the environment variables that come from Secrets.
     pub fn secrets(&self) -> Secrets {
         let mut secrets = Secrets::default();

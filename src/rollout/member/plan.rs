@@ -5,8 +5,8 @@ use std::time::Duration;
 use super::{Attempt, CHECK_DELAY, ContainerHistory, Member, RELEASE_DELAY, Reason};
 use crate::client::Write;
 use crate::{
-    Canary, Cause, ConfigMapSnapshot, Event, Failure, Group, Health, MAX_MEMBERS,
-    MAX_SNAPSHOT_BYTES, Progress, Row, Slot, SnapshotId, Stage, State,
+    Canary, Cause, ConfigMapSnapshot, Control, Event, Group, MAX_MEMBERS, MAX_SNAPSHOT_BYTES,
+    Outcome, Progress, Row, Secrets, Slot, SnapshotId, StableTemplate, Stage, State,
 };
 
 impl Member {
@@ -76,26 +76,24 @@ impl Member {
             template: None,
             config_maps: self.config.config_maps.clone(),
             stable,
+            stable_template: None,
             snapshot_size: None,
             target: stable,
             stage: Stage::Proven,
             canary: None,
             is_release: false,
+            secret_floor: None,
             rows: [].into(),
         })
     }
 
     fn record_failure(&self, group: &mut Group, events: &mut Vec<Event>) {
-        let Some((revision, reason)) = &self.failed else {
+        let Some((revision, failure)) = &self.failed else {
             return;
         };
         if group.can_fail(*revision) {
-            let failure = Failure {
-                pod: self.config.name.clone(),
-                reason: reason.clone(),
-            };
             events.push(Event::Failed(group.target, failure.clone()));
-            group.stage = Stage::Failed(failure);
+            group.stage = Stage::Failed(failure.clone());
         }
     }
 
@@ -104,17 +102,23 @@ impl Member {
         if self.roster.peers().len() > MAX_MEMBERS {
             return;
         }
-        let stable = group.stable;
+        let (stable, was_delivered) = (group.stable, group.stage == Stage::Delivered);
         let mut has_begun = self.follow_template(group);
+        has_begun |= self.retry_after_secret(group);
         if let Some(latest) = self.latest()
             && self.client.confirmed_revision() == Some(latest)
         {
             has_begun |= group.propose(latest);
         }
         self.record_release(group, now);
-        self.report_result(group);
+        self.report_result(group, now);
         self.update_row(group, now);
+        self.update_floor(group);
         self.complete(group, now);
+        self.record_stable_template(group);
+        if group.stage == Stage::Delivered && !was_delivered {
+            events.push(Event::Delivered(group.target));
+        }
         if group.stable != stable {
             events.push(Event::Complete(group.stable));
         }
@@ -158,21 +162,43 @@ impl Member {
             return;
         }
         let is_new_template = group.workload.as_ref() == Some(&workload.reference)
-            && group.template.is_some_and(|it| it != workload.template);
+            && group
+                .stable_template
+                .is_some_and(|it| it.id != workload.template);
         if is_new_template && group.stage == Stage::Canary && group.canary.is_none() {
             group.is_release = true;
         }
     }
 
+    /// Records this Pod's template if the stable revision works with it, and all members have that template.
+    fn record_stable_template(&self, group: &mut Group) {
+        let (Some(hash), Some(workload)) = (self.config.template_hash, self.workload()) else {
+            return;
+        };
+        let is_common = group
+            .rows
+            .values()
+            .all(|row| row.template_hash == Some(hash));
+        if !is_common || self.permitted() != Some(group.stable) || self.since.ready.is_none() {
+            return;
+        }
+        let id = match (workload.update, self.template) {
+            (Some(_), Some(template)) => template,
+            _ => workload.template,
+        };
+        let previous = group.stable_template.replace(StableTemplate { hash, id });
+        group.is_release &= previous.is_some_and(|it| it.hash == hash);
+    }
+
     /// Records that the target works on this member.
-    fn report_result(&self, group: &mut Group) {
+    fn report_result(&self, group: &mut Group, now: Duration) {
         let Some(attempt) = &self.attempt else {
             return;
         };
         if attempt.revision() != group.target || self.since.ready.is_none() {
             return;
         }
-        let is_verified = self.progress() == Some(&Progress::Verified);
+        let is_verified = self.has_passed_window(now);
         let is_repaired = attempt.was_down && self.is_canary(group);
         match group.stage {
             Stage::Canary | Stage::Repairing if is_verified && !self.is_workload_updating() => {
@@ -186,8 +212,12 @@ impl Member {
                     was_down: false,
                 });
             }
-            Stage::Failed(_) if is_repaired && attempt.reason == Reason::Retry => {
+            Stage::Failed(_) if attempt.was_down && attempt.reason == Reason::Retry => {
                 group.stage = Stage::Repairing;
+                group.canary = Some(Canary {
+                    pod: self.config.id,
+                    was_down: true,
+                });
             }
             _ => {}
         }
@@ -200,11 +230,9 @@ impl Member {
         };
         let old = group.rows.get(&me).copied();
         let is_new = self.history == ContainerHistory::New;
-        // A liveness probe can kill the container before it reports a failure. The row then tells the next container.
-        let replaces_canary = is_new && self.replaces_canary(group, now);
         let (revision, slot) = match self.claim(group, now) {
             Some((revision, slot)) => (revision, Some(slot)),
-            None if old.is_none() && is_new && !replaces_canary => return,
+            None if old.is_none() && is_new => return,
             None => {
                 let held = old.and_then(|row| row.slot);
                 (
@@ -213,25 +241,39 @@ impl Member {
                 )
             }
         };
-        let is_own_copy = self.is_own_copy(revision) || revision == group.stable;
+        let is_delivered = group.stage == Stage::Delivered && revision == group.target;
+        let is_own_copy = self.is_own_copy(revision) || revision == group.stable || is_delivered;
         let is_witness = if revision == attempt.revision() {
             attempt.is_witness()
         } else {
             !self.was_down()
         };
-        // A container that keeps exiting never passes the stability window.
-        let is_verified = self.history == ContainerHistory::Verified;
+        let outcome = if self.is_broken_by_secret(group, old) {
+            Outcome::Broken
+        } else if revision != attempt.revision() || !attempt.has_worked() {
+            Outcome::Pending
+        } else if self.local.confirmed == Some(revision) {
+            Outcome::Confirmed
+        } else {
+            Outcome::Unconfirmed
+        };
         let row = Row {
             revision,
             slot,
+            outcome,
             is_own_copy,
-            exit_fails: !is_own_copy && (replaces_canary || (is_witness && is_verified)),
+            exit_fails: !is_own_copy && is_witness && !self.may_be_crash_looping(),
             template: self.template,
+            template_hash: self.config.template_hash,
             settings: self.config.settings,
         };
         group.rows.insert(me, row);
-        if revision != group.target && group.failure().is_none() && self.is_canary(group) {
-            group.begin();
+        // The canary has withdrawn the edit, or has returned from a previous one.
+        if is_own_copy && group.failure().is_none() && self.is_canary(group) {
+            group.canary = None;
+            if group.stage == Stage::Repairing {
+                group.stage = Stage::Canary;
+            }
         }
     }
 
@@ -245,6 +287,9 @@ impl Member {
 
     /// Returns another revision that this member may apply now, and its slot. Records the member if it is the canary.
     fn claim(&self, group: &mut Group, now: Duration) -> Option<(SnapshotId, Slot)> {
+        if self.config.control == Control::Files {
+            return None;
+        }
         let canary = Some(Canary {
             pod: self.config.id,
             was_down: self.was_down(),
@@ -261,7 +306,12 @@ impl Member {
             }
             // The slot can exceed the budget, because its holder may be waiting for the stable revision to work.
             group.canary = canary;
-            return Some((group.target, Slot::Restart));
+            let slot = if self.config.control == Control::Full {
+                Slot::Restart
+            } else {
+                Slot::Reload
+            };
+            return Some((group.target, slot));
         }
         let goal = self.goal()?.revision();
         let is_retrying =
@@ -285,18 +335,20 @@ impl Member {
             // This is a return from a failed or reverted edit.
             return Some((goal, slot));
         }
-        // The update replaces the old Pods. A new Pod that fails would stall the update without the fix.
-        let needs_fix = self.local.health == Health::Failing && self.is_newest(self.template);
-        let is_blocked = (self.is_workload_updating() && !needs_fix)
-            || self.workload().is_some_and(|it| group.is_undone(it));
-        if goal != group.target || is_blocked || now < self.since.latest + RELEASE_DELAY {
+        if goal != group.target
+            || !self.is_edit_due(now)
+            || (self.is_stopped(group) && !self.is_down())
+        {
             return None;
         }
+        // The exit of a container that keeps exiting would fail nothing, so another member would try the edit next.
+        let can_judge = self.is_down() || !self.may_be_crash_looping();
         let may_apply = match (&group.stage, group.canary) {
-            (Stage::Canary, None) => true,
-            (Stage::Proven, _) => !self.awaits_second_member(group),
+            (Stage::Canary, None) => can_judge,
+            (Stage::Canary, Some(_)) if self.is_canary(group) => true,
+            (Stage::Canary, Some(other)) => other.was_down && !self.is_down() && can_judge,
             (Stage::Repairing, _) => self.is_down(),
-            (Stage::Canary, Some(other)) => other.was_down && !self.is_down(),
+            (Stage::Proven | Stage::Delivered, _) => true,
             (Stage::Promoted | Stage::Failed(_), _) => false,
         };
         if may_apply && group.stage == Stage::Canary {
@@ -305,21 +357,20 @@ impl Member {
         may_apply.then_some((goal, slot))
     }
 
-    /// Returns whether the first member after the canary is applying the target. It goes alone, because a canary that
-    /// restarted has not tested the reload.
-    fn awaits_second_member(&self, group: &Group) -> bool {
-        let (mut applying, mut finished) = (0, 0);
-        for (id, row) in &group.rows {
-            if row.revision != group.target || row.is_own_copy {
-                continue;
-            }
-            if row.slot.is_some() {
-                applying += 1;
-            } else if self.roster.is_available(*id) {
-                finished += 1;
-            }
-        }
-        applying > 0 && finished < 2
+    /// Returns whether the latest revision belongs to this Pod's template.
+    pub(super) fn is_edit_due(&self, now: Duration) -> bool {
+        // The update replaces the old Pods. A new Pod that fails would stall the update without the fix.
+        let needs_fix = self.needs_fix() && self.is_newest(self.template);
+        let is_blocked = (self.is_workload_updating() && !needs_fix) || self.is_undone();
+        !is_blocked && self.since.latest + RELEASE_DELAY <= now
+    }
+
+    /// Returns whether the latest revision arrived with a Pod template that the workload no longer has.
+    pub(super) fn is_undone(&self) -> bool {
+        let (Some(group), Some(workload)) = (self.group(), self.workload()) else {
+            return false;
+        };
+        self.latest() == Some(group.target) && group.is_undone(workload)
     }
 
     /// Returns the slot that this member should have if it keeps its revision. `held` is its current slot.
@@ -334,12 +385,15 @@ impl Member {
         if is_recovering || self.is_suspect() {
             return held.or(Some(Slot::Reload));
         }
+        if held.is_none() && self.may_claim_for_secrets(group, now) {
+            return Some(Slot::Reload);
+        }
         // A restart that a reload hook has requested remains due after the member has withdrawn the edit.
         let is_useless = held == Some(Slot::Reload)
             && attempt.since + CHECK_DELAY <= now
             && self.local.wants_restart
             && self.since.ready.is_none();
-        if is_useless || self.is_finished(held?, now) {
+        if is_useless || self.is_finished(group, held?, now) {
             return None;
         }
         held
@@ -349,7 +403,8 @@ impl Member {
         if held == Some(Slot::Restart) && !self.client.has_released() {
             return true;
         }
-        if held == Some(Slot::Reload) && self.can_spare(group) {
+        let is_for_secret = self.local.secrets == Secrets::Loading && self.since.ready.is_some();
+        if held == Some(Slot::Reload) && self.can_spare(group) && !is_for_secret {
             return true;
         }
         if !self.restart_needs_slot() || held == Some(Slot::Restart) {
@@ -359,14 +414,30 @@ impl Member {
         let is_safe = self.is_down() || (self.can_spare(group) && !self.is_workload_updating());
         let timeout = self.config.settings.timeout;
         let is_overdue = self
-            .since
-            .restart
+            .waiting_since()
             .is_some_and(|at| at.saturating_add(timeout) <= now);
-        (is_safe && self.has_room(group)) || (is_overdue && self.other_slots(group) == 0)
+        // A member that has loaded a Secret keeps its slot while it waits for this member to become available.
+        let restarts = self
+            .other_rows(group)
+            .filter(|row| row.slot == Some(Slot::Restart));
+        let has_room = self.has_room(group)
+            || (self.is_down()
+                && group.secret_floor.is_some()
+                && restarts.count() < group.budget(self.desired_replicas()));
+        (is_safe && has_room) || (is_overdue && self.other_slots(group) == 0)
     }
 
     /// Returns whether this member no longer needs its slot.
-    fn is_finished(&self, slot: Slot, now: Duration) -> bool {
+    fn is_finished(&self, group: &Group, slot: Slot, now: Duration) -> bool {
+        if self.is_broken_by_secret(group, self.row().copied()) {
+            // The floor stops the other members, and the slot would also delay their rollbacks and restarts.
+            return !self.local.wants_restart;
+        }
+        let was_working = self.since.slot.is_some_and(|(_, was_down)| !was_down);
+        if (was_working && self.local.secrets == Secrets::Loading) || self.awaits_secret_slot(group)
+        {
+            return false;
+        }
         let has_elapsed = |since: Duration, delay| since.saturating_add(delay) <= now;
         if self
             .since
@@ -381,6 +452,8 @@ impl Member {
         };
         match self.since.slot {
             _ if cause == Some(Cause::Rejected) && slot == Slot::Reload => true,
+            // A program that cannot start would otherwise keep the slot of its previous container.
+            _ if self.history == ContainerHistory::New && self.last_exit().is_some() => true,
             // A member that was already down may never recover.
             Some((since, true)) => {
                 let awaits_restart = slot == Slot::Restart && self.history > ContainerHistory::New;
@@ -391,13 +464,19 @@ impl Member {
         }
     }
 
-    fn other_slots(&self, group: &Group) -> usize {
+    fn other_rows<'a>(&self, group: &'a Group) -> impl Iterator<Item = &'a Row> {
         let rows = group.rows.iter();
-        rows.filter(|(id, row)| **id != self.config.id && row.slot.is_some())
+        rows.filter(|(id, _)| **id != self.config.id)
+            .map(|(_, row)| row)
+    }
+
+    fn other_slots(&self, group: &Group) -> usize {
+        self.other_rows(group)
+            .filter(|row| row.slot.is_some())
             .count()
     }
 
-    fn has_room(&self, group: &Group) -> bool {
+    pub(super) fn has_room(&self, group: &Group) -> bool {
         self.other_slots(group) < group.budget(self.desired_replicas())
     }
 
@@ -409,6 +488,7 @@ impl Member {
             && self.permitted() == Some(common)
             && self.since.ready.is_some()
             && group.rows.values().all(|row| row.is_own_copy)
+            && group.has_outcome(common, Outcome::Confirmed)
         {
             // The Pods were replaced, and the old stable revision may not work with their template.
             let was_complete = group.target == group.stable;
@@ -424,14 +504,28 @@ impl Member {
         let is_running = group.rows.iter().all(|(id, row)| {
             row.slot.is_none() && (!row.exit_fails || self.roster.is_available(*id))
         });
-        if has_passed
-            && is_running
-            && matches!(group.stage, Stage::Proven | Stage::Promoted)
-            && self.permitted() == Some(group.target)
-            && self.since.ready.is_some()
-        {
+        if self.permitted() != Some(group.target) || self.since.ready.is_none() {
+            return;
+        }
+        let has_ended = match group.stage {
+            Stage::Proven | Stage::Promoted => has_passed && is_running,
+            Stage::Delivered => !self.is_workload_updating(),
+            Stage::Canary | Stage::Repairing | Stage::Failed(_) => false,
+        };
+        if !has_ended {
+            return;
+        }
+        let is_confirmed =
+            self.local.confirmed == Some(group.target) && self.has_passed_window(now);
+        let mut rows = group.rows.iter();
+        let may_be_confirmed = rows
+            .any(|(id, row)| row.outcome == Outcome::Confirmed && self.roster.is_available(*id));
+        if is_confirmed || group.target == group.stable {
             group.set_stable(group.target);
             group.begin();
+        } else if !may_be_confirmed {
+            group.end_trial(group.target);
+            group.stage = Stage::Delivered;
         }
     }
 

@@ -2,8 +2,8 @@
 
 use super::world::Edit::{Forged, NeedsV2, New, Newer, Old, SlowlyHarmful, Typo, Unhealthy};
 use super::world::{Change, Image, Reload, SETUP, Setup, World};
-use crate::Phase::{Complete, Failed, Progressing};
-use crate::Wait;
+use crate::Phase::{Complete, Failed, Progressing, Unconfirmed};
+use crate::{Phase, Wait};
 
 pub(super) fn group(replicas: usize, reload: Reload) -> World {
     World::new(Setup {
@@ -11,6 +11,14 @@ pub(super) fn group(replicas: usize, reload: Reload) -> World {
         reload,
         ..SETUP
     })
+}
+
+/// Returns the outcome of a good edit that reaches running programs.
+pub(super) fn success(reload: Reload) -> Phase {
+    match reload {
+        Reload::Confirming | Reload::Restart => Complete,
+        Reload::Signal | Reload::None => Unconfirmed,
+    }
 }
 
 /// Returns a group of three with a confirming reload, after this change.
@@ -21,15 +29,15 @@ pub(super) fn after(change: Change) -> World {
 }
 
 #[test]
-fn refused_signal_fails_on_restarted_canary() {
+fn typo_after_signal_is_never_stable() {
     let mut world = group(3, Reload::Signal);
     world.change(Change::Edit(Typo));
-    world.within(20, |it| it.gate() == Failed);
+    world.within(80, |it| it.gate() == Unconfirmed);
     world.change(Change::Scale(4));
     world.within(15, |it| it.all_run(Old));
-    world.assert_settles(Failed, Old);
-    assert_eq!(world.log.selectors(Typo), [2]);
-    assert_eq!(world.log.restarts, [2]);
+    world.assert_settles(Unconfirmed, Old);
+    assert_eq!(world.group().stable, Old.snapshot(0).revision());
+    assert!(world.log.restarts.is_empty());
 }
 
 #[test]
@@ -315,7 +323,7 @@ fn fix_ends_total_outage_quickly() {
         world.change(Change::Edit(New));
         world.within(12, |it| it.working().count() > 0);
         world.within(20, |it| it.all_run(New));
-        world.assert_settles(Complete, New);
+        world.assert_settles(success(reload), New);
     }
 }
 
@@ -329,6 +337,6 @@ fn second_fix_ends_outage_after_wrong_fix() {
         world.run(60);
         world.change(Change::Edit(Newer));
         world.within(25, |it| it.all_run(Newer));
-        world.assert_settles(Complete, Newer);
+        world.assert_settles(success(reload), Newer);
     }
 }

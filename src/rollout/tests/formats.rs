@@ -15,6 +15,8 @@ fn group() -> Group {
     let row = |revision, slot| Row {
         revision,
         slot,
+        outcome: Outcome::Confirmed,
+        template_hash: None,
         is_own_copy: revision == stable,
         exit_fails: revision == target,
         template: Some(TemplateId::of("template")),
@@ -25,6 +27,8 @@ fn group() -> Group {
         template: Some(TemplateId::of("template")),
         config_maps: vec!["web".into()],
         stable,
+        stable_template: None,
+        secret_floor: None,
         snapshot_size: Some(10),
         target,
         stage: Stage::Canary,
@@ -83,7 +87,7 @@ fn state_round_trips_and_rejects_invalid_input() {
         Err(StateError::Edited)
     );
     assert_eq!(parse(r#"{"version":1}"#), Ok(State::default()));
-    assert_eq!(parse(r#"{"version":3}"#), Err(StateError::Newer(3)));
+    assert_eq!(parse(r#"{"version":4}"#), Err(StateError::Newer(4)));
     for text in ["{", "[]", "{}", r#"{"version":"1"}"#] {
         assert!(matches!(parse(text), Err(StateError::Unreadable(_))));
     }
@@ -97,6 +101,7 @@ fn retry_and_promote_clear_failure() {
     group.stage = Stage::Failed(Failure {
         pod: "web-a".into(),
         reason: "exited".into(),
+        cause: Cause::Exit,
     });
     assert_eq!(group.phase(), Phase::Failed);
     let failed = State::new(Some(group));
@@ -145,7 +150,7 @@ fn summary_names_blocking_pods() {
     group.rows.get_mut(&PodId::of("a")).unwrap().slot = None;
     assert_eq!(
         waiting(&group),
-        "waiting for the canary web-a to pass the stability window"
+        "waiting for the canary web-a to pass the stability window, which each edit restarts"
     );
     (group.stage, group.canary) = (Stage::Proven, None);
     assert_eq!(

@@ -8,7 +8,8 @@ use stateright::{Checker, HasDiscoveries, Model, Property};
 
 use super::secs;
 use super::world::Edit::{
-    NeedsV2, New, Newer, Old, OutOfMemory, Rejected, SlowlyHarmful, Typo, Unhealthy,
+    NeedsV2, New, Newer, Old, OutOfMemory, Rejected, SlowlyHarmful, StartOnly, Typo, Unhealthy,
+    Unready,
 };
 use super::world::{
     Access, CHANNELS, Change, Channel, Guarantee, Image, Reload, SETUP, Setup, Strategy, Task,
@@ -166,6 +167,23 @@ fn signal_survives_any_interruption() {
 }
 
 #[test]
+fn labeled_pods_survive_any_interruption() {
+    for (reload, edit) in [
+        (Reload::Confirming, Change::Edit(Unready)),
+        (Reload::None, Change::Release(Typo, Image::V2)),
+    ] {
+        for change in INTERRUPTIONS {
+            let setup = Setup {
+                reload,
+                is_labeled: true,
+                ..PAIR
+            };
+            explore(setup, &[edit, *change]);
+        }
+    }
+}
+
+#[test]
 fn stale_member_cannot_propose_earlier_edit() {
     let stall = Change::Stall(0, Channel::ConfigMaps);
     explore(PAIR, &[stall, Change::Edit(New), Change::Edit(Newer)]);
@@ -185,17 +203,24 @@ fn soak_every_edit_survives_any_interruption() {
 
 fn random_setup(rng: &mut fastrand::Rng) -> Setup {
     use Strategy::{OnDelete, Recreate, Replace, Surge};
-    let reloads = [Reload::Confirming, Reload::Signal, Reload::Restart];
+    let is_labeled = rng.bool();
+    let third = if is_labeled {
+        Reload::None
+    } else {
+        Reload::Restart
+    };
+    let reloads = [Reload::Confirming, Reload::Signal, third];
     let strategies = [Surge, Surge, Surge, Replace, Replace, Recreate, OnDelete];
     Setup {
         replicas: rng.usize(1..=5),
         budget: Count(rng.choice([1, 1, 2]).unwrap()),
         reload: rng.choice(reloads).unwrap(),
+        is_labeled,
         strategy: rng.choice(strategies).unwrap(),
         min_ready_seconds: rng.choice([0, 0, 10]).unwrap(),
         leader: rng.bool().then_some(0),
         has_tcp_probe: rng.u8(..5) == 0,
-        has_cache: rng.u8(..4) != 0,
+        has_cache: is_labeled || rng.u8(..4) != 0,
         has_quorum: false,
         probe: secs(rng.choice([1, 1, 5]).unwrap()),
         latency: Duration::from_millis(rng.choice([0, 5, 50, 300]).unwrap()),
@@ -203,9 +228,16 @@ fn random_setup(rng: &mut fastrand::Rng) -> Setup {
 }
 
 fn random_change(rng: &mut fastrand::Rng, world: &World) -> Change {
-    let bad = [SlowlyHarmful, Rejected, Typo, Unhealthy, OutOfMemory];
+    let bad = [
+        SlowlyHarmful,
+        Rejected,
+        Typo,
+        Unhealthy,
+        Unready,
+        OutOfMemory,
+    ];
     let edit = if rng.bool() {
-        rng.choice([Old, New, New, Newer, NeedsV2])
+        rng.choice([Old, New, New, Newer, NeedsV2, StartOnly])
     } else {
         rng.choice(bad)
     };
@@ -236,6 +268,7 @@ fn random_change(rng: &mut fastrand::Rng, world: &World) -> Change {
             let rare = [
                 Change::Rename(edit),
                 Change::RestartPods,
+                Change::BadSecret,
                 Change::Overload(New),
                 Change::Obsolete(New),
                 Change::HideWorkload,
@@ -310,13 +343,6 @@ fn assert_schedules(seeds: Range<u64>) {
 #[test]
 fn guarantees_hold_in_random_schedules() {
     assert_schedules(0..10_000);
-}
-
-#[test]
-fn recovered_canary_is_not_replaced() {
-    // In both schedules, the canary claims a bad edit while it still recovers from the previous edit.
-    assert_schedules(55_649..55_650);
-    assert_schedules(85_011..85_012);
 }
 
 #[test]

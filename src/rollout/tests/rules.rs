@@ -6,7 +6,7 @@ use super::world::Edit::{
 };
 use super::world::{Access, Change, Image, Reload, SETUP, Setup, Strategy, World, pod_name};
 use crate::MaxUnavailable::Count;
-use crate::Phase::{Complete, Failed, Progressing};
+use crate::Phase::{Complete, Failed, Progressing, Unconfirmed};
 use crate::{
     Event, Input, Local, MAX_MEMBERS, Peer, PodId, Problem, SnapshotError, StateError, Update, Wait,
 };
@@ -16,14 +16,15 @@ fn problems(world: &mut World, pod: usize) -> Vec<Problem> {
 }
 
 #[test]
-fn new_container_starts_with_latest_revision() {
+fn new_container_waits_for_canary() {
     let mut world = after(Change::Edit(New));
     world.run(10);
     world.change(Change::Scale(4));
     world.change(Change::Crash(0));
     world.change(Change::Exit(1));
     world.run(15);
-    assert_eq!(world.log.selectors(New), [2, 3, 0]);
+    assert_eq!(world.log.selectors(New), [2]);
+    assert_eq!(world.working().count(), 4);
     world.assert_settles(Complete, New);
 }
 
@@ -212,30 +213,41 @@ fn unready_pod_neither_blocks_nor_fails_reload() {
 
 #[test]
 fn restart_edit_waits_for_unready_pod() {
-    for reload in [Reload::Restart, Reload::Signal] {
-        let mut world = group(3, reload);
-        world.change(Change::Break(0));
-        world.run(20);
+    let mut world = group(3, Reload::Restart);
+    world.change(Change::Break(0));
+    world.run(20);
+    world.change(Change::Edit(New));
+    world.run(200);
+    assert_eq!(
+        (world.gate(), world.log.fewest_working),
+        (Progressing, Some(2))
+    );
+    world.change(Change::Delete(0));
+    world.assert_settles(Complete, New);
+}
+
+#[test]
+fn signaled_edit_is_stable_after_a_start() {
+    for replicas in [1, 3] {
+        let mut world = group(replicas, Reload::Signal);
         world.change(Change::Edit(New));
-        world.run(200);
-        assert_eq!(
-            (world.gate(), world.log.fewest_working),
-            (Progressing, Some(2))
-        );
+        world.within(60, |it| it.all_run(New));
+        world.assert_settles(Unconfirmed, New);
+        assert!(world.log.restarts.is_empty());
+        assert_ne!(world.group().stable, world.group().target);
         world.change(Change::Delete(0));
-        world.assert_settles(Complete, New);
+        world.assert_settles(if replicas == 1 { Complete } else { Unconfirmed }, New);
+        assert_eq!(world.group().stable, world.group().target);
     }
 }
 
 #[test]
-fn only_canary_restarts_for_signal() {
-    for (replicas, restarts) in [(1, &[][..]), (3, &[2])] {
-        let mut world = group(replicas, Reload::Signal);
-        world.change(Change::Edit(New));
-        world.within(60, |it| it.all_run(New));
-        world.assert_settles(Complete, New);
-        assert_eq!(world.log.restarts, restarts);
-    }
+fn bad_edit_does_not_undo_signaled_edit() {
+    let mut world = group(3, Reload::Signal);
+    world.change(Change::Edit(New));
+    world.assert_settles(Unconfirmed, New);
+    world.change(Change::Edit(Unhealthy));
+    world.assert_settles(Failed, New);
 }
 
 #[test]
@@ -289,6 +301,9 @@ fn restarts_time_out_in_waves_without_state() {
 fn bad_edit_stops_at_canary_until_retry() {
     for edit in [Rejected, Typo, Unhealthy, OutOfMemory] {
         for reload in [Reload::Confirming, Reload::Signal, Reload::Restart] {
+            if (edit, reload) == (Typo, Reload::Signal) {
+                continue;
+            }
             let mut world = group(10, reload);
             world.change(Change::Edit(edit));
             world.assert_settles(Failed, Old);
@@ -390,20 +405,6 @@ fn member_that_was_down_returns_from_bad_edit() {
 }
 
 #[test]
-fn killed_new_container_fails_edit_that_it_blocks() {
-    let mut world = group(3, Reload::Signal);
-    world.change(Change::Edit(Unhealthy));
-    world.change(Change::ForceDelete(0));
-    world.run(30);
-    assert_eq!(world.gate(), Progressing);
-    // The liveness probe fails before `rollout-timeout`.
-    world.change(Change::Crash(3));
-    world.within(30, |it| it.gate() == Failed && it.all_run(Old));
-    world.assert_settles(Failed, Old);
-    assert_eq!(world.log.fewest_working, Some(2));
-}
-
-#[test]
 fn restarting_canary_judges_next_edit() {
     let mut world = group(3, Reload::Restart);
     world.change(Change::Edit(New));
@@ -448,15 +449,6 @@ fn crash_looping_container_does_not_hide_failures() {
     world.change(Change::CrashLoop(0));
     world.within(60, |it| it.pods[1].loaded() == Some(Old));
     world.settle();
-}
-
-#[test]
-fn failing_members_restart_for_signal_without_state() {
-    let mut world = group(3, Reload::Signal);
-    world.change(Change::Access(Access::Missing, 60));
-    world.change(Change::Outage(30));
-    world.change(Change::Edit(Typo));
-    world.assert_settles(Failed, Old);
 }
 
 #[test]
@@ -520,7 +512,9 @@ fn unusable_state_holds_members_and_starts_new_pods() {
         }
         world.change(Change::Scale(4));
         world.within(6, |it| it.working().count() == 4);
-        assert_eq!(world.log.selections, [(3, New)]);
+        // Members that can still read the state expect a canary.
+        let start = if access == Access::ReadOnly { Old } else { New };
+        assert_eq!(world.log.selections, [(3, start)]);
         world.assert_settles(Complete, New);
         assert_eq!(problems(&mut world, 0), []);
     }

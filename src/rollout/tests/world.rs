@@ -34,10 +34,16 @@ use crate::{
 
 /// The fixed properties of a world.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "the flags are independent facts"
+)]
 pub struct Setup {
     pub replicas: usize,
     pub budget: MaxUnavailable,
     pub reload: Reload,
+    /// Whether only the kubelet restarts the program.
+    pub is_labeled: bool,
     pub strategy: Strategy,
     pub min_ready_seconds: u64,
     pub leader: Option<usize>,
@@ -57,6 +63,7 @@ pub const SETUP: Setup = Setup {
     replicas: 3,
     budget: SETTINGS.max_unavailable,
     reload: Reload::Confirming,
+    is_labeled: false,
     strategy: Strategy::Surge,
     min_ready_seconds: 0,
     leader: None,
@@ -73,7 +80,7 @@ pub enum Task {
     Deliver(usize, Channel),
     Tick(usize),
     Service(usize),
-    /// A harmful edit takes effect, or a crash-looping container exits.
+    /// A harmful edit takes effect, or a container exits.
     Harm(usize),
     Probe(usize),
     Start(usize),
@@ -103,6 +110,8 @@ pub struct World {
     scheduled: Vec<(Duration, Change)>,
     /// Whether a dependency of all programs is down.
     has_outage: bool,
+    /// Whether the Secret makes every program unhealthy.
+    has_bad_secret: bool,
     /// The edits with which programs have become unhealthy, and those with which they run out of memory.
     obsolete: BTreeSet<Edit>,
     overloaded: BTreeSet<Edit>,
@@ -141,6 +150,7 @@ impl World {
             late_writes: Vec::new(),
             scheduled: Vec::new(),
             has_outage: false,
+            has_bad_secret: false,
             obsolete: BTreeSet::new(),
             overloaded: BTreeSet::new(),
             published_endpoints: Vec::new(),
@@ -213,6 +223,7 @@ impl World {
             return false;
         };
         let is_harmed = edit == Edit::SlowlyHarmful && since + secs(55) <= self.now;
+        let has_bad_secret = pod.service().is_some_and(service::Service::has_bad_secret);
         let is_restarting = |(_, other): (_, &Pod)| {
             let container = other.container.as_ref();
             container.is_some_and(|it| it.is_disrupted && it.service.health == Health::Starting)
@@ -222,7 +233,7 @@ impl World {
             || !self.active().any(is_restarting);
         pod.template.image.accepts(edit)
             && !self.obsolete.contains(&edit)
-            && !(pod.is_broken || is_harmed || self.has_outage)
+            && !(pod.is_broken || is_harmed || self.has_outage || has_bad_secret)
             && has_quorum
     }
 
@@ -243,6 +254,9 @@ impl World {
     }
 
     fn harm_at(&self, pod: &Pod) -> Option<Duration> {
+        if pod.service()?.has_exited {
+            return Some(self.now);
+        }
         if pod.is_crashing {
             return Some(pod.container.as_ref()?.started_at + secs(20));
         }
@@ -310,7 +324,9 @@ impl World {
                 self.container(index).service.tick(at);
                 self.run_service(index);
             }
-            Task::Harm(index) if self.pods[index].loaded() == Some(Edit::SlowlyHarmful) => {}
+            Task::Harm(index)
+                if self.pods[index].loaded() == Some(Edit::SlowlyHarmful)
+                    && !self.pods[index].service().unwrap().has_exited => {}
             Task::Harm(index) => {
                 self.log.record(at, index, format_args!("container exits"));
                 self.track_exit(index);
@@ -379,6 +395,7 @@ impl World {
             } else {
                 service.health == Health::Healthy && !service.is_draining()
             };
+            let is_ready = is_ready && service.loaded().is_none_or(|it| it.0 != Edit::Unready);
             let at = pod.probe_at.unwrap_or(now + self.setup.probe);
             pod.probe_at = (pod.serving != Some(is_ready)).then_some(at);
         }

@@ -59,7 +59,7 @@ impl WarningTracker {
 /// the threshold was not reached.
 fn is_hook_inconclusive(snapshot: &Snapshot) -> bool {
     let service = snapshot.service.as_ref();
-    let is_hook = service.is_some_and(|service| !service.settings.has_health_check());
+    let is_hook = service.is_some_and(|service| service.settings.health_check.is_none());
     is_hook && snapshot.status.health_reason.is_some()
 }
 

@@ -23,6 +23,8 @@ pub(super) struct Intake {
     awaits_user_toml: bool,
     /// The digests of the watched files. `None` while the first scan is running.
     watched: Option<Arc<Files>>,
+    /// Newer digests, which wait for the rollout.
+    held: Option<Arc<Files>>,
     /// The observed state at the last tick.
     observed: Arc<ObservedState>,
     /// The revision in that state.
@@ -43,6 +45,7 @@ impl Intake {
             local_layers: LocalLayers::new(variables),
             awaits_user_toml: false,
             watched: Some(Arc::default()),
+            held: None,
             observed: Arc::default(),
             latest: None,
             debouncer,
@@ -53,11 +56,6 @@ impl Intake {
 
     pub(super) fn base(&self) -> &BasePackage {
         &self.base
-    }
-
-    /// Returns a variable of the container.
-    pub(super) fn variable(&self, name: &str) -> Option<&str> {
-        self.local_layers.variable(name)
     }
 
     /// Returns the most recently observed revision.
@@ -90,9 +88,25 @@ impl Intake {
         self.changed(now);
     }
 
-    pub(super) fn set_watched(&mut self, digests: Arc<Files>, now: Duration) {
-        self.watched = Some(digests);
-        self.changed(now);
+    /// Records the digests of the watched files. They take effect with [`Intake::admit_watched`].
+    pub(super) fn set_watched(&mut self, digests: Arc<Files>) {
+        self.held = (self.watched.as_ref() != Some(&digests)).then_some(digests);
+    }
+
+    pub(super) fn admit_watched(&mut self, now: Duration) {
+        if let Some(digests) = self.held.take() {
+            self.watched = Some(digests);
+            self.changed(now);
+        }
+    }
+
+    pub(super) fn holds_watched(&self) -> bool {
+        self.held.is_some()
+    }
+
+    /// Returns whether a change waits for the end of the debounce period.
+    pub(super) fn is_pending(&self) -> bool {
+        self.debouncer.is_pending()
     }
 
     /// Records that the files that the startup settings name have yet to be read.

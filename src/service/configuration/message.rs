@@ -10,6 +10,7 @@ use kubesup_rollout::{ConfigMapSnapshot, Permission};
 use kubesup_settings::EnvironmentDigest;
 use kubesup_state::{ClusterState, ObservedState, Store};
 
+use super::ProbeResults;
 use crate::cache::PreviousContainer;
 use crate::error::{ApplyError, DiskError, RevisionError, Rollback};
 use crate::leadership::Leadership;
@@ -50,8 +51,8 @@ pub(crate) struct Grant {
     pub(crate) permission: Option<Permission>,
     /// The ConfigMaps that this member returns to after a failure.
     pub(crate) own_copy: Option<ConfigMapSnapshot>,
-    /// Whether the container started with an edit that the rollout may soon roll back.
-    pub(crate) awaits_verdict: bool,
+    /// Whether the program must be checked often, because the rollout is incomplete or waits for this member.
+    pub(crate) is_watching: bool,
 }
 
 /// An event that the configuration lifecycle handles.
@@ -79,6 +80,10 @@ pub(crate) enum Input {
         grant: Grant,
         failure: Option<RevisionError>,
     },
+    /// The rollout lets this member load its changed Secrets and watched files.
+    AdmitSecrets,
+    /// The response to [`Output::Probe`].
+    Probed(ProbeResults),
     /// The response to [`Output::Render`].
     Rendered(RenderResult),
     /// The response to [`Output::Check`], with the Secret values that the hook could read.
@@ -146,6 +151,8 @@ pub(crate) enum Output {
     AwaitCheck(bool),
     /// The program has loaded the permitted ConfigMaps, so a health check is due.
     CheckHealth,
+    /// Run the copies of the container's probes.
+    Probe,
     /// The files for the demotion in this term cannot be written, and the program may be running.
     DemotionFailed(u64),
     /// kubesup must exit with this status before the first start.
@@ -166,8 +173,8 @@ pub(crate) struct Delivery {
     pub(crate) kind: DeliveryKind,
     pub(crate) files: Arc<Files>,
     pub(crate) environment: EnvironmentDigest,
-    /// Whether a reload without a result is not enough.
-    pub(crate) needs_proof: bool,
+    /// Whether a restart replaces a reload that reports no result.
+    pub(crate) prefers_restart: bool,
 }
 
 /// The effect of a delivery on the program's role.

@@ -1,7 +1,7 @@
 //! Selects the version of every input that kubesup renders.
 //!
 //! The *latest* revision is the observed one, except that a deletion takes effect after a delay. The *wanted* revision
-//! is the latest one with the named ConfigMaps that the rollout permits. Each difference between the wanted and the
+//! is the latest one with the named ConfigMaps and the Secrets that the rollout permits. Each difference between the wanted and the
 //! *selected* revision is waiting for validation, is rejected, or has failed. A new container also receives the
 //! selected revision and the rollback *target* of the previous container.
 //!
@@ -122,6 +122,8 @@ pub(crate) struct Revisions {
     /// The revisions of the previous container, until the wanted revision is known.
     previous: Option<PreviousContainer>,
     wanted: Option<Revision>,
+    /// Whether `wanted` has older Secrets than `latest`. Cached, because the comparison visits every object.
+    holds_secrets: bool,
     selected: Option<Revision>,
     /// The rollback target. It always contains the selected Secrets.
     target: Option<Revision>,
@@ -193,9 +195,23 @@ impl Revisions {
         both.is_some_and(|(own_copy, permission)| *own_copy != permission.config_maps)
     }
 
-    /// Returns whether the container started with an edit that the rollout may soon roll back.
-    pub(crate) fn awaits_verdict(&self) -> bool {
-        self.grant.as_ref().is_some_and(|it| it.awaits_verdict)
+    /// Returns whether the rollout needs the program to be checked often.
+    pub(crate) fn is_watched(&self) -> bool {
+        self.grant.as_ref().is_some_and(|it| it.is_watching)
+    }
+
+    /// Returns whether the latest revision has Secrets that the rollout has not admitted.
+    pub(crate) fn holds_secrets(&self) -> bool {
+        self.holds_secrets
+    }
+
+    /// Makes the latest Secrets wanted.
+    pub(crate) fn admit_secrets(&mut self, is_offline: bool) {
+        if let Some(wanted) = self.permitted(is_offline) {
+            self.holds_secrets = false;
+            self.set_wanted(wanted);
+            self.revalidate();
+        }
     }
 
     /// Returns whether this is the ID of the wanted revision.
@@ -284,10 +300,29 @@ impl Revisions {
         self.set_target(target);
     }
 
-    /// Combines the latest revision with the permitted ConfigMaps.
+    /// Combines the latest revision with the permitted ConfigMaps and the admitted Secrets.
     fn update_wanted(&mut self, is_offline: bool) {
-        let Some(latest) = &self.latest else { return };
-        let wanted = match (self.permission(), &self.selected) {
+        let Some(mut wanted) = self.permitted(is_offline) else {
+            return;
+        };
+        self.holds_secrets = false;
+        if let (Some(_), Some(before)) = (self.permission(), &self.wanted) {
+            let mut parts = wanted.changes(before);
+            // A Secret that an annotation adds or removes arrives with that annotation.
+            let has_same_references = !parts.contains(&Part::References);
+            parts.retain(|part| has_same_references && part.is_secret());
+            if !parts.is_empty() {
+                (wanted, self.holds_secrets) = (wanted.with(before, &parts), true);
+            }
+        }
+        self.set_wanted(wanted);
+        self.revalidate();
+    }
+
+    /// Returns the latest revision with the permitted ConfigMaps, or `None` until those are known.
+    fn permitted(&self, is_offline: bool) -> Option<Revision> {
+        let latest = self.latest.as_ref()?;
+        Some(match (self.permission(), &self.selected) {
             _ if !self.has_rollout() => latest.clone(),
             (Some(permission), _) => latest.with_snapshot(&permission.config_maps, self.known()),
             // Until the member decides, the ConfigMaps on disk stay, and only an offline start may begin.
@@ -295,10 +330,8 @@ impl Revisions {
                 latest.with_config_maps_of(selected)
             }
             (None, None) if is_offline => latest.clone(),
-            (None, _) => return,
-        };
-        self.set_wanted(wanted);
-        self.revalidate();
+            (None, _) => return None,
+        })
     }
 
     /// Returns the revisions whose objects can be shared.

@@ -2,8 +2,10 @@
 
 use std::time::Duration;
 
+use k8s_openapi::api::core::v1::{ContainerStateTerminated, ContainerStatus};
 use kubesup_lifecycle::Lifecycle;
 use kubesup_render::package::{BasePackage, binds};
+use kubesup_settings::signal::KILL;
 use kubesup_settings::{BindingMode, Hook, Settings};
 use kubesup_state::ClusterState;
 
@@ -182,22 +184,54 @@ impl Startup {
     }
 }
 
-/// Returns whether the kubelet reports that a SIGKILL other than an OOM kill ended the previous container.
-pub(super) fn was_killed(facts: &Facts<'_>) -> bool {
-    let (Some(pod), Some(state)) = (facts.store.source(), &facts.observed.state) else {
-        return false;
-    };
+/// Returns the kubelet's status of this container.
+fn container_status<'a>(facts: &Facts<'a>) -> Option<&'a ContainerStatus> {
+    let (pod, state) = (facts.store.source()?, facts.observed.state.as_ref()?);
     let statuses = pod
         .status
         .iter()
         .flat_map(|status| [&status.container_statuses, &status.init_container_statuses]);
-    let own = statuses
+    statuses
         .flatten()
         .flatten()
-        .find(|own| own.name == state.pod.container.name);
-    let last = own.and_then(|own| own.last_state.as_ref()?.terminated.as_ref());
-    last.is_some_and(|last| {
-        last.exit_code == 128 + kubesup_settings::signal::KILL
-            && last.reason.as_deref() != Some("OOMKilled")
+        .find(|own| own.name == state.pod.container.name)
+}
+
+fn is_oom_kill(ended: &ContainerStateTerminated) -> bool {
+    ended.reason.as_deref() == Some("OOMKilled")
+}
+
+/// Returns whether the kubelet reports that a SIGKILL other than an OOM kill ended the previous container.
+pub(super) fn was_killed(facts: &Facts<'_>) -> bool {
+    let last = container_status(facts).and_then(|own| own.last_state.as_ref()?.terminated.as_ref());
+    last.is_some_and(|last| last.exit_code == 128 + KILL && !is_oom_kill(last))
+}
+
+/// Returns the likely cause of the previous container's exit, such as `it was OOM-killed`.
+pub(crate) fn exit_cause(facts: &Facts<'_>) -> Option<String> {
+    let ended = container_status(facts).and_then(|own| {
+        let state = own.state.as_ref()?;
+        // The status can still show the previous container as running, and `lastState` is then an even earlier exit.
+        let latest = if state.waiting.is_some() {
+            own.last_state.as_ref()?
+        } else {
+            state
+        };
+        latest.terminated.as_ref()
+    });
+    let limit = facts
+        .observed
+        .pod
+        .as_ref()?
+        .container
+        .resources
+        .limits
+        .memory_bytes;
+    let limit = limit.map(|bytes| format!("its memory limit of {} MiB", bytes >> 20));
+    Some(match (ended, limit) {
+        (Some(ended), _) if !is_oom_kill(ended) => format!("its status was {}", ended.exit_code),
+        (Some(_), Some(limit)) => format!("it was OOM-killed at {limit}"),
+        (Some(_), None) => "it was OOM-killed".to_owned(),
+        (None, limit) => format!("kubectl describe pod shows whether it exceeded {}", limit?),
     })
 }

@@ -6,8 +6,10 @@ use std::time::Duration;
 use kubesup_lifecycle::status::{Condition, Phase};
 use kubesup_lifecycle::{Files, Verification};
 use kubesup_render::package::{BasePackage, binds};
+use kubesup_rollout::{Control, SnapshotId};
 use kubesup_settings::paths::Paths;
 use kubesup_settings::{OnExit, Settings};
+use kubesup_state::pod::probes::ProbeTiming;
 use kubesup_state::{ClusterState, Inputs, Leader, ObservedState};
 
 use super::applier::DiskUpdate;
@@ -19,6 +21,11 @@ use super::{Configuration, Demotion, schedule};
 use crate::cache::UnverifiedRevision;
 use crate::error::{ApplyError, RevisionError, Rollback};
 use crate::snapshot::{CurrentConfig, RevisionInfo, RevisionStages};
+
+/// The time that a verdict of the kubelet needs to reach the EndpointSlices.
+///
+/// It passes through the Pod's status and a controller, which usually takes less than two seconds.
+const READINESS_DELAY: Duration = Duration::from_secs(5);
 
 impl Configuration {
     /// Returns when the next tick is due.
@@ -48,10 +55,6 @@ impl Configuration {
 
     pub(crate) fn paths(&self) -> Paths {
         self.current.paths()
-    }
-
-    pub(crate) fn variable(&self, name: &str) -> Option<&str> {
-        self.intake.variable(name)
     }
 
     /// Returns the package directory.
@@ -256,10 +259,12 @@ impl Configuration {
         let is_decided =
             self.verifier.is_verified() || self.program_state() == ProgramState::Failing;
         // If the rollout keeps the ConfigMaps after the first exit, no rollback follows the next one either.
-        let rollout_may_return = self.revisions.awaits_verdict()
-            || (self.revisions.has_left_own_copy() && !self.verifier.has_exited());
+        let rollout_may_return = self.revisions.has_left_own_copy() && !self.verifier.has_exited();
+        let is_labeled = self.current.settings().injection.is_some();
         Verification {
-            checks_often: !is_decided && !is_frozen,
+            checks_often: (!is_decided && !is_frozen) || self.revisions.is_watched(),
+            is_container_ready: (is_labeled && self.revisions.has_rollout())
+                .then(|| facts.store.is_container_ready()),
             can_roll_back: self.can_roll_back() || rollout_may_return,
             is_rolling_back: !is_frozen
                 && (self.rollout_failure.is_some()
@@ -267,37 +272,75 @@ impl Configuration {
         }
     }
 
-    /// Returns the time that the readiness probe needs to fail in a rollout, if the probe tests the program.
-    fn readiness_delay(&self, facts: &Facts<'_>) -> Option<Duration> {
-        if !self.revisions.has_rollout() {
-            return None;
+    /// Returns the Pod's readiness and liveness probes that test a program, if a rollout depends on them.
+    fn probes<'a>(&self, facts: &Facts<'a>) -> impl Iterator<Item = &'a ProbeTiming> {
+        let (listen, has_rollout) = (
+            self.current.settings().listen_http,
+            self.revisions.has_rollout(),
+        );
+        let probes = facts
+            .observed
+            .pod
+            .iter()
+            .flat_map(|pod| &pod.container.probes.all);
+        probes.filter(move |probe| has_rollout && probe.tests_program(listen))
+    }
+
+    /// Returns what kubesup can do with the program.
+    pub(crate) fn control(&self, facts: &Facts<'_>) -> Control {
+        let settings = self.current.settings();
+        if settings.injection.is_none() {
+            Control::Full
+        } else if settings.notifies_program() {
+            let longest = self.probes(facts).map(|probe| probe.time_to_pass).max();
+            Control::Reload {
+                recovery: longest.unwrap_or_default() + READINESS_DELAY,
+            }
+        } else {
+            Control::Files
         }
-        let probe = facts.observed.pod.as_ref()?.container.readiness_probe?;
-        let listen = self.current.settings().listen_http;
-        probe.tests_program(listen).then_some(probe.time_to_fail)
     }
 
     /// Returns the stability window, and the time that the program can take to become healthy.
     pub(crate) fn verification_times(&self, facts: &Facts<'_>) -> (Duration, Duration) {
         let settings = self.current.settings();
-        let delay = self.readiness_delay(facts).unwrap_or_default();
         let timeout = if self.revisions.has_rollout() {
             settings.rollout_timeout
         } else {
             STARTUP_TIMEOUT
         };
-        (settings.stability_window.max(delay), timeout)
+        let longest = self.probes(facts).map(|probe| probe.time_to_fail).max();
+        (
+            settings
+                .stability_window
+                .max(longest.unwrap_or_default().min(timeout)),
+            timeout,
+        )
     }
 
-    /// Returns the health of the program. In a rollout, a program that fails its readiness probe is still starting.
+    /// Returns the health of the program. In a rollout, a program that the kubelet finds unready is still starting.
     pub(crate) fn program_condition(&self, facts: &Facts<'_>) -> Condition {
-        let condition = facts.program.condition();
-        let is_unready = self.readiness_delay(facts).is_some() && !facts.store.is_container_ready();
-        if condition == Condition::Healthy && is_unready {
-            Condition::Starting
-        } else {
-            condition
+        let settings = self.current.settings();
+        let probe = facts
+            .observed
+            .pod
+            .as_ref()
+            .and_then(|pod| pod.container.probes.readiness);
+        let is_probed = settings.injection.is_some()
+            || probe.is_some_and(|it| it.tests_program(settings.listen_http));
+        let is_unready =
+            is_probed && self.revisions.has_rollout() && !facts.store.is_container_ready();
+        match (facts.program.condition(), self.copies.condition()) {
+            (Condition::Healthy, Condition::Healthy) if is_unready => Condition::Starting,
+            (Condition::Healthy, copies) => copies,
+            (own, _) => own,
         }
+    }
+
+    /// Returns the permitted ConfigMaps if the program started with them or confirmed their reload.
+    pub(crate) fn confirmed(&self) -> Option<SnapshotId> {
+        let is_confirmed = self.revisions.is_permitted(self.confirmed.as_ref()?);
+        is_confirmed.then_some(self.revisions.permission()?.config_maps.revision())
     }
 
     /// Returns the cluster state on disk, and the rollback target if it differs, once the program has been healthy.
@@ -320,6 +363,7 @@ impl Configuration {
             exits: self.verifier.exits(is_running),
             attempts: attempts.count,
             is_failed: attempts.is_failed,
+            unproven_start: None,
         })
     }
 }

@@ -245,8 +245,10 @@ impl Configuration {
         let program = facts.program;
         let needs_restart = update.candidate.is_some()
             && !program.wants_restart()
-            && program.would_restart(files, environment, self.needs_proof(&update));
-        if needs_restart {
+            && program.would_restart(files, environment, self.prefers_restart(&update));
+        if needs_restart && write.settings.injection.is_some() {
+            self.reject(update, ApplyError::NeedsRestart, facts);
+        } else if needs_restart {
             self.applier.postpone(update, write);
             self.outputs.push(Output::RestartRequired);
         } else {
@@ -272,10 +274,12 @@ impl Configuration {
         }
     }
 
-    /// Returns whether the rollout requires a proof for an update, because the program has yet to load its ConfigMaps.
-    fn needs_proof(&self, update: &DiskUpdate) -> bool {
+    /// Returns whether the rollout prefers a restart for an update whose ConfigMaps the program has yet to load.
+    fn prefers_restart(&self, update: &DiskUpdate) -> bool {
         let is_permitted = |update: &DiskUpdate| self.revisions.is_permitted(&update.revision);
-        self.revisions.permission().is_some_and(|it| it.needs_proof)
+        self.revisions
+            .permission()
+            .is_some_and(|it| it.prefers_restart)
             && is_permitted(update)
             && !self.loaded.as_ref().is_some_and(is_permitted)
     }
@@ -329,6 +333,9 @@ impl Configuration {
         });
         if let Some(candidate) = &update.candidate {
             self.select(candidate, &update.revision);
+        }
+        if self.applier.files() != files {
+            self.copies.changed();
         }
         self.current.set_drifted(report.drifted);
         let rendered = Arc::unwrap_or_clone(rendered);
@@ -431,7 +438,7 @@ impl Configuration {
             kind,
             files: self.applier.files(),
             environment: service.environment.digest(),
-            needs_proof: self.needs_proof(&update),
+            prefers_restart: self.prefers_restart(&update),
         };
         self.outputs.push(Output::Deliver(delivery));
         self.delivered = Some(update);

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use kubesup_lifecycle::status::Phase;
 use kubesup_lifecycle::{Command, Notice};
+use kubesup_rollout::Control;
 use kubesup_settings::Hook;
 use kubesup_settings::signal::KILL;
 use kubesup_state::Part;
@@ -14,11 +15,49 @@ use kubesup_state::Part;
 use super::Configuration;
 use super::message::{Facts, Output};
 use super::start_gate::StartGate;
-use super::verifier::{Cause, ProgramState, Verdict, VerifierInput};
+use super::verifier::{Cause, ProgramState, UNCONFIRMED_RELOAD_DELAY, Verdict, VerifierInput};
 use crate::LogRecord;
 use crate::error::{RevisionError, Rollback};
 
+/// Returns when the running program has finished its last reload, whatever the result, or `None` if a reload is due.
+pub(super) fn reloaded_at(facts: &Facts<'_>) -> Option<Duration> {
+    let status = facts.program.status();
+    let has_ended = facts.program.has_applied() || status.reconfigure_failure.is_some();
+    let delay = if status.signaled {
+        UNCONFIRMED_RELOAD_DELAY
+    } else {
+        Duration::ZERO
+    };
+    (status.phase == Phase::Running && status.pid.is_some() && has_ended)
+        .then(|| facts.now() + delay)
+}
+
 impl Configuration {
+    /// Starts a round of the copies of a labeled container's probes if one is due. Returns when the next is due.
+    pub(super) fn run_probe_copies(&mut self, facts: &Facts<'_>) -> Option<Duration> {
+        let has_copies = facts
+            .observed
+            .pod
+            .as_ref()
+            .is_some_and(|pod| !pod.container.probes.copies.is_empty());
+        if !has_copies
+            || !matches!(self.control(facts), Control::Reload { .. })
+            || self.is_frozen(facts)
+        {
+            return None;
+        }
+        if let Some(at) = reloaded_at(facts) {
+            self.copies.reloaded(at);
+        }
+        let verification = self.verification(facts);
+        let is_verifying =
+            verification.checks_often && verification.is_container_ready == Some(true);
+        if self.copies.begin_round(is_verifying, facts.now()) {
+            self.outputs.push(Output::Probe);
+        }
+        self.copies.due(is_verifying)
+    }
+
     /// Reports a lifecycle command to the verifier.
     pub(super) fn on_command(&mut self, command: &Command, facts: &Facts<'_>) {
         match command {
@@ -91,6 +130,9 @@ impl Configuration {
             status.phase == Phase::Running && status.pid.is_some() && facts.program.has_applied();
         if has_loaded && let Some(delivered) = &self.delivered {
             self.loaded = Some(delivered.clone().succeeding(self.loaded.as_ref(), wall));
+            if !status.signaled {
+                self.confirmed = Some(delivered.revision.clone());
+            }
         }
         if self.may_verify(facts) {
             self.follow_rollout_failure(now);
@@ -127,6 +169,7 @@ impl Configuration {
         let input = VerifierInput {
             program: facts.program,
             condition: self.program_condition(facts),
+            probe_error: self.copies.error(),
             has_applied: has_loaded && is_selected,
             awaits_restart: self.awaits_restart || facts.program.wants_restart(),
             window,

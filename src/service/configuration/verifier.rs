@@ -4,6 +4,7 @@
 //! enough evidence against that change. A [`Judgment`] lists the facts about the rollout's current attempt, and the
 //! rollout decides whether they count.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use kubesup_lifecycle::status::Condition;
@@ -27,7 +28,7 @@ const MAX_RELOAD_FAILURES: u32 = 2;
 ///
 /// The program responds with its previous configuration until it handles the signal or notices the files. Most
 /// programs have then reloaded or exited.
-const UNCONFIRMED_RELOAD_DELAY: Duration = Duration::from_secs(2);
+pub(super) const UNCONFIRMED_RELOAD_DELAY: Duration = Duration::from_secs(2);
 
 /// How long a restarted program can take to become healthy with an unverified revision, unless `rollout-timeout`
 /// applies.
@@ -91,6 +92,8 @@ enum Milestone {
 pub(crate) struct VerifierInput<'a> {
     pub(crate) program: &'a Lifecycle,
     pub(crate) condition: Condition,
+    /// Why a copy of the container's probes fails.
+    pub(crate) probe_error: Option<&'a Arc<str>>,
     /// Whether the running program has loaded the selected revision.
     pub(crate) has_applied: bool,
     /// Whether a planned restart is waiting for other members, which suspends the timeout of a change that is not loaded.
@@ -295,7 +298,8 @@ impl Verifier {
         self.deadline = is_timed.then(|| self.deadline.unwrap_or(now + input.timeout));
         let is_overdue = self.deadline.is_some_and(|at| at <= now);
         self.health_error = if is_unhealthy && is_written {
-            Some(RevisionError::unhealthy(&input.program.status()))
+            let probe = input.probe_error.cloned().map(RevisionError::Probe);
+            Some(probe.unwrap_or_else(|| RevisionError::unhealthy(&input.program.status())))
         } else {
             is_overdue.then_some(RevisionError::Timeout(input.timeout))
         };

@@ -82,6 +82,11 @@ impl Service {
             From::Deliver(delivery) => self.deliver(delivery),
             From::AwaitCheck(is_awaited) => self.lifecycle.await_check(is_awaited),
             From::CheckHealth => self.lifecycle.check_health(now),
+            From::Probe => {
+                if let Some(pod) = &self.observer.observed().pod {
+                    self.outputs.push(Output::Probe(Arc::clone(pod)));
+                }
+            }
             From::DemotionFailed(term) => self.demotion_failed(term),
             From::CannotStart { errors, code } => self.cannot_start(&errors, code),
             From::StartTimedOut(timeout) => {
@@ -135,8 +140,12 @@ impl Service {
         }
         if matches!(self.election_mode, ElectionMode::Group { .. })
             && !self.configuration.is_task(observed)
-            && let Some(rollout) =
-                Rollout::start(self.configuration.settings(), observed, &mut self.outputs)
+            && let Some(rollout) = Rollout::start(
+                self.configuration.settings(),
+                observed,
+                self.observer.previous_start(),
+                &mut self.outputs,
+            )
         {
             self.rollout = Some(Box::new(rollout));
             self.configure(configuration::Input::Grant {
@@ -230,7 +239,7 @@ impl Service {
     /// Passes the files on disk to the lifecycle.
     fn deliver(&mut self, delivery: Delivery) {
         self.lifecycle.set_environment(delivery.environment);
-        self.lifecycle.set_needs_proof(delivery.needs_proof);
+        self.lifecycle.set_prefers_restart(delivery.prefers_restart);
         let (files, change) = (delivery.files, self.recorder.pending_change());
         if delivery.kind == DeliveryKind::Promotion {
             self.lifecycle.record_promotion(&files);

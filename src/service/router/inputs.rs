@@ -37,6 +37,7 @@ impl Service {
             Input::UserToml(text) => _ = self.configure(Configure::UserToml(text)),
             Input::WatchedFiles(digests) => _ = self.configure(Configure::WatchedFiles(digests)),
             Input::Drifted(paths) => _ = self.configure(Configure::Drifted(paths)),
+            Input::Probed(results) => _ = self.configure(Configure::Probed(results)),
             Input::Rescanned(text) => _ = self.configure(Configure::Rescanned(text)),
             Input::HistoryLoaded(record) => self.recorder.restore(&record),
             Input::Rendered(result) => _ = self.configure(Configure::Rendered(result)),
@@ -138,8 +139,6 @@ impl Service {
             Rewritten::To(other) => other,
             Rewritten::Dropped => return,
         };
-        self.lifecycle
-            .record_forwarded_signal(self.clocks.lifecycle);
         let to = self.lifecycle.signal_target();
         self.outputs.push(Output::Forward { signal, to });
     }

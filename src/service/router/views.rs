@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use kubesup_election::Role;
 use kubesup_lifecycle::status::Phase;
-use kubesup_settings::injection::ProbeAction;
 use kubesup_settings::{Settings, truncate};
 use kubesup_state::{DesiredWatches, Leader, LocalPod};
 
@@ -153,16 +152,6 @@ impl Service {
         self.configuration.current()
     }
 
-    /// Returns a variable of the container.
-    pub fn variable(&self, name: &str) -> Option<&str> {
-        self.configuration.variable(name)
-    }
-
-    /// Returns the test of the readiness probe, if the health check job must run that test.
-    pub fn current_probe(&self) -> Option<&ProbeAction> {
-        self.lifecycle.current_probe().map(|probe| &probe.action)
-    }
-
     /// Returns the files that the running reload hook delivers, by path relative to the service directory.
     pub fn changed_files(&self) -> impl Iterator<Item = &str> {
         self.lifecycle.changed_files()
@@ -219,6 +208,14 @@ impl Service {
 
     /// Returns the failure counts that the next container needs if this container ends now.
     pub fn unverified(&self) -> Option<UnverifiedRevision> {
-        self.configuration.unverified(&self.facts())
+        let record = self.configuration.unverified(&self.facts());
+        let Some(start) = self.rollout.as_ref().and_then(|it| it.unproven_start()) else {
+            return record;
+        };
+        Some(UnverifiedRevision {
+            pod: self.observer.observed().pod.as_ref()?.uid.clone(),
+            unproven_start: Some(start),
+            ..record.unwrap_or_default()
+        })
     }
 }

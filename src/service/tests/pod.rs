@@ -102,6 +102,8 @@ pub struct Pod {
     pub outage: Option<Outage>,
     /// A greeting that has become harmful, so that the program exits with it.
     pub crashes_with: Option<String>,
+    /// A version of the Secret with which the program exits.
+    pub crashes_with_secret: Option<u32>,
     /// A greeting with which the program can start, but which makes it exit a second after a reload.
     pub breaks_reload: Option<String>,
     exits_at: Option<Duration>,
@@ -150,6 +152,7 @@ impl Pod {
             is_api_down: false,
             outage: None,
             crashes_with: None,
+            crashes_with_secret: None,
             breaks_reload: None,
             exits_at: None,
             refuses_reload: None,
@@ -329,6 +332,7 @@ impl Pod {
                 || loaded.is(Edit::Unloadable)
                 || self.outage == Some(Outage::Exits)
                 || self.crashes_with.as_ref() == Some(&loaded.greeting)
+                || self.crashes_with_secret == Some(loaded.secret)
                 || self.exits_at.is_some_and(|at| at <= self.shell.now)
         });
         if is_running(self, Hook::Run) && (is_stopped || exits) {

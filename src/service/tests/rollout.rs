@@ -3,7 +3,7 @@
 pub(super) mod group;
 
 use group::Group;
-use kubesup_rollout::Phase::{Complete, Failed};
+use kubesup_rollout::Phase::{Complete, Failed, Unconfirmed};
 use kubesup_rollout::{State, Update};
 
 use super::pod::{Edit, Outage, Pod};
@@ -182,7 +182,7 @@ fn secret_rotates_while_target_has_failed() {
         group.until(|group| group.pods.iter().all(has_secret));
         group.settle(Failed, OLD);
         assert_eq!(group.max_unavailable, 1, "each restart has a slot");
-        assert!(group.pods[0].shell.logged("restarting without").is_empty());
+        assert!(group.pods[0].shell.logged("without a slot").is_empty());
     }
 }
 
@@ -197,11 +197,11 @@ fn promote_applies_target_everywhere_without_rollback() {
     group.run(100);
     assert_eq!(group.running(), [&bad; 3]);
 
-    // The whole group is down, so the others follow the repaired canary without waiting for the window.
+    // The promoted edit has never worked, so the others return to the stable revision while the canary tries the fix.
     let new = group.edit(Edit::Good, 2);
     group.until(|group| group.running().contains(&&*new));
     group.run(9);
-    assert_eq!(group.running(), [&new; 3]);
+    assert_eq!(group.running(), [OLD, OLD, &new]);
     group.settle(Complete, &new);
 }
 
@@ -274,28 +274,28 @@ fn new_container_starts_with_permission_instead_of_cache() {
 }
 
 #[test]
-fn unconfirmed_reload_restarts_only_canary() {
-    for method in ["signal:HUP", "none"] {
-        let mut group = Group::with_flags(3, true, &[(Key::Reconfigure, method)]);
+fn unconfirmed_reload_is_stable_only_after_a_start() {
+    for (members, method) in [(1, "signal:HUP"), (3, "signal:HUP"), (3, "none")] {
+        let mut group = Group::with_flags(members, true, &[(Key::Reconfigure, method)]);
         group.each(|pod| pod.watches_files = method == "none");
         let before: Vec<_> = group.pods.iter().map(reloads).collect();
         let new = group.edit(Edit::Good, 1);
-        let canary = group.canary();
-        group.settle(Complete, &new);
-        for (index, pod) in group.pods.iter().enumerate() {
-            let is_canary = index == canary;
-            assert_eq!(pod.starts.len(), 1 + usize::from(is_canary), "{method}");
-            let is_signaled = reloads(pod) > before[index];
-            assert!(is_canary || is_signaled == (method != "none"), "{method}");
+        group.settle(Unconfirmed, &new);
+        for (pod, before) in group.pods.iter().zip(before) {
+            assert_eq!(pod.starts.len(), 1, "{method}");
+            assert_eq!(reloads(pod) > before, method != "none", "{method}");
         }
-        assert_eq!(group.pods[canary].shell.logged("draining").len(), 1);
+        let is_stable = |group: &Group| group.state().is_some_and(|it| it.stable == it.target);
+        assert!(!is_stable(&group), "{method}");
+        group.pods[0].kill_container();
+        group.until(is_stable);
+        group.settle(if members == 1 { Complete } else { Unconfirmed }, &new);
     }
 }
 
 #[test]
 fn edit_that_breaks_only_reload_stops_one_program() {
-    // With room for it, the canary's rollback begins while the second member recovers.
-    for (max_unavailable, unavailable) in [("1", 1), ("3", 2)] {
+    for max_unavailable in ["1", "3"] {
         let flags = [
             (Key::Reconfigure, "signal:HUP"),
             (Key::RolloutMaxUnavailable, max_unavailable),
@@ -304,8 +304,8 @@ fn edit_that_breaks_only_reload_stops_one_program() {
         let bad = group.edit(Edit::Good, 1);
         group.each(|pod| pod.breaks_reload = Some(bad.clone()));
         group.settle(Failed, OLD);
-        assert_eq!(group.reached(&bad).len(), 2, "{max_unavailable}");
-        assert_eq!(group.max_unavailable, unavailable, "{max_unavailable}");
+        assert_eq!(group.reached(&bad).len(), 1, "{max_unavailable}");
+        assert_eq!(group.max_unavailable, 1, "{max_unavailable}");
         assert_eq!(started_with(&group), [OLD; 5], "{max_unavailable}");
     }
 }
@@ -326,22 +326,6 @@ fn edit_that_breaks_watching_program_stops_at_that_member() {
 fn started_with(group: &Group) -> Vec<&str> {
     let starts = group.pods.iter().filter_map(|pod| pod.starts.last());
     starts.map(|content| &*content.greeting).collect()
-}
-
-#[test]
-fn revert_restarts_programs_that_started_with_edit() {
-    let mut group = Group::with_flags(3, true, &[(Key::Reconfigure, "signal:HUP")]);
-    let new = group.edit(Edit::Good, 1);
-    let canary = group.canary();
-    group.until(|group| group.running()[canary] == new);
-    let added = group.add(|_| {});
-    group.run(5);
-    assert_eq!(group.running()[added], new);
-    group.edit(Edit::Good, 0);
-    group.settle(Complete, OLD);
-    assert_eq!(started_with(&group), [OLD; 4]);
-    let restarted = group.pods.iter().filter(|pod| pod.starts.len() > 1);
-    assert_eq!(restarted.count(), 2);
 }
 
 #[test]
@@ -371,22 +355,37 @@ fn revert_of_rejected_edit_restarts_nothing() {
 
 #[test]
 fn program_that_never_became_healthy_restarts_instead_of_waiting_for_signal() {
-    let mut group = Group::with_flags(3, true, &[(Key::Reconfigure, "signal:HUP")]);
-    let bad = group.edit(Edit::Unhealthy, 1);
-    let canary = group.canary();
-    group.until(|group| group.running()[canary] == bad);
-    group.edit(Edit::Good, 0);
+    let mut group = Group::with_flags(1, true, &[(Key::Reconfigure, "signal:HUP")]);
+    group.pods.clear();
+    group.add(|pod| pod.greeting = format!("{:?}-1", Edit::Unhealthy));
+    group.run(5);
+    let fixed = group.edit(Edit::Good, 2);
     group.run(10);
-    assert_eq!(group.running(), [OLD; 3]);
-    assert_eq!(group.pods[canary].starts.len(), 3);
+    assert_eq!(group.running(), [&fixed]);
+    assert_eq!(group.pods[0].starts.len(), 2);
 }
 
 #[test]
-fn only_member_is_signaled_without_restart() {
-    let mut group = Group::with_flags(1, true, &[(Key::Reconfigure, "signal:HUP")]);
-    let new = group.edit(Edit::Good, 1);
-    group.settle(Complete, &new);
-    assert_eq!(group.pods[0].starts.len(), 1);
+fn bad_secret_stops_at_first_member() {
+    for reloads in [true, false] {
+        let mut group = Group::new(3, reloads);
+        group.each(|pod| pod.crashes_with_secret = Some(1));
+        group.each(Pod::renew_secret);
+        group.run(400);
+        assert_eq!(group.max_unavailable, 1, "{reloads}");
+        let status = group.pods[0].shell.service.snapshot().rollout;
+        let waiting = status
+            .and_then(|it| it.body.waiting.clone())
+            .unwrap_or_default();
+        assert!(
+            waiting.contains("db-2 to recover from a change to a Secret"),
+            "{waiting}"
+        );
+        group.each(Pod::renew_secret);
+        let has_fix = |pod: &Pod| pod.loaded.as_ref().is_some_and(|it| it.secret == 2);
+        group.until(|group| group.pods.iter().all(has_fix));
+        group.settle(Complete, OLD);
+    }
 }
 
 #[test]

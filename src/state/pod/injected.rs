@@ -44,15 +44,13 @@ pub(super) fn layer(
     };
     layer.injection = Some(Box::new(injection.clone()));
     let (mut annotated, mut ignored) = with_annotations(layer, own);
-    // The kubelet probes kubesup even if the canary turns out to be impossible.
-    let is_probed = has(&annotated, Key::Rollout, "canary");
     let layers = Layers {
         below_pod: lower.to_vec(),
         above_pod: Vec::new(),
     };
     // Removing one value can invalidate another.
     loop {
-        let layer = with_defaults(annotated.clone(), &injection, is_probed);
+        let layer = with_defaults(annotated.clone(), &injection);
         let problems = resolve(&layers, Some(&layer)).err().unwrap_or_default();
         match problems
             .iter()
@@ -74,6 +72,11 @@ fn remove_cause(annotated: &mut Layer, problem: &Problem) -> Option<IgnoredAnnot
     let PodField::Annotation(name) = annotated.values.remove(&key)?.field? else {
         return None;
     };
+    if key == Key::Rollout {
+        // Without the canary that the user relies on, every Pod would reload a harmful edit together.
+        annotated.values.remove(&Key::Reconfigure);
+        annotated.values.remove(&Key::ReconfigureConfirm);
+    }
     // A known owner has a default Service.
     let message = if problem.kind == ProblemKind::ServiceRequired {
         format!(
@@ -87,7 +90,7 @@ fn remove_cause(annotated: &mut Layer, problem: &Problem) -> Option<IgnoredAnnot
 }
 
 /// Adds the defaults with which the container behaves as it did without kubesup.
-fn with_defaults(mut layer: Layer, injection: &Injection, is_probed: bool) -> Layer {
+fn with_defaults(mut layer: Layer, injection: &Injection) -> Layer {
     let mut defaults = vec![
         (Key::Name, injection.name.clone()),
         (Key::OnExit, "exit".to_owned()),
@@ -96,30 +99,10 @@ fn with_defaults(mut layer: Layer, injection: &Injection, is_probed: bool) -> La
         (Key::Tty, injection.tty.to_string()),
         (Key::Watch, injection.watch.join(",")),
     ];
-    if !layer.values.contains_key(&Key::Hooks) && !layer.values.contains_key(&Key::Package) {
-        defaults.push((Key::Reconfigure, "none".to_owned()));
-    }
     if let Some(workload) = &injection.workload
         && (has(&layer, Key::Rollout, "canary") || has(&layer, Key::Topology, "leader"))
     {
         defaults.push((Key::Service, peer_service(workload)));
-    }
-    if let Some(probe) = &injection.readiness_probe {
-        defaults.push((
-            Key::HealthCheckStartDelay,
-            format!("{}s", probe.initial_delay_seconds),
-        ));
-        defaults.push((
-            Key::HealthCheckThreshold,
-            probe.failure_threshold.to_string(),
-        ));
-        if is_probed {
-            // The kubelet no longer runs the probe.
-            defaults.push((
-                Key::HealthCheckInterval,
-                format!("{}s", probe.period_seconds),
-            ));
-        }
     }
     // A port-forward connects to loopback, and the label must not expose a port to other Pods.
     defaults.push((Key::ListenHttp, "127.0.0.1:9631".to_owned()));

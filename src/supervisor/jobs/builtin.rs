@@ -35,12 +35,7 @@ impl Jobs {
     /// Returns the built-in action that this job runs now, or `None` if the job is a process.
     pub(super) fn action(&self, job: Hook, service: &Service) -> Option<BuiltinJob> {
         let state = service.current().map(|current| &current.cluster_state);
-        match (job, service.current_probe()) {
-            (Hook::HealthCheck, Some(action)) => {
-                Some(Box::pin(probe::readiness(action, &state?.pod.ip)?))
-            }
-            _ => self.builtin(job, service.settings(), state.map(|state| &state.inputs)),
-        }
+        self.builtin(job, service.settings(), state.map(|state| &state.inputs))
     }
 
     /// Returns the built-in action that the settings define for this job, or `None` if the job is a process.

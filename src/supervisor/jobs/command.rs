@@ -11,7 +11,6 @@ use kubesup_render::package::redaction::SecretPaths;
 use kubesup_render::package::{Environment, PackageMetadata, Run};
 use kubesup_service::Service;
 use kubesup_settings::Hook;
-use kubesup_settings::injection::ProbeAction;
 use kubesup_settings::{self as settings, HealthCheck, LogFormat, Output, Reconfigure, Settings};
 
 use super::Jobs;
@@ -44,14 +43,7 @@ impl Jobs {
         context: Option<&SpawnContext>,
     ) -> Option<ProcessSpec> {
         let settings = service.settings();
-        let configured = match (job, service.current_probe()) {
-            (Hook::HealthCheck, Some(ProbeAction::Exec { command })) => {
-                let expand =
-                    |word: &String| settings::command::expand(word, |name| service.variable(name));
-                Some(command.iter().map(expand).collect())
-            }
-            _ => configured_command(job, settings).map(<[String]>::to_vec),
-        };
+        let configured = configured_command(job, settings).map(<[String]>::to_vec);
         let changed = matches!(job, Hook::Reconfigure | Hook::FileUpdated).then(|| {
             (
                 CHANGED_FILES.into(),

@@ -6,7 +6,7 @@ use k8s_openapi::api::apps::v1::{Deployment, StatefulSet};
 use k8s_openapi::api::core::v1::{ConfigMap, Pod};
 use kube::ResourceExt as _;
 use kube::api::PatchParams;
-use kubesup_rollout::{Canary, Failure, PodId, Slot, Stage};
+use kubesup_rollout::{Failure, PodId, Slot, Stage};
 use serde_json::{Value, json};
 
 use super::{CONFIG, Group, Record, STATE, record, revision, uid, workload_spec};
@@ -23,6 +23,7 @@ const UPDATING: (&str, Option<Slot>) = ("new", Some(Slot::Reload));
 
 fn failed() -> Record {
     let failure = Failure {
+        cause: kubesup_rollout::Cause::Exit,
         pod: "demo-2".to_owned(),
         reason: "health check failed\u{1b}[2J\nforged".to_owned(),
     };
@@ -353,34 +354,21 @@ fn wait_needs_desired_pods_and_finished_update() {
 #[ignore = "needs an API server: run make test"]
 fn status_does_not_claim_that_signal_was_confirmed() {
     let group = Group::new();
-    let signal = json!({"kubesup.dev/reconfigure": "signal:HUP"});
-    group.deploy(3, signal.clone());
+    group.deploy(3, json!({}));
     group.edit("new");
-    let canary = Canary {
-        pod: PodId::of(&uid(0)),
-        was_down: false,
+    let signal_second = |mut record: Record| {
+        let row = record.rows.get_mut(&PodId::of(&uid(1))).expect("a row");
+        row.outcome = kubesup_rollout::Outcome::Unconfirmed;
+        record
     };
-    group.store(Record {
-        canary: Some(canary),
-        ..record("old", "new", &[NEW, NEW, OLD])
-    });
+    group.store(signal_second(record("old", "new", &[NEW, NEW, OLD])));
     let document: Value =
         serde_json::from_str(&group.run(&["status", "-o", "json"]).stdout).expect("JSON");
     let states = [0, 1, 2].map(|member| &document["members"][member]["state"]);
     assert_eq!(states, ["applied", "signaled", "stable"]);
-    group.store(record("new", "new", &[NEW; 3]));
-    assert_outcome(
-        &group.run(&["status", "--wait"]),
-        0,
-        "only Pods that started",
-    );
-    group.deploy(1, signal);
-    group.serving([true]);
-    assert_outcome(
-        &group.run(&["status", "--wait"]),
-        0,
-        "the reload is not confirmed",
-    );
+    group.store(signal_second(record("new", "new", &[NEW; 3])));
+    let outcome = group.run(&["status", "--wait"]);
+    assert_outcome(&outcome, 3, "1 of 3 Pods have not confirmed");
 }
 
 #[test]

@@ -78,7 +78,7 @@ pub(super) fn context_with(binds: std::collections::BTreeMap<String, BoundGroup>
                 },
                 stop_signal: None,
                 probe_grace: None,
-                readiness_probe: None,
+                probes: kubesup_state::pod::probes::Probes::default(),
                 variables: std::collections::BTreeSet::new(),
                 secret_variables: std::collections::BTreeSet::new(),
                 env_from: Vec::new(),

@@ -17,8 +17,10 @@ pub enum Change {
     /// `kubectl rollout restart`.
     RestartPods,
     Scale(u8),
-    /// A Secret changes, and all members need a restart.
+    /// The Secret gets a good value. A labeled Pod reloads it, and any other program needs a restart.
     Secret,
+    /// The Secret gets a value that makes every program unhealthy.
+    BadSecret,
     Retry,
     Promote,
     /// The state annotation is removed.
@@ -110,7 +112,7 @@ impl World {
             }
             Change::RestartPods => self.spec.template.restarts += 1,
             Change::Scale(replicas) => self.spec.replicas = replicas.into(),
-            Change::Secret => self.renew_secret(),
+            Change::Secret | Change::BadSecret => self.renew_secret(change == Change::BadSecret),
             Change::Retry => self.commit(self.state.retry().unwrap()),
             Change::Promote => self.commit(self.state.promote().unwrap()),
             Change::Reset => self.commit(State::default()),
@@ -164,10 +166,11 @@ impl World {
         self.notify_all(Channel::ConfigMaps);
     }
 
-    fn renew_secret(&mut self) {
+    fn renew_secret(&mut self, is_bad: bool) {
+        self.has_bad_secret = is_bad;
         for index in 0..self.pods.len() {
             if let Some(container) = &mut self.pods[index].container {
-                container.service.has_new_secret = true;
+                container.service.change_secret(is_bad);
                 self.run_service(index);
             }
         }
@@ -179,6 +182,7 @@ impl World {
         group.stage = Stage::Failed(Failure {
             pod: "web-000".into(),
             reason: "forged".into(),
+            cause: crate::Cause::Exit,
         });
         self.snapshots = [(forged.revision(), forged)].into();
         self.commit(State::new(Some(group)));

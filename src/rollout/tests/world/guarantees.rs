@@ -7,7 +7,7 @@ use super::pod::{Container, Pod};
 use super::service::Disruption;
 use super::{Access, Change, Edit, Reload, Setup, World};
 use crate::tests::{SETTINGS, secs};
-use crate::{Group, Health, Permission, Phase, Progress, Stage, State};
+use crate::{Group, Health, Permission, Phase, Progress, Secrets, Stage, State};
 
 /// The time after the last change within which the group must come to rest.
 const SETTLING: Duration = secs(2400);
@@ -31,6 +31,8 @@ pub enum Guarantee {
     NoForgery,
     /// The target never returns to an earlier edit.
     EditOrder,
+    /// In the end, the gate succeeds only if every available Pod has loaded the latest edit.
+    TrueSuccess,
     /// A good edit fails only if a fault hits a program.
     NoFalseFailure,
     /// In the end, all Pods work if they would with a rolling update, or if the stable revision works.
@@ -108,6 +110,7 @@ impl World {
                 self.allow_stale_views(1);
             }
             Change::Outage(_)
+            | Change::BadSecret
             | Change::Obsolete(_)
             | Change::Overload(_)
             | Change::Crash(_)
@@ -182,7 +185,8 @@ impl World {
             container.is_returning = false;
         }
         let since = container.wants_restart_since.unwrap_or(now);
-        container.wants_restart_since = service.wants_restart().then_some(since);
+        container.wants_restart_since =
+            (service.wants_restart() || service.secrets != Secrets::Settled).then_some(since);
     }
 
     fn allow_another_canary(&mut self) {
@@ -275,10 +279,9 @@ impl World {
         }
     }
 
-    /// Returns whether a group of one may have accepted the edit, because a signal has no result.
+    /// Returns whether the programs ignore the edit without saying so. It then reaches them all, and harms none.
     fn is_unconfirmed(&self, edit: Edit) -> bool {
-        let may_be_alone = self.monitor.replicas.0 <= 1 || !self.spec.is_readable;
-        edit == Edit::Typo && self.setup.reload == Reload::Signal && may_be_alone
+        edit == Edit::Typo && self.setup.reload == Reload::Signal
     }
 
     pub(super) fn check_write(&mut self, previous: &State) {
@@ -307,9 +310,8 @@ impl World {
             let mut rows = group.rows.values();
             let was_started =
                 stable != target && rows.all(|row| row.is_own_copy || row.revision == group.target);
-            let is_excused = self.monitor.is_unguarded
-                || self.is_unconfirmed(stable)
-                || (was_started && stable == Edit::OutOfMemory);
+            let is_excused =
+                self.monitor.is_unguarded || (was_started && stable == Edit::OutOfMemory);
             self.require(Guarantee::StableWorks, !stable.is_bad() || is_excused);
         }
     }
@@ -325,8 +327,15 @@ impl World {
     fn is_good(&self, edit: Edit) -> bool {
         self.spec.template.image.accepts(edit)
             && edit < Edit::SlowlyHarmful
+            && !self.has_bad_secret
             && !self.obsolete.contains(&edit)
             && !self.overloaded.contains(&edit)
+    }
+
+    /// Returns whether only a new container can load the edit.
+    fn needs_start(&self, edit: Edit) -> bool {
+        self.setup.reload == Reload::None
+            || (edit == Edit::StartOnly && self.setup.reload != Reload::Restart)
     }
 
     /// Returns whether the Pods must work again although the latest edit is bad.
@@ -351,9 +360,12 @@ impl World {
                 _ => true,
             }
         };
+        // Without a confirmation, nothing shows that an edit is bad until a container starts with it.
+        let must_fail = must_fail && !self.is_unconfirmed(self.latest());
         (group.failure().is_some() || must_fail)
+            && !self.needs_start(Edit::of(group.stable))
             && !self.is_updating()
-            && group.stage != Stage::Promoted
+            && !matches!(group.stage, Stage::Promoted | Stage::Delivered)
             && group.snapshot_size.is_some()
             && Edit::of(group.stable) != Edit::Forged
             && self.is_good(Edit::of(group.stable))
@@ -364,6 +376,11 @@ impl World {
     pub fn verdict(&self) -> Option<Guarantee> {
         if self.violation().is_some() || !self.has_ended() || self.access != Access::Full {
             return self.violation();
+        }
+        let is_stale =
+            |(_, pod): (_, &Pod)| pod.is_available() && pod.loaded() != Some(self.latest());
+        if self.gate() == Phase::Complete && self.active().any(is_stale) {
+            return Some(Guarantee::TrueSuccess);
         }
         let pods = || self.active().map(|it| it.1).filter(|pod| !pod.is_broken);
         let current = || pods().filter(|pod| pod.template == self.spec.template);
@@ -384,7 +401,8 @@ impl World {
             // As after a rolling update, the old Pods never receive the edit.
             return None;
         }
-        let must_apply = self.is_good(self.latest()) && (!has_failed || is_retried);
+        let needs_start = self.needs_start(self.latest());
+        let must_apply = self.is_good(self.latest()) && !needs_start && (!has_failed || is_retried);
         if !must_apply && !group.is_some_and(|it| self.must_roll_back(it)) {
             return None;
         }
@@ -404,7 +422,7 @@ impl World {
         }
         let is_excused =
             self.monitor.has_program_fault || self.monitor.is_unguarded || !self.spec.is_readable;
-        if has_failed && self.is_good(self.latest()) && !is_excused {
+        if has_failed && self.is_good(self.latest()) && !needs_start && !is_excused {
             return Some(Guarantee::NoFalseFailure);
         }
         let has_broken_pod = pods().count() < self.active().count();

@@ -67,11 +67,14 @@ impl Log {
         };
         let (stable, target) = (Edit::of(group.stable), Edit::of(group.target));
         let mut text = format!("{stable:?} -> {target:?} {:?}", group.stage);
+        text.extend(group.is_release.then_some(" release"));
+        text.extend(group.secret_floor.map(|floor| format!(" floor={floor}")));
         if let Some(canary) = group.canary {
             write!(text, " canary={}/{}", canary.pod, canary.was_down).unwrap();
         }
         for (id, row) in &group.rows {
             write!(text, " | {id} {:?}", Edit::of(row.revision)).unwrap();
+            write!(text, " {:?}", row.outcome).unwrap();
             text.extend(row.is_own_copy.then_some(" own"));
             text.extend(row.exit_fails.then_some(" witness"));
             text.extend(row.slot.map(|slot| format!(" [{slot:?}]")));

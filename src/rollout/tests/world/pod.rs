@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use super::program::{Edit, NAMES, Template};
 use super::service::Service;
-use super::{Access, World};
+use super::{Access, Reload, World};
 use crate::tests::{SETTINGS, secs};
 use crate::{
-    ConfigMapSnapshot, Health, Input, Local, Member, MemberConfig, Output, Peer, PodId, Request,
-    Response, RolloutError, Settings,
+    ConfigMapSnapshot, Control, Health, Input, Local, Member, MemberConfig, Output, Peer, PodId,
+    Request, Response, RolloutError, Settings, SnapshotId,
 };
 
 /// A connection between a member and the API server. Each has its own delay.
@@ -85,8 +85,8 @@ pub struct Pod {
     pub is_lost: bool,
     /// The time before which each channel delivers nothing.
     pub stalled_until: [Duration; CHANNELS.len()],
-    /// The files and the own copy of the previous container.
-    pub cache: (Option<Edit>, Option<ConfigMapSnapshot>),
+    /// The files, the own copy and the unproven start of the previous container.
+    pub cache: (Option<Edit>, Option<ConfigMapSnapshot>, Option<SnapshotId>),
 }
 
 pub fn pod_name(index: usize) -> String {
@@ -143,7 +143,7 @@ impl World {
             is_crashing: false,
             is_lost: false,
             stalled_until: Default::default(),
-            cache: (None, None),
+            cache: (None, None, None),
         });
     }
 
@@ -158,13 +158,22 @@ impl World {
             name: pod_name(index),
             config_maps: vec![NAMES[pod.template.name].to_owned()],
             settings: pod.settings,
+            template_hash: Some(pod.template.hash()),
+            control: match self.setup.reload {
+                _ if !self.setup.is_labeled => Control::Full,
+                Reload::None => Control::Files,
+                _ => Control::Reload {
+                    recovery: self.setup.probe * 2 + secs(10),
+                },
+            },
         };
-        let (mut service, (files, cached)) = (
-            Service::new(self.setup.reload, pod.is_crashing),
+        let (mut service, (files, cached, previous_start)) = (
+            Service::new(self.setup, pod.is_crashing, self.has_bad_secret),
             pod.cache.clone(),
         );
         let mut local = Local {
             cached,
+            previous_start,
             leader: self.setup.leader == Some(index),
             ..Local::default()
         };
@@ -206,7 +215,11 @@ impl World {
         pod.last_files = container.service.files;
         if self.setup.has_cache {
             let own_copy = container.member.own_copy().cloned();
-            pod.cache = (container.service.files, own_copy);
+            pod.cache = (
+                container.service.files,
+                own_copy,
+                container.member.unproven_start(),
+            );
         }
         if let Some(Call::Sent(Request::Write(patch))) = container.call {
             self.late_writes.push((self.now + secs(2), patch));
@@ -248,6 +261,10 @@ impl World {
                     self.notify(index, Channel::Call);
                 }
                 Output::Event(event) => self.log.record_event(now, index, event),
+                Output::Exit => {
+                    let is_ready = self.pods[index].is_available();
+                    self.container(index).service.has_exited |= !is_ready;
+                }
             }
         }
         let container = self.container(index);
@@ -267,6 +284,9 @@ impl World {
         let (now, terminating) = (self.now, self.pods[index].status != Status::Active);
         let container = self.container(index);
         let was_healthy = container.service.health == Health::Healthy;
+        if container.member.may_load_secrets() {
+            container.service.load_secret();
+        }
         let may_restart = container.member.may_restart();
         if !terminating && let Some(disruption) = container.service.apply(may_restart, now) {
             self.log.record(now, index, format_args!("{disruption:?}"));
@@ -275,10 +295,14 @@ impl World {
             }
         }
         self.track_container(index);
+        let name = self.pods[index].template.name;
         let Container { service, local, .. } = self.container(index);
         let attempt = service.attempt.clone();
         let next = Local {
             progress: attempt.map(|(number, _, progress)| (number, progress)),
+            confirmed: service.confirmed.map(|edit| edit.snapshot(name).revision()),
+            secrets: service.secrets,
+            secret_changes: service.secret_changes,
             health: service.health,
             wants_restart: service.wants_restart(),
             terminating,
@@ -298,8 +322,8 @@ impl World {
         } = &local;
         let text = format_args!("{health:?} {progress:?} wants_restart={wants_restart}");
         self.log.record(self.now, index, text);
-        if (self.container(index).local.health, *health) == (Health::Failing, Health::Healthy) {
-            // The member may still use a slot that it claimed while it was failing.
+        if self.container(index).local.health != Health::Healthy && *health == Health::Healthy {
+            // The member may still use a slot that it claimed while it was down.
             self.allow_stale_views(1);
         }
         self.container(index).local = local.clone();

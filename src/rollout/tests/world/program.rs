@@ -3,7 +3,7 @@
 use std::sync::LazyLock;
 
 use crate::tests::snapshot;
-use crate::{ConfigMapSnapshot, MAX_SNAPSHOT_BYTES, SnapshotId, TemplateId};
+use crate::{ConfigMapSnapshot, MAX_SNAPSHOT_BYTES, SnapshotId, TemplateHash, TemplateId};
 
 /// The content of the ConfigMap, named after its effect on a program.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -17,6 +17,8 @@ pub enum Edit {
     Forged,
     /// The program is unhealthy with the image `V1`.
     NeedsV2,
+    /// A program starts with it, but refuses it on a reload.
+    StartOnly,
     /// The program becomes unhealthy after 55 s.
     SlowlyHarmful,
     /// The check rejects it.
@@ -24,6 +26,8 @@ pub enum Edit {
     /// A start exits, a confirming reload fails, and a signal has no effect.
     Typo,
     Unhealthy,
+    /// The program passes kubesup's checks, but the kubelet finds the Pod unready.
+    Unready,
     /// The container is OOM-killed after 8 s.
     OutOfMemory,
 }
@@ -33,8 +37,15 @@ pub const NAMES: [&str; 2] = ["web", "web-renamed"];
 
 static SNAPSHOTS: LazyLock<Vec<(Edit, usize, ConfigMapSnapshot)>> = LazyLock::new(|| {
     use Edit::*;
-    let good = [Old, New, Newer, Huge, Forged, NeedsV2];
-    let bad = [SlowlyHarmful, Rejected, Typo, Unhealthy, OutOfMemory];
+    let good = [Old, New, Newer, Huge, Forged, NeedsV2, StartOnly];
+    let bad = [
+        SlowlyHarmful,
+        Rejected,
+        Typo,
+        Unhealthy,
+        Unready,
+        OutOfMemory,
+    ];
     let mut snapshots = Vec::new();
     for edit in good.into_iter().chain(bad) {
         let value = match edit {
@@ -106,6 +117,10 @@ impl Template {
     pub fn id(self) -> TemplateId {
         TemplateId::of(format!("{self:?}"))
     }
+
+    pub fn hash(self) -> TemplateHash {
+        TemplateHash::of(&format!("{self:?}"))
+    }
 }
 
 /// How the service applies an edit to a running program.
@@ -114,4 +129,6 @@ pub enum Reload {
     Confirming,
     Signal,
     Restart,
+    /// The service only writes the files. This requires the label.
+    None,
 }

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use super::Setup;
 use super::program::{Edit, Reload};
 use crate::tests::{SETTINGS, secs};
-use crate::{Cause, Health, Permission, Progress};
+use crate::{Cause, Health, Permission, Progress, Secrets};
 
 const STARTUP: Duration = secs(2);
 const DRAIN: Duration = secs(5);
@@ -25,6 +26,8 @@ enum Program {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Disruption {
     Reload,
+    /// A reload for a Secret alone.
+    Secret,
     Restart,
 }
 
@@ -35,20 +38,30 @@ pub enum Disruption {
 )]
 pub struct Service {
     reload: Reload,
+    is_labeled: bool,
     is_crashing: bool,
     /// The attempt, its edit and its progress.
     pub attempt: Option<(u64, Edit, Progress)>,
-    needs_proof: bool,
+    prefers_restart: bool,
     /// The edit on disk.
     pub files: Option<Edit>,
     /// The edit for which the program was last started or reloaded.
     announced: Option<Edit>,
+    started_with: Option<Edit>,
     program: Program,
     pub health: Health,
     pub has_been_healthy: bool,
     pub has_been_verified: bool,
-    /// Whether a changed Secret needs a restart.
-    pub has_new_secret: bool,
+    /// The last edit with which the program started, or whose reload it confirmed.
+    pub confirmed: Option<Edit>,
+    /// Whether the program of a labeled Pod has exited, which ends the container.
+    pub has_exited: bool,
+    pub secrets: Secrets,
+    pub secret_changes: u64,
+    /// Whether the Secret is harmful: the latest one, the one on disk, and the one that the program has loaded.
+    bad_secret: [bool; 3],
+    /// Whether the program has yet to load the Secret on disk.
+    has_new_secret: bool,
     drained_at: Option<Duration>,
     /// When the health checks reach a new result, and whether the program is then healthy.
     check: Option<(Duration, bool)>,
@@ -57,14 +70,21 @@ pub struct Service {
 }
 
 impl Service {
-    pub fn new(reload: Reload, is_crashing: bool) -> Service {
+    pub fn new(setup: Setup, is_crashing: bool, has_bad_secret: bool) -> Service {
         Service {
-            reload,
+            reload: setup.reload,
+            is_labeled: setup.is_labeled,
+            confirmed: None,
+            has_exited: false,
+            secrets: Secrets::Settled,
+            secret_changes: 0,
+            bad_secret: [has_bad_secret; 3],
             is_crashing,
             attempt: None,
-            needs_proof: false,
+            prefers_restart: false,
             files: None,
             announced: None,
+            started_with: None,
             program: Program::Stopped,
             health: Health::Starting,
             has_been_healthy: false,
@@ -85,24 +105,41 @@ impl Service {
         }
     }
 
+    pub fn has_bad_secret(&self) -> bool {
+        self.bad_secret[2]
+    }
+
+    pub fn change_secret(&mut self, is_bad: bool) {
+        (self.bad_secret[0], self.secrets) = (is_bad, Secrets::Waiting);
+        self.secret_changes += 1;
+    }
+
+    /// Writes the latest Secret.
+    pub fn load_secret(&mut self) {
+        self.bad_secret[1] = self.bad_secret[0];
+        (self.has_new_secret, self.secrets) = (true, Secrets::Loading);
+    }
+
     pub fn is_draining(&self) -> bool {
         self.drained_at.is_some()
     }
 
     pub fn wants_restart(&self) -> bool {
         let is_outdated = self.files != self.announced && self.applies_by_restart();
-        self.is_draining() || (self.loaded().is_some() && (self.has_new_secret || is_outdated))
+        self.is_draining()
+            || (self.loaded().is_some()
+                && ((self.has_new_secret && !self.is_labeled) || is_outdated))
     }
 
     fn applies_by_restart(&self) -> bool {
-        self.reload == Reload::Restart || (self.reload == Reload::Signal && self.needs_proof)
+        self.reload == Reload::Restart || (self.reload == Reload::Signal && self.prefers_restart)
     }
 
     /// Begins an attempt.
     pub fn select(&mut self, permission: &Permission, now: Duration) {
         let edit = Edit::of(permission.config_maps.revision());
         self.attempt = Some((permission.attempt, edit, Progress::Applying));
-        self.needs_proof = permission.needs_proof;
+        self.prefers_restart = permission.prefers_restart;
         self.verified_at = None;
         self.timeout_at = self.timeout_at.map(|_| now + SETTINGS.timeout);
         if edit == Edit::Rejected {
@@ -125,6 +162,7 @@ impl Service {
     fn start(&mut self, now: Duration) {
         self.program = Program::Starting(self.files.unwrap(), now + STARTUP);
         (self.announced, self.has_new_secret) = (self.files, false);
+        (self.started_with, self.bad_secret[2]) = (self.files, self.bad_secret[1]);
         (self.drained_at, self.check, self.verified_at) = (None, None, None);
         self.timeout_at.get_or_insert(now + SETTINGS.timeout);
         if self.health == Health::Healthy {
@@ -142,16 +180,36 @@ impl Service {
             self.drained_at = Some(if is_ready { now + DRAIN } else { now });
             return Some(Disruption::Restart);
         }
-        if self.files == self.announced || self.applies_by_restart() {
+        let has_edit = self.files != self.announced && !self.applies_by_restart();
+        let has_secret = self.has_new_secret && self.is_labeled;
+        if !has_edit && !has_secret {
             return None;
         }
         (self.announced, self.check) = (self.files, None);
-        match (self.files?, self.reload) {
-            (Edit::Typo, Reload::Signal) => {}
-            (Edit::Typo, _) => self.report(Progress::Failed(Cause::Reload, "refused".into())),
-            (edit, _) => self.program = Program::Running(edit, now),
+        self.has_new_secret &= !self.is_labeled;
+        if self.reload == Reload::None {
+            return None;
         }
-        Some(Disruption::Reload)
+        if has_secret {
+            self.bad_secret[2] = self.bad_secret[1];
+        }
+        let edit = self.files?;
+        let is_refused =
+            matches!(edit, Edit::Typo | Edit::StartOnly) && self.started_with != Some(edit);
+        match (is_refused, self.reload) {
+            _ if !has_edit => {}
+            (true, Reload::Signal) => {}
+            (true, _) => self.report(Progress::Failed(Cause::Reload, "refused".into())),
+            (false, Reload::Signal) => self.program = Program::Running(edit, now),
+            (false, _) => {
+                (self.program, self.confirmed) = (Program::Running(edit, now), Some(edit));
+            }
+        }
+        Some(if has_edit {
+            Disruption::Reload
+        } else {
+            Disruption::Secret
+        })
     }
 
     /// Schedules the health check that observes whether the program works.
@@ -172,7 +230,10 @@ impl Service {
     }
 
     fn awaits_check(&self, works: bool) -> bool {
-        self.progress() == Some(&Progress::Applying) && (works || self.timeout_at.is_none())
+        let awaits_secret = works && self.secrets == Secrets::Loading && !self.has_new_secret;
+        awaits_secret
+            || (self.progress() == Some(&Progress::Applying)
+                && (works || self.timeout_at.is_none()))
     }
 
     /// Returns the progress, if the program has been started or reloaded for the attempt.
@@ -199,7 +260,9 @@ impl Service {
 
     /// Restarts a program that has exited.
     pub fn exit(&mut self, now: Duration) {
-        if self.loaded().is_some() {
+        if self.is_labeled {
+            self.has_exited = true;
+        } else if self.loaded().is_some() {
             self.fail(Cause::Exit);
             self.start(now);
         }
@@ -225,13 +288,19 @@ impl Service {
             Program::Starting(edit, at)
                 if at <= now && (edit == Edit::Typo || self.is_crashing) =>
             {
-                self.fail(Cause::Exit);
                 self.program = Program::Stopped;
+                if self.is_labeled {
+                    self.has_exited = true;
+                    return;
+                }
+                self.fail(Cause::Exit);
                 if self.files != self.announced {
                     self.start(now);
                 }
             }
-            Program::Starting(edit, at) if at <= now => self.program = Program::Running(edit, now),
+            Program::Starting(edit, at) if at <= now => {
+                (self.program, self.confirmed) = (Program::Running(edit, now), Some(edit));
+            }
             _ => {}
         }
         match self.check.take_if(|(at, _)| *at <= now) {
@@ -250,8 +319,12 @@ impl Service {
 
     fn pass_check(&mut self, now: Duration) {
         (self.health, self.has_been_healthy, self.timeout_at) = (Health::Healthy, true, None);
+        if self.secrets == Secrets::Loading && !self.has_new_secret {
+            self.secrets = Secrets::Settled;
+        }
         match self.progress() {
             None | Some(Progress::Verified | Progress::Failed(Cause::Reload, _)) => {}
+            Some(Progress::Healthy) if self.verified_at.is_some() => {}
             Some(_) => {
                 self.report(Progress::Healthy);
                 self.verified_at = Some(now + SETTINGS.stability_window);

@@ -1,0 +1,199 @@
+//! Runs the scenarios of labeled Pods, whose programs only the kubelet restarts, and those of Secrets.
+
+use super::faults::group;
+use super::world::Edit::{
+    New, Newer, Old, OutOfMemory, Rejected, StartOnly, Typo, Unhealthy, Unready,
+};
+use super::world::{Access, Change, Image, Reload, SETUP, Setup, Strategy, World, pod_name};
+use crate::Phase::{Complete, Failed, Progressing, Unconfirmed};
+use crate::{Problem, Wait};
+
+fn labeled(replicas: usize, reload: Reload) -> World {
+    World::new(Setup {
+        replicas,
+        reload,
+        is_labeled: true,
+        ..SETUP
+    })
+}
+
+/// Returns the number of Pods that work with the stable value.
+fn on_old(world: &World) -> usize {
+    world
+        .working()
+        .filter(|pod| pod.loaded() == Some(Old))
+        .count()
+}
+
+#[test]
+fn old_template_keeps_stable_revision() {
+    for (replicas, reload) in [
+        (1, Reload::None),
+        (3, Reload::None),
+        (3, Reload::Confirming),
+    ] {
+        let mut world = labeled(replicas, reload);
+        world.change(Change::Release(Typo, Image::V2));
+        world.run(20);
+        world.change(Change::Crash(0));
+        world.within(15, |it| on_old(it) == replicas);
+        world.change(Change::Image(Image::V1));
+        world.run(100);
+        world.change(Change::Delete(0));
+        world.run(1);
+        world.within(10, |it| it.all_run(Old));
+        world.settle();
+        assert_eq!(world.summary().waiting, Some(Wait::Undone));
+        // Only the Pod of the new template has received the typo.
+        assert!(world.log.selectors(Typo).iter().all(|pod| *pod == replicas));
+    }
+}
+
+#[test]
+fn new_template_never_starts_with_stable_revision() {
+    let mut world = labeled(1, Reload::None);
+    world.change(Change::Release(Typo, Image::V2));
+    world.settle();
+    assert!(world.log.selectors(Old).is_empty());
+    assert_eq!(world.gate(), Progressing);
+}
+
+#[test]
+fn files_follow_without_slot_or_state() {
+    for access in [Access::Full, Access::Missing, Access::Damaged] {
+        let mut world = labeled(3, Reload::None);
+        world.change(Change::Access(access, 600));
+        world.change(Change::Edit(New));
+        world.run(7);
+        assert_eq!(world.log.selectors(New).len(), 3);
+        world.assert_settles(Unconfirmed, Old);
+    }
+}
+
+#[test]
+fn exit_before_readiness_selects_other_revision() {
+    let mut world = World::new(Setup {
+        strategy: Strategy::Recreate,
+        is_labeled: true,
+        ..SETUP
+    });
+    world.change(Change::Edit(Typo));
+    world.assert_settles(Failed, Old);
+    world.change(Change::Release(Unhealthy, Image::Broken));
+    world.run(60);
+    world.change(Change::Release(Typo, Image::V1));
+    world.run(5);
+    world.within(30, |it| it.all_run(Old));
+    world.assert_settles(Failed, Old);
+}
+
+#[test]
+fn replacement_of_healthy_pod_avoids_edit_on_trial() {
+    for seconds in [2, 7] {
+        let mut world = labeled(2, Reload::Confirming);
+        world.change(Change::Edit(Unhealthy));
+        world.run(seconds);
+        world.change(Change::Delete(0));
+        world.assert_settles(Failed, Old);
+        assert_eq!(world.log.selectors(Unhealthy), [1]);
+    }
+}
+
+#[test]
+fn kubelet_fails_edit_on_one_pod() {
+    for edit in [Unready, OutOfMemory] {
+        for replicas in [1, 3] {
+            let mut world = labeled(replicas, Reload::Confirming);
+            world.change(Change::Edit(edit));
+            world.within(30, |it| it.gate() == Failed && it.all_run(Old));
+            world.assert_settles(Failed, Old);
+            assert_eq!(world.log.selectors(edit).len(), 1);
+        }
+    }
+}
+
+#[test]
+fn refused_edit_starts_with_new_template() {
+    let mut world = labeled(3, Reload::Confirming);
+    world.change(Change::Edit(StartOnly));
+    world.assert_settles(Failed, Old);
+    world.change(Change::Scale(4));
+    world.assert_settles(Failed, Old);
+    world.change(Change::RestartPods);
+    world.within(30, |it| it.all_run(StartOnly));
+    world.assert_settles(Complete, StartOnly);
+}
+
+#[test]
+fn crash_looping_pod_frees_its_slot() {
+    let mut world = labeled(3, Reload::Confirming);
+    world.change(Change::Edit(StartOnly));
+    world.within(10, |it| it.gate() == Failed);
+    world.change(Change::CrashLoop(2));
+    world.run(30);
+    world.change(Change::Edit(New));
+    world.within(120, |it| {
+        it.working().filter(|pod| pod.loaded() == Some(New)).count() == 2
+    });
+    world.settle();
+}
+
+#[test]
+fn rapid_edits_reach_one_canary() {
+    let mut world = labeled(6, Reload::Confirming);
+    for edit in [New, Newer].repeat(5) {
+        world.change(Change::Edit(edit));
+        world.run(18);
+    }
+    assert!(world.log.selections.iter().all(|(pod, _)| *pod == 5));
+    world.assert_settles(Complete, Newer);
+}
+
+#[test]
+fn bad_secret_stops_at_first_pod() {
+    for mut world in [labeled(3, Reload::Confirming), group(3, Reload::Restart)] {
+        world.change(Change::BadSecret);
+        world.run(3600);
+        assert_eq!(
+            world.summary().waiting,
+            Some(Wait::Secret(vec![pod_name(2)]))
+        );
+        world.change(Change::Delete(2));
+        world.run(3600);
+        assert_eq!(world.log.fewest_working, Some(2));
+        world.change(Change::Secret);
+        world.assert_settles(Complete, Old);
+    }
+}
+
+#[test]
+fn promote_overrides_stopped_secret() {
+    let mut world = labeled(3, Reload::Confirming);
+    world.change(Change::BadSecret);
+    world.run(600);
+    world.change(Change::Promote);
+    world.within(1, |it| it.working().count() == 0);
+}
+
+#[test]
+fn old_pods_load_no_secret_during_update() {
+    let mut world = labeled(3, Reload::Confirming);
+    world.change(Change::BadSecret);
+    world.run(1);
+    world.change(Change::Image(Image::V2));
+    world.settle();
+    assert_eq!(world.log.fewest_working, Some(3));
+    assert_eq!(world.container(0).member.problems(), [Problem::SecretHeld]);
+}
+
+#[test]
+fn secret_gives_only_harmless_edit_another_canary() {
+    for (edit, canaries) in [(Rejected, 2), (Typo, 2), (Unhealthy, 1), (OutOfMemory, 1)] {
+        let mut world = labeled(3, Reload::Confirming);
+        world.change(Change::Edit(edit));
+        world.assert_settles(Failed, Old);
+        world.change(Change::Secret);
+        world.assert_settles(Failed, Old);
+        assert_eq!(world.log.selectors(edit).len(), canaries, "{edit:?}");
+    }
+}

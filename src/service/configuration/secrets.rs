@@ -1,0 +1,69 @@
+//! Keeps changed Secrets and watched files from the program until the rollout admits them.
+
+use std::time::Duration;
+
+use kubesup_lifecycle::status::Condition;
+use kubesup_rollout::Secrets;
+
+use super::Configuration;
+use super::message::{Facts, Output};
+
+/// The progress of a change that the rollout has admitted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(super) enum Admission {
+    #[default]
+    Finished,
+    /// The program has not loaded the change yet.
+    Delivering,
+    /// The program has loaded the change by this time, and has yet to pass a health check.
+    Checking(Duration),
+}
+
+impl Configuration {
+    /// Returns the progress of a change to the Secrets or the watched files, and the number of such changes so far.
+    pub(crate) fn secrets(&self) -> (Secrets, u64) {
+        let progress = if self.revisions.holds_secrets() || self.intake.holds_watched() {
+            Secrets::Waiting
+        } else if self.admission == Admission::Finished {
+            Secrets::Settled
+        } else {
+            Secrets::Loading
+        };
+        (progress, self.secret_changes)
+    }
+
+    pub(super) fn admit_secrets(&mut self, facts: &Facts<'_>) {
+        self.revisions.admit_secrets(facts.is_offline());
+        self.intake.admit_watched(facts.now());
+        self.admission = Admission::Delivering;
+    }
+
+    /// Follows an admitted change until the program works with it. Returns when that is next decided.
+    pub(super) fn follow_admission(&mut self, facts: &Facts<'_>) -> Option<Duration> {
+        let now = facts.now();
+        // A rejected change ends here too, because it leaves nothing to do.
+        let is_written = self.applier.is_idle()
+            && !self.intake.is_pending()
+            && !self.awaits_restart
+            && !self.revisions.has_new_candidate();
+        if self.admission == Admission::Delivering
+            && is_written
+            && let Some(at) = super::verdicts::reloaded_at(facts)
+        {
+            self.admission = Admission::Checking(at);
+            self.outputs.push(Output::CheckHealth);
+        }
+        let Admission::Checking(since) = self.admission else {
+            return None;
+        };
+        if now < since {
+            return Some(since);
+        }
+        if facts.program.has_passed_check_since(since)
+            && self.program_condition(facts) == Condition::Healthy
+        {
+            self.admission = Admission::Finished;
+        }
+        None
+    }
+}
