@@ -95,14 +95,16 @@ class Load:
         for count in itertools.count():
             if self._stopping.wait(1 / REQUESTS_PER_SECOND):
                 return
-            self._executor.submit(self._request_service, self.outage_responses if self.is_outage else self.responses)
+            self._executor.submit(self._request_service)
             if count % POD_INTERVAL == 0:
                 for pod in self._pods():
                     if pod.address:
                         self._executor.submit(self._request_pod, pod, has_served=bool(self.edits[pod.uid]))
 
-    def _request_service(self, responses: list[Response]) -> None:
+    def _request_service(self) -> None:
         response = self._client.request(self._service)
+        # An outage also fails the requests that are in flight when it begins.
+        responses = self.outage_responses if self.is_outage else self.responses
         responses.append(response)
         if not response.edit:
             self._log(f"the Service responded with {response}")

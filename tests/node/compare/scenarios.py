@@ -547,7 +547,7 @@ def expect_checksum_to_stay(trial: Trial, **values: object) -> None:
     trial.apply_rbac()
     trial.create_release()
     if trial.way is Way.STEP_2:
-        trial.expect("checksum" in trial.warnings, "Helm warns about the checksum")
+        trial.expect("remove-annotations stay" in trial.warnings, "Helm warns that the checksum stays")
     trial.start_load()
     trial.release_and_wait("good")
     # The gate may have no ConfigMap to wait for.
