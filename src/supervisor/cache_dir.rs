@@ -79,23 +79,27 @@ impl Cache {
     /// another Pod.
     pub fn read(&self, pod_uid: &str) -> LoadedCache {
         self.remove_temporary_files();
+        // A program that has never been healthy leaves only the record of its start.
+        LoadedCache {
+            cached: self.read_state(pod_uid),
+            unverified: self.read_unverified(pod_uid),
+        }
+    }
+
+    fn read_state(&self, pod_uid: &str) -> Option<CachedState> {
         let path = self.directory.join(STATE_FILE);
         let state = match read(&path, self.max_size) {
             Ok(bytes) => CachedState::read(&bytes, pod_uid).map_err(|error| error.to_string()),
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 debug!(path = %path.display(), "no cached state found");
-                return LoadedCache::default();
+                return None;
             }
             Err(error) => Err(error.to_string()),
         };
         if let Err(reason) = &state {
             info!(path = %path.display(), "ignoring cached state: {reason}");
-            return LoadedCache::default();
         }
-        LoadedCache {
-            cached: state.ok(),
-            unverified: self.read_unverified(pod_uid),
-        }
+        state.ok()
     }
 
     /// Returns the unverified revision that a previous container of this Pod recorded.
@@ -371,15 +375,12 @@ mod tests {
     }
 
     #[test]
-    fn records_and_clears_unverified_revision() {
+    fn unverified_revision_needs_no_cached_state() {
         let dir = tempfile::tempdir().expect("a directory");
         let cache = cache(dir.path());
         cache
             .record_unverified(None)
             .expect("clearing a missing record succeeds");
-        cache
-            .save(&state(Sensitivity::Public))
-            .expect("the write succeeds");
         let record_unverified = UnverifiedRevision {
             pod: UID.into(),
             exits: 1,

@@ -34,10 +34,10 @@ pub(super) fn lines(report: &Report) -> Option<Vec<String>> {
         (1, all) => format!("So far, 1 of {all} Pods runs"),
         (returned, all) => format!("So far, {returned} of {all} Pods run"),
     };
-    let new_pods = if report.details.stable.is_some() {
-        ", and new Pods start with it"
-    } else {
-        ". New Pods may start with the failed edit"
+    let new_pods = match (&report.details.stable, failure.cause) {
+        (None, _) => ". New Pods may start with the failed edit",
+        (Some(_), Cause::Reload) => ", and new Pods start with it unless the Pod template changes",
+        (Some(_), _) => ", and new Pods start with it",
     };
     lines.push(format!(
         "{running} the previous configuration{new_pods}. Fix or revert the ConfigMap."

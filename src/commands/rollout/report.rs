@@ -126,8 +126,8 @@ impl Report {
                     .is_some_and(|row| row.outcome == Outcome::Unconfirmed)
             });
             format!(
-                "revision {latest} is delivered, but {} of {} Pods have not confirmed that they loaded it; set \
-                 reconfigure-confirm, or run kubectl rollout restart",
+                "revision {latest} is delivered, but {} of {} Pods have not confirmed that they loaded it; use \
+                 a reload that confirms, or run kubectl rollout restart",
                 unconfirmed.count(),
                 self.summary.members.len()
             )

@@ -298,6 +298,20 @@ def typo_and_undo_one_replica(trial: Trial) -> None:
     undo_typo_and_replace_pod(trial)
 
 
+@scenario(short=True)
+def typo_and_undo_with_recreate(trial: Trial) -> None:
+    """No old Pod survives to record that the typo belongs to the new template, so the first start has the typo."""
+    trial.install(replicas=1, workload={"strategy": {"type": "Recreate"}})
+    trial.begin_outage(because="Recreate deletes every Pod first")
+    trial.release("typo", config=TYPO, podLabels=NEW_TEMPLATE)
+    trial.wait_until("the new Pod fails", lambda: any(pod.restarts for pod in trial.pods()))
+    trial.kubectl("rollout", "undo", trial.workload)
+    trial.wait_until("only a Pod of the old template remains", lambda: trial.pods() and trial.pods() == trial.old_pods())
+    if trial.way is not Way.PLAIN:
+        trial.expect_serving("first")
+    trial.expect_no_gate_success()
+
+
 @scenario()
 def typo_and_container_restart(trial: Trial) -> None:
     trial.install()
