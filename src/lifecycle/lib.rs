@@ -44,7 +44,9 @@ pub use exit::ExitCause;
 use kubesup_settings::Hook;
 pub use kubesup_settings::{Files, RemainingProcesses};
 pub use machine::Lifecycle;
-pub use message::{Command, Event, Now, RestartPermit, Scope, Verification};
+pub use message::{
+    Command, Delivery, DeliveryKind, Event, Now, RestartPermit, Scope, Verification,
+};
 pub use notice::{Drained, EXITED_CLEANLY, Notice};
 pub use policy::{CheckKind, Drain, Policy, ReconfigureKind};
 pub use reconfigure::{ReloadError, ReloadFailure};

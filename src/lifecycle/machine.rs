@@ -7,7 +7,6 @@ use std::time::Duration;
 use cleanup::Cleanup;
 use decisions::Decisions;
 use exit::JobExit;
-use install::Install;
 use kubesup_settings::EnvironmentDigest;
 use kubesup_settings::SignalTarget;
 
@@ -31,17 +30,18 @@ pub struct Lifecycle {
     changed_at: Duration,
     /// The environment for the next process.
     environment: EnvironmentDigest,
-    /// The environment of the last render.
-    rendered_in: EnvironmentDigest,
     /// The files that the program is known to run with.
     applied: Applied,
-    /// Whether actions run immediately, even during shutdown. Set from [`Event::Demote`] until
-    /// [`Lifecycle::end_urgency`].
+    /// Whether actions run immediately, even during shutdown. Set from the delivery of the demoted files until
+    /// [`Event::DemotionEnded`].
     is_urgent: bool,
-    /// See [`Lifecycle::set_prefers_restart`].
+    /// See [`Delivery::prefers_restart`](crate::Delivery::prefers_restart).
     prefers_restart: bool,
     stray: Stray,
-    awaits: Awaits,
+    /// The files of the write in progress.
+    writing: Option<Arc<Files>>,
+    /// Whether a demotion has begun whose files are not on disk yet.
+    awaits_demotion: bool,
     verification: Verification,
     first_check: FirstCheck,
     cleanup_mode: CleanupMode,
@@ -54,7 +54,6 @@ pub struct Lifecycle {
     restart_due: Option<(Option<RestartPermit>, TerminationReason)>,
     reconfigure: Reconfigure,
     decisions: Decisions,
-    install: Install,
     checks: HealthChecks,
     post_run_at: Option<Duration>,
     post_run_attempts: u32,
@@ -80,7 +79,7 @@ struct Stray {
     torn: Paths,
     /// Whether a process may have read the files during or after that write.
     read: bool,
-    /// See [`Lifecycle::record_stray_promotion`].
+    /// The leader files whose possible effects the next demotion reverts, even if its files equal the previous render.
     leadership: Paths,
 }
 
@@ -88,17 +87,6 @@ impl Stray {
     fn is_torn(&self) -> bool {
         !self.torn.is_empty()
     }
-}
-
-/// The pending files that delay starting the program.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-struct Awaits {
-    /// The demoted files.
-    demotion: bool,
-    /// The rollback files.
-    rollback: bool,
-    /// The files of a write in progress.
-    write: bool,
 }
 
 /// Delays the first main process until the `check` hook has passed.
@@ -136,7 +124,11 @@ impl Running {
 /// The current stage and its data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Stage {
-    Waiting,
+    /// The first start waits for files or for the `install` hook.
+    Waiting {
+        /// When to retry a failed `install` hook.
+        retry_at: Option<Duration>,
+    },
     Initializing,
     /// The main process is starting or running.
     Running,
@@ -182,18 +174,18 @@ impl Lifecycle {
     /// Creates a lifecycle that waits for the first render.
     pub fn new(policy: Policy) -> Self {
         Lifecycle {
-            stage: Stage::Waiting,
+            stage: Stage::Waiting { retry_at: None },
             jitter: Jitter::new(policy.seed),
             policy,
             rendered: None,
             changed_at: Duration::ZERO,
             environment: EnvironmentDigest::default(),
-            rendered_in: EnvironmentDigest::default(),
             applied: Applied::default(),
             is_urgent: false,
             prefers_restart: false,
             stray: Stray::default(),
-            awaits: Awaits::default(),
+            writing: None,
+            awaits_demotion: false,
             verification: Verification::default(),
             first_check: FirstCheck::default(),
             cleanup_mode: CleanupMode::Graceful,
@@ -203,7 +195,6 @@ impl Lifecycle {
             restart_due: None,
             reconfigure: Reconfigure::default(),
             decisions: Decisions::default(),
-            install: Install::default(),
             checks: HealthChecks::default(),
             post_run_at: None,
             post_run_attempts: 0,
@@ -219,32 +210,12 @@ impl Lifecycle {
         }
     }
 
-    /// Replaces the policy. The initial policy is created before this Pod's settings are known.
-    pub fn set_policy(&mut self, policy: Policy) {
-        // An unchanged seed must not restart the sequence.
-        if policy.seed != self.policy.seed {
-            self.jitter = Jitter::new(policy.seed);
-        }
-        self.policy = policy;
-    }
-
-    /// Sets the environment for the next render event.
-    pub fn set_environment(&mut self, environment: EnvironmentDigest) {
-        self.environment = environment;
-    }
-
-    /// Sets whether the next render event restarts a program whose reload reports no result, because the program may
-    /// not be able to reload yet.
-    pub fn set_prefers_restart(&mut self, prefers_restart: bool) {
-        self.prefers_restart = prefers_restart;
-    }
-
     /// Returns the externally visible status.
     pub fn status(&self) -> Status {
         let main = self.jobs.get(&Hook::Run);
         Status {
             phase: match self.stage {
-                Stage::Waiting => Phase::Waiting,
+                Stage::Waiting { .. } => Phase::Waiting,
                 Stage::Initializing => Phase::Initializing,
                 Stage::Running => Phase::Running,
                 Stage::Draining { .. } => Phase::Draining,
@@ -273,18 +244,45 @@ impl Lifecycle {
     }
 
     /// Handles one event and returns the commands to execute.
+    ///
+    /// An event that only reports a fact, such as the end of a write, returns no commands and runs no timers. Otherwise,
+    /// the program could start between a write and its delivery. [`Lifecycle::next_deadline`] covers any work that such
+    /// an event makes due.
     pub fn step(&mut self, event: Event, now: Now) -> Vec<Command> {
         let mut commands = Vec::new();
         if self.stage == Stage::Finished {
             return commands;
         }
+        let is_report = matches!(
+            event,
+            Event::PolicyChanged(_)
+                | Event::WriteBegun(_)
+                | Event::WriteEnded { .. }
+                | Event::Verification(_)
+                | Event::CheckHealth
+                | Event::DemotionEnded
+        );
         match event {
-            Event::Rendered { files, change } => {
-                self.on_rendered(files, change, now, &mut commands);
+            Event::PolicyChanged(policy) => {
+                // An unchanged seed must not restart the sequence.
+                if policy.seed != self.policy.seed {
+                    self.jitter = Jitter::new(policy.seed);
+                }
+                self.policy = policy;
+            }
+            Event::WriteBegun(files) => self.on_write_begun(files, now),
+            Event::WriteEnded {
+                is_torn,
+                is_stray_promotion,
+            } => self.on_write_ended(is_torn, is_stray_promotion, now),
+            Event::Verification(verification) => self.on_verification(verification, now),
+            Event::CheckHealth => self.check_health(now),
+            Event::Rendered { delivery, change } => {
+                self.on_rendered(delivery, change, now, &mut commands);
             }
             Event::RestartPermitted(permit) => self.permit_restart(permit),
-            Event::DemotionBegun => self.awaits.demotion = true,
-            Event::Demote { files, change } => self.on_demote(files, change, now, &mut commands),
+            Event::DemotionBegun => self.awaits_demotion = true,
+            Event::DemotionEnded => self.on_demotion_ended(),
             Event::KillProgram => self.on_kill(now, &mut commands),
             Event::Started { job, pid } => self.on_started(job, pid, now, &mut commands),
             Event::Ended {
@@ -310,13 +308,15 @@ impl Lifecycle {
             Event::StopHeld => drop(self.held_since.get_or_insert(now.mono)),
             Event::Tick => {}
         }
-        self.run_timers(now, &mut commands);
+        if !is_report {
+            self.run_timers(now, &mut commands);
+        }
         commands
     }
 
     /// Starts the program, beginning with `init`.
     fn start(&mut self, now: Now, commands: &mut Vec<Command>) {
-        if self.awaits != Awaits::default() {
+        if self.awaits_files() {
             return self.wait_for_files(now);
         }
         self.decide_render_only(commands);

@@ -3,12 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kubesup_settings::{Files, Hook, RemainingProcesses, SignalTarget};
+use kubesup_settings::{EnvironmentDigest, Files, Hook, RemainingProcesses, SignalTarget};
 
 use crate::control::ControlRequest;
 use crate::decision::{ControlAck, DecisionId, DecisionRecord, DecisionUpdate};
 use crate::exit::ExitCause;
 use crate::notice::{Drained, Notice};
+use crate::policy::Policy;
 
 /// A point in time, with monotonic time for decisions and wall clock time for display.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -22,24 +23,34 @@ pub struct Now {
 /// An event that the lifecycle handles.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Event {
-    /// Rendered files were written to disk.
+    /// The settings, the package or this Pod changed. The initial policy is created before they are known.
+    PolicyChanged(Policy),
+    /// kubesup began to write these files. The program does not start until the write ends.
+    WriteBegun(Arc<Files>),
+    /// The write succeeded or failed.
+    WriteEnded {
+        /// Whether the write failed after it had replaced some files.
+        is_torn: bool,
+        /// Whether leader files reached the disk without a delivery, because the write is torn or leadership ended.
+        is_stray_promotion: bool,
+    },
+    /// The program must apply the rendered files on disk.
     Rendered {
-        /// The files on disk. Service files are represented by digests. See [`action`](crate::action).
-        files: Arc<Files>,
+        /// The files, and how to apply them.
+        delivery: Delivery,
         /// The ID of the history entry for this render, if any.
         change: Option<u64>,
     },
+    /// The current state of the verification.
+    Verification(Verification),
+    /// The verification needs a new health check result.
+    CheckHealth,
     /// The planned restart may begin. See [`Lifecycle::wants_restart`](crate::Lifecycle::wants_restart).
     RestartPermitted(RestartPermit),
     /// A demotion has begun. The program does not start until the demoted files are on disk.
     DemotionBegun,
-    /// The demoted files are on disk, and the program must apply them immediately. Follows `DemotionBegun`.
-    Demote {
-        /// The files on disk.
-        files: Arc<Files>,
-        /// The ID of the history entry for this render, if any.
-        change: Option<u64>,
-    },
+    /// No demotion is in progress any more. Only the caller can determine this.
+    DemotionEnded,
     /// The demotion timed out, and the program must be killed.
     KillProgram,
     /// A job started.
@@ -89,6 +100,35 @@ pub enum Event {
     Control(ControlRequest),
     /// A timer may be due. See [`Lifecycle::next_deadline`](crate::Lifecycle::next_deadline).
     Tick,
+}
+
+/// Files for the program.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Delivery {
+    /// The effect on the program's role.
+    pub kind: DeliveryKind,
+    /// The files on disk. Service files are represented by digests. See [`action`](crate::action).
+    pub files: Arc<Files>,
+    /// The environment for the next process.
+    pub environment: EnvironmentDigest,
+    /// Whether a restart replaces a reload that reports no result, because the program may not be able to reload yet.
+    pub prefers_restart: bool,
+    /// Whether the `install` hook has already succeeded for this package.
+    pub is_installed: bool,
+    /// Whether the files have yet to pass the `check` hook. `init` runs with such files, but the main process waits.
+    pub awaits_check: bool,
+}
+
+/// The effect of a delivery on the program's role.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum DeliveryKind {
+    /// The role stays the same.
+    #[default]
+    Change,
+    /// The program becomes the leader.
+    Promotion,
+    /// The program must stop acting as the leader immediately, even during shutdown.
+    Demotion,
 }
 
 /// How a permitted restart begins.

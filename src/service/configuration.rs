@@ -40,9 +40,7 @@ use current::CurrentState;
 use intake::Intake;
 use kubesup_render::package::BasePackage;
 use kubesup_settings::Settings;
-pub(crate) use message::{
-    Conclusion, Delivery, DeliveryKind, Facts, Grant, Input, Output, RestartTurn,
-};
+pub(crate) use message::{Conclusion, Facts, Grant, Input, Output, RestartTurn};
 use probes::ProbeCopies;
 pub use probes::ProbeResults;
 use revisions::{Revision, Revisions};

@@ -148,8 +148,7 @@ impl Service {
         let has_configured = self.configure(configuration::Input::Tick);
         let has_granted = self.advance_rollout();
         let verification = self.configuration.verification(&self.facts());
-        self.lifecycle
-            .set_verification(verification, self.clocks.lifecycle);
+        self.feed(Event::Verification(verification));
         // The configuration must follow a new permission before the program restarts.
         has_granted || self.gate_restart() || self.resume_control_requests() || has_configured
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use axum::body::Body;
 use http::{Request, StatusCode};
 use http_body_util::BodyExt as _;
-use kubesup_lifecycle::{Event, Now};
+use kubesup_lifecycle::{Delivery, Event, Now};
 use kubesup_service::history::{Difference, Edited, History, Kind, RenderRecord};
 use kubesup_service::snapshot::Snapshot;
 use kubesup_state::WatchKey;
@@ -46,7 +46,7 @@ fn change(history: &mut History, key: &str) {
         },
     );
     let rendered = Event::Rendered {
-        files: Arc::default(),
+        delivery: Delivery::default(),
         change: history.pending_change(),
     };
     history.record_step(&rendered, &[], Now::default());

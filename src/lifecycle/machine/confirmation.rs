@@ -40,15 +40,8 @@ impl Lifecycle {
         settings.reconfigure_confirm.is_some() && (!self.watches_files() || has_written_change())
     }
 
-    fn watches_files(&self) -> bool {
+    pub(super) fn watches_files(&self) -> bool {
         self.policy.reconfigure == ReconfigureKind::None
-    }
-
-    /// Records that kubesup begins to write these files. A program that watches its files can confirm them from now on.
-    pub fn record_write(&mut self, files: &Files, now: Now) {
-        if !self.differing_data(files).is_empty() {
-            self.changed_at = now.mono;
-        }
     }
 
     /// Returns the reload that waits for its confirmation, and its timeout.
@@ -67,7 +60,7 @@ impl Lifecycle {
     /// Returns the time from which evidence counts, if a reload waits for [`Event::Confirmed`](crate::Event::Confirmed).
     pub fn awaited_confirmation(&self) -> Option<Duration> {
         let (attempt, _) = self.confirming()?;
-        if self.awaits.write || self.stray.is_torn() {
+        if self.writing.is_some() || self.stray.is_torn() {
             // The evidence could be for the files of that write.
             None
         } else if self.watches_files() {

@@ -67,7 +67,7 @@ impl Lifecycle {
     fn handle_restart_request(&mut self, now: Now, commands: &mut Vec<Command>) -> ControlAck {
         let request = ControlRequest::Restart;
         match self.stage {
-            Stage::Waiting => return ControlAck::Rejected(NOT_STARTED),
+            Stage::Waiting { .. } => return ControlAck::Rejected(NOT_STARTED),
             Stage::Running | Stage::Draining { .. } if self.is_up() => {
                 let id = self.decide_for_request(request, LifecycleAction::Restart, commands);
                 self.set_pending(id, commands);

@@ -1,44 +1,27 @@
 //! Demotes the program. The program must apply the demoted files immediately, or it is killed.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use kubesup_settings::signal::KILL;
 
 use super::super::decision::Cause;
 use super::super::status::TerminationReason;
-use super::super::{Command, Files, Hook, Now, RestartPermit, Scope};
-use super::{Awaits, CleanupMode, Lifecycle, NextStep, Stage};
-use crate::action::{self, Action};
+use super::super::{Command, Hook, Now, RestartPermit, Scope};
+use super::{CleanupMode, Lifecycle, NextStep, Stage};
+use crate::action::Action;
 
 impl Lifecycle {
-    /// Applies the demoted files without waiting for a restart permit, even during shutdown.
-    pub(super) fn on_demote(
-        &mut self,
-        files: Arc<Files>,
-        change: Option<u64>,
-        now: Now,
-        commands: &mut Vec<Command>,
-    ) {
-        self.awaits.demotion = false;
+    /// Makes the next action skip the restart permit and revert any stray leader files.
+    pub(super) fn begin_urgency(&mut self) {
+        self.awaits_demotion = false;
         self.is_urgent = true;
         let possibly_loaded = std::mem::take(&mut self.stray.leadership);
         self.reconfigure.overwritten(&possibly_loaded);
         self.applied.mark_unknown(possibly_loaded);
-        if self.is_on_disk(&files) {
-            self.record_unchanged_render(change, commands);
-        } else {
-            self.set_rendered(files, change, now, commands);
-        }
         self.permit_restart(RestartPermit::Immediate);
-        if matches!(self.stage, Stage::Running | Stage::Draining { .. }) {
-            self.reconcile(now, commands);
-        }
-        self.defer_until_startup(commands);
     }
 
-    /// Records that no demotion is in progress. Only the caller can determine this.
-    pub fn end_urgency(&mut self) {
+    pub(super) fn on_demotion_ended(&mut self) {
         if std::mem::take(&mut self.is_urgent)
             && self.stage == Stage::Running
             && self.applied.environment() != self.environment
@@ -46,17 +29,6 @@ impl Lifecycle {
             // The demotion postponed the restart for the new environment, so compare again.
             self.reopen_render();
             self.reconfigure.retry_at = Some(Duration::ZERO);
-        }
-    }
-
-    /// Records leader files that reached the disk without a render event, because the write failed partway or
-    /// leadership ended during the write.
-    ///
-    /// The next demotion reverts their possible effects, even if its files equal the previous render.
-    pub fn record_stray_promotion(&mut self, files: &Files) {
-        if let Some(known) = &self.rendered {
-            let possibly_loaded = action::possibly_loaded(known, files);
-            self.stray.leadership.extend(possibly_loaded);
         }
     }
 
@@ -128,26 +100,27 @@ impl Lifecycle {
 
     /// Returns whether the backoff may end.
     pub(super) fn may_leave_backoff(&self) -> bool {
-        (self.awaits == Awaits::default() && !self.is_ready_for_check()) || self.is_terminating()
+        (!self.awaits_files() && !self.is_ready_for_check()) || self.is_terminating()
     }
 
     /// Returns whether a demotion blocks other actions.
     pub(super) fn is_held_by_demotion(&self) -> bool {
-        self.awaits.demotion || (self.is_urgent && !self.has_applied())
+        self.awaits_demotion || (self.is_urgent && !self.has_applied())
     }
 
     /// Returns whether every running process has applied the latest render.
     pub fn has_applied(&self) -> bool {
-        if self.awaits.demotion {
+        if self.awaits_demotion {
             return false;
         }
         let Some(rendered) = &self.rendered else {
             return true;
         };
         match self.stage {
-            Stage::Waiting | Stage::PostStop(_) | Stage::BackingOff { .. } | Stage::Finished => {
-                true
-            }
+            Stage::Waiting { .. }
+            | Stage::PostStop(_)
+            | Stage::BackingOff { .. }
+            | Stage::Finished => true,
             Stage::CleaningUp(..) => false,
             Stage::Initializing | Stage::Running | Stage::Draining { .. } | Stage::Stopping(_) => {
                 self.restart_due.is_none()

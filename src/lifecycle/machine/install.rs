@@ -10,30 +10,21 @@ use super::cleanup::After;
 use super::exit::{JobExit, Requested};
 use super::{Command, Hook, Lifecycle, NextStep, Notice, Now, Running, Stage};
 
-/// The state of the `install` hook.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(super) struct Install {
-    /// Whether the hook has succeeded for this package.
-    done: bool,
-    /// When to retry after a failure.
-    pub(super) retry_at: Option<Duration>,
-}
-
 impl Lifecycle {
-    /// Records that the hook has already succeeded for this package.
-    pub fn set_installed(&mut self) {
-        self.install.done = true;
-    }
-
     /// Runs the `install` hook if necessary, or otherwise starts the program. A new render retries a failed hook
     /// immediately.
-    pub(super) fn install_or_start(&mut self, now: Now, commands: &mut Vec<Command>) {
+    pub(super) fn install_or_start(
+        &mut self,
+        is_installed: bool,
+        now: Now,
+        commands: &mut Vec<Command>,
+    ) {
         if self.is_terminating() || self.jobs.contains_key(&Hook::Install) {
             return;
         }
-        self.install.retry_at = None;
+        self.stage = Stage::Waiting { retry_at: None };
         self.decide_start(commands);
-        if self.has_hook(Hook::Install) && !self.install.done {
+        if self.has_hook(Hook::Install) && !is_installed {
             let kill_at = self
                 .policy
                 .settings
@@ -55,13 +46,12 @@ impl Lifecycle {
         commands: &mut Vec<Command>,
     ) {
         let code = end.code;
-        self.install.done = code == 0;
-        if self.stage != Stage::Waiting {
+        if !matches!(self.stage, Stage::Waiting { .. }) {
             // Shutdown has begun and handles the cleanup.
             return;
         }
         if code == 0 {
-            self.install_or_start(now, commands);
+            self.install_or_start(true, now, commands);
             return;
         }
         let job = Hook::Install;
@@ -95,7 +85,8 @@ impl Lifecycle {
             let then = NextStep::RestartAfter(backoff);
             self.decide_after(job, notice, reason, then, commands);
             commands.push(Command::Notify(Notice::BackingOff(backoff)));
-            self.install.retry_at = Some(now.mono + backoff);
+            let retry_at = Some(now.mono + backoff);
+            self.stage = Stage::Waiting { retry_at };
         } else {
             self.decide_after(job, notice, reason, NextStep::Finish(code), commands);
             self.report_budget_exhausted(job, code, commands);

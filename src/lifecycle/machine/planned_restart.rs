@@ -23,7 +23,7 @@ impl Lifecycle {
     }
 
     /// Returns whether these files and this environment would make the running program restart. See
-    /// [`Lifecycle::set_prefers_restart`].
+    /// [`Delivery::prefers_restart`](crate::Delivery::prefers_restart).
     pub fn would_restart(
         &self,
         files: &crate::Files,

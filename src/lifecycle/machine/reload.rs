@@ -157,7 +157,7 @@ impl Lifecycle {
         now: Now,
         commands: &mut Vec<Command>,
     ) {
-        self.stray.read |= self.awaits.write || self.stray.is_torn();
+        self.stray.read |= self.writing.is_some() || self.stray.is_torn();
         let Some(attempt) = self.reconfigure.attempt.take() else {
             return;
         };

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::{Command, Files, Hook, Lifecycle, Now, Running, Stage};
-use crate::ReconfigureKind;
 use crate::action::{self, Paths};
+use crate::{Delivery, DeliveryKind};
 
 /// How long kubesup assumes that a newly started program is still reading its files.
 ///
@@ -13,33 +13,73 @@ use crate::action::{self, Paths};
 pub(super) const READ_WINDOW: Duration = Duration::from_secs(30);
 
 impl Lifecycle {
+    pub(super) fn on_write_begun(&mut self, files: Arc<Files>, now: Now) {
+        self.stray.read &= self.stray.is_torn();
+        // A program that watches its files can confirm them from now on.
+        if !self.differing_data(&files).is_empty() {
+            self.changed_at = now.mono;
+        }
+        self.writing = Some(files);
+    }
+
+    pub(super) fn on_write_ended(&mut self, is_torn: bool, is_stray_promotion: bool, now: Now) {
+        let (Some(files), Some(known)) = (self.writing.take(), &self.rendered) else {
+            return;
+        };
+        if is_stray_promotion {
+            let possibly_loaded = action::possibly_loaded(known, &files);
+            self.stray.leadership.extend(possibly_loaded);
+        }
+        if is_torn {
+            // A program that may have read these files must apply the next render, even an unchanged one.
+            self.stray.torn.extend(self.differing_data(&files));
+            self.stray.read |= self.stray.is_torn() && self.may_be_reading(now);
+        }
+    }
+
     pub(super) fn on_rendered(
         &mut self,
-        files: Arc<Files>,
+        delivery: Delivery,
         change: Option<u64>,
         now: Now,
         commands: &mut Vec<Command>,
     ) {
-        if self.is_on_disk(&files) {
-            return self.record_unchanged_render(change, commands);
+        let is_unchanged = self.environment == delivery.environment
+            && self.rendered.as_ref() == Some(&delivery.files)
+            && !self.stray.is_torn();
+        self.environment = delivery.environment;
+        self.prefers_restart = delivery.prefers_restart;
+        self.first_check.is_awaited = delivery.awaits_check;
+        match delivery.kind {
+            DeliveryKind::Demotion => self.begin_urgency(),
+            // A program that watches its own files cannot confirm a promotion.
+            DeliveryKind::Promotion
+                if self.watches_files() && !self.differing_data(&delivery.files).is_empty() =>
+            {
+                self.applied.restart_requested();
+            }
+            DeliveryKind::Promotion | DeliveryKind::Change => {}
         }
-        self.set_rendered(files, change, now, commands);
-        match self.stage {
-            Stage::Waiting => self.install_or_start(now, commands),
-            Stage::Running => self.reconcile(now, commands),
+        if is_unchanged {
+            self.record_unchanged_render(change, commands);
+        } else {
+            self.set_rendered(delivery.files, change, now, commands);
+        }
+        match (delivery.kind, self.stage) {
+            (DeliveryKind::Demotion, _) if self.serves() => self.reconcile(now, commands),
+            (DeliveryKind::Demotion, _) => {}
+            _ if is_unchanged => return,
+            (_, Stage::Waiting { .. }) => {
+                self.install_or_start(delivery.is_installed, now, commands)
+            }
+            (_, Stage::Running) => self.reconcile(now, commands),
             _ => {}
         }
         self.defer_until_startup(commands);
     }
 
-    /// Returns whether both the files and the environment are unchanged.
-    pub(super) fn is_on_disk(&mut self, files: &Arc<Files>) -> bool {
-        let before = std::mem::replace(&mut self.rendered_in, self.environment);
-        before == self.environment && self.rendered.as_ref() == Some(files) && !self.stray.is_torn()
-    }
-
     /// Records new files on disk. A process that is reading the files may have seen either version.
-    pub(super) fn set_rendered(
+    fn set_rendered(
         &mut self,
         files: Arc<Files>,
         change: Option<u64>,
@@ -58,23 +98,13 @@ impl Lifecycle {
     }
 
     /// Returns the configuration and service files that differ from the last render.
-    pub(super) fn differing_data(&self, files: &Files) -> Paths {
+    fn differing_data(&self, files: &Files) -> Paths {
         let known = self.rendered.as_ref();
         known.map_or_else(Paths::new, |known| action::differing_data(known, files))
     }
 
-    /// Records that the next render event, which has these files, promotes the program. A program that watches its own
-    /// files cannot confirm the promotion, so it restarts.
-    pub fn record_promotion(&mut self, files: &Files) {
-        if self.policy.reconfigure == ReconfigureKind::None
-            && !self.differing_data(files).is_empty()
-        {
-            self.applied.restart_requested();
-        }
-    }
-
     /// Marks the render as render-only if the program is stopped or stopping. The next process reads the files.
-    pub(super) fn defer_until_startup(&mut self, commands: &mut Vec<Command>) {
+    fn defer_until_startup(&mut self, commands: &mut Vec<Command>) {
         let is_active = matches!(self.stage, Stage::Initializing | Stage::Running);
         if !is_active || (self.is_terminating() && !self.is_urgent) {
             self.decide_render_only(commands);
@@ -82,7 +112,7 @@ impl Lifecycle {
     }
 
     /// Returns whether `init` or a recently started main process may be reading the files.
-    pub(super) fn may_be_reading(&self, now: Now) -> bool {
+    fn may_be_reading(&self, now: Now) -> bool {
         let is_recent = |main: &Running| now.mono.saturating_sub(main.since) < READ_WINDOW;
         match self.stage {
             Stage::Initializing => true,

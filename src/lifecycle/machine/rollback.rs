@@ -4,20 +4,18 @@ use std::time::Duration;
 
 use kubesup_settings::Hook;
 
-use super::super::{Command, Files, Now, Verification};
+use super::super::{Command, Now, Verification};
 use super::{Lifecycle, Stage};
 use crate::status::Condition;
 
 impl Lifecycle {
-    /// Sets the state of the verification. A delayed startup resumes at the next event.
-    pub fn set_verification(&mut self, verification: Verification, now: Now) {
+    pub(super) fn on_verification(&mut self, verification: Verification, now: Now) {
         if verification.checks_often && !self.verification.checks_often {
             self.checks.hasten(now.mono);
         }
         if verification.is_container_ready == Some(true) && self.is_up() {
             self.release_signal(now);
         }
-        self.awaits.rollback = verification.is_rolling_back;
         self.verification = verification;
     }
 
@@ -43,17 +41,12 @@ impl Lifecycle {
     }
 
     /// Runs a health check as soon as possible, unless one has just begun or the program is still starting.
-    pub fn check_health(&mut self, now: Now) {
+    pub(super) fn check_health(&mut self, now: Now) {
         let running = self.jobs.get(&Hook::HealthCheck);
         let has_just_begun = running.is_some_and(|check| check.since >= now.mono);
         if self.has_check() && !has_just_begun && self.condition() != Condition::Starting {
             self.checks.changed(now.mono, running.is_some());
         }
-    }
-
-    /// Sets whether the main process waits for the `check` hook after `init` has run.
-    pub fn await_check(&mut self, is_awaited: bool) {
-        self.first_check.is_awaited = is_awaited;
     }
 
     /// Returns whether only the `check` hook delays the main process.
@@ -77,25 +70,9 @@ impl Lifecycle {
         self.begin(Hook::Run, None, now, commands);
     }
 
-    /// Records that a write has begun, so that the program does not start with partial files.
-    pub fn await_write(&mut self) {
-        self.awaits.write = true;
-        self.stray.read &= self.stray.is_torn();
-    }
-
-    /// Records that the write finished or failed. A delayed startup resumes at the next event.
-    pub fn write_ended(&mut self) {
-        self.awaits.write = false;
-    }
-
-    /// Records a write that failed after replacing some files.
-    ///
-    /// A program that may have read those files must apply the next render, even if that render equals the previous
-    /// render.
-    pub fn record_torn_write(&mut self, files: &Files, now: Now) {
-        let written = self.differing_data(files);
-        self.stray.torn.extend(written);
-        self.stray.read |= self.stray.is_torn() && self.may_be_reading(now);
+    /// Returns whether a start must wait for the files of a write, a demotion or a rollback.
+    pub(super) fn awaits_files(&self) -> bool {
+        self.writing.is_some() || self.awaits_demotion || self.verification.is_rolling_back
     }
 
     /// Returns whether the program is neither running nor starting.
@@ -112,6 +89,6 @@ impl Lifecycle {
 
     /// Returns whether a due restart may begin. During a write, the program could stop but not start again.
     pub(super) fn may_restart(&self) -> bool {
-        (!self.is_terminating() && !self.awaits.write) || self.is_urgent
+        (!self.is_terminating() && self.writing.is_none()) || self.is_urgent
     }
 }

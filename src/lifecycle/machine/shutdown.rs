@@ -39,7 +39,7 @@ impl Lifecycle {
             return self.stop_injected(signal, commands);
         }
         match self.stage {
-            Stage::Waiting | Stage::BackingOff { .. } => {
+            Stage::Waiting { .. } | Stage::BackingOff { .. } => {
                 self.cleanup(NextStep::Finish(0), None, After::Follow, now, commands);
             }
             Stage::Initializing => {

@@ -25,7 +25,7 @@ impl Lifecycle {
     ) {
         match self.stage {
             // `init` ran with leader files, but a demotion has begun.
-            Stage::Initializing if end.code == 0 && self.awaits.demotion => {
+            Stage::Initializing if end.code == 0 && self.awaits_demotion => {
                 self.wait_for_files(now);
             }
             Stage::Initializing if end.code == 0 => self.begin_main(now, commands),

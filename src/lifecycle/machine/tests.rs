@@ -19,7 +19,7 @@ use kubesup_settings::EnvironmentDigest;
 use kubesup_settings::{OnExit, OnHealthFailure, RewriteSignals, SignalTarget};
 
 use super::super::decision::{ControlAck, DecisionUpdate};
-use super::super::{CheckKind, Drain, Drained, ExitCause, ReconfigureKind};
+use super::super::{CheckKind, Delivery, DeliveryKind, Drain, Drained, ExitCause, ReconfigureKind};
 use super::*;
 
 const S: Duration = Duration::from_secs(1);
@@ -42,6 +42,8 @@ struct Harness {
     machine: Lifecycle,
     now: Duration,
     pid: i32,
+    /// The other values of each delivery, in addition to its kind and its files.
+    delivery: Delivery,
     /// The size of the group. Planned restarts of a single member are permitted immediately.
     members: usize,
     /// Whether a cleanup finds remaining processes.
@@ -67,6 +69,7 @@ impl Harness {
             machine: Lifecycle::new(policy),
             now: Duration::ZERO,
             pid: 100,
+            delivery: Delivery::default(),
             members: 1,
             has_remaining: false,
             notified: Vec::new(),
@@ -81,14 +84,14 @@ impl Harness {
 
     /// Sends one event and returns the commands as short strings, without notices.
     fn feed(&mut self, event: Event) -> Vec<String> {
-        // Mirrors the service.
-        if self.machine.has_applied() {
-            self.machine.end_urgency();
-        }
         let now = Now {
             mono: self.now,
             wall: self.now.as_secs(),
         };
+        // Mirrors the service.
+        if self.machine.has_applied() {
+            self.machine.step(Event::DemotionEnded, now);
+        }
         let mut commands = Vec::new();
         for command in self.machine.step(event, now) {
             match command {
@@ -153,10 +156,17 @@ impl Harness {
 
     fn group(&mut self, pairs: &[(&str, &str)], members: usize) -> Vec<String> {
         self.members = members;
-        self.feed(Event::Rendered {
+        self.deliver(DeliveryKind::Change, pairs)
+    }
+
+    fn deliver(&mut self, kind: DeliveryKind, pairs: &[(&str, &str)]) -> Vec<String> {
+        let delivery = Delivery {
+            kind,
             files: files(pairs),
-            change: None,
-        })
+            ..self.delivery
+        };
+        let change = None;
+        self.feed(Event::Rendered { delivery, change })
     }
 
     /// Renders the previous files with a new version of one service file.
@@ -177,8 +187,7 @@ impl Harness {
     fn with_level(&mut self, level: &str, pairs: &[(&str, &str)], members: usize) -> Vec<String> {
         let mut digest = [0; 32];
         digest[..level.len()].copy_from_slice(level.as_bytes());
-        self.machine
-            .set_environment(EnvironmentDigest(Some(digest)));
+        self.delivery.environment = EnvironmentDigest(Some(digest));
         self.group(pairs, members)
     }
 
@@ -216,6 +225,10 @@ impl Harness {
     }
 }
 
+const WRITTEN: Event = Event::WriteEnded {
+    is_torn: false,
+    is_stray_promotion: false,
+};
 const RUN: (&str, &str) = ("hooks/run", "1");
 const CONFIG_1: (&str, &str) = ("config/a", "1");
 const CONFIG_2: (&str, &str) = ("config/a", "2");

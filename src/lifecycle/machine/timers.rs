@@ -25,7 +25,7 @@ const TIMERS: [(Due, Act); 12] = [
     (Lifecycle::health_check_at,              Lifecycle::begin_health_check),
     (Lifecycle::post_run_at,                  Lifecycle::begin_post_run),
     (Lifecycle::backed_off_at,                Lifecycle::leave_backoff),
-    (Lifecycle::install_at,                   Lifecycle::install_or_start),
+    (Lifecycle::install_at,                   |it, now, commands| it.install_or_start(false, now, commands)),
     (Lifecycle::cleanup_deadline,                     Lifecycle::on_cleanup_timeout),
 ];
 
@@ -93,8 +93,10 @@ impl Lifecycle {
     }
 
     fn install_at(&self) -> Option<Duration> {
-        let at = self.install.retry_at?;
-        (self.stage == Stage::Waiting && !self.is_terminating()).then_some(at)
+        match self.stage {
+            Stage::Waiting { retry_at } if !self.is_terminating() => retry_at,
+            _ => None,
+        }
     }
 
     fn cleanup_deadline(&self) -> Option<Duration> {

@@ -3,11 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kubesup_lifecycle::{Command, Event, Files, Lifecycle};
+use kubesup_lifecycle::{Command, Delivery, Event, Files, Lifecycle};
 use kubesup_render::package::redaction::Secrets;
 use kubesup_render::package::{BasePackage, UserToml};
 use kubesup_rollout::{ConfigMapSnapshot, Permission};
-use kubesup_settings::EnvironmentDigest;
 use kubesup_state::{ClusterState, ObservedState, Store};
 
 use super::ProbeResults;
@@ -125,12 +124,11 @@ pub(crate) enum Output {
     /// An edit is valid, but needs a planned restart. Respond with [`Input::Restart`] immediately.
     RestartRequired,
     Write(Write),
-    /// The write succeeded or failed.
-    WriteEnded,
-    /// These leader files reached the disk, although the program will not receive them.
-    StrayPromotion(Arc<Files>),
-    /// The write of these files failed after it had replaced some of them.
-    TornWrite(Arc<Files>),
+    /// The write succeeded or failed. See [`Event::WriteEnded`].
+    WriteEnded {
+        is_torn: bool,
+        is_stray_promotion: bool,
+    },
     /// Whether the templates need the leaders of the bound groups.
     ReadLeaders(bool),
     /// Whether the package needs the replica count.
@@ -139,16 +137,12 @@ pub(crate) enum Output {
     Concluded(Box<Conclusion>),
     /// A rollback has begun.
     RolledBack(Box<Rollback>),
-    /// The `install` hook has already succeeded for this package.
-    Installed,
     /// The files on disk have a new leader, which affects the program.
     LeaderChanged,
     /// The current configuration changed, other than for a demotion.
     Accepted,
     /// The program must apply the files on disk.
     Deliver(Delivery),
-    /// Whether the main process must wait for the `check` hook after `init` has run.
-    AwaitCheck(bool),
     /// The program has loaded the permitted ConfigMaps, so a health check is due.
     CheckHealth,
     /// Run the copies of the container's probes.
@@ -165,24 +159,6 @@ pub(crate) enum Output {
     /// The files no longer change.
     Frozen,
     Log(LogRecord),
-}
-
-/// Files for the program.
-#[derive(Debug)]
-pub(crate) struct Delivery {
-    pub(crate) kind: DeliveryKind,
-    pub(crate) files: Arc<Files>,
-    pub(crate) environment: EnvironmentDigest,
-    /// Whether a restart replaces a reload that reports no result.
-    pub(crate) prefers_restart: bool,
-}
-
-/// The effect of a delivery on the program's role.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum DeliveryKind {
-    Change,
-    Promotion,
-    Demotion,
 }
 
 /// An accepted or rejected update, for the history.

@@ -162,7 +162,6 @@ impl Startup {
             "the check failed, running it again after the files, the links and init are ready",
         )));
         self.first_check = FirstCheck::Deferred;
-        outputs.push(Output::AwaitCheck(true));
         true
     }
 
@@ -176,10 +175,9 @@ impl Startup {
     }
 
     /// Lets the program start if the repeated check was required, because an update has passed it.
-    pub(super) fn check_passed(&mut self, outputs: &mut Vec<Output>) {
+    pub(super) fn check_passed(&mut self) {
         if self.first_check == FirstCheck::Required {
             self.first_check = FirstCheck::Normal;
-            outputs.push(Output::AwaitCheck(false));
         }
     }
 }

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kubesup_lifecycle::{Event, Files};
+use kubesup_lifecycle::{Delivery, DeliveryKind, Event, Files};
 use kubesup_render::package::redaction::Secrets;
 use kubesup_render::revision::RenderedConfig;
 use kubesup_state::ClusterState;
 
 use super::applier::{self, DiskUpdate};
-use super::message::{Conclusion, Delivery, DeliveryKind, Facts, Output, RestartTurn};
+use super::message::{Conclusion, Facts, Output, RestartTurn};
 use super::revisions::{Candidate, Revision};
 use super::start_gate::{Leader, StartGate};
 use super::startup::{EX_CONFIG, FirstCheck};
@@ -293,21 +293,18 @@ impl Configuration {
         let Some((update, rendered)) = self.applier.wrote() else {
             return;
         };
-        self.outputs.push(Output::WriteEnded);
-        let files = Arc::clone(&rendered.tracked);
         let is_stray = match &written {
             Ok(_) => self.demotion != Demotion::Settled,
             Err(error) => error.partial,
         };
-        if is_stray && update.is_leader() {
-            self.outputs
-                .push(Output::StrayPromotion(Arc::clone(&files)));
-        }
+        self.outputs.push(Output::WriteEnded {
+            is_torn: written.as_ref().is_err_and(|error| error.partial),
+            is_stray_promotion: is_stray && update.is_leader(),
+        });
         match written {
             Ok(written) => self.accept(update, rendered, written, facts),
             Err(error) => {
                 if error.partial {
-                    self.outputs.push(Output::TornWrite(files));
                     self.applier.torn(&update);
                 }
                 self.reject(update, ApplyError::Disk(error.errors), facts);
@@ -355,9 +352,7 @@ impl Configuration {
         if update.reads_replicas == Some(false) && !self.revisions.has_changes() {
             self.outputs.push(Output::ReadReplicas(false));
         }
-        if self.startup.gate() != StartGate::Open && report.installed {
-            self.outputs.push(Output::Installed);
-        }
+        let is_installed = self.startup.gate() != StartGate::Open && report.installed;
         if matches!(update.purpose, Purpose::Demotion(_)) {
             return self.demoted(update);
         }
@@ -366,14 +361,14 @@ impl Configuration {
             return;
         }
         if update.purpose == Purpose::Change {
-            self.startup.check_passed(&mut self.outputs);
+            self.startup.check_passed();
         }
         let kind = if is_promotion {
             DeliveryKind::Promotion
         } else {
             DeliveryKind::Change
         };
-        self.deliver(update, kind);
+        self.deliver(update, kind, is_installed);
     }
 
     /// Selects a candidate whose files are on disk, and begins to verify it.
@@ -401,7 +396,7 @@ impl Configuration {
         }
         self.applier.invalidate();
         if self.startup.gate() == StartGate::Open {
-            self.deliver(update, DeliveryKind::Demotion);
+            self.deliver(update, DeliveryKind::Demotion, false);
         }
     }
 
@@ -425,7 +420,7 @@ impl Configuration {
     }
 
     /// Passes the files on disk to the program, with the matching environment.
-    fn deliver(&mut self, update: DiskUpdate, kind: DeliveryKind) {
+    fn deliver(&mut self, update: DiskUpdate, kind: DeliveryKind, is_installed: bool) {
         let Some(service) = self.current.service() else {
             return;
         };
@@ -439,6 +434,8 @@ impl Configuration {
             files: self.applier.files(),
             environment: service.environment.digest(),
             prefers_restart: self.prefers_restart(&update),
+            is_installed,
+            awaits_check: self.startup.first_check() != FirstCheck::Normal,
         };
         self.outputs.push(Output::Deliver(delivery));
         self.delivered = Some(update);

@@ -146,7 +146,7 @@ impl History {
 
     fn record_event(&mut self, event: &Event, now: Now) {
         match event {
-            Event::Rendered { .. } | Event::Demote { .. } => self.pending_change = None,
+            Event::Rendered { .. } => self.pending_change = None,
             Event::Started { job, pid } => {
                 let hook = job.name();
                 self.update(

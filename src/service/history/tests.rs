@@ -6,7 +6,7 @@ use kubesup_lifecycle::decision::{
     Cause, DecisionId, DecisionRecord, DecisionState, DecisionUpdate, LifecycleAction,
 };
 use kubesup_lifecycle::status::TerminationReason;
-use kubesup_lifecycle::{Command, Event, ExitCause, Notice, Now};
+use kubesup_lifecycle::{Command, Delivery, Event, ExitCause, Notice, Now};
 use kubesup_settings::Hook;
 
 use super::change::last_lines;
@@ -48,7 +48,7 @@ fn rejected(error: &str) -> RenderRecord {
 
 fn rendered() -> Event {
     Event::Rendered {
-        files: Arc::default(),
+        delivery: Delivery::default(),
         change: None,
     }
 }

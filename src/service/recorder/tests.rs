@@ -1,6 +1,6 @@
 //! Tests that the history and the metrics agree with each other and with the lifecycle.
 
-use kubesup_lifecycle::{CheckKind, ExitCause, Lifecycle, Policy};
+use kubesup_lifecycle::{CheckKind, Delivery, DeliveryKind, ExitCause, Lifecycle, Policy};
 use proptest::prelude::*;
 
 use super::*;
@@ -37,14 +37,14 @@ impl Harness {
     }
 
     fn feed(&mut self, event: Event) {
-        // Mirrors the service.
-        if self.machine.has_applied() {
-            self.machine.end_urgency();
-        }
         let now = Now {
             mono: self.now,
             wall: self.now.as_secs(),
         };
+        // Mirrors the service.
+        if self.machine.has_applied() {
+            self.machine.step(Event::DemotionEnded, now);
+        }
         let mut events = vec![event];
         while let Some(event) = events.pop() {
             if let Event::Ended { job, .. } = &event {
@@ -80,7 +80,7 @@ impl Harness {
     }
 
     /// Records a render in the history before the lifecycle receives it, as the service does.
-    fn edit(&mut self, files: &[(&str, &str)]) -> (Arc<Files>, Option<u64>) {
+    fn deliver(&mut self, kind: DeliveryKind, files: &[(&str, &str)]) {
         let files = files.iter();
         let files: Files = files
             .map(|(path, text)| ((*path).to_owned(), (*text).to_owned()))
@@ -97,12 +97,17 @@ impl Harness {
             wall: self.now.as_secs(),
         };
         self.recorder.history.record_render(attempt, now);
-        (files, self.recorder.pending_change())
+        let delivery = Delivery {
+            kind,
+            files,
+            ..Delivery::default()
+        };
+        let change = self.recorder.pending_change();
+        self.feed(Event::Rendered { delivery, change });
     }
 
     fn rendered(&mut self, files: &[(&str, &str)]) {
-        let (files, change) = self.edit(files);
-        self.feed(Event::Rendered { files, change });
+        self.deliver(DeliveryKind::Change, files);
     }
 
     fn ended(&mut self, job: Hook, code: i32) {
@@ -328,10 +333,7 @@ proptest! {
                     let attempt = RenderRecord { cause: "rejected".to_owned(), rejections, ..RenderRecord::default() };
                     life.recorder.history.record_render(attempt, Now::default());
                 }
-                Move::Demote(which) => {
-                    let (files, change) = life.edit(&some_files(which));
-                    life.feed(Event::Demote { files, change });
-                }
+                Move::Demote(which) => life.deliver(DeliveryKind::Demotion, &some_files(which)),
                 Move::KillProgram => life.feed(Event::KillProgram),
                 Move::End(job, code) if life.up.contains(&job) => life.ended(job, code),
                 Move::End(..) => {}

@@ -7,7 +7,7 @@ use kubesup_settings::Hook;
 use kubesup_state::Part;
 
 use super::Service;
-use crate::configuration::{self, Conclusion, Delivery, DeliveryKind, EX_CONFIG, Facts, Grant};
+use crate::configuration::{self, Conclusion, EX_CONFIG, Facts, Grant};
 use crate::history::Edited;
 use crate::leadership::InputSource;
 use crate::paths::user_toml;
@@ -65,23 +65,27 @@ impl Service {
             }
             From::Write(write) => {
                 self.secrets.record(&write);
-                self.lifecycle.await_write();
-                self.lifecycle.record_write(&write.revision.tracked, now);
+                self.feed(Event::WriteBegun(Arc::clone(&write.revision.tracked)));
                 self.outputs.push(Output::Write(write));
             }
-            From::WriteEnded => self.lifecycle.write_ended(),
-            From::StrayPromotion(files) => self.lifecycle.record_stray_promotion(&files),
-            From::TornWrite(files) => self.lifecycle.record_torn_write(&files, now),
+            From::WriteEnded {
+                is_torn,
+                is_stray_promotion,
+            } => self.feed(Event::WriteEnded {
+                is_torn,
+                is_stray_promotion,
+            }),
             From::ReadLeaders(reads) => self.observer.read_leaders(reads, &mut self.outputs),
             From::ReadReplicas(reads) => self.observer.read_replicas(reads, &mut self.outputs),
             From::Concluded(conclusion) => self.record_update(*conclusion),
             From::RolledBack(rollback) => self.recorder.record_rollback(&rollback, now),
-            From::Installed => self.lifecycle.set_installed(),
             From::LeaderChanged => self.restart_gate.leader_changed(),
             From::Accepted => self.follow_current_configuration(),
-            From::Deliver(delivery) => self.deliver(delivery),
-            From::AwaitCheck(is_awaited) => self.lifecycle.await_check(is_awaited),
-            From::CheckHealth => self.lifecycle.check_health(now),
+            From::Deliver(delivery) => {
+                let change = self.recorder.pending_change();
+                self.feed(Event::Rendered { delivery, change });
+            }
+            From::CheckHealth => self.feed(Event::CheckHealth),
             From::Probe => {
                 if let Some(pod) = &self.observer.observed().pod {
                     self.outputs.push(Output::Probe(Arc::clone(pod)));
@@ -220,8 +224,8 @@ impl Service {
         if self.drains == DrainMode::No {
             policy.drain = None;
         }
-        self.lifecycle.set_policy(policy);
         let stop_signals = policy::stop_signals(&current.settings, pod);
+        self.feed(Event::PolicyChanged(policy));
         if self.stop_signals != stop_signals {
             self.stop_signals.clone_from(&stop_signals);
             self.outputs.push(Output::SetStopSignals(stop_signals));
@@ -234,20 +238,6 @@ impl Service {
         self.leadership
             .set_suitability(self.suitability.suitability());
         self.run_suitability_hook();
-    }
-
-    /// Passes the files on disk to the lifecycle.
-    fn deliver(&mut self, delivery: Delivery) {
-        self.lifecycle.set_environment(delivery.environment);
-        self.lifecycle.set_prefers_restart(delivery.prefers_restart);
-        let (files, change) = (delivery.files, self.recorder.pending_change());
-        if delivery.kind == DeliveryKind::Promotion {
-            self.lifecycle.record_promotion(&files);
-        }
-        self.feed(match delivery.kind {
-            DeliveryKind::Change | DeliveryKind::Promotion => Event::Rendered { files, change },
-            DeliveryKind::Demotion => Event::Demote { files, change },
-        });
     }
 
     /// Exits after a failed demotion render, because the files on disk would make the program the leader again.

@@ -17,7 +17,7 @@ impl Service {
         // The loop terminates: each action is returned once, and a new action requires a response from the API server.
         while self.run_next_demotion_action() {}
         if !self.leadership.is_demoting() {
-            self.lifecycle.end_urgency();
+            self.feed(Event::DemotionEnded);
         }
         if let Some((name, error)) = self.leadership.errors() {
             let name = name.to_owned();

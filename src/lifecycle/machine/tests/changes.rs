@@ -153,11 +153,8 @@ fn demotion_blocks_other_hooks() {
     let due = life.machine.next_deadline().expect("a check is due");
     // After a suspend, the check and the demotion are due together.
     life.now += due;
-    let demoted = files(&[RUN, CONFIG_2, RECONFIGURE, check]);
-    let commands = life.feed(Event::Demote {
-        files: demoted,
-        change: None,
-    });
+    let demoted = [RUN, CONFIG_2, RECONFIGURE, check];
+    let commands = life.deliver(DeliveryKind::Demotion, &demoted);
     assert_eq!(commands, ["start reconfigure"]);
     assert_eq!(life.feed(Event::Tick), [""; 0]);
     let edited = [RUN, ("config/a", "3"), RECONFIGURE, check];

@@ -205,10 +205,7 @@ fn demotion_timeout_kills_all_descendants() {
 fn demotion_timeout_kills_processes_during_restart_cleanup() {
     let mut life = with_remaining(policy());
     life.rendered(&[RUN, CONFIG_1]);
-    life.feed(Event::Demote {
-        files: files(&[RUN, CONFIG_2]),
-        change: None,
-    });
+    life.deliver(DeliveryKind::Demotion, &[RUN, CONFIG_2]);
     life.ended(Hook::Run, 143);
     assert_eq!(life.feed(Event::KillProgram), ["sweep Leadership 9"]);
     assert!(!life.machine.has_applied());

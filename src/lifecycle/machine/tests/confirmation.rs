@@ -51,17 +51,12 @@ fn retrying(reconfigure: ReconfigureKind) -> Harness {
 
 impl Harness {
     fn begin_write(&mut self, data: &[(&str, &str)]) {
-        let now = Now {
-            mono: self.now,
-            wall: 0,
-        };
-        self.machine.await_write();
         let files = files(&[&[RUN, RECONFIGURE], data].concat());
-        self.machine.record_write(&files, now);
+        self.feed(Event::WriteBegun(files));
     }
 
     fn end_write(&mut self, data: &[(&str, &str)]) -> Vec<String> {
-        self.machine.write_ended();
+        self.feed(WRITTEN);
         self.rendered(&[&[RUN, RECONFIGURE], data].concat())
     }
 

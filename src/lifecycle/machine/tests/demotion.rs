@@ -7,10 +7,7 @@ const FOLLOWS: (&str, &str) = ("config/a", "follows");
 const INIT: (&str, &str) = ("hooks/init", "i");
 
 fn demoted(life: &mut Harness, pairs: &[(&str, &str)]) -> Vec<String> {
-    life.feed(Event::Demote {
-        files: files(pairs),
-        change: None,
-    })
+    life.deliver(DeliveryKind::Demotion, pairs)
 }
 
 /// Returns a leader whose demotion has just begun.
@@ -174,7 +171,11 @@ fn stray_promotion_is_reverted_by_matching_action() {
         ),
     ] {
         let mut life = losing(&follower);
-        life.machine.record_stray_promotion(&files(&stray));
+        life.feed(Event::WriteBegun(files(&stray)));
+        life.feed(Event::WriteEnded {
+            is_torn: false,
+            is_stray_promotion: true,
+        });
         assert_eq!(demoted(&mut life, &follower), commands, "{stray:?}");
         assert_eq!(life.machine.has_applied(), commands.is_empty());
     }
@@ -187,10 +188,10 @@ fn hook_exit_during_write_may_promote_stopping_program() {
     life.rendered(&[RUN, CONFIG_1, RECONFIGURE]);
     life.after(60 * S);
     assert_eq!(life.rendered(&follower), ["start reconfigure"]);
-    life.machine.await_write();
+    life.feed(Event::WriteBegun(files(&[RUN, LEADS, RECONFIGURE])));
     life.ended(Hook::Reconfigure, 0);
     life.stop();
-    life.machine.write_ended();
+    life.feed(WRITTEN);
     life.rendered(&[RUN, LEADS, RECONFIGURE]);
     life.feed(Event::DemotionBegun);
     demoted(&mut life, &follower);

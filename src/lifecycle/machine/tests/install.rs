@@ -22,7 +22,7 @@ fn install_runs_first_and_once_per_package() {
     );
 
     let mut life = Harness::new(policy());
-    life.machine.set_installed();
+    life.delivery.is_installed = true;
     assert_eq!(life.rendered(&[RUN, INSTALL, init]), ["start init"]);
 }
 

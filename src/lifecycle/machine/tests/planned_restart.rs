@@ -37,10 +37,7 @@ fn in_pre_stop() -> Harness {
 
 fn demote(life: &mut Harness, pairs: &[(&str, &str)]) -> Vec<String> {
     life.feed(Event::DemotionBegun);
-    life.feed(Event::Demote {
-        files: files(pairs),
-        change: None,
-    })
+    life.deliver(DeliveryKind::Demotion, pairs)
 }
 
 #[test]

@@ -248,10 +248,10 @@ impl Harness {
             Step::Any(Move::Stop(signal)) => Event::Stop { signal },
             Step::Any(Move::Control(order)) => Event::Control(order),
             Step::BeginDemotion => Event::DemotionBegun,
-            Step::Demote(which) => Event::Demote {
-                files: files(&some_files(which)),
-                change: None,
-            },
+            Step::Demote(which) => {
+                self.deliver(DeliveryKind::Demotion, &some_files(which));
+                return Ok(());
+            }
             Step::KillProgram => Event::KillProgram,
             Step::HoldStop => Event::StopHeld,
         };

@@ -38,10 +38,7 @@ impl Harness {
 
     fn demote(&mut self, pairs: &[(&str, &str)]) -> Vec<String> {
         self.feed(Event::DemotionBegun);
-        self.feed(Event::Demote {
-            files: files(pairs),
-            change: None,
-        })
+        self.deliver(DeliveryKind::Demotion, pairs)
     }
 }
 
@@ -259,8 +256,8 @@ fn only_burst_is_followed_by_one_more_signal() {
 #[test]
 fn none_restarts_for_promotion_and_demotion() {
     let mut life = settled(ReconfigureKind::None, &[RUN, CONFIG_1]);
-    life.machine.record_promotion(&files(&[RUN, CONFIG_2]));
-    assert_eq!(life.rendered(&[RUN, CONFIG_2]), ["signal run 15"]);
+    let commands = life.deliver(DeliveryKind::Promotion, &[RUN, CONFIG_2]);
+    assert_eq!(commands, ["signal run 15"]);
     assert_eq!(life.ended(Hook::Run, 143), ["start run"]);
     assert_eq!(life.demote(&[RUN, CONFIG_1]), ["signal run 15"]);
     assert!(!life.machine.has_applied());
@@ -280,8 +277,8 @@ fn none_reports_change_as_signaled() {
 fn none_does_not_restart_if_role_changes_no_file() {
     let mut life = started(ReconfigureKind::None, &[RUN, CONFIG_1]);
     assert_eq!(life.rendered(&[RUN, CONFIG_2]), NOTHING);
-    life.machine.record_promotion(&files(&[RUN, CONFIG_2]));
-    assert_eq!(life.rendered(&[RUN, CONFIG_2]), NOTHING);
+    let commands = life.deliver(DeliveryKind::Promotion, &[RUN, CONFIG_2]);
+    assert_eq!(commands, NOTHING);
     assert_eq!(life.demote(&[RUN, CONFIG_2]), NOTHING);
     assert!(life.machine.has_applied());
 }

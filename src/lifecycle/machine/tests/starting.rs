@@ -149,3 +149,16 @@ fn post_run_timeout_kills_and_retries() {
     assert_eq!(life.ended(Hook::PostRun, 137), [""; 0]);
     assert_eq!(life.next(), ["start post-run"]);
 }
+
+#[test]
+fn start_delayed_by_write_uses_delivered_files() {
+    let mut life = Harness::new(policy());
+    life.rendered(&[RUN, CONFIG_1]);
+    life.feed(Event::WriteBegun(files(&[RUN, CONFIG_2])));
+    life.ended(Hook::Run, 1);
+    assert_eq!(life.after(60 * S), [""; 0]);
+    assert_eq!(life.feed(WRITTEN), [""; 0]);
+    assert_eq!(life.feed(Event::PolicyChanged(policy())), [""; 0]);
+    assert_eq!(life.rendered(&[RUN, CONFIG_2]), ["start run"]);
+    assert!(life.machine.has_applied());
+}
