@@ -54,22 +54,41 @@ pub struct Lifecycle {
     restart_due: Option<(Option<RestartPermit>, TerminationReason)>,
     reconfigure: Reconfigure,
     decisions: Decisions,
-    checks: HealthChecks,
-    post_run_at: Option<Duration>,
-    post_run_attempts: u32,
+    /// The main process, from its spawn to its exit. It outlives [`Stage::Running`] during a drain and a stop.
+    process: Option<Process>,
     health: Health,
-    health_reason: Option<Arc<str>>,
-    stop: Option<Stop>,
-    /// The end of the grace period, counted from the deletion or the stop signal, whichever came first. Disables
-    /// restarts if set.
-    deleted: Option<Duration>,
-    /// When the deletion was first observed.
-    deleted_since: Option<Duration>,
-    /// When a held stop signal arrived.
-    held_since: Option<Duration>,
+    shutdown: Shutdown,
+    /// The deletion of this Pod, which disables restarts.
+    deletion: Option<Deletion>,
     pid_since: u64,
     last_process: Option<LastProcess>,
     last_end: Option<Arc<Ended>>,
+}
+
+/// The state that ends with the main process.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+struct Process {
+    checks: HealthChecks,
+    health_reason: Option<Arc<str>>,
+    post_run_at: Option<Duration>,
+    post_run_attempts: u32,
+}
+
+/// The progress of the first stop signal.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Shutdown {
+    NotRequested,
+    /// The signal arrived at this time, and is held until this member steps down.
+    Held(Duration),
+    Begun(Stop),
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct Deletion {
+    /// The start of the grace period: the deletion or the stop signal, whichever kubesup observed first.
+    since: Duration,
+    /// The end of the grace period.
+    until: Duration,
 }
 
 /// Tracks files that reached the disk without a render event.
@@ -195,15 +214,10 @@ impl Lifecycle {
             restart_due: None,
             reconfigure: Reconfigure::default(),
             decisions: Decisions::default(),
-            checks: HealthChecks::default(),
-            post_run_at: None,
-            post_run_attempts: 0,
+            process: None,
             health: Health::Unknown,
-            health_reason: None,
-            stop: None,
-            deleted: None,
-            deleted_since: None,
-            held_since: None,
+            shutdown: Shutdown::NotRequested,
+            deletion: None,
             pid_since: 0,
             last_process: None,
             last_end: None,
@@ -212,7 +226,7 @@ impl Lifecycle {
 
     /// Returns the externally visible status.
     pub fn status(&self) -> Status {
-        let main = self.jobs.get(&Hook::Run);
+        let process = self.process.as_ref();
         Status {
             phase: match self.stage {
                 Stage::Waiting { .. } => Phase::Waiting,
@@ -224,11 +238,11 @@ impl Lifecycle {
                 Stage::BackingOff { .. } => Phase::BackingOff,
                 Stage::Finished => Phase::Finished,
             },
-            pid: main.and_then(|main| main.pid),
+            pid: self.jobs.get(&Hook::Run).and_then(|main| main.pid),
             process_state_entered: self.pid_since,
-            initialized: main.is_some_and(|main| main.pid.is_some()),
+            initialized: self.is_up(),
             health: self.health,
-            health_reason: self.health_reason.clone(),
+            health_reason: process.and_then(|it| it.health_reason.clone()),
             restart_count: self.restarts.count,
             total_restarts: self.starts.saturating_sub(1),
             next_restart_at: match self.stage {
@@ -305,8 +319,10 @@ impl Lifecycle {
             Event::Stop { signal } => self.on_stop(signal, now, &mut commands),
             Event::Deleted { grace } => self.on_deleted(grace, now, &mut commands),
             Event::Control(request) => self.on_control_request(request, now, &mut commands),
-            Event::StopHeld => drop(self.held_since.get_or_insert(now.mono)),
-            Event::Tick => {}
+            Event::StopHeld if self.shutdown == Shutdown::NotRequested => {
+                self.shutdown = Shutdown::Held(now.mono);
+            }
+            Event::StopHeld | Event::Tick => {}
         }
         if !is_report {
             self.run_timers(now, &mut commands);
@@ -332,15 +348,16 @@ impl Lifecycle {
         commands.push(Command::Restore);
         if self.has_hook(Hook::Init) && !self.is_initialized() {
             self.stage = Stage::Initializing;
-            let kill_at = self
-                .policy
-                .settings
-                .init_timeout
-                .map(|time| now.mono + time);
+            let kill_at = self.init_deadline(now);
             self.begin(Hook::Init, kill_at, now, commands);
         } else {
             self.begin_main(now, commands);
         }
+    }
+
+    /// Returns when to kill an `install` or `init` hook that starts now.
+    fn init_deadline(&self, now: Now) -> Option<Duration> {
+        Some(now.mono + self.policy.settings.init_timeout?)
     }
 
     fn begin(
@@ -378,6 +395,8 @@ impl Lifecycle {
         self.starts += 1;
         commands.push(Command::Notify(Notice::Started { pid }));
         self.started(commands);
+        let (has_check, has_post_run) = (self.has_check(), self.has_hook(Hook::PostRun));
+        let process = self.process.insert(Process::default());
         if self.stage != Stage::Running {
             return;
         }
@@ -385,13 +404,13 @@ impl Lifecycle {
         if let Some(rendered) = &self.rendered {
             self.applied.main_started(rendered);
         }
-        if self.has_check() {
-            self.checks =
+        if has_check {
+            process.checks =
                 HealthChecks::begin(now.mono + self.policy.settings.health_check_start_delay);
         } else {
             self.health = Health::Ok;
         }
-        self.post_run_at = self.has_hook(Hook::PostRun).then_some(now.mono);
+        process.post_run_at = has_post_run.then_some(now.mono);
         // Handle the changes that arrived while `init` was running.
         self.reconcile(now, commands);
     }
@@ -416,12 +435,10 @@ impl Lifecycle {
             Hook::Run => self.main_ended(&ended, end, now, commands),
             Hook::PreStop => self.pre_stop_ended(code, now, commands),
             Hook::PostStop => self.post_stop_ended(code, now, commands),
-            Hook::HealthCheck if matches!(self.stage, Stage::Running | Stage::Draining { .. }) => {
+            Hook::HealthCheck if self.serves() => {
                 self.health_check_exited(&ended, &end, now, commands);
             }
-            Hook::Reconfigure | Hook::FileUpdated
-                if matches!(self.stage, Stage::Running | Stage::Draining { .. }) =>
-            {
+            Hook::Reconfigure | Hook::FileUpdated if self.serves() => {
                 self.reload_ended(&ended, &end, now, commands);
             }
             Hook::PostRun if self.stage == Stage::Running => {
@@ -444,15 +461,15 @@ impl Lifecycle {
 
     /// Returns whether shutdown has begun.
     pub fn is_stopping(&self) -> bool {
-        self.stop.is_some()
+        matches!(self.shutdown, Shutdown::Begun(_))
     }
 
     /// Returns the signal that stands for the current stop: the first stop signal that kubesup received, or the
     /// declared signal if kubesup initiates the stop.
     pub fn initiating_signal(&self) -> i32 {
-        match self.stop {
-            Some(stop) => stop.signal,
-            None => self.policy.declared_stop_signal,
+        match self.shutdown {
+            Shutdown::Begun(stop) => stop.signal,
+            _ => self.policy.declared_stop_signal,
         }
     }
 
@@ -468,12 +485,15 @@ impl Lifecycle {
 
     /// Returns whether restarts are disabled because shutdown has begun or this Pod is terminating.
     pub fn is_terminating(&self) -> bool {
-        self.stop.is_some() || self.deleted.is_some()
+        self.is_stopping() || self.deletion.is_some()
     }
 
     /// Returns the deadline for the exit of kubesup.
     pub fn final_deadline(&self) -> Option<Duration> {
-        self.stop.map(|stop| stop.deadline).or(self.deleted)
+        match self.shutdown {
+            Shutdown::Begun(stop) => Some(stop.deadline),
+            _ => self.deletion.map(|deletion| deletion.until),
+        }
     }
 }
 

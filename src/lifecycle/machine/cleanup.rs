@@ -64,7 +64,7 @@ impl Lifecycle {
             Some(Running {
                 kill_at: Some(at), ..
             }) => *at,
-            _ if self.stop.is_some() => self.kill_at(now),
+            _ if self.is_stopping() => self.kill_at(now),
             _ => self.kill_at(now).min(now.mono + STRAY_GRACE),
         };
         if self.is_injected() && matches!(then, NextStep::Finish(_)) {

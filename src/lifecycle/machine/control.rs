@@ -59,8 +59,7 @@ impl Lifecycle {
     }
 
     pub(super) fn is_up(&self) -> bool {
-        let main = self.jobs.get(&Hook::Run);
-        main.is_some_and(|main| main.pid.is_some())
+        self.process.is_some()
     }
 
     /// Restarts immediately, without a permit, drain or backoff. A request during a restart waits for that restart.
@@ -86,10 +85,7 @@ impl Lifecycle {
             Stage::BackingOff { .. } => {
                 self.restart_for_request(request, commands);
                 self.restarts.intentional();
-                self.stage = Stage::BackingOff {
-                    until: now.mono,
-                    wall: now.wall,
-                };
+                self.wait_for_files(now);
             }
             Stage::Stopping(NextStep::RestartAfter(_)) => {
                 self.restart_for_request(request, commands);
@@ -153,10 +149,10 @@ impl Lifecycle {
         if !self.has_check() {
             return ControlAck::Rejected(NO_CHECK);
         }
-        if !self.is_up() || !matches!(self.stage, Stage::Running | Stage::Draining { .. }) {
+        let (true, Some(process)) = (self.serves(), &mut self.process) else {
             return ControlAck::Rejected(NOT_UP);
-        }
-        self.checks.request(now.mono);
+        };
+        process.checks.request(now.mono);
         ControlAck::Check
     }
 }

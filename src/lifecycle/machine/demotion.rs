@@ -44,23 +44,12 @@ impl Lifecycle {
         } else {
             NextStep::Restart
         };
-        if then == NextStep::Restart
-            && matches!(
-                self.stage,
-                Stage::Initializing | Stage::Running | Stage::Draining { .. }
-            )
-        {
+        let is_active = self.stage == Stage::Initializing || self.serves();
+        if then == NextStep::Restart && is_active {
             let reason = TerminationReason::RunHookFailed;
             self.decide_restart(Cause::DemotionTimeout, reason, commands);
         }
-        if matches!(
-            self.stage,
-            Stage::Initializing
-                | Stage::Running
-                | Stage::Draining { .. }
-                | Stage::Stopping(_)
-                | Stage::CleaningUp(..)
-        ) {
+        if is_active || matches!(self.stage, Stage::Stopping(_) | Stage::CleaningUp(..)) {
             self.cleanup_mode = CleanupMode::Immediate;
         }
         self.kill(Hook::Init, commands);

@@ -25,13 +25,8 @@ impl Lifecycle {
         self.stage = Stage::Waiting { retry_at: None };
         self.decide_start(commands);
         if self.has_hook(Hook::Install) && !is_installed {
-            let kill_at = self
-                .policy
-                .settings
-                .init_timeout
-                .map(|time| now.mono + time);
             commands.push(Command::Restore);
-            self.begin(Hook::Install, kill_at, now, commands);
+            self.begin(Hook::Install, self.init_deadline(now), now, commands);
         } else {
             self.start(now, commands);
         }

@@ -81,7 +81,7 @@ impl Lifecycle {
 
     /// Returns whether the drain or `pre-stop` of a restart is in progress.
     pub(super) fn drains_for_restart(&self) -> bool {
-        matches!(self.stage, Stage::Draining { .. }) && self.stop.is_none()
+        matches!(self.stage, Stage::Draining { .. }) && !self.is_stopping()
     }
 
     /// Keeps the program running if it is draining for a restart. The shutdown has its own drain and `pre-stop`.

@@ -208,10 +208,7 @@ impl Lifecycle {
         // The hook may have read either version of the files that were written while it ran.
         self.applied.mark_unknown(attempt.overwritten);
         // As in Habitat, check the health immediately after a change.
-        if self.has_check() {
-            let under_way = self.jobs.contains_key(&Hook::HealthCheck);
-            self.checks.changed(now.mono, under_way);
-        }
+        self.check_after_change(now);
         self.reconcile(now, commands);
     }
 

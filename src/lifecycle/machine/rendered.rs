@@ -70,7 +70,7 @@ impl Lifecycle {
             (DeliveryKind::Demotion, _) => {}
             _ if is_unchanged => return,
             (_, Stage::Waiting { .. }) => {
-                self.install_or_start(delivery.is_installed, now, commands)
+                self.install_or_start(delivery.is_installed, now, commands);
             }
             (_, Stage::Running) => self.reconcile(now, commands),
             _ => {}

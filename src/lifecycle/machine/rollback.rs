@@ -10,8 +10,11 @@ use crate::status::Condition;
 
 impl Lifecycle {
     pub(super) fn on_verification(&mut self, verification: Verification, now: Now) {
-        if verification.checks_often && !self.verification.checks_often {
-            self.checks.hasten(now.mono);
+        if verification.checks_often
+            && !self.verification.checks_often
+            && let Some(process) = &mut self.process
+        {
+            process.checks.hasten(now.mono);
         }
         if verification.is_container_ready == Some(true) && self.is_up() {
             self.release_signal(now);
@@ -21,31 +24,32 @@ impl Lifecycle {
 
     /// Returns the health of the program.
     pub fn condition(&self) -> Condition {
-        match (self.is_up(), self.has_check()) {
-            (false, _) => Condition::Starting,
-            (true, false) => Condition::Healthy,
-            (true, true) => self.checks.condition(),
+        match &self.process {
+            None => Condition::Starting,
+            Some(process) if self.has_check() => process.checks.condition(),
+            Some(_) => Condition::Healthy,
         }
     }
 
     /// Returns when the first health check without a result is or was due, if the program has a health check.
     pub fn check_due(&self) -> Option<Duration> {
-        self.has_check().then(|| self.checks.due())
+        let due = self.process.as_ref().map(|process| process.checks.due());
+        self.has_check().then(|| due.unwrap_or_default())
     }
 
     /// Returns whether a health check that began at or after this time has passed. A running program without a health
     /// check always passes.
     pub fn has_passed_check_since(&self, since: Duration) -> bool {
-        let has_passed = self.checks.passed_since.is_some_and(|at| at >= since);
-        self.is_up() && (has_passed || !self.has_check())
+        let process = self.process.as_ref();
+        process.is_some_and(|it| it.checks.passed_since >= Some(since) || !self.has_check())
     }
 
     /// Runs a health check as soon as possible, unless one has just begun or the program is still starting.
     pub(super) fn check_health(&mut self, now: Now) {
         let running = self.jobs.get(&Hook::HealthCheck);
         let has_just_begun = running.is_some_and(|check| check.since >= now.mono);
-        if self.has_check() && !has_just_begun && self.condition() != Condition::Starting {
-            self.checks.changed(now.mono, running.is_some());
+        if !has_just_begun && self.condition() != Condition::Starting {
+            self.check_after_change(now);
         }
     }
 
@@ -70,7 +74,7 @@ impl Lifecycle {
         self.begin(Hook::Run, None, now, commands);
     }
 
-    /// Returns whether a start must wait for the files of a write, a demotion or a rollback.
+    /// Returns whether startup must wait for the files of a write, a demotion or a rollback.
     pub(super) fn awaits_files(&self) -> bool {
         self.writing.is_some() || self.awaits_demotion || self.verification.is_rolling_back
     }

@@ -5,12 +5,12 @@ use std::sync::Arc;
 use kubesup_settings::OnHealthFailure;
 
 use super::super::decision::{Cause, DecisionState};
-use super::super::health::{self, Checked, HealthChecks};
+use super::super::health::{self, Checked};
 use super::super::restart::{SPAWN_RETRY_DELAY, hook_backoff};
 use super::super::status::{Health, TerminationReason};
 use super::super::{CheckKind, Command, Files, Hook, Notice, Now, ReconfigureKind};
 use super::exit::JobExit;
-use super::{Lifecycle, NextStep, Running, Stage};
+use super::{Lifecycle, NextStep, Process, Running, Stage};
 use crate::action::{self, Action};
 
 impl Lifecycle {
@@ -19,12 +19,7 @@ impl Lifecycle {
         let Some(rendered) = self.rendered.clone() else {
             return;
         };
-        if (self.is_terminating() && !self.is_urgent)
-            || self.drains_for_restart()
-            || self
-                .jobs
-                .get(&Hook::Run)
-                .is_none_or(|main| main.pid.is_none())
+        if (self.is_terminating() && !self.is_urgent) || self.drains_for_restart() || !self.is_up()
         {
             return;
         }
@@ -104,7 +99,9 @@ impl Lifecycle {
     }
 
     pub(super) fn begin_post_run(&mut self, now: Now, commands: &mut Vec<Command>) {
-        self.post_run_at = None;
+        if let Some(process) = &mut self.process {
+            process.post_run_at = None;
+        }
         let timeout = self.policy.settings.post_run_timeout;
         let kill_at = timeout.map(|time| now.mono + time);
         self.begin(Hook::PostRun, kill_at, now, commands);
@@ -113,17 +110,30 @@ impl Lifecycle {
     /// Handles a `health-check` hook that was added or removed while the program is running.
     pub(super) fn sync_health_check(&mut self, now: Now, commands: &mut Vec<Command>) {
         if self.has_check() {
-            return self.checks.changed(now.mono, false);
+            return self.check_after_change(now);
         }
-        if self.checks.take_request() {
+        if let Some(process) = &mut self.process
+            && std::mem::take(&mut process.checks).take_request()
+        {
             commands.push(Command::Checked);
         }
-        self.checks = HealthChecks::default();
         self.set_health(Health::Ok, None, commands);
     }
 
+    /// Schedules a health check immediately, or after the running check.
+    pub(super) fn check_after_change(&mut self, now: Now) {
+        let is_running = self.runs(Hook::HealthCheck);
+        if self.has_check()
+            && let Some(process) = &mut self.process
+        {
+            process.checks.changed(now.mono, is_running);
+        }
+    }
+
     pub(super) fn begin_health_check(&mut self, now: Now, commands: &mut Vec<Command>) {
-        self.checks.next = None;
+        if let Some(process) = &mut self.process {
+            process.checks.next = None;
+        }
         let timeout = self.policy.settings.health_check_timeout;
         self.begin(Hook::HealthCheck, Some(now.mono + timeout), now, commands);
     }
@@ -135,29 +145,23 @@ impl Lifecycle {
         now: Now,
         commands: &mut Vec<Command>,
     ) {
+        let Some(Process { checks, .. }) = &mut self.process else {
+            return;
+        };
         let code = end.code;
         let result = match (ended.killed, self.policy.check) {
             (false, _) => health::meaning(code),
             (true, CheckKind::Setting) => Health::Critical,
             (true, CheckKind::Hook) => Health::Unknown,
         };
-        let shown = self.checks.record(
+        let shown = checks.record(
             now.mono,
             result,
             self.health,
             self.policy.check,
             self.policy.settings.health_check_threshold,
         );
-        let reason = (result != Health::Ok).then(|| end.describe_check(ended, now).into());
-        self.set_health(shown, reason, commands);
-        if health::is_healthy(result) {
-            self.checks.passed_since = Some(ended.since);
-            self.release_signal(now);
-        }
-        if self.checks.take_request() {
-            commands.push(Command::Checked);
-        }
-        self.checks.schedule(
+        checks.schedule(
             now.mono,
             Checked {
                 result,
@@ -167,9 +171,19 @@ impl Lifecycle {
             &mut self.jitter,
         );
         if ended.never_started(code) {
-            self.checks.not_before(now.mono + SPAWN_RETRY_DELAY);
+            checks.not_before(now.mono + SPAWN_RETRY_DELAY);
         }
-        let failures = self.checks.failures();
+        let failures = checks.failures();
+        let is_requested = checks.take_request();
+        if health::is_healthy(result) {
+            checks.passed_since = Some(ended.since);
+            self.release_signal(now);
+        }
+        let reason = (result != Health::Ok).then(|| end.describe_check(ended, now).into());
+        self.set_health(shown, reason, commands);
+        if is_requested {
+            commands.push(Command::Checked);
+        }
         if failures >= self.policy.settings.health_check_threshold
             && self.policy.settings.on_health_failure == OnHealthFailure::Restart
             && self.stage == Stage::Running
@@ -187,10 +201,14 @@ impl Lifecycle {
         if code == 0 {
             return;
         }
+        let Some(process) = &mut self.process else {
+            return;
+        };
         let job = Hook::PostRun;
         commands.push(Command::Notify(Notice::HookFailed { job, code }));
-        self.post_run_at = Some(now.mono + hook_backoff(self.post_run_attempts, &mut self.jitter));
-        self.post_run_attempts += 1;
+        process.post_run_at =
+            Some(now.mono + hook_backoff(process.post_run_attempts, &mut self.jitter));
+        process.post_run_attempts += 1;
     }
 
     fn set_health(
@@ -199,13 +217,16 @@ impl Lifecycle {
         reason: Option<Arc<str>>,
         commands: &mut Vec<Command>,
     ) {
+        let Some(process) = &mut self.process else {
+            return;
+        };
         // With the `health-check` setting, a failure below the threshold is not a result, because the program may still
         // be starting.
         let is_first = health == Health::Unknown
             && self.policy.check == CheckKind::Hook
-            && self.health_reason.is_none()
+            && process.health_reason.is_none()
             && reason.is_some();
-        self.health_reason.clone_from(&reason);
+        process.health_reason.clone_from(&reason);
         if self.health != health || is_first {
             self.health = health;
             commands.push(Command::Notify(Notice::Health { health, reason }));

@@ -6,14 +6,22 @@ use super::super::decision::Cause;
 use super::super::stop::{self, Signals, Stop};
 use super::super::{Command, Hook, Now};
 use super::cleanup::After;
-use super::{Lifecycle, NextStep, Running, Stage};
+use super::{Deletion, Lifecycle, NextStep, Running, Shutdown, Stage};
 
 impl Lifecycle {
     /// Returns the deadline for a shutdown that began at `since`.
     fn stop_deadline(&self, since: Duration) -> Duration {
         let grace = self.policy.grace;
         let least = grace.min(self.policy.probe_grace.unwrap_or(grace));
-        stop::deadline(since, self.deleted, least)
+        stop::deadline(since, self.deletion.map(|it| it.until), least)
+    }
+
+    /// Returns when a grace period starts. The kubelet counts from the signal, even if kubesup held the signal.
+    fn grace_start(&self, now: Now) -> Duration {
+        match self.shutdown {
+            Shutdown::NotRequested => now.mono,
+            Shutdown::Held(since) | Shutdown::Begun(Stop { since, .. }) => since,
+        }
     }
 
     /// Returns how long a stop signal may be held. Half of the available time is reserved for the program.
@@ -23,17 +31,19 @@ impl Lifecycle {
     }
 
     pub(super) fn on_stop(&mut self, signal: i32, now: Now, commands: &mut Vec<Command>) {
-        let is_repeat = self.stop.is_some();
-        // The kubelet's grace period starts at the signal, even if kubesup held the signal.
-        let since = self.held_since.unwrap_or(now.mono);
-        let deadline = self.stop_deadline(since);
-        let stop = *self.stop.get_or_insert(Stop {
-            signal,
-            since,
-            deadline,
-            received: Signals::default(),
-            hurried: false,
-        });
+        let is_repeat = self.is_stopping();
+        let since = self.grace_start(now);
+        let stop = match self.shutdown {
+            Shutdown::Begun(stop) => stop,
+            _ => Stop {
+                signal,
+                since,
+                deadline: self.stop_deadline(since),
+                received: Signals::default(),
+                hurried: false,
+            },
+        };
+        self.shutdown = Shutdown::Begun(stop);
         self.decide_exit(Cause::Stop { signal }, None, commands);
         if self.is_injected() && self.is_up() {
             return self.stop_injected(signal, commands);
@@ -79,7 +89,7 @@ impl Lifecycle {
             }
             Stage::Finished => {}
         }
-        if let Some(stop) = &mut self.stop {
+        if let Shutdown::Begun(stop) = &mut self.shutdown {
             stop.received.insert(signal);
         }
     }
@@ -87,7 +97,7 @@ impl Lifecycle {
     /// Forwards a further stop signal of a different kind. For example, PostgreSQL has different shutdown modes for
     /// SIGTERM, SIGINT and SIGQUIT.
     fn forward_stop_signal(&mut self, received: i32, is_repeat: bool, commands: &mut Vec<Command>) {
-        if self.stop.is_some_and(|stop| stop.received.has(received)) {
+        if matches!(self.shutdown, Shutdown::Begun(stop) if stop.received.has(received)) {
             return;
         }
         let signal = if is_repeat {
@@ -109,14 +119,11 @@ impl Lifecycle {
     pub(super) fn on_deleted(&mut self, grace: Duration, now: Now, commands: &mut Vec<Command>) {
         self.record_deletion(commands);
         self.cancel_restart(commands);
-        let is_first = self.deleted.is_none();
-        let seen = *self.deleted_since.get_or_insert(now.mono);
-        let stop = self.stop.map(|stop| stop.since);
-        let first = [stop, self.held_since].into_iter().flatten();
-        let until = first.fold(seen, Duration::min) + grace;
-        let until = self.deleted.map_or(until, |known| known.min(until));
-        self.deleted = Some(until);
-        if let Some(stop) = &mut self.stop {
+        let (known, is_first) = (self.deletion, self.deletion.is_none());
+        let since = known.map_or(self.grace_start(now), |known| known.since);
+        let until = known.map_or(since + grace, |known| known.until.min(since + grace));
+        self.deletion = Some(Deletion { since, until });
+        if let Shutdown::Begun(stop) = &mut self.shutdown {
             let deadline = stop::deadline(now.mono, Some(until), grace);
             if is_first && self.policy.probe_grace.is_some() && deadline > stop.deadline {
                 // The deletion caused the shutdown, so the probe's grace period does not apply.
@@ -131,7 +138,7 @@ impl Lifecycle {
 
     /// Extends the timers to a later deadline, unless a second signal shortened the shutdown.
     fn extend_deadlines(&mut self, now: Now) {
-        let Some(stop) = self.stop.filter(|stop| !stop.hurried) else {
+        let Shutdown::Begun(stop @ Stop { hurried: false, .. }) = self.shutdown else {
             return;
         };
         let post_stop = self.post_stop();
@@ -159,7 +166,9 @@ impl Lifecycle {
     /// Shortens the running timers to meet a new deadline.
     fn tighten_deadlines(&mut self, now: Now) {
         self.shorten(false, now);
-        let Some(stop) = self.stop else { return };
+        let Shutdown::Begun(stop) = self.shutdown else {
+            return;
+        };
         let latest = now.mono + self.time_before_signal(now);
         match &mut self.stage {
             Stage::Draining { until, .. } => *until = (*until).min(latest),
@@ -184,7 +193,7 @@ impl Lifecycle {
     pub(super) fn stop_main(&mut self, now: Now, commands: &mut Vec<Command>) {
         self.end_drain(commands);
         let signal = self.stop_signal(self.initiating_signal());
-        let then = if self.stop.is_some() {
+        let then = if self.is_stopping() {
             NextStep::Finish(0)
         } else {
             self.pending_restart_begins(commands);
@@ -196,7 +205,9 @@ impl Lifecycle {
     /// Applies the shutdown deadline to the stopping jobs. A second signal shortens the deadline further.
     fn shorten(&mut self, is_repeat: bool, now: Now) {
         let post_stop = self.post_stop();
-        let Some(stop) = self.stop else { return };
+        let Shutdown::Begun(stop) = self.shutdown else {
+            return;
+        };
         for job in [Hook::Init, Hook::Run] {
             if let Some(Running {
                 kill_at: Some(at), ..
@@ -211,7 +222,7 @@ impl Lifecycle {
             }
         }
         if is_repeat {
-            if let Some(stop) = &mut self.stop {
+            if let Shutdown::Begun(stop) = &mut self.shutdown {
                 stop.hurried = true;
             }
             for Running { kill_at, .. } in self.jobs.values_mut() {

@@ -6,7 +6,6 @@ use kubesup_settings::signal::KILL;
 use kubesup_settings::{OnExit, SignalTarget};
 
 use super::super::decision::Cause;
-use super::super::health::HealthChecks;
 use super::super::restart::SPAWN_RETRY_DELAY;
 use super::super::status::{Health, TerminationReason};
 use super::super::stop::{self, PostStop};
@@ -42,16 +41,13 @@ impl Lifecycle {
         commands: &mut Vec<Command>,
     ) {
         self.pid_since = now.wall;
-        self.checks = HealthChecks::default();
-        self.post_run_at = None;
-        self.post_run_attempts = 0;
+        self.process = None;
         // The exit is logged already, so do not log the health change.
         self.health = if self.has_check() {
             Health::Unknown
         } else {
             Health::Critical
         };
-        self.health_reason = None;
         self.abandon_hooks(commands);
         match self.stage {
             Stage::Stopping(NextStep::Unhealthy) => {

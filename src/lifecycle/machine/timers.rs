@@ -69,18 +69,19 @@ impl Lifecycle {
 
     /// Due immediately if a health check was added or removed.
     fn check_changed_at(&self) -> Option<Duration> {
-        let is_between = self.serves() && self.is_up() && !self.runs(Hook::HealthCheck);
-        (is_between && self.has_check() != self.checks.next.is_some()).then_some(Duration::ZERO)
+        let is_scheduled = self.process.as_ref()?.checks.next.is_some();
+        let is_between = self.serves() && !self.runs(Hook::HealthCheck);
+        (is_between && self.has_check() != is_scheduled).then_some(Duration::ZERO)
     }
 
     fn health_check_at(&self) -> Option<Duration> {
-        let at = self.checks.next?;
+        let at = self.process.as_ref()?.checks.next?;
         (self.serves() && self.may_begin(Hook::HealthCheck)).then_some(at)
     }
 
     /// `post-run` does not start while a restart is pending.
     fn post_run_at(&self) -> Option<Duration> {
-        let at = self.post_run_at?;
+        let at = self.process.as_ref()?.post_run_at?;
         let keeps_running = self.stage == Stage::Running && self.restart_due.is_none();
         (keeps_running && self.may_begin(Hook::PostRun)).then_some(at)
     }
