@@ -3,7 +3,6 @@
 //! Each read lists by name or label without a `resourceVersion`. The result is therefore never older than the request,
 //! and needs the same permission as the watch.
 
-use std::sync::Arc;
 
 use futures::{Stream, StreamExt as _, stream};
 use k8s_openapi::api::core::v1::ConfigMap;
@@ -179,9 +178,7 @@ impl GroupRollout {
                     .into_iter()
                     .flatten()
                     .map(|(key, bytes)| (key, bytes.0));
-                let data = text
-                    .chain(binary)
-                    .map(|(key, bytes)| (key, Arc::from(bytes)));
+                let data = text.chain(binary).map(|(key, bytes)| (key, bytes.into()));
                 contents.insert(name.clone(), data.collect());
             }
         }

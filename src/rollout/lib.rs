@@ -1,6 +1,9 @@
-//! Coordinates the progressive rollout of ConfigMap edits within a group, without any I/O.
+//! Chooses, fails, rolls back and retries the revision of a Pod's named ConfigMaps, without any I/O.
 //!
-//! The members share one ConfigMap, the *state object* (see [`kubesup_settings::rollout_state_name`]):
+//! Every Pod has one [`Member`]. With `rollout: canary`, the members of a group take turns. Otherwise, each member is
+//! [alone](#a-member-that-is-alone).
+//!
+//! The members of a group share one ConfigMap, the *state object* (see [`kubesup_settings::rollout_state_name`]):
 //!
 //! | Part | Content | Read with |
 //! |---|---|---|
@@ -52,14 +55,26 @@
 //! A member whose annotations name other ConfigMaps than the state joins after the previous members have left.
 //! Without a usable state, a healthy member keeps its revision, and other members follow the latest revision.
 //!
+//! # A member that is alone
+//!
+//! With [`Scope::Alone`], a member sends no requests, and is always available. It has the same states, and these
+//! differences:
+//!
+//! - It needs no slot. It allows each edit that has not failed, and tries the edit as soon as that is on disk. A rejected
+//!   edit therefore fails nothing.
+//! - A revision becomes stable after this member's own stability window.
+//! - The [`Handover`] carries a failure to the next container, in place of the state object.
+//! - No other Pod can test the edit, so an exit or a refused reload counts even if the member was down. For the same
+//!   reason, a failure expires, in case its cause was an outage.
+//!
 //! # Contract with the service
 //!
 //! Create one [`Member`], and pass it every [`Input`] through [`Member::step`]. Pass the first [`Input::Local`] and
 //! [`Input::Peers`] before the first [`Input::Observed`]. After each step, perform the outputs and do the following:
 //!
-//! - **Use only [`Member::permission`]** for the ConfigMaps that the annotations name. Validation, rendering and the
-//!   `check` hook apply to it as usual. Do not roll it back or retry it. While it is `None`, the service may start from
-//!   its offline cache, and reports that in [`Local::running`].
+//! - **Use only the named ConfigMaps that [`Member::grant`] allows,** and report them in [`Local::written`]. Validation,
+//!   rendering and the `check` hook apply as usual. Do not roll them back or retry them. While it allows nothing, the
+//!   service may start from its offline cache.
 //! - **Report the [`Progress`] of each [`Permission::attempt`]**, whether or not the program worked before, and also
 //!   after the stability window. The member decides whether a failure counts.
 //! - **Ask before every planned restart**, including one that applies the permitted revision: set
@@ -67,7 +82,7 @@
 //!   even if the permission ends. A restart after an exit, or for a change of leadership, needs no permission.
 //! - **Ask before loading a Secret or a watched file:** report [`Secrets::Waiting`], and wait for
 //!   [`Member::may_load_secrets`].
-//! - **Cache [`Member::own_copy`] and [`Member::unproven_start`]** for the next container.
+//! - **Cache [`Member::own_copy`] and [`Member::handover`]** for the next container.
 //! - **Send [`Input::Tick`]** at [`Member::next_deadline`].
 //! - **Log each new element of [`Member::problems`].** [`Member::summary`] provides the status.
 //! - **Keep stepping while the Pod terminates**, so that the member can remove its row.
@@ -82,6 +97,7 @@
 //! - `kubesup rollout retry` and `promote` call [`State::retry`] or [`State::promote`], and send [`Patch::new`]. After
 //!   a conflict, they read the state and start again.
 
+mod blob;
 mod client;
 mod error;
 mod id;
@@ -97,13 +113,14 @@ mod summary;
 mod tests;
 mod workload;
 
+pub use blob::Blob;
 pub use error::{ErrorKind, RolloutError};
 pub use id::{PodId, SnapshotId, TemplateHash, TemplateId};
 pub use kubesup_settings::MaxUnavailable;
 pub use member::Member;
 pub use message::{
-    Cause, Control, Event, Health, Input, Local, MemberConfig, Output, Permission, Progress,
-    Request, Response, RolloutWatchUpdate, Secrets,
+    Cause, Control, Edits, Event, Grant, Handover, Health, Input, Local, MemberConfig, Output,
+    Permission, Progress, Request, Response, RolloutWatchUpdate, Scope, Secrets,
 };
 pub use patch::Patch;
 pub use settings::Settings;

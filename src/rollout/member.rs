@@ -1,27 +1,36 @@
-//! Implements one member's state machine. This file records the inputs, `select` chooses the revision, `secrets`
-//! decides when a Secret may be loaded, and `plan` computes the next write.
+//! Implements one member's state machine. This file records the inputs, and the modules make the decisions:
+//!
+//! | Module | Decision |
+//! |---|---|
+//! | `fail` | Whether a revision has failed. |
+//! | `choose` | Which revision the service uses. |
+//! | `copies` | Which revision replaces a failed revision. |
+//! | `retry` | When a failed revision gets another attempt. |
+//! | `secrets` | When a Secret may be loaded. |
+//! | `plan` | The next write to the state object. |
+//! | `requests` | When the member sends that write and its reads. |
 
+mod choose;
+mod copies;
+mod fail;
 mod plan;
+mod requests;
+mod retry;
 mod secrets;
-mod select;
+mod state;
 
 use std::time::Duration;
 
-use crate::client::{Client, Urgency, Watch};
+use self::copies::Copies;
+use self::retry::Retries;
+use self::state::{Attempt, Baseline, Condition, ContainerHistory, MemberState, Milestone};
+use crate::client::{Client, Watch};
 use crate::roster::Roster;
 use crate::{
-    Cause, ConfigMapSnapshot, Control, Event, Failure, Group, Health, Input, Local, MemberConfig,
-    Output, Owner, Peer, Permission, Phase, Problem, Progress, Request, Row, Secrets, Slot,
-    SnapshotId, Stage, Summary, TemplateId, Workload,
+    Cause, ConfigMapSnapshot, Control, Edits, Event, Failure, Grant, Group, Handover, Health,
+    Input, Local, MemberConfig, Output, Owner, Permission, Phase, Problem, Progress, Row, Scope,
+    Secrets, Slot, SnapshotId, Stage, Summary, TemplateId, Workload,
 };
-
-/// The delay between the writes of members with consecutive ranks.
-/// A write usually reaches the other members' watches within this time.
-const RANK_DELAY: Duration = Duration::from_millis(100);
-
-/// The additional delay of the leader's writes. A member that is down waits twice as long.
-/// The available followers claim first even if their watches are slower.
-const LEADER_DELAY: Duration = Duration::from_secs(1);
 
 /// The delay between an edit and its first slot.
 /// Helm and kubectl apply the ConfigMaps of a release before its workload.
@@ -34,10 +43,6 @@ const WORKLOAD_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a member keeps a reload slot while it waits for a restart that the group cannot afford.
 /// If the program has reloaded instead, it has passed a health check by then.
 const CHECK_DELAY: Duration = Duration::from_secs(3);
-
-/// The initial backoff before a failing member retries a failed edit. It doubles up to `rollout-timeout`.
-/// A short failure of the stable revision is over by then.
-const RETRY_BACKOFF: Duration = Duration::from_secs(5);
 
 /// The rollout state machine of one member. The [crate documentation](crate) describes how to use it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -53,86 +58,21 @@ pub struct Member {
     history: ContainerHistory,
     /// Whether a previous container of this Pod has joined the group.
     has_restarted: bool,
-    attempt: Option<Attempt>,
-    own_copy: Option<OwnCopy>,
-    /// The last revision that the program confirmed.
-    confirmed: Option<ConfigMapSnapshot>,
-    /// An unconfirmed revision whose rollout has ended. The running program returns to it instead of the own copy.
-    delivered: Option<ConfigMapSnapshot>,
-    /// The last revision with which the program failed before it was ever healthy.
-    exited_with: Option<SnapshotId>,
-    /// A failure on this member that the state does not reflect yet.
+    state: MemberState,
+    baseline: Baseline,
+    copies: Copies,
+    /// The last revision with which the program of this Pod could not start.
+    failed_start: Option<SnapshotId>,
+    /// The revision that the previous container was trying or had failed, until [`Member::fail`] has handled it.
+    interrupted: Option<(SnapshotId, Cause)>,
+    /// A failure on this member that no state object shows.
     failed: Option<(SnapshotId, Failure)>,
-    /// The failed target, and [`Local::secret_changes`] when this member first observed the failure.
-    secrets_at_failure: Option<(SnapshotId, u64)>,
+    retries: Retries,
     /// A revision that this member could not apply, because its restart would have left too few members available.
     needs_restart: Option<SnapshotId>,
     /// Whether the planned restart or the Secret may proceed without a slot.
     is_overdue: bool,
-    /// The number of retries of a failed edit since the program was last healthy.
-    retries: u32,
     since: Since,
-}
-
-/// The best health that the program has had in this container.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-enum ContainerHistory {
-    New,
-    Healthy,
-    /// The Pod has also been available.
-    Available,
-    /// Both have lasted for a stability window.
-    Verified,
-}
-
-/// The permitted revision, and the circumstances of its selection.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
-struct Attempt {
-    permission: Permission,
-    reason: Reason,
-    /// The revision that the program had before.
-    previous: Option<ConfigMapSnapshot>,
-    since: Duration,
-    /// Whether the member was down when it selected the revision.
-    was_down: bool,
-    /// When the program had loaded the revision.
-    loaded_at: Option<Duration>,
-    milestone: Milestone,
-    /// Whether [`Output::Exit`] was sent.
-    has_exited: bool,
-}
-
-/// The furthest point that an attempt has reached.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-enum Milestone {
-    Selected,
-    /// The member has been healthy and available.
-    Worked,
-    /// The member has been so for a whole stability window.
-    Verified,
-}
-
-/// Why a member selected a revision.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-enum Reason {
-    /// The container had not been healthy yet.
-    Start,
-    /// The member changed the revision of a running program.
-    Edit,
-    /// The member changed only the files.
-    Follow,
-    /// The member retries an edit that is still marked as failed.
-    Retry,
-    /// The previous revision did not work on this member.
-    Return,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
-struct OwnCopy {
-    config_maps: ConfigMapSnapshot,
-    /// Whether this container has been healthy, and has observed the revision as stable. A forged failure then cannot
-    /// replace it.
-    is_stable: bool,
 }
 
 /// The times at which conditions that still hold began.
@@ -142,16 +82,10 @@ struct Since {
     latest: Duration,
     /// The watch of the state works, so this member probably knows whether it is available.
     live: Option<Duration>,
-    /// The program is healthy and available with the permitted revision.
-    ready: Option<Duration>,
-    /// The program has loaded the permitted revision and has not failed, but the Pod is not available.
-    unready: Option<Duration>,
     /// A change to the Secrets is waiting or loading.
     secrets: Option<Duration>,
-    /// The program is failing with the permitted revision.
-    failing: Option<Duration>,
-    /// This member holds a slot, and whether it was down when it received the slot.
-    slot: Option<(Duration, bool)>,
+    /// This member holds a slot for its current change.
+    slot: Option<Duration>,
     /// A planned restart is waiting.
     restart: Option<Duration>,
     /// Every available member has this target.
@@ -163,29 +97,19 @@ fn track(since: &mut Option<Duration>, holds: bool, now: Duration) {
     *since = holds.then(|| since.unwrap_or(now));
 }
 
-impl Attempt {
-    fn revision(&self) -> SnapshotId {
-        self.permission.config_maps.revision()
-    }
-
-    fn has_worked(&self) -> bool {
-        self.milestone >= Milestone::Worked
-    }
-
-    /// Returns whether the program worked before or after it applied the revision in place.
-    fn is_witness(&self) -> bool {
-        self.reason == Reason::Edit && (!self.was_down || self.has_worked())
-    }
-
-    /// Returns whether the program has yet to recover from a revision that failed on this member.
-    fn is_recovering(&self) -> bool {
-        self.reason == Reason::Return && !self.has_worked()
-    }
-}
-
 impl Member {
-    /// Returns the member of a new process.
-    pub fn new(config: MemberConfig) -> Member {
+    /// Returns the member of a new process, with the [own copy](Member::own_copy) and the
+    /// [handover](Member::handover) of its predecessor.
+    pub fn new(
+        config: MemberConfig,
+        own_copy: Option<ConfigMapSnapshot>,
+        handover: Handover,
+    ) -> Member {
+        let interrupted = match config.scope {
+            // The member's row has newer information.
+            Scope::Group => None,
+            Scope::Alone { .. } => handover.failed,
+        };
         Member {
             config,
             local: Local::default(),
@@ -195,16 +119,15 @@ impl Member {
             client: Client::default(),
             history: ContainerHistory::New,
             has_restarted: false,
-            attempt: None,
-            own_copy: None,
-            confirmed: None,
-            delivered: None,
-            exited_with: None,
+            state: MemberState::Waiting,
+            baseline: Baseline::Down,
+            copies: Copies::new(own_copy),
+            failed_start: handover.unproven_start,
+            interrupted,
             failed: None,
-            secrets_at_failure: None,
+            retries: Retries::after(handover),
             needs_restart: None,
             is_overdue: false,
-            retries: 0,
             since: Since::default(),
         }
     }
@@ -214,7 +137,16 @@ impl Member {
         let mut events = self.record(input, now);
         self.track_conditions(now);
         if !self.local.terminating {
-            events.extend(self.select(now));
+            self.track_copies(now);
+            self.forget_failure(now);
+            self.settle();
+            let has_failed = self.fail(now);
+            if let Some((choice, config_maps)) = self.choose(has_failed, now)
+                && Some(config_maps.revision()) != self.permitted()
+            {
+                events.extend(self.begin(choice, config_maps.clone(), now));
+                self.track_copies(now);
+            }
             self.track_conditions(now);
         }
         if self.slot_deadline().is_some_and(|at| at <= now) {
@@ -224,9 +156,9 @@ impl Member {
         let mut outputs: Vec<_> = events.into_iter().map(Output::Event).collect();
         outputs.extend(self.schedule(now).map(Output::Request));
         if self.exit_deadline().is_some_and(|at| at <= now)
-            && let Some(attempt) = &mut self.attempt
+            && let MemberState::Returning { has_exited, .. } = &mut self.state
         {
-            attempt.has_exited = true;
+            *has_exited = true;
             outputs.push(Output::Exit);
         }
         outputs
@@ -234,31 +166,68 @@ impl Member {
 
     /// Returns the ConfigMaps that the service must use, or `None` if it must wait.
     pub fn permission(&self) -> Option<&Permission> {
-        self.attempt.as_ref().map(|attempt| &attempt.permission)
+        self.state.attempt().map(|attempt| &attempt.permission)
     }
 
     /// Returns the revision that this member returns to if an edit fails: the last stable revision that it ran, or else
     /// the revision with which it first became healthy and available. The service caches it for the next container.
     pub fn own_copy(&self) -> Option<&ConfigMapSnapshot> {
-        self.own_copy.as_ref().map(|own| &own.config_maps)
+        self.copies.own()
     }
 
-    /// Returns the revision of a program that has never been healthy. The service caches it for the next container.
-    pub fn unproven_start(&self) -> Option<SnapshotId> {
-        let start = self.permitted().or(self.local.previous_start);
-        start.filter(|_| self.history == ContainerHistory::New)
+    /// Returns the decisions that the service must follow.
+    pub fn grant(&self) -> Grant {
+        let edits = match (self.config.scope, &self.failed) {
+            (Scope::Group, _) => Edits::Coordinated,
+            (Scope::Alone { .. }, None) => Edits::All,
+            (Scope::Alone { .. }, Some((failed, _))) => Edits::AllExcept(*failed),
+        };
+        let phase = self.group().map(Group::phase);
+        Grant {
+            permission: self.permission().cloned(),
+            edits,
+            own_copy: self.own_copy().cloned(),
+            may_return: self.permitted().is_some_and(|it| self.can_return_from(it)),
+            is_watching: phase == Some(Phase::Progressing) || self.since.slot.is_some(),
+        }
+    }
+
+    /// Returns the facts that the next container needs if this one exits now. `is_stopping` means an orderly shutdown.
+    pub fn handover(&self, is_stopping: bool) -> Handover {
+        let mut handover = Handover::default();
+        if self.history == ContainerHistory::New {
+            handover.unproven_start = self.written().or(self.failed_start);
+        }
+        if !self.is_alone() {
+            return handover;
+        }
+        // The kubelet stops a container in order if its probe fails.
+        let exit_counts = !is_stopping || self.history == ContainerHistory::New;
+        handover.failed = match (&self.state, &self.failed) {
+            (_, Some((failed, failure))) => Some((*failed, failure.cause)),
+            (MemberState::Trying { attempt, .. }, None) if exit_counts => {
+                Some((attempt.revision(), Cause::Exit))
+            }
+            _ => None,
+        };
+        if !handover
+            .failed
+            .is_some_and(|(it, _)| self.can_return_from(it))
+        {
+            return Handover::default();
+        }
+        // Without a health check or the kubelet's verdict, a program is healthy from its start until it exits.
+        if self.history < ContainerHistory::Verified && self.is_first_attempt() {
+            handover.unproven_start = self.permitted();
+        }
+        handover.expiries = self.retries.expiries;
+        handover
     }
 
     /// Returns the last known state of the group, unless it describes other ConfigMaps.
     pub fn group(&self) -> Option<&Group> {
         let group = self.client.state().group.as_ref();
         group.filter(|group| group.config_maps == self.config.config_maps)
-    }
-
-    /// Returns whether health checks must run often, because the rollout is incomplete or waits for this member.
-    pub fn is_watching(&self) -> bool {
-        let phase = self.group().map(Group::phase);
-        phase == Some(Phase::Progressing) || self.since.slot.is_some()
     }
 
     /// Returns whether the planned restart in [`Local::wants_restart`] may begin.
@@ -273,17 +242,22 @@ impl Member {
     pub fn next_deadline(&self, now: Duration) -> Option<Duration> {
         let (since, settings) = (self.since, self.config.settings);
         let after = |start: Option<Duration>, delay| start?.checked_add(delay);
-        let attempt = self.attempt.as_ref();
+        let attempt = self.state.attempt();
         let unfinished = attempt.filter(|attempt| !attempt.has_worked());
+        if self.is_alone() {
+            let timeout = after(unfinished.map(|attempt| attempt.since), settings.timeout);
+            let timers = [timeout, self.retry_deadline(), self.expiry()];
+            return timers.into_iter().flatten().filter(|at| *at > now).min();
+        }
         let timers = [
             Some(since.latest + RELEASE_DELAY),
-            after(since.ready, self.min_ready()),
-            after(since.slot.map(|(at, _)| at), settings.stability_window),
+            after(self.ready_since(), self.min_ready()),
+            after(since.slot, settings.stability_window),
             after(since.restart, settings.timeout),
             after(since.spread.map(|(_, at)| at), settings.stability_window),
             after(unfinished.map(|attempt| attempt.since), settings.timeout),
             Some(since.latest + WORKLOAD_TIMEOUT),
-            after(since.ready, settings.stability_window),
+            after(self.ready_since(), settings.stability_window),
             after(since.live, settings.stability_window),
             after(since.secrets, RELEASE_DELAY),
             after(since.secrets, settings.timeout),
@@ -348,6 +322,9 @@ impl Member {
         match input {
             Input::Local(local) => {
                 if local.latest != self.local.latest {
+                    if self.local.latest.is_some() {
+                        self.retries.expiries = 0;
+                    }
                     self.since.latest = now;
                     self.client.config_maps_changed();
                 }
@@ -365,18 +342,12 @@ impl Member {
                     // The previous container wrote this row, and may have started before a template change.
                     self.template = row.template.or(self.template);
                     self.has_restarted = true;
-                    let cause = self.local.exit_cause.as_ref().map(|it| format!("; {it}"));
-                    let reason = format!(
-                        "the container exited during or after the reload{}",
-                        cause.unwrap_or_default()
-                    );
-                    self.failed = row
-                        .exit_fails
-                        .then(|| (row.revision, self.own_failure(&reason, Cause::Exit)));
+                    self.interrupted = row.exit_fails.then_some((row.revision, Cause::Exit));
                 }
             }
             Input::Response(response) => return self.client.receive(self.config.id, response, now),
-            Input::Tick => {}
+            Input::Retry if self.is_alone() => self.failed = None,
+            Input::Retry | Input::Tick => {}
         }
         Vec::new()
     }
@@ -391,19 +362,8 @@ impl Member {
             self.template = Some(template);
         }
 
-        let progress = self.progress();
-        let is_healthy = matches!(progress, Some(Progress::Healthy | Progress::Verified));
-        let has_failed = matches!(progress, Some(Progress::Failed(..)));
-        let is_confirmed = self.permitted().is_some() && self.local.confirmed == self.permitted();
-        let is_loaded = is_healthy || (is_confirmed && !has_failed);
-        let is_ready = is_healthy && !self.is_down();
-        let is_unready =
-            is_loaded && !self.local.wants_restart && !self.roster.is_available(self.config.id);
-        let is_failing = has_failed && self.local.health == Health::Failing;
         track(&mut self.since.live, is_live, now);
-        track(&mut self.since.ready, is_ready, now);
-        track(&mut self.since.unready, is_unready, now);
-        track(&mut self.since.failing, is_failing, now);
+        self.track_attempt(now);
         let history = if self.has_passed_window(now) {
             ContainerHistory::Verified
         } else if !self.is_down() {
@@ -414,29 +374,19 @@ impl Member {
             ContainerHistory::New
         };
         self.history = self.history.max(history);
-        let reached = if self.has_passed_window(now) {
-            Milestone::Verified
-        } else if is_ready {
-            Milestone::Worked
-        } else {
-            Milestone::Selected
-        };
-        if let Some(attempt) = &mut self.attempt {
-            attempt.milestone = attempt.milestone.max(reached);
-            if is_loaded {
-                attempt.loaded_at.get_or_insert(now);
-            }
-            if is_confirmed {
-                self.confirmed = Some(attempt.permission.config_maps.clone());
-            }
-        }
-        if is_ready {
-            self.retries = 0;
-        }
-        self.track_secrets(now);
+        self.track_retries(now);
+        track(
+            &mut self.since.secrets,
+            self.local.secrets != Secrets::Settled,
+            now,
+        );
 
         let has_slot = self.row().is_some_and(|row| row.slot.is_some());
-        self.since.slot = has_slot.then(|| self.since.slot.unwrap_or((now, self.is_down())));
+        // The edit that a member is trying may be the reason why it is down.
+        if has_slot && self.since.slot.is_none() && !(self.is_down() && self.can_fail_target()) {
+            self.baseline = self.next_baseline();
+        }
+        track(&mut self.since.slot, has_slot, now);
         if !self.local.wants_restart && self.local.secrets == Secrets::Settled {
             self.is_overdue = false;
         }
@@ -447,49 +397,87 @@ impl Member {
         };
     }
 
-    /// Returns whether the program has been healthy, and the whole Pod ready, for the last stability window.
+    /// Records the program's results with the permitted revision.
+    fn track_attempt(&mut self, now: Duration) {
+        let is_healthy = matches!(
+            self.progress(),
+            Some(Progress::Healthy | Progress::Verified)
+        );
+        let has_error = self.cause().is_some();
+        let is_loaded = is_healthy || (self.local.confirmed == self.permitted() && !has_error);
+        let condition = if is_healthy && !self.is_down() {
+            Condition::Ready
+        } else if is_loaded && !self.local.wants_restart && !self.is_available() {
+            Condition::Unready
+        } else if has_error && self.local.health == Health::Failing {
+            Condition::Failing
+        } else {
+            Condition::Pending
+        };
+        let reached = match condition {
+            Condition::Ready if self.has_passed_window(now) => Milestone::Verified,
+            Condition::Ready => Milestone::Worked,
+            _ => Milestone::Selected,
+        };
+        let Some(attempt) = self.state.attempt_mut() else {
+            return;
+        };
+        attempt.milestone = attempt.milestone.max(reached);
+        if attempt.condition != condition {
+            (attempt.condition, attempt.condition_since) = (condition, now);
+        }
+        if is_loaded {
+            attempt.loaded_at.get_or_insert(now);
+        }
+    }
+
+    /// Makes the transitions that keep the permitted revision.
+    fn settle(&mut self) {
+        let is_new = self.history == ContainerHistory::New;
+        let is_stable = self.permitted() == self.own_copy().map(ConfigMapSnapshot::revision);
+        let is_lifted =
+            self.recorded_failure().is_none() && (self.is_alone() || self.group().is_some());
+        self.state = match std::mem::take(&mut self.state) {
+            MemberState::Starting(attempt) if !is_new => MemberState::Steady(attempt),
+            MemberState::Trying { attempt, .. } if is_stable && attempt.has_worked() => {
+                MemberState::Steady(attempt)
+            }
+            MemberState::Returning { attempt, .. } if attempt.has_worked() => {
+                MemberState::Steady(attempt)
+            }
+            MemberState::Retrying(attempt) if is_lifted => MemberState::Trying {
+                attempt,
+                previous: None,
+            },
+            state => state,
+        };
+    }
+
+    /// Returns whether the program has been healthy for a stability window. In a group, the whole Pod must also have
+    /// been ready for the last window.
     fn has_passed_window(&self, now: Duration) -> bool {
         let window = self.config.settings.stability_window;
         let has_lasted =
             |since: Option<Duration>| since.is_some_and(|at| at.saturating_add(window) <= now);
-        self.progress() == Some(&Progress::Verified)
-            && has_lasted(self.since.ready)
-            && has_lasted(self.since.live)
-    }
-
-    /// Returns when a Pod that is not ready with the permitted revision has failed.
-    fn readiness_deadline(&self) -> Option<Duration> {
-        let (attempt, timeout) = (self.attempt.as_ref()?, self.config.settings.timeout);
-        let recovery = match self.config.control {
-            Control::Reload { recovery } => recovery.min(timeout),
-            // A restarted program can take long to pass the kubelet's probes.
-            Control::Full | Control::Files => timeout,
-        };
-        let deadline = self.since.unready?.saturating_add(recovery);
-        match (attempt.milestone, attempt.loaded_at, self.since.live) {
-            // A Pod that keeps switching between ready and unready would never get a verdict.
-            (Milestone::Selected | Milestone::Worked, Some(loaded_at), Some(live)) => {
-                Some(deadline.min(loaded_at.max(live).saturating_add(timeout)))
-            }
-            _ => Some(deadline),
-        }
+        let has_stayed_ready = has_lasted(self.ready_since()) && has_lasted(self.since.live);
+        self.progress() == Some(&Progress::Verified) && (self.is_alone() || has_stayed_ready)
     }
 
     /// Returns when a labeled Pod that has not recovered from a failed edit needs a new container.
     fn exit_deadline(&self) -> Option<Duration> {
-        let (Control::Reload { recovery }, Some(attempt)) = (self.config.control, &self.attempt)
-        else {
+        let Control::Reload { recovery } = self.config.control else {
             return None;
         };
-        let is_stuck = attempt.is_recovering()
-            && !attempt.has_exited
-            && !self.roster.is_available(self.config.id);
-        is_stuck.then(|| {
-            attempt
-                .loaded_at
-                .unwrap_or(attempt.since)
-                .saturating_add(recovery)
-        })
+        match &self.state {
+            MemberState::Returning {
+                attempt,
+                has_exited: false,
+            } if !self.is_available() => {
+                let since = attempt.loaded_at.unwrap_or(attempt.since);
+                Some(since.saturating_add(recovery))
+            }
+            _ => None,
+        }
     }
 
     /// Returns the target if it only has to pass the last stability window.
@@ -512,7 +500,7 @@ impl Member {
         let is_exempt = self.history == ContainerHistory::New
             || self.is_overdue
             || self.roster.get(self.config.id).is_none()
-            || self.attempt.as_ref().is_some_and(Attempt::is_recovering)
+            || self.state.is_returning()
             || self.group().is_some_and(|it| it.stage == Stage::Promoted)
             || self.may_fix_without_slot();
         !is_exempt
@@ -555,108 +543,51 @@ impl Member {
             .min()
     }
 
-    /// Returns when this member next switches between a failed edit and the revision that it returned to.
-    fn retry_deadline(&self) -> Option<Duration> {
-        let (attempt, settings) = (self.attempt.as_ref()?, self.config.settings);
-        self.group()?.failure()?;
-        let (since, initial) = match self.since.failing {
-            Some(since) => (since, RETRY_BACKOFF),
-            // A program that starts slowly looks like a program that cannot start.
-            None if attempt.reason == Reason::Retry || self.history == ContainerHistory::New => {
-                (attempt.since, settings.stability_window)
-            }
-            None => return None,
-        };
-        let backoff =
-            kubesup_settings::backoff::exponential(initial, self.retries, settings.timeout);
-        since.checked_add(backoff)
-    }
-
-    /// Returns how many of the matching peers go before this member: followers by descending name, then the leader.
-    fn rank(&self, matches: impl Fn(&Peer) -> bool) -> u32 {
-        let peers = self.roster.peers().iter();
-        let before = peers
-            .filter(|peer| (self.local.leader || peer.name > self.config.name) && matches(peer));
-        u32::try_from(before.count()).unwrap_or(u32::MAX)
-    }
-
-    /// Returns the request to send now.
-    fn schedule(&mut self, now: Duration) -> Option<Request> {
-        if !self.client.prepare(now) {
-            return None;
-        }
-        let (reads, write, urgency) = (self.needed_reads(), self.plan(now), self.urgency());
-        self.client
-            .schedule(self.config.id, reads, write, urgency, now)
-    }
-
-    /// Orders this member among the members that probably want to make the same change.
-    fn urgency(&self) -> Urgency {
-        let is_suspect = matches!(self.progress(), Some(Progress::Failed(..)))
-            && self.attempt.as_ref().is_some_and(Attempt::is_witness)
-            && self.row().is_some_and(|row| !row.is_own_copy);
-        if self.failed.is_some() || self.local.terminating || is_suspect {
-            return Urgency::Urgent;
-        }
-        let (group, row) = (self.group(), self.row());
-        // The canary of an unfinished edit also tries the next edit.
-        if row.is_some_and(|row| row.slot.is_some() || self.is_only_member_with(row)) {
-            return Urgency::After(Duration::ZERO);
-        }
-        let is_rival = |peer: &Peer| {
-            peer.is_available() && group.and_then(|group| group.rows.get(&peer.id)) == row
-        };
-        let mut delay = RANK_DELAY * self.rank(is_rival);
-        let mut others = self.roster.peers().iter();
-        if others.any(|peer| peer.id != self.config.id && peer.is_available()) {
-            if self.is_down() && group.is_none_or(|it| it.stage != Stage::Repairing) {
-                delay += RANK_DELAY * u32::try_from(self.roster.size()).unwrap_or(0);
-                delay += LEADER_DELAY * 2;
-            } else if self.local.leader {
-                delay += LEADER_DELAY;
-            }
-        }
-        Urgency::After(delay)
-    }
-
-    /// Returns whether only this member has applied the revision in its row.
-    fn is_only_member_with(&self, own: &Row) -> bool {
-        let rows = self.group().into_iter().flat_map(|it| it.rows.values());
-        !own.is_own_copy && rows.filter(|row| row.revision == own.revision).count() == 1
-    }
-
-    fn needed_reads(&self) -> Vec<Request> {
-        let mut reads = Vec::new();
-        let Some(group) = &self.client.state().group else {
-            return reads;
-        };
-        if self.local.terminating {
-            return reads;
-        }
-        if self.awaits_stored_copy() {
-            reads.push(Request::Snapshot(group.stable));
-        }
-        if self.group().is_some() && self.latest().is_some_and(|latest| latest != group.target) {
-            reads.push(Request::ConfigMaps);
-        }
-        let is_listed = |id| self.roster.get(id).is_some();
-        if is_listed(self.config.id) && !group.rows.keys().all(|id| is_listed(*id)) {
-            reads.push(Request::Pods);
-        }
-        reads
-    }
-
     fn latest(&self) -> Option<SnapshotId> {
         self.local.latest.as_ref().map(ConfigMapSnapshot::revision)
     }
 
     fn permitted(&self) -> Option<SnapshotId> {
-        self.attempt.as_ref().map(Attempt::revision)
+        self.state.attempt().map(Attempt::revision)
     }
 
-    fn is_own_copy(&self, revision: SnapshotId) -> bool {
-        let mut copies = self.own_copy().into_iter().chain(&self.delivered);
-        copies.any(|copy| copy.revision() == revision)
+    fn written(&self) -> Option<SnapshotId> {
+        self.local.written.as_ref().map(ConfigMapSnapshot::revision)
+    }
+
+    fn is_alone(&self) -> bool {
+        self.config.scope != Scope::Group
+    }
+
+    /// Returns whether this member has never changed its revision.
+    fn is_first_attempt(&self) -> bool {
+        self.permission().is_none_or(|it| it.attempt == 1)
+    }
+
+    /// Returns when the Pod entered this condition, if it is in it.
+    fn condition_since(&self, condition: Condition) -> Option<Duration> {
+        let attempt = self.state.attempt()?;
+        (attempt.condition == condition).then_some(attempt.condition_since)
+    }
+
+    fn ready_since(&self) -> Option<Duration> {
+        self.condition_since(Condition::Ready)
+    }
+
+    /// Returns the kind of the error that the service reports for the permitted revision.
+    fn cause(&self) -> Option<Cause> {
+        match self.progress()? {
+            Progress::Failed(cause, _) => Some(*cause),
+            _ => None,
+        }
+    }
+
+    /// Returns the group, unless the state is missing, forbidden or damaged.
+    fn usable_group(&self) -> Option<&Group> {
+        match self.client.watch() {
+            Watch::Broken(_) => None,
+            _ => self.group(),
+        }
     }
 
     /// Returns the stable revision's Pod template, if this Pod has that template.
@@ -688,8 +619,12 @@ impl Member {
         self.row().filter(|row| row.slot.is_some())
     }
 
+    fn is_available(&self) -> bool {
+        self.is_alone() || self.roster.is_available(self.config.id)
+    }
+
     fn is_down(&self) -> bool {
-        self.local.health != Health::Healthy || !self.roster.is_available(self.config.id)
+        self.local.health != Health::Healthy || !self.is_available()
     }
 
     /// Returns whether the program is failing, or its Pod has never been available.
@@ -708,10 +643,19 @@ impl Member {
         self.local.health == Health::Failing && !self.can_claim()
     }
 
-    /// Returns whether this member is down for another reason than the change that it makes with its slot.
-    fn was_down(&self) -> bool {
-        let was_working = self.since.slot.is_some_and(|(_, was_down)| !was_down);
-        self.is_down() && (self.local.health == Health::Failing || !was_working)
+    /// Returns whether this member holds a slot, and worked before the change that the slot is for.
+    fn worked_before_slot(&self) -> bool {
+        self.since.slot.is_some() && self.baseline == Baseline::Working
+    }
+
+    /// Returns the baseline of a change that begins now. A member that is down only for its previous change still works.
+    fn next_baseline(&self) -> Baseline {
+        let is_changing = self.worked_before_slot() && self.local.health != Health::Failing;
+        if self.is_down() && !is_changing {
+            Baseline::Down
+        } else {
+            Baseline::Working
+        }
     }
 
     fn is_canary(&self, group: &Group) -> bool {
@@ -749,7 +693,10 @@ impl Member {
     }
 
     /// Returns whether another member of the newest Pod template is available without the target.
-    fn has_working_peer(&self, group: &Group) -> bool {
+    fn has_working_peer(&self) -> bool {
+        let Some(group) = self.group() else {
+            return false;
+        };
         group.rows.iter().any(|(id, row)| {
             *id != self.config.id
                 && self.roster.is_available(*id)

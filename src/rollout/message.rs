@@ -26,6 +26,33 @@ pub struct MemberConfig {
     pub template_hash: Option<TemplateHash>,
     /// What kubesup can do with the program.
     pub control: Control,
+    /// Whether the member coordinates with other Pods.
+    pub scope: Scope,
+}
+
+/// The Pods that decide about an edit together.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum Scope {
+    /// The members share the state object, as with `rollout: canary`.
+    Group,
+    /// The member decides on its own.
+    Alone {
+        /// The `rollback` setting.
+        rollback: bool,
+        /// A number that differs between Pods, so that they do not retry together.
+        seed: u64,
+    },
+}
+
+/// The facts that a member passes to the member of the next container, through the cache.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
+pub struct Handover {
+    /// The revision with which the program could not start, if the container exits now.
+    pub unproven_start: Option<SnapshotId>,
+    /// The revision that has failed, if the container exits now. A group records this in its state instead.
+    pub failed: Option<(SnapshotId, Cause)>,
+    /// How often a failure of the latest revision has expired.
+    pub expiries: u32,
 }
 
 /// What kubesup can do with a member's program.
@@ -55,6 +82,8 @@ pub enum Input {
     Observed(RolloutWatchUpdate),
     /// The request completed or timed out. A write that reported an error may still take effect.
     Response(Result<Response, RolloutError>),
+    /// A user wants to try the failed revision again. A group ignores this, because it has [`State::retry`].
+    Retry,
     /// Time has passed. See [`Member::next_deadline`](crate::Member::next_deadline).
     Tick,
 }
@@ -63,14 +92,10 @@ pub enum Input {
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub struct Local {
     /// The latest revision, after the debounce period and whether or not it is valid. `None` until the watches have
-    /// synced, and while a required ConfigMap does not exist.
+    /// synced. In a group, also `None` while a required ConfigMap does not exist.
     pub latest: Option<ConfigMapSnapshot>,
-    /// The revision that an offline start selected. The member adopts it as its first [`Permission`].
-    pub running: Option<ConfigMapSnapshot>,
-    /// The previous container's [own copy](crate::Member::own_copy), from the cache.
-    pub cached: Option<ConfigMapSnapshot>,
-    /// The previous container's [unproven start](crate::Member::unproven_start), from the cache.
-    pub previous_start: Option<SnapshotId>,
+    /// The revision on disk. After an offline start, the member adopts it as its first [`Permission`].
+    pub written: Option<ConfigMapSnapshot>,
     /// The likely cause of the previous container's exit, such as `it was OOM-killed`.
     pub exit_cause: Option<String>,
     /// The permitted revision, if the program started with it or confirmed its reload.
@@ -103,18 +128,77 @@ pub enum Secrets {
     Loading,
 }
 
+/// A member's decisions about the named ConfigMaps. The default allows nothing.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Grant {
+    /// The ConfigMaps to use unless the latest revision is allowed. `None` until the member has decided.
+    pub permission: Option<Permission>,
+    /// The edits that need no permission.
+    pub edits: Edits,
+    /// The ConfigMaps that the member returns to after a failure.
+    pub own_copy: Option<ConfigMapSnapshot>,
+    /// Whether a rollback can follow a failure of the program.
+    pub may_return: bool,
+    /// Whether health checks must run often, because the rollout is incomplete or waits for this member.
+    pub is_watching: bool,
+}
+
+/// The edits that a service may write without a [`Permission`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum Edits {
+    /// None, because the group takes turns.
+    #[default]
+    Coordinated,
+    /// Every edit.
+    All,
+    /// Every edit except this failed revision.
+    AllExcept(SnapshotId),
+}
+
+impl Grant {
+    /// Returns the ConfigMaps to validate and write if these are the latest, or `None` if the member has not decided.
+    pub fn resolve<'a>(&'a self, latest: &'a ConfigMapSnapshot) -> Option<&'a ConfigMapSnapshot> {
+        if self.allows(latest) {
+            return Some(latest);
+        }
+        Some(&self.permission.as_ref()?.config_maps)
+    }
+
+    /// Returns the ConfigMaps that must replace these without validation, if the member has rolled them back.
+    pub fn rollback_of(&self, config_maps: &ConfigMapSnapshot) -> Option<&ConfigMapSnapshot> {
+        let permission = self.permission.as_ref()?;
+        (permission.rollback.is_some() && !self.allows(config_maps))
+            .then_some(&permission.config_maps)
+    }
+
+    /// Returns whether these ConfigMaps may be on disk.
+    pub fn allows(&self, config_maps: &ConfigMapSnapshot) -> bool {
+        let is_permitted = self
+            .permission
+            .as_ref()
+            .is_some_and(|it| it.config_maps == *config_maps);
+        match self.edits {
+            Edits::Coordinated => is_permitted,
+            Edits::All => true,
+            Edits::AllExcept(failed) => is_permitted || config_maps.revision() != failed,
+        }
+    }
+}
+
 /// The ConfigMaps that the service must use.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Permission {
     /// The content of the ConfigMaps that the annotations name.
     pub config_maps: ConfigMapSnapshot,
-    /// A number that changes with each selection. The service then starts to judge the program again.
+    /// A number that changes with each selection. The service then reports a new [`Progress`].
     pub attempt: u64,
     /// Whether the program must restart if its reload reports no result, because it never worked with the previous
     /// revision and may not handle signals yet.
     pub prefers_restart: bool,
     /// Whether the content comes from the state object, and not from the ConfigMaps.
     pub is_stored: bool,
+    /// The failure after which the member returns to its own copy. Such a rollback skips the check.
+    pub rollback: Option<Failure>,
 }
 
 /// The progress of the permitted revision on this member.
@@ -141,7 +225,7 @@ pub enum Cause {
     Reload,
     /// The program exited.
     Exit,
-    /// The program is unhealthy, or did not become healthy within `rollout-timeout`.
+    /// The program is unhealthy, or did not become healthy within [`Settings::timeout`].
     Health,
 }
 

@@ -14,7 +14,7 @@ pub struct Settings {
     pub max_unavailable: MaxUnavailable,
     /// The `stability-window` setting, or the longer window that the member's readiness probe requires.
     pub stability_window: Duration,
-    /// The `rollout-timeout` setting.
+    /// The `rollout-timeout` setting, or five minutes without the canary.
     pub timeout: Duration,
 }
 

@@ -10,8 +10,7 @@ use std::fmt;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
-use ring::digest::{SHA256, digest};
-
+use crate::Blob;
 use crate::id::{Digest, SnapshotId};
 
 /// The size of the snapshot in a group's rollout state.
@@ -23,7 +22,7 @@ pub const MAX_SNAPSHOT_BYTES: usize = 1024 * 1024;
 const HEADER: &[u8] = b"kubesup-snapshot 1\n";
 
 /// The `data` and `binaryData` of ConfigMaps, by name and key. A ConfigMap that does not exist is omitted.
-pub type Contents = BTreeMap<String, BTreeMap<String, Arc<[u8]>>>;
+pub type Contents = BTreeMap<String, BTreeMap<String, Blob>>;
 
 /// Returns the key of a revision's snapshot in the `binaryData` of the state object.
 pub fn snapshot_key(revision: SnapshotId) -> String {
@@ -69,15 +68,13 @@ impl SnapshotId {
 }
 
 impl ConfigMapSnapshot {
-    /// Hashes the contents. The duration depends on their size.
+    /// Hashes the digests of the values. The duration depends on the number of keys.
     pub fn new(contents: Contents) -> ConfigMapSnapshot {
-        let digests: Vec<Vec<_>> = contents
-            .values()
-            .map(|data| data.values().map(|value| digest(&SHA256, value)).collect())
-            .collect();
-        let hashed = contents.iter().zip(&digests).map(|((name, data), values)| {
-            let keys = data.keys().map(String::as_str);
-            (name.as_str(), keys.zip(values.iter().map(AsRef::as_ref)))
+        let hashed = contents.iter().map(|(name, data)| {
+            let keys = data
+                .iter()
+                .map(|(key, value)| (key.as_str(), value.digest()));
+            (name.as_str(), keys)
         });
         ConfigMapSnapshot {
             revision: SnapshotId::of_hashes(hashed),

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use k8s_openapi::api::core::v1::Pod;
-use kubesup_rollout::SnapshotId;
-use kubesup_state::{CachedState, ClusterState, Inputs, RevisionId};
+use kubesup_rollout::Handover;
+use kubesup_state::{CachedState, ClusterState, Inputs};
 use serde::{Deserialize, Serialize};
 
 /// The cache that a previous start wrote.
@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 pub struct LoadedCache {
     /// The cached cluster state, including the selected revision.
     pub cached: Option<CachedState>,
-    /// The revision that was unverified when kubesup exited.
+    /// The record of the revision that was unverified or failed when kubesup exited.
     pub unverified: Option<UnverifiedRevision>,
 }
 
@@ -41,38 +41,21 @@ impl CacheUpdate {
     }
 }
 
-/// The failure counts of a revision that has not passed the stability window, or was rolled back.
+/// The record of a revision that has not passed the stability window, or was rolled back.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct UnverifiedRevision {
     /// The UID of this Pod.
     pub pod: String,
     /// The container's image. Another image gets a new attempt.
     pub image: String,
-    /// The revision ID.
-    pub revision: RevisionId,
-    /// The number of exits with the revision, including the exit of this container unless it shuts down in order.
-    pub exits: u32,
-    /// The number of failed attempts that count toward the limit on retries.
-    pub attempts: u32,
-    /// Whether kubesup rolled the revision back.
-    pub is_failed: bool,
-    /// The ConfigMaps with which a rollout started a program that has never been healthy.
-    pub unproven_start: Option<SnapshotId>,
-}
-
-/// The failure counts of a change, which outlive the container.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct FailureCounts {
-    pub(crate) count: u32,
-    /// Whether the change is rolled back at the moment.
-    pub(crate) is_failed: bool,
+    /// The facts for the next container's member.
+    pub handover: Handover,
 }
 
 /// The revisions of the previous container.
 #[derive(Debug)]
 pub(crate) struct PreviousContainer {
     pub(crate) selected: Arc<Inputs>,
-    /// The rollback target.
-    pub(crate) target: Arc<Inputs>,
-    pub(crate) unverified: Option<UnverifiedRevision>,
+    /// The selected inputs with the member's own copy.
+    pub(crate) stable: Arc<Inputs>,
 }

@@ -1,14 +1,15 @@
 //! Implements the configuration lifecycle as one state machine, from an observed edit to a stable revision.
 //!
 //! ```text
+//! Input::Grant ─┐
+//!               ▼
 //! Intake ─▶ Revisions ─▶ Applier ─▶ Startup ─▶ Output::Deliver ─▶ (program)
-//!            ▲     ▲                                                  │
-//!  Input::Grant    └───────────── Verifier ◀── Input::Command ◀───────┘
-//!                                    └─▶ progress (for the rollout)
+//!                                                                     │
+//!       Report (for the member) ◀── Verifier ◀── Input::Command ◀─────┘
 //! ```
 //!
-//! `Intake` debounces changes, `Revisions` selects the inputs, `Applier` renders, checks and writes them, `Startup`
-//! delays the first start, and `Verifier` decides whether the program works with them.
+//! `Intake` debounces changes, `Revisions` orders their validation, `Applier` renders, checks and writes them, `Startup`
+//! delays the first start, and `Verifier` reports how the program responds.
 //!
 //! Most inputs only record an event. Each [`Input::Tick`] then derives the next job from the state and the [`Facts`],
 //! so no caller needs to know which work an event makes due.
@@ -27,7 +28,7 @@ mod start_gate;
 mod startup;
 mod status;
 mod updates;
-mod verdicts;
+mod verification;
 mod verifier;
 
 use std::collections::BTreeMap;
@@ -39,20 +40,22 @@ use applier::{Applier, DiskUpdate};
 use current::CurrentState;
 use intake::Intake;
 use kubesup_render::package::BasePackage;
+use kubesup_rollout::Grant;
 use kubesup_settings::Settings;
-pub(crate) use message::{Conclusion, Facts, Grant, Input, Output, RestartTurn};
+pub(crate) use message::{Conclusion, Facts, Input, Output, RestartTurn};
 use probes::ProbeCopies;
 pub use probes::ProbeResults;
-use revisions::{Revision, Revisions};
+pub(crate) use revisions::Revision;
+use revisions::Revisions;
 use schedule::NextJob;
 use secrets::Admission;
 pub use start_gate::StartGate;
 pub(crate) use startup::{EX_CONFIG, exit_cause};
 use startup::{EX_USAGE, Startup};
-pub(crate) use verifier::Judgment;
+pub(crate) use verifier::Report;
 use verifier::Verifier;
 
-use crate::error::{ApplyError, RevisionError};
+use crate::error::ApplyError;
 use crate::request::Purpose;
 use crate::snapshot::RevisionInfo;
 
@@ -87,10 +90,8 @@ pub(crate) struct Configuration {
     admission: Admission,
     /// The number of observed changes to the Secrets and the watched files.
     secret_changes: u64,
-    /// The rollback target when it last passed the stability window, for the status.
+    /// The stable revision when it last passed the stability window, for the status.
     last_known_good: Option<RevisionInfo>,
-    /// The failure after which the rollout has returned to this member's own copy, until the rollback begins.
-    rollout_failure: Option<RevisionError>,
     /// Whether a valid edit is kept off the disk until a planned restart may begin.
     awaits_restart: bool,
     /// Whether [`Output::Frozen`] was sent.
@@ -123,7 +124,6 @@ impl Configuration {
             admission: Admission::default(),
             secret_changes: 0,
             last_known_good: None,
-            rollout_failure: None,
             awaits_restart: false,
             has_frozen: false,
             due: Some(Duration::ZERO),
@@ -137,14 +137,14 @@ impl Configuration {
         self.due = Some(Duration::ZERO);
         match input {
             Input::Tick => self.tick(facts),
-            Input::Cache(previous) => self.revisions.continue_after(*previous),
+            Input::Cache(previous) => self.revisions.continue_after(Some(*previous)),
             Input::Package(base) => self.intake.set_package(base, now),
             Input::UserToml(text) => self.intake.set_user_toml(text, now),
             Input::Drifted(paths) => self.current.set_drifted(paths),
             Input::WatchedFiles(digests) => {
                 self.secret_changes += 1;
                 self.intake.set_watched(digests);
-                if self.revisions.permission().is_none() {
+                if !self.revisions.needs_admission() {
                     self.intake.admit_watched(now);
                 }
             }
@@ -152,14 +152,13 @@ impl Configuration {
             Input::Probed(results) => self.copies.end_round(results),
             Input::Rescanned(text) => {
                 self.intake.set_user_toml(text, now);
-                self.revisions.retry_all();
+                self.revisions.revalidate();
                 self.applier.invalidate();
                 if self.may_load_changes(facts) {
                     self.load_changes(facts);
                 }
             }
-            Input::Retry => self.revisions.retry_all(),
-            Input::Grant { grant, failure } => self.on_grant(grant, failure, facts),
+            Input::Grant(grant) => self.on_grant(grant, facts),
             Input::Rendered(result) => self.on_rendered(result, facts),
             Input::Checked(ended, secrets) => self.on_checked(ended, &secrets, facts),
             Input::Written(result) => self.on_written(result, facts),
@@ -281,7 +280,7 @@ impl Configuration {
             return;
         };
         let inputs = Arc::clone(&state.inputs);
-        if let Some(latest) = self.latest()
+        if let Some(latest) = self.latest().map(|it| &it.inputs)
             && !Arc::ptr_eq(latest, &inputs)
             && latest
                 .sources
@@ -291,48 +290,23 @@ impl Configuration {
         {
             self.secret_changes += 1;
         }
+        if self.is_task(facts.observed) {
+            // A task would finish without ever loading the latest revision.
+            self.revisions.continue_after(None);
+        }
         self.revisions
-            .observe(Revision { inputs, base }, facts.is_offline(), facts.now());
-        self.restore_revisions(facts);
-        if !self.revisions.has_changes() {
+            .observe(inputs, base, facts.is_offline(), facts.now());
+        if self.revisions.selected().is_some() && !self.revisions.has_changes() {
             // The history records a reverted edit through this render.
             self.applier.invalidate();
         }
     }
 
-    /// Continues with the revisions and the failure counts of the previous container, as soon as that is possible.
-    fn restore_revisions(&mut self, facts: &Facts<'_>) {
-        let Some(previous) = self.revisions.take_previous() else {
-            return;
-        };
-        // A task would finish without ever loading the latest revision.
-        if self.is_task(facts.observed) {
-            return;
-        }
-        let record = previous.unverified.as_ref().filter(|record| {
-            record.image == self.startup.image() && self.current.settings().rollback
-        });
-        let counts = record.map(|record| {
-            let counts = verifier::recall(record, startup::was_killed(facts));
-            if !counts.is_failed && self.revisions.is_wanted(&record.revision) {
-                self.verifier = Verifier::after_exits(record.exits);
-            }
-            (&record.revision, counts)
-        });
-        self.revisions.restore(&previous, counts);
-    }
-
-    /// Passes the rollout's decisions to the revisions.
-    fn on_grant(&mut self, grant: Grant, failure: Option<RevisionError>, facts: &Facts<'_>) {
-        let attempt = grant.permission.as_ref().map(|it| it.attempt);
-        if attempt != self.revisions.permission().map(|it| it.attempt) {
+    /// Passes the member's decisions to the revisions.
+    fn on_grant(&mut self, grant: Grant, facts: &Facts<'_>) {
+        if self.revisions.grant(grant, facts.is_offline()) {
             self.interrupt_change(facts.now());
-            let permitted = grant.permission.as_ref().map(|it| &it.config_maps);
-            let is_rollback = permitted == grant.own_copy.as_ref();
-            self.rollout_failure = if is_rollback { failure } else { None };
         }
-        self.revisions.grant(grant, facts.is_offline());
-        self.restore_revisions(facts);
         self.track_attempt();
     }
 

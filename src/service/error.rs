@@ -153,8 +153,6 @@ pub(crate) enum RevisionError {
     Exited(Box<Notice>),
     #[error("{0}")]
     Reload(ReloadError),
-    #[error("{0}, which blocks other updates")]
-    ReloadBlocksUpdates(ReloadError),
     #[error("{}", health_line(*.health, .reason.as_deref()))]
     Unhealthy {
         health: Health,
@@ -194,7 +192,6 @@ impl RevisionError {
 /// A change that kubesup rolled back.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Rollback {
-    /// The IDs are equal if only the package or `user.toml` changed.
     Failed {
         failed: RevisionId,
         target: RevisionId,
@@ -204,6 +201,12 @@ pub(crate) enum Rollback {
 }
 
 impl Rollback {
+    pub(crate) fn failed(&self) -> &RevisionId {
+        match self {
+            Rollback::Failed { failed, .. } | Rollback::InPreviousContainer(failed) => failed,
+        }
+    }
+
     /// Returns the error that caused the rollback as one line, or `None` if only a previous container knew the error.
     pub(crate) fn reason(&self) -> Option<String> {
         match self {
@@ -218,20 +221,6 @@ impl Rollback {
 impl fmt::Display for Rollback {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let line = match self {
-            Rollback::Failed {
-                failed,
-                target,
-                error,
-            } if failed == target => format!(
-                "the change to the package or user.toml failed: {error}; rolling back to the previous files"
-            ),
-            Rollback::Failed {
-                failed,
-                target,
-                error,
-            } if failed.to_string() == target.to_string() => format!(
-                "the change to the annotations failed: {error}; rolling back to the previous annotations"
-            ),
             Rollback::Failed {
                 failed,
                 target,

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kubesup_rollout::SnapshotId;
 use kubesup_settings::Settings;
 use kubesup_state::{
     CachedState, ObservedState, PodTermination, Store, WatchError, WatchKey, WatchUpdate,
@@ -38,8 +37,6 @@ pub(crate) struct Observer {
     is_loading: bool,
     /// The cached state, while an offline start is still possible.
     cached: Option<CachedState>,
-    /// The ConfigMaps with which the previous container started, if its program was never healthy.
-    previous_start: Option<SnapshotId>,
     /// Whether the API server was unreachable at the last attempt.
     server_unreachable: bool,
     /// When to stop waiting for the remaining watches.
@@ -55,14 +52,9 @@ impl Observer {
             termination: None,
             is_loading: false,
             cached: None,
-            previous_start: None,
             server_unreachable: false,
             partial_sync_at: None,
         }
-    }
-
-    pub(crate) fn previous_start(&self) -> Option<SnapshotId> {
-        self.previous_start
     }
 
     pub(crate) fn store(&self) -> &Store {
@@ -100,7 +92,6 @@ impl Observer {
         outputs: &mut Vec<Output>,
     ) -> Option<PreviousContainer> {
         self.is_loading = false;
-        self.previous_start = cache.unverified.as_ref().and_then(|it| it.unproven_start);
         let cached = cache.cached?;
         // Two containers in a Pod may share a root directory.
         let own = self.store.container();
@@ -116,8 +107,7 @@ impl Observer {
         let selected = &cached.cluster_state.inputs;
         let previous = PreviousContainer {
             selected: Arc::clone(selected),
-            target: Arc::clone(cached.last_known_good.as_ref().unwrap_or(selected)),
-            unverified: cache.unverified,
+            stable: Arc::clone(cached.last_known_good.as_ref().unwrap_or(selected)),
         };
         self.cached = Some(cached);
         Some(previous)

@@ -136,7 +136,7 @@ pub(super) struct Situation<'a> {
     pub(super) program: &'a Lifecycle,
     pub(super) leadership: &'a Leadership,
     /// The rollout, which grants slots.
-    pub(super) rollout: Option<&'a mut Rollout>,
+    pub(super) rollout: &'a mut Rollout,
     pub(super) outputs: &'a mut Vec<Output>,
 }
 
@@ -239,8 +239,9 @@ impl RestartGate {
 
     fn may_begin(&mut self, situation: &mut Situation<'_>) -> bool {
         // A member that looks unhealthy can still be part of a quorum, so it needs a slot too.
-        if let Some(rollout) = &mut situation.rollout
-            && let Some(has_slot) = rollout.request_slot(situation.now, situation.outputs)
+        if let Some(has_slot) = situation
+            .rollout
+            .request_slot(situation.now, situation.outputs)
         {
             const WAITING: &str = "restart is waiting for a rollout slot";
             self.wants_slot = true;

@@ -1,7 +1,7 @@
-//! Connects the rollout protocol to the service, if `rollout` is `canary`.
+//! Connects this Pod's [`Member`] to the service.
 //!
-//! The protocol's [`Member`] makes every decision about the named ConfigMaps. This module reports the facts to the
-//! member, and passes its permission to the configuration.
+//! The member makes every decision about the named ConfigMaps, with or without `rollout: canary`. This module reports
+//! the facts to the member, and passes its grant to the configuration.
 
 mod status;
 
@@ -10,17 +10,17 @@ use std::time::Duration;
 
 use kubesup_lifecycle::status::{Condition, Phase};
 use kubesup_rollout::{
-    self as protocol, Cause, ConfigMapSnapshot, ErrorKind, Group, Health, Local, Member,
-    MemberConfig, Owner, PodId, Progress, Request, Response, RolloutError, RolloutWatchUpdate,
-    SnapshotId, TemplateHash, WorkloadRef,
+    self as protocol, Cause, ErrorKind, Grant, Handover, Health, Local, Member, MemberConfig,
+    Owner, PodId, Progress, Request, Response, RolloutError, RolloutWatchUpdate, Scope, SnapshotId,
+    TemplateHash, WorkloadRef,
 };
 use kubesup_settings::{Settings, private};
-use kubesup_state::{ClusterState, Inputs, Members, ObservedState, WatchError, WatchErrorKind};
+use kubesup_state::{ClusterState, Members, ObservedState, References, WatchError, WatchErrorKind};
 pub use status::RolloutStatus;
 
-use crate::configuration::{self, Configuration, Facts, Grant, Judgment};
-use crate::error::{ApplyError, RevisionError};
-use crate::{Output, config_maps};
+use crate::configuration::{self, Configuration, Facts, Report, Revision};
+use crate::error::{ApplyError, RevisionError, Rollback};
+use crate::{LogRecord, Output, UnverifiedRevision, config_maps, policy};
 
 /// An operation on the group's rollout state.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -62,7 +62,9 @@ pub enum RolloutEvent {
 /// The state of this Pod's part in the rollout.
 #[derive(Debug, Default)]
 pub(super) struct Rollout {
-    /// `None` until the cluster state is up to date.
+    /// Whether this Pod takes turns with a group.
+    has_joined: bool,
+    /// `None` until the latest revision is known. In a group, that revision must be up to date.
     member: Option<(MemberConfig, Member)>,
     /// The last report to the member.
     local: Local,
@@ -75,14 +77,18 @@ pub(super) struct Rollout {
     owner: Option<Owner>,
     /// The ID of the last request. A new member must not receive the response to its predecessor's request.
     request: u64,
-    /// The latest inputs after the debounce period, and their named ConfigMaps.
-    latest: Option<(Arc<Inputs>, ConfigMapSnapshot)>,
+    /// The annotations that were last compared with the member's ConfigMaps.
+    references: Option<Arc<References>>,
+    /// The latest named ConfigMaps, even if one of them was deleted.
+    latest: Option<SnapshotId>,
     /// The decisions that the configuration last received.
     grant: Grant,
-    /// A failure of the latest revision on this member that the state does not show yet.
+    /// The error with which this member left its previous revision, until the state shows it.
     failure: Option<(SnapshotId, RevisionError)>,
-    /// The unproven start of the previous container.
-    previous_start: Option<SnapshotId>,
+    /// The last rollback, for the status.
+    rollback: Option<Rollback>,
+    /// The record of the previous container.
+    previous: Option<UnverifiedRevision>,
     /// Whether the member has asked for a new container.
     wants_exit: bool,
     status: Arc<RolloutStatus>,
@@ -90,23 +96,40 @@ pub(super) struct Rollout {
 }
 
 impl Rollout {
-    /// Starts to watch the rollout state. Returns `None` if this Pod applies edits on its own.
-    pub(super) fn start(
+    /// Starts to watch the rollout state, if the settings require that. Returns whether this call started the watch.
+    pub(super) fn join(
+        &mut self,
         settings: &Settings,
         observed: &ObservedState,
-        previous_start: Option<SnapshotId>,
         outputs: &mut Vec<Output>,
-    ) -> Option<Rollout> {
-        settings.rollout_state_name()?;
+    ) -> bool {
+        if self.has_joined || settings.rollout_state_name().is_none() {
+            return false;
+        }
+        let Some(service) = settings.service.clone() else {
+            return false;
+        };
         outputs.push(Output::Rollout(RolloutRequest::Watch {
-            service: settings.service.clone()?,
+            service,
             group: settings.group.clone(),
             owner: observed.pod.as_ref().and_then(|pod| pod.owner.clone()),
         }));
-        Some(Rollout {
-            previous_start,
+        *self = Rollout {
+            has_joined: true,
+            previous: self.previous.take(),
             ..Rollout::default()
-        })
+        };
+        true
+    }
+
+    /// Keeps the record of the previous container for the member.
+    pub(super) fn continue_after(&mut self, previous: Option<UnverifiedRevision>) {
+        self.previous = previous;
+    }
+
+    /// Passes on a user's request to try the failed revision again.
+    pub(super) fn retry(&mut self, now: Duration, outputs: &mut Vec<Output>) {
+        self.send(protocol::Input::Retry, now, outputs);
     }
 
     fn member(&self) -> Option<&Member> {
@@ -117,9 +140,10 @@ impl Rollout {
         self.due
     }
 
-    /// Returns the ConfigMaps of a program that has never been healthy.
-    pub(super) fn unproven_start(&self) -> Option<SnapshotId> {
-        self.member().and_then(Member::unproven_start)
+    /// Returns the facts for the member of the next container, if it needs any.
+    pub(super) fn handover(&self, is_stopping: bool) -> Option<Handover> {
+        let handover = self.member()?.handover(is_stopping);
+        (handover != Handover::default()).then_some(handover)
     }
 
     /// Returns whether the changed Secrets and watched files may be loaded.
@@ -161,13 +185,15 @@ impl Rollout {
         }
     }
 
-    /// Requests a slot for a planned restart. Returns whether the restart may begin, or `None` without a member.
+    /// Requests a slot for a planned restart. Returns whether the restart may begin, or `None` without a group.
     pub(super) fn request_slot(
         &mut self,
         now: Duration,
         outputs: &mut Vec<Output>,
     ) -> Option<bool> {
-        self.member()?;
+        if !self.has_joined || self.member.is_none() {
+            return None;
+        }
         let local = Local {
             wants_restart: true,
             ..self.local.clone()
@@ -187,13 +213,17 @@ impl Rollout {
         outputs: &mut Vec<Output>,
     ) -> Option<configuration::Input> {
         let (now, state) = (facts.now(), facts.observed.state.as_ref()?);
-        if !configuration.is_live() {
+        let latest = configuration.latest()?;
+        if self.has_joined && !configuration.is_live() {
             return None;
         }
-        let is_new_member = self.follow_latest(configuration, state, facts);
+        let is_new_member = self.follow_names(configuration, latest, state, facts);
+        self.latest = Some(latest.config_maps.revision());
         let progress = configuration.progress();
-        self.report_peers(state, facts, outputs);
-        let local = self.local_report(configuration, facts, progress.as_ref(), wants_slot);
+        if self.has_joined {
+            self.report_peers(state, facts, outputs);
+        }
+        let local = self.local_report(configuration, latest, facts, progress.as_ref(), wants_slot);
         if is_new_member {
             self.local = local.clone();
             let inputs = [
@@ -210,42 +240,58 @@ impl Rollout {
         if self.due.is_some_and(|at| at <= now) {
             self.send(protocol::Input::Tick, now, outputs);
         }
-        self.next_grant(progress.map(|(_, judgment)| judgment))
+        let was_rolled_back = self.rollback().is_some();
+        let input = self.next_grant(progress.map(|(_, report)| report));
+        self.follow_rollback(latest);
+        if was_rolled_back && self.is_retrying() {
+            outputs.push(Output::Log(LogRecord::info("retrying the failed revision")));
+        }
+        input
     }
 
-    /// Records the latest ConfigMaps, and creates a member for their names. Returns whether it created one.
-    fn follow_latest(
+    /// Creates a member if the annotations name other ConfigMaps. Returns whether it created one.
+    fn follow_names(
         &mut self,
         configuration: &Configuration,
+        latest: &Revision,
         state: &ClusterState,
         facts: &Facts<'_>,
     ) -> bool {
-        let Some(latest) = configuration.latest() else {
+        // A member that is alone keeps its ConfigMaps until the new annotations have passed validation.
+        let written = configuration.written().map(|it| &it.inputs);
+        let inputs = match written.or(configuration.stable()) {
+            Some(inputs) if !self.has_joined => inputs,
+            _ => &latest.inputs,
+        };
+        let references = &inputs.sources.references;
+        if self.references.as_ref() == Some(references) {
             return false;
-        };
-        let snapshot = match &self.latest {
-            Some((previous, _)) if Arc::ptr_eq(previous, latest) => return false,
-            Some((previous, snapshot))
-                if config_maps::is_same(&previous.sources, &latest.sources) =>
-            {
-                snapshot.clone()
-            }
-            _ => config_maps::snapshot(&latest.sources),
-        };
-        self.latest = Some((Arc::clone(latest), snapshot));
-        let names = config_maps::names(&latest.sources.references);
+        }
+        self.references = Some(Arc::clone(references));
+        let names = config_maps::names(references);
         if matches!(&self.member, Some((config, _)) if config.config_maps == names) {
             return false;
         }
-        // The member must not adopt the ConfigMaps of other annotations.
-        let snapshot_of = |inputs: &Arc<Inputs>| {
-            let has_same_names = config_maps::names(&inputs.sources.references) == names;
-            has_same_names.then(|| config_maps::snapshot(&inputs.sources))
+        let own_copy = match configuration.stable() {
+            Some(stable) if config_maps::names(&stable.sources.references) == names => {
+                Some(config_maps::snapshot(&stable.sources))
+            }
+            _ => None,
+        };
+        let handover = match &self.previous {
+            Some(previous) if previous.image == configuration.image() => previous.handover,
+            _ => Handover::default(),
+        };
+        let scope = if self.has_joined {
+            Scope::Group
+        } else {
+            Scope::Alone {
+                rollback: configuration.settings().rollback
+                    && !configuration.is_task(facts.observed),
+                seed: policy::seed(&state.pod.uid),
+            }
         };
         self.local = Local {
-            running: configuration.selected().and_then(snapshot_of),
-            cached: configuration.target().and_then(snapshot_of),
-            previous_start: self.previous_start.take(),
             exit_cause: configuration::exit_cause(facts),
             ..Local::default()
         };
@@ -261,8 +307,9 @@ impl Rollout {
             },
             template_hash: state.pod.template_hash().map(TemplateHash::of),
             control: configuration.control(facts),
+            scope,
         };
-        self.member = Some((config.clone(), Member::new(config)));
+        self.member = Some((config.clone(), Member::new(config, own_copy, handover)));
         (self.peers, self.grant) = (None, Grant::default());
         self.request += 1;
         true
@@ -284,15 +331,19 @@ impl Rollout {
     fn local_report(
         &self,
         configuration: &Configuration,
+        latest: &Revision,
         facts: &Facts<'_>,
-        progress: Option<&(u64, Judgment)>,
+        progress: Option<&(u64, Report)>,
         wants_slot: bool,
     ) -> Local {
-        let latest = match &self.latest {
-            Some((inputs, snapshot)) if config_maps::exist(&inputs.sources, facts.observed) => {
-                Some(snapshot.clone())
-            }
-            _ => None,
+        // The member must not adopt the ConfigMaps of other annotations.
+        let written = configuration
+            .written()
+            .filter(|it| !self.has_joined || it.has_same_names(latest));
+        let is_known = if self.has_joined {
+            config_maps::exist(&latest.inputs.sources, facts.observed)
+        } else {
+            configuration.is_live()
         };
         let health = self.health(configuration, facts);
         // The health of a failing member does not show its restart.
@@ -301,15 +352,13 @@ impl Rollout {
             && health != Health::Starting;
         let (secrets, secret_changes) = configuration.secrets();
         Local {
-            latest,
-            previous_start: self.local.previous_start,
+            latest: is_known.then(|| latest.config_maps.clone()),
+            written: written.map(|it| it.config_maps.clone()),
             exit_cause: self.local.exit_cause.clone(),
             confirmed: configuration.confirmed(),
             secrets,
             secret_changes,
-            running: self.local.running.clone(),
-            cached: self.local.cached.clone(),
-            progress: progress.map(|(attempt, judgment)| (*attempt, to_progress(judgment))),
+            progress: progress.map(|(attempt, report)| (*attempt, to_progress(report))),
             health,
             wants_restart: wants_slot || is_restarting,
             leader: facts.leadership.leader_term().is_some(),
@@ -331,32 +380,22 @@ impl Rollout {
         }
     }
 
-    /// Returns the member's decisions if they have changed. `judgment` belongs to the previous permission.
-    fn next_grant(&mut self, judgment: Option<Judgment>) -> Option<configuration::Input> {
+    /// Returns the member's decisions if they have changed. `report` belongs to the previous permission.
+    fn next_grant(&mut self, report: Option<Report>) -> Option<configuration::Input> {
         let member = self.member()?;
-        let grant = Grant {
-            permission: member.permission().cloned(),
-            own_copy: member.own_copy().cloned(),
-            is_watching: member.is_watching(),
-        };
+        let grant = member.grant();
         if grant == self.grant {
             return None;
         }
-        let recorded = member.group().and_then(Group::failure);
-        let mut failure = recorded.map(|failure| RevisionError::InRollout {
-            pod: failure.pod.clone(),
-            reason: failure.reason.clone(),
-        });
         let previous = std::mem::replace(&mut self.grant, grant.clone()).permission;
         if previous != grant.permission {
             self.failure = None;
-            if let (Some(previous), Some(Judgment::Failed(error))) = (previous, judgment) {
-                self.failure = Some((previous.config_maps.revision(), error.clone()));
-                failure = Some(error);
+            if let (Some(previous), Some(Report::Failed(error))) = (previous, report) {
+                self.failure = Some((previous.config_maps.revision(), error));
             }
             self.refresh_status();
         }
-        Some(configuration::Input::Grant { grant, failure })
+        Some(configuration::Input::Grant(grant))
     }
 
     fn watch_update(&self) -> Option<RolloutWatchUpdate> {
@@ -382,7 +421,6 @@ impl Rollout {
         let Some((config, member)) = &mut self.member else {
             return;
         };
-        let status = Arc::make_mut(&mut self.status);
         for output in member.step(input, now) {
             outputs.push(match output {
                 protocol::Output::Request(request) => {
@@ -393,7 +431,9 @@ impl Rollout {
                         config_maps: config.config_maps.clone(),
                     })
                 }
-                protocol::Output::Event(event) => Output::Log(status.record(&event)),
+                protocol::Output::Event(event) => {
+                    Output::Log(Arc::make_mut(&mut self.status).record(&event))
+                }
                 protocol::Output::Exit => {
                     self.wants_exit = true;
                     continue;
@@ -405,12 +445,12 @@ impl Rollout {
     }
 }
 
-fn to_progress(judgment: &Judgment) -> Progress {
-    let error = match judgment {
-        Judgment::Applying => return Progress::Applying,
-        Judgment::Healthy => return Progress::Healthy,
-        Judgment::Verified => return Progress::Verified,
-        Judgment::Failed(error) => error,
+fn to_progress(report: &Report) -> Progress {
+    let error = match report {
+        Report::Applying => return Progress::Applying,
+        Report::Healthy => return Progress::Healthy,
+        Report::Verified => return Progress::Verified,
+        Report::Failed(error) => error,
     };
     let cause = match error {
         RevisionError::Reload(_) | RevisionError::Rejected(ApplyError::NeedsRestart) => {

@@ -3,6 +3,21 @@
 //! Each file calls only the files after it in this list: this file, `inputs`, `election`, `dispatch`, `blockers` and
 //! `views`. No component calls the service.
 
+/// Returns the `Facts` of a service. Unlike a method, it leaves the other fields free for a mutable borrow.
+macro_rules! facts {
+    ($service:ident) => {
+        $crate::configuration::Facts {
+            clocks: $service.clocks,
+            observed: $service.observer.observed(),
+            store: $service.observer.store(),
+            program: &$service.lifecycle,
+            leadership: &$service.leadership,
+            is_ending: $service.is_ending(),
+            is_loading: $service.is_loading(),
+        }
+    };
+}
+
 mod blockers;
 mod dispatch;
 mod election;
@@ -46,8 +61,7 @@ pub struct Service {
     pub(crate) configuration: Configuration,
     pub(crate) lifecycle: Lifecycle,
     pub(crate) leadership: Leadership,
-    /// `None` unless the members of the group take turns to apply an edit.
-    rollout: Option<Box<Rollout>>,
+    rollout: Box<Rollout>,
     restart_gate: RestartGate,
     suitability: SuitabilityHook,
     shutdown: ShutdownState,
@@ -77,7 +91,7 @@ impl Service {
             lifecycle: Lifecycle::new(policy(configuration.settings(), None, None)),
             configuration,
             leadership,
-            rollout: None,
+            rollout: Box::default(),
             restart_gate: RestartGate::default(),
             suitability: SuitabilityHook::default(),
             shutdown: ShutdownState::default(),
@@ -133,7 +147,7 @@ impl Service {
             self.configuration.next_deadline(),
             self.lifecycle.next_deadline(),
             leadership,
-            self.rollout.as_ref().and_then(|it| it.next_deadline()),
+            self.rollout.next_deadline(),
             self.restart_gate.next_deadline(),
             self.suitability.next_deadline(),
             self.shutdown.until(),
@@ -155,15 +169,10 @@ impl Service {
 
     /// Reports to the rollout, and passes its decisions to the configuration. Returns whether they have changed.
     fn advance_rollout(&mut self) -> bool {
-        let Some(mut rollout) = self.rollout.take() else {
-            return false;
-        };
-        let mut outputs = Vec::new();
-        let wants_slot = self.restart_gate.wants_slot();
-        let grant = rollout.advance(&self.configuration, &self.facts(), wants_slot, &mut outputs);
-        self.outputs.append(&mut outputs);
+        let (facts, wants_slot) = (facts!(self), self.restart_gate.wants_slot());
+        let rollout = &mut self.rollout;
+        let grant = rollout.advance(&self.configuration, &facts, wants_slot, &mut self.outputs);
         let (admits_secrets, wants_exit) = (rollout.may_load_secrets(), rollout.take_exit());
-        self.rollout = Some(rollout);
         if wants_exit && !self.facts().store.is_container_ready() {
             self.log(LogRecord::warn(
                 "the program is still unready after the rollback, ending the container",

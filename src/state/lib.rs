@@ -5,7 +5,6 @@
 //! objects produce a byte-identical `ClusterState`.
 
 mod binds;
-mod blob;
 pub mod cache;
 mod config_map;
 pub mod edit;
@@ -29,7 +28,6 @@ use std::fmt;
 use std::sync::Arc;
 
 pub use binds::{BoundGroup, BoundLeader};
-pub use blob::Blob;
 pub use cache::CachedState;
 pub use config_map::MAX_KEYS;
 pub use edit::Edit;
@@ -38,6 +36,7 @@ use k8s_openapi::api::apps::v1::{DaemonSet, Deployment, StatefulSet};
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{ConfigMap, Pod, Secret, Service};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
+pub use kubesup_rollout::Blob;
 use kubesup_rollout::WorkloadRef;
 use kubesup_settings::{Label, Settings};
 pub use members::{Member, Members, Names, peers, stable_id};

@@ -178,42 +178,6 @@ impl Sources {
         combined
     }
 
-    /// Returns a copy with the Secrets of `newer` and its references to Secrets. If a list names both kinds of objects,
-    /// the whole list changes with its Secrets, because the order sets the precedence.
-    #[must_use]
-    pub fn with_secrets_of(&self, newer: &Sources) -> Sources {
-        fn choose<T: Clone + PartialEq>(old: &[T], new: &[T], kind: fn(&T) -> Kind) -> Vec<T> {
-            let is_secret = |reference: &&T| kind(reference) == Kind::Secret;
-            let is_same = old
-                .iter()
-                .filter(is_secret)
-                .eq(new.iter().filter(is_secret));
-            if is_same { old } else { new }.to_vec()
-        }
-        let (old, new) = (&self.references, &newer.references);
-        let references = Arc::new(References {
-            secrets: new.secrets.clone(),
-            files: choose(&old.files, &new.files, |files| files.kind),
-            env: choose(&old.env, &new.env, |env| env.kind),
-            ..References::clone(old)
-        });
-        let kept = self.objects.iter().filter(|(part, _)| !part.is_secret());
-        let added = newer
-            .objects
-            .iter()
-            .filter(|(part, _)| part.is_secret() || !old.covers(part));
-        let objects = kept
-            .chain(added)
-            .filter(|(part, _)| references.covers(part));
-        Sources {
-            namespace: self.namespace.clone(),
-            objects: objects
-                .map(|(part, object)| (part.clone(), Arc::clone(object)))
-                .collect(),
-            references,
-        }
-    }
-
     /// Returns the objects that a label selects, by name.
     pub fn selected<'a>(
         &'a self,

@@ -383,7 +383,7 @@ mod tests {
             .expect("clearing a missing record succeeds");
         let record_unverified = UnverifiedRevision {
             pod: UID.into(),
-            exits: 1,
+            image: "demo:1".into(),
             ..UnverifiedRevision::default()
         };
         cache

@@ -319,7 +319,7 @@ fn restart_after_failed_reload_uses_applied_revision() {
     let record =
         || std::fs::read_to_string(cache_file.with_file_name("unverified")).unwrap_or_default();
     wait_until("the failure is recorded", record, |text| {
-        text.contains(r#""exits":2"#)
+        text.contains(r#""failed":["#)
     });
     let root = kill(kubesup, "cache/unverified");
 

@@ -335,12 +335,10 @@ fn restart_command_retries_rolled_back_edit() {
     let package = greeter();
     let kubesup = start(kubesup(&namespace, &package), "v1");
     edit(&namespace, "v2");
-    for output in ["v1\nv2\n", "v1\nv2\nv2\n"] {
-        kubesup.wait_printed(output);
-        kubesup.wait_ready();
-        kill_program(&kubesup);
-    }
-    kubesup.wait_printed("v1\nv2\nv2\nv1\n");
+    kubesup.wait_printed("v1\nv2\n");
+    kubesup.wait_ready();
+    kill_program(&kubesup);
+    kubesup.wait_printed("v1\nv2\nv1\n");
     kubesup.wait_ready();
 
     let restart = kubesup.run_subcommand(&["restart"]);
@@ -351,26 +349,6 @@ fn restart_command_retries_rolled_back_edit() {
         let output = kubesup.output();
         output.ends_with("v1\nv2\n").then_some(()).ok_or(output)
     });
-}
-
-#[test]
-#[ignore = "needs an API server: run make test"]
-fn unrelated_edits_do_not_retry_failed_edit() {
-    let namespace = namespace(json!({"kubesup.dev/config": "demo-config,numbers"}));
-    namespace.config_map("numbers", json!({"server.port": "1"}));
-    let package = greeter();
-    let kubesup = start(kubesup(&namespace, &package), "v1");
-    edit(&namespace, "bad");
-    let mut expected = "v1\nbad\nbad\nv1\n".to_owned();
-    kubesup.wait_printed(&expected);
-
-    for port in ["2", "3"] {
-        namespace.config_map("numbers", json!({"server.port": port}));
-        expected += "v1\n";
-        kubesup.wait_printed(&expected);
-        let file = kubesup.read("config/app.conf");
-        assert_eq!(file, format!("greeting=v1\nport={port}\n"));
-    }
 }
 
 #[test]

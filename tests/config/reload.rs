@@ -82,7 +82,7 @@ fn each_edit_signals_only_main_process_once() {
 }
 
 #[test]
-fn program_without_handler_exits_and_starts_with_edit() {
+fn program_without_handler_exits_and_rolls_back() {
     let dir = demo_package();
     dir.write(
         "hooks/run",
@@ -91,7 +91,8 @@ fn program_without_handler_exits_and_starts_with_edit() {
     let kubesup = local(&dir).flag("--reconfigure", "signal:HUP").start();
     kubesup.wait_printed("greeting=one\n");
     configure(&dir, "two");
-    kubesup.wait_printed("greeting=one\ngreeting=two\n");
+    kubesup.wait_printed("greeting=one\ngreeting=one\n");
+    kubesup.wait_readyz("SIGHUP");
     kubesup.wait_ready();
 }
 
@@ -223,6 +224,8 @@ fn failing_endpoint_is_reported_and_retried() {
     let dir = demo_package();
     let kubesup = local(&dir)
         .flag("--reconfigure", &format!("http://:{port}/-/reload"))
+        // Otherwise, the second failure would roll the edit back.
+        .flag("--rollback", "false")
         .start();
     kubesup.wait_ready();
     let pid = kubesup.main_pid();

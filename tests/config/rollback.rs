@@ -114,12 +114,12 @@ fn crash_after_failed_reload_restarts_with_applied_revision() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn revision_rolls_back_after_two_failed_starts() {
+fn revision_rolls_back_after_failed_start() {
     let namespace = namespace();
     let package = package();
     let kubesup = start(namespace.kubesup(), &package);
     namespace.config_map(CONFIG, json!({"greeting": "bad"}));
-    kubesup.wait_printed("greeting=old\nrefused\nrefused\ngreeting=old\n");
+    kubesup.wait_printed("greeting=old\nrefused\ngreeting=old\n");
     kubesup.wait_ready();
     let report = kubesup.wait_readyz("[-]config failed (informational): revision ");
     assert!(
@@ -136,6 +136,6 @@ fn revision_rolls_back_after_two_failed_starts() {
     wait_for_warning(&namespace, "; rolling back to revision ");
 
     namespace.config_map(CONFIG, json!({"greeting": "mended"}));
-    kubesup.wait_printed("greeting=old\nrefused\nrefused\ngreeting=old\ngreeting=mended\n");
+    kubesup.wait_printed("greeting=old\nrefused\ngreeting=old\ngreeting=mended\n");
     kubesup.wait_readyz("[+]config ok");
 }

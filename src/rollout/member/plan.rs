@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use super::{Attempt, CHECK_DELAY, ContainerHistory, Member, RELEASE_DELAY, Reason};
+use super::{Attempt, Baseline, CHECK_DELAY, ContainerHistory, Member, RELEASE_DELAY};
 use crate::client::Write;
 use crate::{
     Canary, Cause, ConfigMapSnapshot, Control, Event, Group, MAX_MEMBERS, MAX_SNAPSHOT_BYTES,
-    Outcome, Progress, Row, Secrets, Slot, SnapshotId, StableTemplate, Stage, State,
+    Outcome, Row, Secrets, Slot, SnapshotId, StableTemplate, Stage, State,
 };
 
 impl Member {
@@ -139,7 +139,8 @@ impl Member {
         }
         group.workload = Some(workload.reference.clone());
         // A Pod that is still starting would follow the failed target as soon as the failure is lifted.
-        let is_starting = self.since.ready.is_none() || self.roster.available() < workload.replicas;
+        let is_starting =
+            self.ready_since().is_none() || self.roster.available() < workload.replicas;
         if workload.update.is_some() || (is_starting && group.failure().is_some()) {
             return false;
         }
@@ -179,7 +180,7 @@ impl Member {
             .rows
             .values()
             .all(|row| row.template_hash == Some(hash));
-        if !is_common || self.permitted() != Some(group.stable) || self.since.ready.is_none() {
+        if !is_common || self.permitted() != Some(group.stable) || self.ready_since().is_none() {
             return;
         }
         let id = match (workload.update, self.template) {
@@ -192,14 +193,15 @@ impl Member {
 
     /// Records that the target works on this member.
     fn report_result(&self, group: &mut Group, now: Duration) {
-        let Some(attempt) = &self.attempt else {
+        let Some(attempt) = self.state.attempt() else {
             return;
         };
-        if attempt.revision() != group.target || self.since.ready.is_none() {
+        if attempt.revision() != group.target || self.ready_since().is_none() {
             return;
         }
         let is_verified = self.has_passed_window(now);
-        let is_repaired = attempt.was_down && self.is_canary(group);
+        let was_down = self.baseline == Baseline::Down;
+        let is_repaired = was_down && self.is_canary(group);
         match group.stage {
             Stage::Canary | Stage::Repairing if is_verified && !self.is_workload_updating() => {
                 (group.stage, group.canary) = (Stage::Proven, None);
@@ -212,7 +214,7 @@ impl Member {
                     was_down: false,
                 });
             }
-            Stage::Failed(_) if attempt.was_down && attempt.reason == Reason::Retry => {
+            Stage::Failed(_) if was_down && self.state.is_retrying() => {
                 group.stage = Stage::Repairing;
                 group.canary = Some(Canary {
                     pod: self.config.id,
@@ -225,7 +227,7 @@ impl Member {
 
     /// Joins the group, and claims, keeps or frees this member's slot.
     fn update_row(&self, group: &mut Group, now: Duration) {
-        let (me, Some(attempt)) = (self.config.id, &self.attempt) else {
+        let (me, Some(attempt)) = (self.config.id, self.state.attempt()) else {
             return;
         };
         let old = group.rows.get(&me).copied();
@@ -244,9 +246,9 @@ impl Member {
         let is_delivered = group.stage == Stage::Delivered && revision == group.target;
         let is_own_copy = self.is_own_copy(revision) || revision == group.stable || is_delivered;
         let is_witness = if revision == attempt.revision() {
-            attempt.is_witness()
+            self.is_witness()
         } else {
-            !self.was_down()
+            self.next_baseline() == Baseline::Working
         };
         let outcome = if self.is_broken_by_secret(group, old) {
             Outcome::Broken
@@ -279,8 +281,8 @@ impl Member {
 
     /// Returns the permitted revision, unless it was rejected and the program still has the previous files.
     fn revision_on_disk(&self, attempt: &Attempt) -> SnapshotId {
-        match (self.progress(), &attempt.previous) {
-            (Some(Progress::Failed(Cause::Rejected, _)), Some(previous)) => previous.revision(),
+        match (self.cause(), self.written()) {
+            (Some(Cause::Rejected), Some(written)) => written,
             _ => attempt.revision(),
         }
     }
@@ -292,9 +294,9 @@ impl Member {
         }
         let canary = Some(Canary {
             pod: self.config.id,
-            was_down: self.was_down(),
+            was_down: self.next_baseline() == Baseline::Down,
         });
-        if self.wants_retry(group, now) {
+        if group.failure().is_some() && self.wants_retry(now) {
             let is_taken = group.canary.is_some_and(|other| {
                 let row = group.rows.get(&other.pod);
                 other.pod != self.config.id
@@ -314,8 +316,7 @@ impl Member {
             return Some((group.target, slot));
         }
         let goal = self.goal()?.revision();
-        let is_retrying =
-            self.attempt.as_ref()?.reason == Reason::Retry && group.failure().is_some();
+        let is_retrying = self.state.is_retrying() && group.failure().is_some();
         if self.history == ContainerHistory::New || self.permitted() == Some(goal) || is_retrying {
             return None;
         }
@@ -331,8 +332,7 @@ impl Member {
         if !self.has_room(group) || (slot == Slot::Restart && !self.can_spare(group)) {
             return None;
         }
-        if self.is_own_copy(goal) || self.latest() != Some(goal) {
-            // This is a return from a failed or reverted edit.
+        if self.is_return(goal) {
             return Some((goal, slot));
         }
         if goal != group.target
@@ -375,10 +375,10 @@ impl Member {
 
     /// Returns the slot that this member should have if it keeps its revision. `held` is its current slot.
     fn next_slot(&self, group: &Group, held: Option<Slot>, now: Duration) -> Option<Slot> {
-        let (attempt, settings) = (self.attempt.as_ref()?, self.config.settings);
+        let (attempt, settings) = (self.state.attempt()?, self.config.settings);
         // These slots can exceed the budget. They stop the other members until this member works again.
         let is_recovering =
-            attempt.is_recovering() && now < attempt.since.saturating_add(settings.timeout);
+            self.state.is_returning() && now < attempt.since.saturating_add(settings.timeout);
         if self.local.wants_restart && (is_recovering || self.may_claim_restart(group, held, now)) {
             return Some(Slot::Restart);
         }
@@ -392,7 +392,7 @@ impl Member {
         let is_useless = held == Some(Slot::Reload)
             && attempt.since + CHECK_DELAY <= now
             && self.local.wants_restart
-            && self.since.ready.is_none();
+            && self.ready_since().is_none();
         if is_useless || self.is_finished(group, held?, now) {
             return None;
         }
@@ -403,7 +403,7 @@ impl Member {
         if held == Some(Slot::Restart) && !self.client.has_released() {
             return true;
         }
-        let is_for_secret = self.local.secrets == Secrets::Loading && self.since.ready.is_some();
+        let is_for_secret = self.local.secrets == Secrets::Loading && self.ready_since().is_some();
         if held == Some(Slot::Reload) && self.can_spare(group) && !is_for_secret {
             return true;
         }
@@ -433,29 +433,25 @@ impl Member {
             // The floor stops the other members, and the slot would also delay their rollbacks and restarts.
             return !self.local.wants_restart;
         }
-        let was_working = self.since.slot.is_some_and(|(_, was_down)| !was_down);
-        if (was_working && self.local.secrets == Secrets::Loading) || self.awaits_secret_slot(group)
+        if (self.worked_before_slot() && self.local.secrets == Secrets::Loading)
+            || self.awaits_secret_slot(group)
         {
             return false;
         }
         let has_elapsed = |since: Duration, delay| since.saturating_add(delay) <= now;
         if self
-            .since
-            .ready
+            .ready_since()
             .is_some_and(|at| has_elapsed(at, self.min_ready()))
         {
             return true;
         }
-        let cause = match self.progress() {
-            Some(Progress::Failed(cause, _)) => Some(*cause),
-            _ => None,
-        };
+        let cause = self.cause();
         match self.since.slot {
             _ if cause == Some(Cause::Rejected) && slot == Slot::Reload => true,
             // A program that cannot start would otherwise keep the slot of its previous container.
-            _ if self.history == ContainerHistory::New && self.last_exit().is_some() => true,
+            _ if self.history == ContainerHistory::New && self.failed_start.is_some() => true,
             // A member that was already down may never recover.
-            Some((since, true)) => {
+            Some(since) if self.baseline == Baseline::Down => {
                 let awaits_restart = slot == Slot::Restart && self.history > ContainerHistory::New;
                 (cause.is_some() && !awaits_restart)
                     || has_elapsed(since, self.config.settings.stability_window)
@@ -486,7 +482,7 @@ impl Member {
             && common != group.stable
             && common != group.target
             && self.permitted() == Some(common)
-            && self.since.ready.is_some()
+            && self.ready_since().is_some()
             && group.rows.values().all(|row| row.is_own_copy)
             && group.has_outcome(common, Outcome::Confirmed)
         {
@@ -504,7 +500,7 @@ impl Member {
         let is_running = group.rows.iter().all(|(id, row)| {
             row.slot.is_none() && (!row.exit_fails || self.roster.is_available(*id))
         });
-        if self.permitted() != Some(group.target) || self.since.ready.is_none() {
+        if self.permitted() != Some(group.target) || self.ready_since().is_none() {
             return;
         }
         let has_ended = match group.stage {

@@ -5,8 +5,8 @@
 
 use std::time::Duration;
 
-use super::{ContainerHistory, Member, RELEASE_DELAY, track};
-use crate::{Cause, Control, Group, Health, Outcome, Row, Secrets, Stage, Update};
+use super::{ContainerHistory, Member, RELEASE_DELAY};
+use crate::{Control, Group, Health, Outcome, Row, Secrets, Stage, Update};
 
 impl Member {
     /// Returns whether the change in [`Secrets::Waiting`] may be loaded.
@@ -67,8 +67,7 @@ impl Member {
 
     /// Returns whether the program worked until it loaded a Secret. `old` is this member's row in the state.
     pub(super) fn is_broken_by_secret(&self, group: &Group, old: Option<Row>) -> bool {
-        let was_working = self.since.slot.is_some_and(|(_, was_down)| !was_down);
-        let breaks_now = was_working
+        let breaks_now = self.worked_before_slot()
             && self.local.secrets == Secrets::Loading
             && self.local.health == Health::Failing;
         let was_broken = old.is_some_and(|row| row.outcome == Outcome::Broken);
@@ -86,50 +85,5 @@ impl Member {
         } else if !self.is_stopped(group) && group.rows.values().all(|row| row.slot.is_none()) {
             group.secret_floor = None;
         }
-    }
-
-    pub(super) fn track_secrets(&mut self, now: Duration) {
-        track(
-            &mut self.since.secrets,
-            self.local.secrets != Secrets::Settled,
-            now,
-        );
-        let failed = self
-            .group()
-            .filter(|it| it.failure().is_some())
-            .map(|it| it.target);
-        self.secrets_at_failure = match (failed, self.secrets_at_failure) {
-            (Some(target), Some((previous, changes))) if target == previous => {
-                Some((target, changes))
-            }
-            (target, _) => target.map(|target| (target, self.local.secret_changes)),
-        };
-    }
-
-    /// Gives a rejected or refused target another canary if a Secret has changed since the failure. Returns whether it did.
-    pub(super) fn retry_after_secret(&self, group: &mut Group) -> bool {
-        let (Some(failure), Some((target, changes))) = (group.failure(), self.secrets_at_failure)
-        else {
-            return false;
-        };
-        // A harmful edit would fail requests again at every renewal of a certificate.
-        if matches!(failure.cause, Cause::Exit | Cause::Health) {
-            return false;
-        }
-        // The kubelet updates each Pod at another time, and one change must cause only one retry.
-        let mut peers = self.roster.peers().iter();
-        let is_responsible = if peers.any(|peer| peer.name == failure.pod) {
-            failure.pod == self.config.name
-        } else {
-            self.roster
-                .peers()
-                .iter()
-                .all(|peer| peer.name <= self.config.name)
-        };
-        if !is_responsible || target != group.target || changes == self.local.secret_changes {
-            return false;
-        }
-        group.begin();
-        true
     }
 }

@@ -60,7 +60,7 @@ fn revision_hash_never_changes() {
 fn snapshot_round_trips_and_detects_damage() {
     let mut contents = snapshot("").contents().clone();
     contents.insert("empty".into(), [].into());
-    contents.insert("binary".into(), [("k".into(), [0, 255].into())].into());
+    contents.insert("binary".into(), [("k".into(), vec![0, 255].into())].into());
     let original = ConfigMapSnapshot::new(contents);
     let (bytes, revision) = (original.encode(), original.revision());
     assert_eq!(bytes.len(), original.size());

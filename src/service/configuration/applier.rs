@@ -185,12 +185,6 @@ impl Applier {
         self.failed.as_ref()?.error.as_ref()
     }
 
-    /// Returns whether the selected revision failed in a way that a retry cannot fix.
-    pub(crate) fn cannot_render(&self) -> bool {
-        let failed = self.failed.as_ref();
-        failed.is_some_and(|failed| failed.retry_at.is_none() && failed.error.is_some())
-    }
-
     /// Returns how often this update has failed before.
     pub(crate) fn failures(&self, update: &DiskUpdate) -> u32 {
         match &update.candidate {

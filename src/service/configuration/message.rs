@@ -6,12 +6,12 @@ use std::time::Duration;
 use kubesup_lifecycle::{Command, Delivery, Event, Files, Lifecycle};
 use kubesup_render::package::redaction::Secrets;
 use kubesup_render::package::{BasePackage, UserToml};
-use kubesup_rollout::{ConfigMapSnapshot, Permission};
-use kubesup_state::{ClusterState, ObservedState, Store};
+use kubesup_rollout::Grant;
+use kubesup_state::{ClusterState, ObservedState, RevisionId, Store};
 
 use super::ProbeResults;
 use crate::cache::PreviousContainer;
-use crate::error::{ApplyError, DiskError, RevisionError, Rollback};
+use crate::error::{ApplyError, DiskError};
 use crate::leadership::Leadership;
 use crate::request::{RenderResult, Request};
 use crate::snapshot::RevisionInfo;
@@ -43,17 +43,6 @@ impl Facts<'_> {
     }
 }
 
-/// The rollout's decisions about the named ConfigMaps.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub(crate) struct Grant {
-    /// The ConfigMaps that must be on disk. `None` until the member has decided.
-    pub(crate) permission: Option<Permission>,
-    /// The ConfigMaps that this member returns to after a failure.
-    pub(crate) own_copy: Option<ConfigMapSnapshot>,
-    /// Whether the program must be checked often, because the rollout is incomplete or waits for this member.
-    pub(crate) is_watching: bool,
-}
-
 /// An event that the configuration lifecycle handles.
 #[derive(Debug)]
 pub(crate) enum Input {
@@ -71,14 +60,8 @@ pub(crate) enum Input {
     Drifted(Vec<String>),
     /// A user asked for a new render, and `user.toml` was read again.
     Rescanned(UserToml),
-    /// A user asked to try all failed and rejected changes again.
-    Retry,
-    /// The rollout's decisions changed. The first grant puts the named ConfigMaps under the rollout's control.
-    /// `failure` is the failure that the rollout knows about, on this member or another.
-    Grant {
-        grant: Grant,
-        failure: Option<RevisionError>,
-    },
+    /// The member's decisions changed.
+    Grant(Grant),
     /// The rollout lets this member load its changed Secrets and watched files.
     AdmitSecrets,
     /// The response to [`Output::Probe`].
@@ -136,7 +119,10 @@ pub(crate) enum Output {
     /// An update was accepted or rejected.
     Concluded(Box<Conclusion>),
     /// A rollback has begun.
-    RolledBack(Box<Rollback>),
+    RolledBack {
+        failed: RevisionId,
+        target: RevisionId,
+    },
     /// The files on disk have a new leader, which affects the program.
     LeaderChanged,
     /// The current configuration changed, other than for a demotion.

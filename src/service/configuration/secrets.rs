@@ -48,7 +48,7 @@ impl Configuration {
             && !self.revisions.has_new_candidate();
         if self.admission == Admission::Delivering
             && is_written
-            && let Some(at) = super::verdicts::reloaded_at(facts)
+            && let Some(at) = super::verification::reloaded_at(facts)
         {
             self.admission = Admission::Checking(at);
             self.outputs.push(Output::CheckHealth);

@@ -5,7 +5,6 @@ use std::time::Duration;
 use k8s_openapi::api::core::v1::{ContainerStateTerminated, ContainerStatus};
 use kubesup_lifecycle::Lifecycle;
 use kubesup_render::package::{BasePackage, binds};
-use kubesup_settings::signal::KILL;
 use kubesup_settings::{BindingMode, Hook, Settings};
 use kubesup_state::ClusterState;
 
@@ -197,12 +196,6 @@ fn container_status<'a>(facts: &Facts<'a>) -> Option<&'a ContainerStatus> {
 
 fn is_oom_kill(ended: &ContainerStateTerminated) -> bool {
     ended.reason.as_deref() == Some("OOMKilled")
-}
-
-/// Returns whether the kubelet reports that a SIGKILL other than an OOM kill ended the previous container.
-pub(super) fn was_killed(facts: &Facts<'_>) -> bool {
-    let last = container_status(facts).and_then(|own| own.last_state.as_ref()?.terminated.as_ref());
-    last.is_some_and(|last| last.exit_code == 128 + KILL && !is_oom_kill(last))
 }
 
 /// Returns the likely cause of the previous container's exit, such as `it was OOM-killed`.

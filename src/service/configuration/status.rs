@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kubesup_lifecycle::status::{Condition, Phase};
+use kubesup_lifecycle::status::Condition;
 use kubesup_lifecycle::{Files, Verification};
 use kubesup_render::package::{BasePackage, binds};
 use kubesup_rollout::{Control, SnapshotId};
@@ -16,10 +16,9 @@ use super::applier::DiskUpdate;
 use super::message::Facts;
 use super::revisions::Revision;
 use super::start_gate::StartGate;
-use super::verifier::{Judgment, ProgramState, STARTUP_TIMEOUT};
+use super::verifier::{ProgramState, Report, STARTUP_TIMEOUT};
 use super::{Configuration, Demotion, schedule};
-use crate::cache::UnverifiedRevision;
-use crate::error::{ApplyError, RevisionError, Rollback};
+use crate::error::{ApplyError, RevisionError};
 use crate::snapshot::{CurrentConfig, RevisionInfo, RevisionStages};
 
 /// The time that a verdict of the kubelet needs to reach the EndpointSlices.
@@ -147,16 +146,6 @@ impl Configuration {
         })
     }
 
-    /// Returns the changes that are rolled back.
-    pub(crate) fn rollbacks(&self) -> impl Iterator<Item = &Rollback> {
-        self.revisions.rollbacks()
-    }
-
-    /// Returns whether a failed change is being tried again.
-    pub(crate) fn is_retrying(&self) -> bool {
-        self.revisions.is_retrying()
-    }
-
     /// Returns the errors that keep a revision from the disk. Errors can repeat.
     pub(crate) fn errors(&self) -> impl Iterator<Item = &ApplyError> {
         self.revisions.errors().chain(self.applier.error())
@@ -185,19 +174,19 @@ impl Configuration {
             .filter(|_| self.applier.failures(update) == 0)
     }
 
-    /// Returns the latest inputs after the debounce period, whether or not they are valid or permitted.
-    pub(crate) fn latest(&self) -> Option<&Arc<Inputs>> {
-        self.revisions.latest().map(|latest| &latest.inputs)
+    /// Returns the latest revision after the debounce period, whether or not it is valid or permitted.
+    pub(crate) fn latest(&self) -> Option<&Revision> {
+        self.revisions.latest()
     }
 
-    /// Returns the inputs that must be on disk.
-    pub(crate) fn selected(&self) -> Option<&Arc<Inputs>> {
-        self.revisions.selected().map(|selected| &selected.inputs)
+    /// Returns the revision on disk.
+    pub(crate) fn written(&self) -> Option<&Revision> {
+        self.applier.written().map(|update| &update.revision)
     }
 
-    /// Returns the rollback target, which comes from the cache until this container has its own.
-    pub(crate) fn target(&self) -> Option<&Arc<Inputs>> {
-        self.revisions.target_inputs()
+    /// Returns the stable revision, which comes from the cache until this container has its own.
+    pub(crate) fn stable(&self) -> Option<&Arc<Inputs>> {
+        self.revisions.stable_inputs()
     }
 
     /// Returns whether the ConfigMaps that the rollout permits are on disk.
@@ -207,21 +196,24 @@ impl Configuration {
     }
 
     /// Returns the number of the rollout's current attempt, and its result so far.
-    pub(crate) fn progress(&self) -> Option<(u64, Judgment)> {
+    pub(crate) fn progress(&self) -> Option<(u64, Report)> {
         let attempt = self.revisions.permission()?.attempt;
         let selected = self.revisions.selected();
         let rejection = if self.has_permitted_files() {
             None
         } else if selected.is_some_and(|selected| self.revisions.is_permitted(selected)) {
-            self.applier.error()
+            // The applier repeats a rollback after a temporary error.
+            self.applier
+                .error()
+                .filter(|error| !error.is_temporary() || self.written().is_none())
         } else {
             self.revisions.config_map_error()
         };
-        let judgment = match rejection {
-            Some(error) => Judgment::Failed(RevisionError::Rejected(error.clone())),
-            None => self.verifier.judgment(),
+        let report = match rejection {
+            Some(error) => Report::Failed(RevisionError::Rejected(error.clone())),
+            None => self.verifier.report(),
         };
-        Some((attempt, judgment))
+        Some((attempt, report))
     }
 
     /// Returns whether the program is unhealthy, keeps exiting, or has no valid configuration to start with.
@@ -229,45 +221,25 @@ impl Configuration {
         let threshold = self.current.settings().health_check_threshold;
         let is_unhealthy =
             matches!(facts.program.condition(), Condition::Failing(count) if count >= threshold);
-        let cannot_start = self.applier.written().is_none()
-            && (self.revisions.has_failures() || self.errors().next().is_some());
+        let cannot_start = self.applier.written().is_none() && self.errors().next().is_some();
         is_unhealthy || cannot_start || self.verifier.state() == ProgramState::Failing
-    }
-
-    /// Returns the state of the program for retries. A revision that cannot be rendered does not work either.
-    pub(super) fn program_state(&self) -> ProgramState {
-        let both = self.applier.written().zip(self.revisions.selected());
-        if both.is_some_and(|(written, selected)| written.revision.has_same_content(selected)) {
-            self.verifier.state()
-        } else if self.applier.cannot_render()
-            && !schedule::is_rolling_back(&self.revisions, &self.applier)
-        {
-            ProgramState::Failing
-        } else {
-            ProgramState::Undecided
-        }
-    }
-
-    /// Returns whether a failure makes `Revisions` select another revision.
-    pub(super) fn can_roll_back(&self) -> bool {
-        self.revisions.can_roll_back() && self.current.settings().rollback
     }
 
     /// Returns how the verification affects the lifecycle.
     pub(crate) fn verification(&self, facts: &Facts<'_>) -> Verification {
         let is_frozen = self.is_frozen(facts);
         let is_decided =
-            self.verifier.is_verified() || self.program_state() == ProgramState::Failing;
-        // If the rollout keeps the ConfigMaps after the first exit, no rollback follows the next one either.
-        let rollout_may_return = self.revisions.has_left_own_copy() && !self.verifier.has_exited();
+            self.verifier.is_verified() || self.verifier.state() == ProgramState::Failing;
+        // If the member keeps the ConfigMaps after the first exit, no rollback follows the next one either.
+        let can_roll_back = self.revisions.may_return() && !self.verifier.has_exited();
         let is_labeled = self.current.settings().injection.is_some();
         Verification {
             checks_often: (!is_decided && !is_frozen) || self.revisions.is_watched(),
             is_container_ready: (is_labeled && self.revisions.has_rollout())
                 .then(|| facts.store.is_container_ready()),
-            can_roll_back: self.can_roll_back() || rollout_may_return,
+            can_roll_back,
             is_rolling_back: !is_frozen
-                && (self.rollout_failure.is_some()
+                && (self.revisions.due_rollback().is_some()
                     || schedule::is_rolling_back(&self.revisions, &self.applier)),
         }
     }
@@ -343,27 +315,15 @@ impl Configuration {
         is_confirmed.then_some(self.revisions.permission()?.config_maps.revision())
     }
 
-    /// Returns the cluster state on disk, and the rollback target if it differs, once the program has been healthy.
+    /// Returns the cluster state on disk, and the stable revision if it differs, once the program has been healthy.
     pub(crate) fn cacheable(&self) -> Option<(&Arc<ClusterState>, Option<&Arc<Inputs>>)> {
-        let (written, target) = (self.applier.written()?, self.revisions.target()?);
-        let differs = target.id() != written.revision.id();
-        Some((&written.cluster_state, differs.then_some(&target.inputs)))
+        let (written, stable) = (self.applier.written()?, self.revisions.stable()?);
+        let differs = stable.id() != written.revision.id();
+        Some((&written.cluster_state, differs.then_some(&stable.inputs)))
     }
 
-    /// Returns the failure counts that the next container needs if this container ends now.
-    pub(crate) fn unverified(&self, facts: &Facts<'_>) -> Option<UnverifiedRevision> {
-        let (revision, attempts) = self.revisions.attempts()?;
-        let phase = facts.program.status().phase;
-        let is_running =
-            matches!(phase, Phase::Initializing | Phase::Running) && !self.is_frozen(facts);
-        Some(UnverifiedRevision {
-            pod: facts.observed.pod.as_ref()?.uid.clone(),
-            image: self.startup.image().to_owned(),
-            revision: revision.id().clone(),
-            exits: self.verifier.exits(is_running),
-            attempts: attempts.count,
-            is_failed: attempts.is_failed,
-            unproven_start: None,
-        })
+    /// Returns the image that this container started with.
+    pub(crate) fn image(&self) -> &str {
+        self.startup.image()
     }
 }

@@ -16,7 +16,7 @@ use super::startup::{EX_CONFIG, FirstCheck};
 use super::{Configuration, Demotion};
 use crate::error::{ApplyError, DiskError};
 use crate::request::{Purpose, RenderResult, Request};
-use crate::{LogRecord, Write, WriteError, WriteReport, policy, startup_log};
+use crate::{LogRecord, Write, WriteError, WriteReport, startup_log};
 
 impl Configuration {
     /// Cancels the running render or check. Its update is repeated later.
@@ -228,7 +228,7 @@ impl Configuration {
     fn defer_first_check(&mut self, update: &DiskUpdate, write: &Write) -> bool {
         let is_last_resort = match update.candidate {
             // A revision from the cache can start the program instead.
-            Some(_) => self.revisions.target().is_none(),
+            Some(_) => self.revisions.stable().is_none(),
             None => self.startup.first_check() == FirstCheck::Normal,
         };
         is_last_resort
@@ -328,8 +328,11 @@ impl Configuration {
             previous.and_then(DiskUpdate::leader) != Some(leader)
                 && (leader.is_self || self.applier.files() != files)
         });
+        if self.restarts_window(&update.revision) {
+            self.verifier.begin();
+        }
         if let Some(candidate) = &update.candidate {
-            self.select(candidate, &update.revision);
+            self.revisions.accept(candidate, update.revision.clone());
         }
         if self.applier.files() != files {
             self.copies.changed();
@@ -371,16 +374,14 @@ impl Configuration {
         self.deliver(update, kind, is_installed);
     }
 
-    /// Selects a candidate whose files are on disk, and begins to verify it.
-    fn select(&mut self, candidate: &Candidate, revision: &Revision) {
-        let before = self.revisions.selected();
-        let is_new = before.is_none_or(|before| !before.has_same_content(revision));
-        let is_retry = self.revisions.accept(candidate, revision.clone());
-        // Frequent Secret renewals must not keep an edit unverified.
-        let continues = candidate.has_only_secrets() && !self.verifier.is_verified();
-        if is_new && !continues && self.startup.gate() == StartGate::Open {
-            self.verifier.begin(is_retry);
-        }
+    /// Returns whether writing this revision begins a new stability window.
+    fn restarts_window(&self, revision: &Revision) -> bool {
+        let Some(before) = self.applier.written().map(|it| &it.revision) else {
+            return false;
+        };
+        // Frequent changes to other parts, such as Secret renewals, must not keep an edit unverified.
+        before.config_maps != revision.config_maps
+            || (self.verifier.is_verified() && !before.has_same_content(revision))
     }
 
     /// Tells the verifier which attempt the rollout permits, and whether its ConfigMaps are on disk.
@@ -403,8 +404,7 @@ impl Configuration {
     /// Updates the start gate after a write. Returns whether the program can have the files.
     fn open_gate(&mut self, update: &DiskUpdate, facts: &Facts<'_>) -> bool {
         self.outputs.push(Output::Accepted);
-        self.revisions
-            .seed(policy::seed(&update.cluster_state.pod.uid));
+
         // The leader is unknown during an offline start, so the program runs without a leader.
         let has_leader =
             facts.is_offline() || !facts.leadership.participates() || update.leader().is_some();

@@ -1,8 +1,6 @@
-//! Decides whether the program works with the selected revision. No other module judges a failure.
+//! Reports the program's exits, reloads and health with the files on disk.
 //!
-//! The same observations lead to two results. A [`Verdict`] makes `Revisions` keep or roll back a change, so it needs
-//! enough evidence against that change. A [`Judgment`] lists the facts about the rollout's current attempt, and the
-//! rollout decides whether they count.
+//! A [`Report`] contains only facts. `kubesup_rollout::Member` decides whether an error counts against a revision.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,21 +8,20 @@ use std::time::Duration;
 use kubesup_lifecycle::status::Condition;
 use kubesup_lifecycle::{Lifecycle, ReloadError};
 
-use crate::cache::{FailureCounts, UnverifiedRevision};
 use crate::error::RevisionError;
 
-/// The number of program exits within the stability window that causes a rollback.
+/// The number of program exits within the stability window after which the program is failing.
 ///
 /// A single exit can have another cause, such as an external SIGKILL.
 const MAX_EXITS: u32 = 2;
 
-/// The number of failed reloads that fails an attempt of a rollout.
+/// The number of failed reloads after which the program has refused a change.
 ///
 /// A single failure can have another cause, such as a program that is busy. A missing confirmation counts
 /// immediately, because the program has had the whole timeout.
 const MAX_RELOAD_FAILURES: u32 = 2;
 
-/// The time after a reload without a result before a health check counts for the rollout's attempt.
+/// The time after a reload without a result before a health check counts for the member's attempt.
 ///
 /// The program responds with its previous configuration until it handles the signal or notices the files. Most
 /// programs have then reloaded or exited.
@@ -48,26 +45,9 @@ pub(crate) enum ProgramState {
     Failing,
 }
 
-/// The result of a verification.
+/// The result of the member's current attempt so far.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Verdict {
-    /// The program stayed healthy for the stability window.
-    Verified,
-    /// The change broke the program.
-    Failed(Cause),
-}
-
-/// The reason why a change failed.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Cause {
-    pub(crate) error: RevisionError,
-    /// Whether another process killed the program, so that the change may not be at fault.
-    pub(crate) is_external: bool,
-}
-
-/// The result of the rollout's current attempt so far.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Judgment {
+pub(crate) enum Report {
     /// The program has not passed a health check with the attempt's ConfigMaps.
     Applying,
     /// The program has passed a health check that began after it loaded them.
@@ -78,7 +58,7 @@ pub(crate) enum Judgment {
     Failed(RevisionError),
 }
 
-/// The furthest point that the rollout's current attempt has reached.
+/// The furthest point that the member's current attempt has reached.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Milestone {
     Permitted,
@@ -124,9 +104,6 @@ struct Loaded {
 pub(crate) struct Verifier {
     state: ProgramState,
     is_verified: bool,
-    /// Whether the program was failing before the change and has not recovered. Its health then says nothing about
-    /// the change.
-    was_failing: bool,
     /// Whether a reload or a start has begun since the change.
     is_delivered: bool,
     loaded: Option<Loaded>,
@@ -145,35 +122,14 @@ pub(crate) struct Verifier {
     exits: u32,
     /// The last exit with the attempt's ConfigMaps, until the program passes the stability window.
     last_exit: Option<RevisionError>,
-    /// A failure that the next step reports.
-    failure: Option<Cause>,
-    /// The number of the rollout's current attempt, and its milestone.
+    /// The number of the member's current attempt, and its milestone.
     attempt: Option<(u64, Milestone)>,
 }
 
-/// Returns the failure counts after the previous container has ended. `was_killed` means that another process killed it.
-pub(crate) fn recall(record: &UnverifiedRevision, was_killed: bool) -> FailureCounts {
-    let fails_now = !record.is_failed && record.exits >= MAX_EXITS;
-    FailureCounts {
-        count: record.attempts + u32::from(fails_now && !was_killed),
-        is_failed: record.is_failed || fails_now,
-    }
-}
-
 impl Verifier {
-    /// Creates a verifier for a revision that has already caused exits in previous containers.
-    pub(crate) fn after_exits(exits: u32) -> Verifier {
-        Verifier {
-            exits,
-            ..Verifier::default()
-        }
-    }
-
-    /// Begins to verify a new revision. A retry is judged by health even if the program is failing, because the change
-    /// has already broken a healthy program.
-    pub(crate) fn begin(&mut self, is_retry: bool) {
+    /// Begins a new stability window, because another revision is on disk.
+    pub(crate) fn begin(&mut self) {
         *self = Verifier {
-            was_failing: (self.state == ProgramState::Failing || self.was_failing) && !is_retry,
             // A change to another part neither excuses the attempt nor gives it more time.
             deadline: self.deadline.filter(|_| self.is_applying()),
             last_exit: self.last_exit.take(),
@@ -182,7 +138,7 @@ impl Verifier {
         };
     }
 
-    /// Records the rollout's current attempt, and whether its ConfigMaps are on disk. Each attempt has its own timeout
+    /// Records the member's current attempt, and whether its ConfigMaps are on disk. Each attempt has its own timeout
     /// and its own stability window, even if the files are unchanged.
     pub(crate) fn follow(&mut self, attempt: Option<u64>, is_written: bool) {
         if self.attempt.map(|(number, _)| number) != attempt {
@@ -193,7 +149,7 @@ impl Verifier {
         if is_written && self.milestone() == Some(Milestone::Permitted) {
             *self = Verifier {
                 state: self.state,
-                was_failing: self.was_failing,
+                is_delivered: self.is_delivered && self.loaded.is_none(),
                 deadline: self.deadline,
                 exits: self.exits,
                 attempt: self.attempt,
@@ -231,28 +187,19 @@ impl Verifier {
         self.last_exit.is_some()
     }
 
-    /// Returns the number of exits so far, plus the weight of one more exit if `is_running`.
-    pub(crate) fn exits(&self, is_running: bool) -> u32 {
-        // A program that cannot reload a revision is unlikely to start with it.
-        self.exits + u32::from(is_running) * (1 + u32::from(self.cannot_load()))
-    }
-
     /// Returns whether a reload has failed, and the program has never loaded the change.
     fn cannot_load(&self) -> bool {
         self.reload_failures.is_some() && self.loaded.is_none()
     }
 
     /// Records an unexpected exit. The window begins again when the program is healthy.
-    pub(crate) fn exited(&mut self, cause: Cause) {
+    pub(crate) fn exited(&mut self, error: RevisionError) {
         self.window_end = None;
-        self.exits = self.exits(true);
+        self.exits = self.exits.saturating_add(1);
         // The process may be older than the attempt. A restart after failed health checks is a matter of health.
         let has_change = self.is_delivered || self.loaded.is_some() || !self.is_applying();
-        if has_change && !cause.error.concerns_health() {
-            self.last_exit = Some(cause.error.clone());
-        }
-        if self.exits >= MAX_EXITS {
-            self.failure = Some(cause);
+        if has_change && !error.concerns_health() {
+            self.last_exit = Some(error);
         }
     }
 
@@ -261,23 +208,17 @@ impl Verifier {
         self.is_delivered = true;
     }
 
-    /// Records a failed reload. The change fails if it keeps other updates from reaching the program.
-    pub(crate) fn reload_failed(&mut self, error: &ReloadError, blocks_updates: bool) {
+    /// Records a failed reload.
+    pub(crate) fn reload_failed(&mut self, error: &ReloadError) {
         if !self.is_delivered {
             return;
         }
         let earlier = self.reload_failures.take().map_or(0, |(count, _)| count);
         self.reload_failures = Some((earlier.saturating_add(1), error.clone()));
-        if self.cannot_load() && blocks_updates {
-            self.failure = Some(Cause {
-                error: RevisionError::ReloadBlocksUpdates(error.clone()),
-                is_external: false,
-            });
-        }
     }
 
-    /// Advances the verification, and returns its verdict.
-    pub(crate) fn step(&mut self, input: VerifierInput<'_>, now: Duration) -> Option<Verdict> {
+    /// Advances the verification.
+    pub(crate) fn step(&mut self, input: VerifierInput<'_>, now: Duration) {
         let is_unhealthy = self.observe_health(input, now);
         let is_healthy = input.condition == Condition::Healthy && self.loaded.is_some();
         // The last result can precede the change, which is not enough to let the next member follow.
@@ -311,36 +252,24 @@ impl Verifier {
         } else {
             ProgramState::Undecided
         };
-        if is_healthy {
-            self.was_failing = false;
-        }
-        if self.failure.is_none() && is_down && !self.was_failing && !self.is_verified {
-            let error = self.health_error.clone();
-            self.failure = Some(Cause {
-                error: error.unwrap_or_else(|| RevisionError::unhealthy(&input.program.status())),
-                is_external: false,
-            });
-        }
-        if let Some(cause) = self.failure.take() {
+        if is_down {
             self.window_end = None;
-            return Some(Verdict::Failed(cause));
         }
         let is_awaited = is_written && self.is_applying();
         if !is_healthy || is_awaited || (self.is_verified && self.exits == 0) {
-            return None;
+            return;
         }
         let end = *self.window_end.get_or_insert(now + input.window);
         // The last result can precede the change, and a change that makes the check hang must not pass.
         self.awaits_check = end <= now && input.program.check_due().is_some_and(|due| due < end);
         if now < end || self.awaits_check {
-            return None;
+            return;
         }
         (self.is_verified, self.exits) = (true, 0);
         (self.window_end, self.last_exit) = (None, None);
         if is_written {
             self.reach(Milestone::Verified);
         }
-        Some(Verdict::Verified)
     }
 
     /// Records whether the program has loaded the change. Returns whether the program has become unhealthy since.
@@ -377,26 +306,26 @@ impl Verifier {
         std::mem::take(&mut self.wants_check)
     }
 
-    /// Returns the result of the rollout's current attempt so far.
-    pub(crate) fn judgment(&self) -> Judgment {
+    /// Returns the result of the member's current attempt so far.
+    pub(crate) fn report(&self) -> Report {
         let milestone = self.milestone().unwrap_or(Milestone::Permitted);
         if milestone > Milestone::Permitted {
             if let Some(error) = &self.last_exit {
-                return Judgment::Failed(error.clone());
+                return Report::Failed(error.clone());
             }
             if let Some((count, error)) = &self.reload_failures
                 && (*count >= MAX_RELOAD_FAILURES || error.is_unconfirmed())
             {
-                return Judgment::Failed(RevisionError::Reload(error.clone()));
+                return Report::Failed(RevisionError::Reload(error.clone()));
             }
         }
         if let Some(error) = &self.health_error {
-            return Judgment::Failed(error.clone());
+            return Report::Failed(error.clone());
         }
         match milestone {
-            Milestone::Permitted | Milestone::Written => Judgment::Applying,
-            Milestone::Healthy => Judgment::Healthy,
-            Milestone::Verified => Judgment::Verified,
+            Milestone::Permitted | Milestone::Written => Report::Applying,
+            Milestone::Healthy => Report::Healthy,
+            Milestone::Verified => Report::Verified,
         }
     }
 

@@ -3,13 +3,16 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use kubesup_rollout::{Event, Group, MemberSummary, Slot, SnapshotId};
+use kubesup_rollout::{Edits, Event, Failure, Group, MemberSummary, Slot, SnapshotId};
 use kubesup_settings::{printable, truncate};
+use kubesup_state::RevisionId;
 
 use super::Rollout;
 use crate::LogRecord;
 use crate::announce::{PodEvent, reported};
 use crate::blocker_log::{Blocker, Reporting};
+use crate::configuration::Revision;
+use crate::error::{RevisionError, Rollback};
 use crate::status_body::{FailureBody, RolloutBody, RolloutMemberBody};
 
 /// The number of rollout Events that wait for the task that writes them.
@@ -82,21 +85,90 @@ fn member_body(member: &MemberSummary, group: Option<&Group>) -> RolloutMemberBo
 }
 
 impl Rollout {
-    pub(crate) fn status(&self) -> &Arc<RolloutStatus> {
-        &self.status
+    /// Returns the status of the group's rollout, or `None` without a group.
+    pub(crate) fn status(&self) -> Option<&Arc<RolloutStatus>> {
+        self.has_joined.then_some(&self.status)
+    }
+
+    /// Describes a rollback that has begun. The status of a group shows the failure in the state instead.
+    pub(crate) fn rolled_back(
+        &mut self,
+        failed: RevisionId,
+        target: RevisionId,
+    ) -> Option<Rollback> {
+        let Failure { pod, reason, .. } = self.grant.permission.as_ref()?.rollback.clone()?;
+        // Only this member's own error includes the output of the program.
+        let error = match &self.failure {
+            Some((_, error)) => error.clone(),
+            None => RevisionError::InRollout { pod, reason },
+        };
+        let rollback = Rollback::Failed {
+            failed,
+            target,
+            error,
+        };
+        if !self.has_joined {
+            self.rollback = Some(rollback.clone());
+        }
+        Some(rollback)
+    }
+
+    /// Keeps the description of a rollback only while the failed revision is the latest, and is not stable.
+    pub(super) fn follow_rollback(&mut self, latest: &Revision) {
+        let has_failed = self.grant.edits == Edits::AllExcept(latest.config_maps.revision());
+        if has_failed
+            && self
+                .grant
+                .permission
+                .as_ref()
+                .is_some_and(|it| it.attempt == 1)
+        {
+            self.rollback = Some(Rollback::InPreviousContainer(latest.id().clone()));
+        }
+        let is_stable = self.grant.own_copy.as_ref() == Some(&latest.config_maps);
+        self.rollback
+            .take_if(|it| is_stable || it.failed().config_maps() != latest.id().config_maps());
+    }
+
+    /// Returns whether a Pod without a group is trying a revision that it has rolled back before.
+    pub(crate) fn is_retrying(&self) -> bool {
+        self.rollback.is_some()
+            && self
+                .local
+                .latest
+                .as_ref()
+                .is_some_and(|it| self.grant.allows(it))
+    }
+
+    /// Returns why a Pod without a group does not use the latest revision.
+    pub(crate) fn rollback(&self) -> Option<&Rollback> {
+        if self.is_retrying() {
+            return None;
+        }
+        self.rollback.as_ref()
     }
 
     /// Returns why the latest revision is not current, if it has failed on any member.
-    pub(crate) fn rejection(&self) -> Option<&FailureBody> {
-        self.status.rejection.as_ref()
+    pub(crate) fn failure(&self) -> Option<FailureBody> {
+        match self.rollback() {
+            Some(rollback) => Some(FailureBody {
+                message: rollback.to_string(),
+                reason: rollback.reason(),
+                pod: None,
+            }),
+            None => self.status.rejection.clone(),
+        }
     }
 
     pub(super) fn refresh_status(&mut self) {
+        if !self.has_joined {
+            return;
+        }
         let Some((config, member)) = &self.member else {
             return;
         };
         let (summary, entry) = (member.summary(), member.group());
-        let latest = self.latest.as_ref().map(|(_, it)| it.revision());
+        let latest = self.latest;
         let selected = member.permission().map(|it| it.config_maps.revision());
         let recorded = entry.and_then(|entry| Some((entry.target, entry.failure()?)));
         self.failure.take_if(|(failed, _)| {
@@ -140,7 +212,8 @@ impl Rollout {
         let blocker = |impact, text| Blocker::new(impact, text, Reporting::Here);
         let errors = self.status.body.errors.iter().cloned();
         let mut blockers: Vec<_> = errors.map(|it| blocker("rollout error", it)).collect();
-        if let Some((_, member)) = &self.member
+        if self.has_joined
+            && let Some((_, member)) = &self.member
             && member.permission().is_none()
         {
             let text = match member.group() {

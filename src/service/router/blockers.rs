@@ -22,7 +22,7 @@ impl Service {
             return;
         }
         let rollbacks = self.failure_lines().into_iter();
-        let (errors, is_retrying) = (self.error_lines(), self.configuration.is_retrying());
+        let (errors, is_retrying) = (self.error_lines(), self.rollout.is_retrying());
         let lines = self.rejection_log.update(rollbacks, errors, is_retrying);
         self.outputs.extend(lines.into_iter().map(Output::Log));
         let blockers = self.blockers();
@@ -60,7 +60,7 @@ impl Service {
             }
             StartGate::WaitsForState | StartGate::Open => {}
         }
-        reasons.extend(self.rollout.iter().flat_map(|it| it.blockers(START)));
+        reasons.extend(self.rollout.blockers(START));
         reasons.extend(self.configuration.missing_members().map(|text| Blocker {
             name: "min-members".to_owned(),
             ..Blocker::new(START, text.clone(), Reporting::Here)

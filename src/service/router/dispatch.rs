@@ -3,17 +3,17 @@
 use std::sync::Arc;
 
 use kubesup_lifecycle::{Command, Drained, Event, Notice, Scope};
+use kubesup_rollout::Grant;
 use kubesup_settings::Hook;
 use kubesup_state::Part;
 
 use super::Service;
-use crate::configuration::{self, Conclusion, EX_CONFIG, Facts, Grant};
+use crate::configuration::{self, Conclusion, EX_CONFIG};
 use crate::history::Edited;
 use crate::leadership::InputSource;
 use crate::paths::user_toml;
 use crate::planned_restart::{RestartGate, Situation};
 use crate::recorder::RenderOutcome;
-use crate::rollout::Rollout;
 use crate::shutdown::{ShutdownState, ShutdownStep};
 use crate::{
     DrainMode, ElectionMode, LogRecord, Output, notice_log, policy, startup_log, suitability,
@@ -27,16 +27,7 @@ impl Service {
 
     /// Sends an input to the configuration, and routes its outputs. Returns whether it had any output.
     pub(super) fn configure(&mut self, input: configuration::Input) -> bool {
-        // `Service::facts` would also borrow the configuration.
-        let facts = Facts {
-            clocks: self.clocks,
-            observed: self.observer.observed(),
-            store: self.observer.store(),
-            program: &self.lifecycle,
-            leadership: &self.leadership,
-            is_ending: self.is_ending(),
-            is_loading: self.is_loading(),
-        };
+        let facts = facts!(self);
         let outputs = self.configuration.step(input, &facts);
         let has_outputs = !outputs.is_empty();
         for output in outputs {
@@ -78,7 +69,11 @@ impl Service {
             From::ReadLeaders(reads) => self.observer.read_leaders(reads, &mut self.outputs),
             From::ReadReplicas(reads) => self.observer.read_replicas(reads, &mut self.outputs),
             From::Concluded(conclusion) => self.record_update(*conclusion),
-            From::RolledBack(rollback) => self.recorder.record_rollback(&rollback, now),
+            From::RolledBack { failed, target } => {
+                if let Some(rollback) = self.rollout.rolled_back(failed, target) {
+                    self.recorder.record_rollback(&rollback, now);
+                }
+            }
             From::LeaderChanged => self.restart_gate.leader_changed(),
             From::Accepted => self.follow_current_configuration(),
             From::Deliver(delivery) => {
@@ -136,26 +131,16 @@ impl Service {
     /// Puts the named ConfigMaps under the control of the rollout, as soon as that is possible.
     pub(super) fn join_rollout(&mut self) {
         let observed = self.observer.observed();
-        if self.rollout.is_some()
-            || !self.configuration.is_pinned()
-            || observed.rollout_unavailable.is_some()
-        {
+        if !self.configuration.is_pinned() || observed.rollout_unavailable.is_some() {
             return;
         }
         if matches!(self.election_mode, ElectionMode::Group { .. })
             && !self.configuration.is_task(observed)
-            && let Some(rollout) = Rollout::start(
-                self.configuration.settings(),
-                observed,
-                self.observer.previous_start(),
-                &mut self.outputs,
-            )
+            && self
+                .rollout
+                .join(self.configuration.settings(), observed, &mut self.outputs)
         {
-            self.rollout = Some(Box::new(rollout));
-            self.configure(configuration::Input::Grant {
-                grant: Grant::default(),
-                failure: None,
-            });
+            self.configure(configuration::Input::Grant(Grant::default()));
         }
     }
 
@@ -169,7 +154,7 @@ impl Service {
             configuration: &self.configuration,
             program: &self.lifecycle,
             leadership: &self.leadership,
-            rollout: self.rollout.as_deref_mut(),
+            rollout: &mut self.rollout,
             outputs: &mut self.outputs,
         };
         ask(&mut self.restart_gate, &mut situation)

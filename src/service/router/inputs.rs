@@ -38,7 +38,10 @@ impl Service {
             Input::WatchedFiles(digests) => _ = self.configure(Configure::WatchedFiles(digests)),
             Input::Drifted(paths) => _ = self.configure(Configure::Drifted(paths)),
             Input::Probed(results) => _ = self.configure(Configure::Probed(results)),
-            Input::Rescanned(text) => _ = self.configure(Configure::Rescanned(text)),
+            Input::Rescanned(text) => {
+                self.rollout.retry(now, &mut self.outputs);
+                self.configure(Configure::Rescanned(text));
+            }
             Input::HistoryLoaded(record) => self.recorder.restore(&record),
             Input::Rendered(result) => _ = self.configure(Configure::Rendered(result)),
             Input::Checked(ended) => {
@@ -68,12 +71,12 @@ impl Service {
             self.observer
                 .set_watch_error(watch, error.clone(), &mut self.outputs);
         }
-        if let Some(rollout) = &mut self.rollout {
-            rollout.handle_event(event, self.clocks.lifecycle.mono, &mut self.outputs);
-        }
+        self.rollout
+            .handle_event(event, self.clocks.lifecycle.mono, &mut self.outputs);
     }
 
-    fn on_cache_loaded(&mut self, cache: LoadedCache) {
+    fn on_cache_loaded(&mut self, mut cache: LoadedCache) {
+        self.rollout.continue_after(cache.unverified.take());
         let is_task = self.configuration.is_task(self.observer.observed());
         if let Some(previous) = self.observer.load_cache(cache, is_task, &mut self.outputs) {
             self.configure(Configure::Cache(Box::new(previous)));
@@ -201,14 +204,14 @@ impl Service {
 
     fn on_control_request(&mut self, number: u64, request: ControlRequest) {
         let is_stopping = self.is_stopping();
-        let has_failures = self.configuration.rollbacks().next().is_some();
+        let has_failures = self.rollout.rollback().is_some();
         let outputs = &mut self.outputs;
         match self
             .control
             .admit((number, request), is_stopping, has_failures, outputs)
         {
             Admission::Refused => {}
-            Admission::Deferred => _ = self.configure(Configure::Retry),
+            Admission::Deferred => self.rollout.retry(self.clocks.lifecycle.mono, outputs),
             Admission::Ready => self.send_request(number, request),
         }
     }

@@ -16,7 +16,6 @@ use crate::error::ApplyError;
 use crate::history::History;
 use crate::shutdown::{ShutdownRole, ShutdownState};
 use crate::snapshot::{CurrentConfig, Snapshot};
-use crate::status_body::FailureBody;
 
 /// The time reserved for kubesup's own exit at the end of the grace period.
 ///
@@ -31,15 +30,7 @@ impl Service {
 
     /// Returns the view of the other components that the configuration needs.
     pub(crate) fn facts(&self) -> Facts<'_> {
-        Facts {
-            clocks: self.clocks,
-            observed: self.observer.observed(),
-            store: self.observer.store(),
-            program: &self.lifecycle,
-            leadership: &self.leadership,
-            is_ending: self.is_ending(),
-            is_loading: self.is_loading(),
-        }
+        facts!(self)
     }
 
     pub(super) fn is_ending(&self) -> bool {
@@ -63,20 +54,13 @@ impl Service {
         [self.failure_lines(), self.error_lines()].concat()
     }
 
-    /// Returns the changes that failed on this member or in the rollout.
-    fn failures(&self) -> Vec<FailureBody> {
-        let rollbacks = self.configuration.rollbacks().map(|rollback| FailureBody {
-            message: rollback.to_string(),
-            reason: rollback.reason(),
-            pod: None,
-        });
-        let rollout = self.rollout.as_ref().and_then(|it| it.rejection());
-        rollbacks.chain(rollout.cloned()).collect()
-    }
-
     /// Returns one line for each failed change.
     pub(super) fn failure_lines(&self) -> Vec<String> {
-        self.failures().into_iter().map(|it| it.message).collect()
+        self.rollout
+            .failure()
+            .into_iter()
+            .map(|it| it.message)
+            .collect()
     }
 
     /// Returns the distinct errors that keep the latest revision from the disk, one line each.
@@ -113,14 +97,14 @@ impl Service {
             status: self.lifecycle.status(),
             history: self.recorder.published(),
             role: self.role(),
-            rollout: self.rollout.as_ref().map(|it| Arc::clone(it.status())),
+            rollout: self.rollout.status().cloned(),
             revisions: configuration.stages(),
             binds: configuration.binds().to_vec(),
             waiting_for_binds: configuration.gate() == StartGate::WaitsForBinds,
             missing_members: configuration.missing_members().cloned(),
             checking: configuration.is_checking(),
             rejections: self.rejections(),
-            failures: self.failures(),
+            failures: self.rollout.failure().into_iter().collect(),
             drifted: truncate::lines(configuration.drifted()),
             pending: truncate::lines(&configuration.pending_settings(observed)),
             waiting: self.blocker_log.lasting().map(str::to_owned).collect(),
@@ -206,16 +190,15 @@ impl Service {
         })
     }
 
-    /// Returns the failure counts that the next container needs if this container ends now.
+    /// Returns the record that the next container needs if this container exits now.
     pub fn unverified(&self) -> Option<UnverifiedRevision> {
-        let record = self.configuration.unverified(&self.facts());
-        let Some(start) = self.rollout.as_ref().and_then(|it| it.unproven_start()) else {
-            return record;
-        };
+        if self.configuration.is_task(self.observer.observed()) {
+            return None;
+        }
         Some(UnverifiedRevision {
+            handover: self.rollout.handover(self.is_ending())?,
             pod: self.observer.observed().pod.as_ref()?.uid.clone(),
-            unproven_start: Some(start),
-            ..record.unwrap_or_default()
+            image: self.configuration.image().to_owned(),
         })
     }
 }

@@ -86,5 +86,7 @@ fn next_edit_stays_off_disk_during_first_wait() {
     pod.run(25);
     assert_eq!(pod.disk().expect("files").greeting, "Good-1");
     pod.run(6);
+    assert_eq!(pod.disk().expect("files").greeting, OLD, "rolled back");
+    pod.run(5);
     assert_eq!((pod.running(), is_applied(&pod)), ("Good-2", true));
 }

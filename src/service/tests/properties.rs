@@ -230,19 +230,10 @@ fn run(reloads: bool, elects: bool, scenario: &[Step]) {
             return;
         }
     }
-    // kubesup does not judge an edit by the health of a program that was already failing.
     let pod = &observer.pod;
-    let was_failing = scenario.iter().any(|step| {
-        matches!(
-            step,
-            Step::Dependency(Some(_)) | Step::KillProgram | Step::Edit(Edit::Crashing)
-        )
-    });
-    assert!(
-        was_failing && !is_good && pod.running().starts_with("Unhealthy"),
+    panic!(
         "property 3: the program runs with {:?}, and the latest edit is {}",
-        pod.loaded,
-        pod.greeting
+        pod.loaded, pod.greeting
     );
 }
 

@@ -250,7 +250,11 @@ fn failed_reload_is_retried_after_rollback() {
     member.edit(Cause::Reload);
     member.set_peers(1);
     member.assert_loaded_despite_error("2 a leads=false");
-    member.run(75);
-    assert!(member.shell.disk[APP].starts_with("2 fails-reload"));
-    assert_ne!(member.errors(), [""; 0]);
+    for seconds in [75, 730, 730] {
+        member.shell.writes.clear();
+        member.run(seconds);
+        let mut writes = member.shell.writes.iter();
+        assert!(writes.any(|it| it.revision.files[APP].starts_with("2 fails-reload")));
+        assert_ne!(member.errors(), [""; 0]);
+    }
 }

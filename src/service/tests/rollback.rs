@@ -23,12 +23,12 @@ fn rolled_back(flags: &[(Key, &'static str)]) -> Pod {
     let mut pod = Pod::verified(false, flags);
     pod.edit(Edit::Crashing);
     pod.run(10);
-    assert_eq!((pod.running(), starts(&pod, "Crashing-1")), ("Good-0", 2));
+    assert_eq!((pod.running(), starts(&pod, "Crashing-1")), ("Good-0", 1));
     pod
 }
 
 #[test]
-fn two_exits_roll_back_and_report_failure() {
+fn exit_rolls_back_and_reports_failure() {
     let pod = rolled_back(&[]);
     let revisions = pod.shell.service.snapshot().revisions;
     let [latest, current, applied, good] = [
@@ -102,12 +102,16 @@ fn restarted_program_has_five_minutes_to_become_healthy() {
 }
 
 #[test]
-fn edit_to_unhealthy_program_is_not_judged_by_health() {
+fn edit_to_unhealthy_program_has_five_minutes_and_outlasts_outage() {
     let mut pod = Pod::verified(true, &[]);
     pod.outage = Some(Outage::Unhealthy);
     pod.run(60);
     pod.edit(Edit::Good);
+    pod.run(295);
+    assert_eq!((pod.running(), &*rejections(&pod)), ("Good-1", ""));
     pod.run(400);
+    pod.outage = None;
+    pod.run(80);
     assert_eq!((pod.running(), &*rejections(&pod)), ("Good-1", ""));
 }
 
@@ -167,31 +171,8 @@ fn failed_revision_is_retried_twice() {
     let mut pod = rolled_back(&[]);
     for (seconds, attempts) in [(45, 1), (35, 2), (560, 2), (180, 3), (1800, 3)] {
         pod.run(seconds);
-        assert_eq!(
-            starts(&pod, "Crashing-1"),
-            2 * attempts,
-            "{:?}",
-            pod.shell.now
-        );
+        assert_eq!(starts(&pod, "Crashing-1"), attempts, "{:?}", pod.shell.now);
         assert_eq!((pod.running(), pod.containers), ("Good-0", 1));
-    }
-}
-
-#[test]
-fn external_kills_do_not_use_up_retries() {
-    let mut pod = Pod::verified(true, &[(Key::ServiceMaxBackoffPeriod, "1s")]);
-    pod.edit(Edit::Good);
-    for _ in 0..5 {
-        for _ in 0..2 {
-            pod.run(8);
-            pod.kill_program();
-        }
-        pod.run(40);
-        assert_eq!(pod.running(), "Good-0");
-        while pod.running() != "Good-1" {
-            assert!(pod.shell.now < 600 * S, "the edit was not retried");
-            pod.run(1);
-        }
     }
 }
 
@@ -208,18 +189,44 @@ fn failing_older_revision_retries_latest_with_backoff() {
 }
 
 #[test]
-fn unrelated_edit_does_not_retry_failed_one() {
+fn named_config_maps_fail_and_recover_together() {
+    let other = |pod: &Pod| pod.loaded.clone().expect("a running program").other;
     let mut pod = rolled_back(&[]);
-    for other in 1..=2 {
-        pod.other = other;
-        pod.sync();
-        pod.run(5);
-        assert_eq!(
-            pod.loaded.as_ref().map(|it| it.other.clone()),
-            Some(other.to_string())
-        );
+    pod.other = 1;
+    pod.sync();
+    pod.run(5);
+    assert_eq!((pod.running(), &*other(&pod)), ("Good-0", "0"));
+    pod.edit(Edit::Good);
+    pod.run(5);
+    assert_eq!((pod.running(), &*other(&pod)), ("Good-2", "1"));
+}
+
+#[test]
+fn rejected_edit_does_not_interrupt_trial_of_previous_edit() {
+    for (first, kept) in [(Edit::Good, "Good-1"), (Edit::Unhealthy, "Good-0")] {
+        for second in [Edit::Invalid, Edit::Hanging] {
+            let mut pod = Pod::verified(true, &[]);
+            pod.edit(first);
+            pod.run(2);
+            pod.edit(second);
+            pod.run(40);
+            assert_eq!(pod.running(), kept, "{second:?}");
+            pod.edit(Edit::Crashing);
+            pod.run(10);
+            assert_eq!(pod.running(), kept, "{second:?}");
+        }
     }
-    assert_eq!((pod.running(), starts(&pod, "Crashing-1")), ("Good-0", 2));
+}
+
+#[test]
+fn container_that_cannot_start_with_own_copy_retries_failed_edit() {
+    let mut pod = Pod::verified(true, &[(Key::OnExit, "exit")]);
+    pod.edit(Edit::Good);
+    pod.run(3);
+    pod.crashes_with = Some("Good-0".into());
+    pod.kill_container();
+    pod.run(5);
+    assert_eq!((pod.running(), pod.containers), ("Good-1", 3));
 }
 
 #[test]
@@ -261,7 +268,7 @@ fn sighup_retries_failed_revision() {
     let mut pod = rolled_back(&[]);
     pod.shell.send(Input::Signal(Signal::Hangup));
     pod.run(10);
-    assert_eq!(starts(&pod, "Crashing-1"), 4);
+    assert_eq!(starts(&pod, "Crashing-1"), 2);
 }
 
 #[test]
@@ -269,22 +276,22 @@ fn failure_outlives_container_unless_image_changes() {
     let mut pod = rolled_back(&[]);
     pod.kill_container();
     pod.run(10);
-    assert_eq!((pod.running(), starts(&pod, "Crashing-1")), ("Good-0", 2));
+    assert_eq!((pod.running(), starts(&pod, "Crashing-1")), ("Good-0", 1));
     assert!(rejections(&pod).contains("failed in a previous container"));
     pod.image = "db:2";
     pod.kill_container();
     pod.run(10);
-    assert_eq!((pod.running(), starts(&pod, "Crashing-1")), ("Good-0", 4));
+    assert_eq!((pod.running(), starts(&pod, "Crashing-1")), ("Good-0", 2));
 }
 
 #[test]
-fn two_container_exits_roll_back() {
+fn container_exit_rolls_back() {
     let mut pod = Pod::verified(false, &[(Key::OnExit, "exit")]);
     pod.edit(Edit::Crashing);
     pod.run(10);
     assert_eq!(
         (pod.running(), starts(&pod, "Crashing-1"), pod.containers),
-        ("Good-0", 2, 3)
+        ("Good-0", 1, 2)
     );
 }
 
@@ -387,7 +394,7 @@ fn user_toml_edit_does_not_retry_failed_revision() {
             text: "unused = 1".into(),
         }))));
     pod.run(10);
-    assert_eq!(starts(&pod, "Crashing-1"), 2);
+    assert_eq!(starts(&pod, "Crashing-1"), 1);
 }
 
 #[test]
@@ -430,4 +437,74 @@ fn rollback_that_full_disk_blocks_stays_visible() {
         );
     }
     assert_eq!(pod.shell.logged("retrying the failed"), [""; 0]);
+}
+
+#[test]
+fn slow_start_after_rollback_is_not_interrupted() {
+    let mut pod = rolled_back(&[]);
+    pod.outage = Some(Outage::Unhealthy);
+    pod.kill_container();
+    pod.run(200);
+    assert_eq!((pod.running(), starts(&pod, "Crashing-1")), ("Good-0", 1));
+}
+
+#[test]
+fn failure_outlives_offline_start() {
+    let mut pod = rolled_back(&[]);
+    pod.is_api_down = true;
+    pod.kill_container();
+    pod.run(10);
+    pod.is_api_down = false;
+    pod.sync();
+    pod.run(10);
+    assert_eq!((pod.running(), starts(&pod, "Crashing-1")), ("Good-0", 1));
+    assert!(rejections(&pod).contains("failed in a previous container"));
+}
+
+#[test]
+fn kills_by_startup_probe_roll_back() {
+    let mut pod = Pod::verified(false, &[]);
+    pod.edit(Edit::Unhealthy);
+    for _ in 0..2 {
+        pod.run(30);
+        pod.shell.send(Input::Signal(Signal::Stop(15)));
+    }
+    pod.run(10);
+    assert_eq!((pod.running(), pod.containers), ("Good-0", 3));
+}
+
+#[test]
+fn rejected_edit_during_retry_does_not_prevent_rollback() {
+    let mut pod = Pod::verified(true, &[]);
+    pod.edit(Edit::Unhealthy);
+    pod.outage = Some(Outage::Unhealthy);
+    pod.run(10);
+    while pod.running() == "Good-0" {
+        assert!(pod.shell.now < 600 * S, "the edit was not retried");
+        pod.tick();
+    }
+    pod.edit(Edit::Invalid);
+    pod.run(10);
+    assert_eq!(pod.running(), "Good-0");
+}
+
+#[test]
+fn renamed_config_map_is_not_rolled_back_to_defaults() {
+    use kubesup_state::{Change, Delta, WatchKey};
+    let mut shell = Simulator::running(&[]);
+    shell.see_config("b");
+    shell.advance(S);
+    shell.end(Hook::Reconfigure, 0);
+    shell.advance(40 * S);
+    shell.see_pod(json!({"kubesup.dev/config": "d"}));
+    let object = json!({"metadata": {"name": "d"}, "data": {"a.toml": "greeting = \"b\""}});
+    let objects = Delta::Reset(vec![serde_json::from_value(object).expect("a ConfigMap")]);
+    let watch = WatchKey::ConfigMap { name: "d".into() };
+    shell.send(Input::Observed(vec![
+        watch.update(Change::ConfigMaps(objects)),
+    ]));
+    shell.advance(10 * S);
+    shell.end(Hook::Run, 1);
+    shell.advance(5 * S);
+    assert_eq!(shell.disk[APP], "b leads=false");
 }

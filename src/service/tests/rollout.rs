@@ -450,24 +450,6 @@ fn cache_keeps_own_copy_until_rollout_is_complete() {
 }
 
 #[test]
-fn local_rollback_keeps_permitted_config_maps() {
-    let mut group = Group::new(1, true);
-    let new = group.edit(Edit::Good, 1);
-    group.until(|group| group.running() == [&new]);
-    let user_toml = kubesup_render::package::Source {
-        origin: "user.toml".into(),
-        text: "unused = 1".into(),
-    };
-    let pod = &mut group.pods[0];
-    pod.shell.send(Input::UserToml(Ok(Some(user_toml))));
-    pod.outage = Some(Outage::Unhealthy);
-    let is_rolled_back = |pod: &Pod| !pod.shell.logged("the change to the package").is_empty();
-    group.until(|group| is_rolled_back(&group.pods[0]));
-    group.pods[0].outage = None;
-    group.settle(Complete, &new);
-}
-
-#[test]
 fn canary_rolls_back_during_outage_and_reports_later() {
     let mut group = Group::new(3, true);
     let bad = group.edit(Edit::Unhealthy, 1);

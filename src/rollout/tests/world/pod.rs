@@ -7,8 +7,8 @@ use super::service::Service;
 use super::{Access, Reload, World};
 use crate::tests::{SETTINGS, secs};
 use crate::{
-    ConfigMapSnapshot, Control, Health, Input, Local, Member, MemberConfig, Output, Peer, PodId,
-    Request, Response, RolloutError, Settings, SnapshotId,
+    ConfigMapSnapshot, Control, Handover, Health, Input, Local, Member, MemberConfig, Output, Peer,
+    PodId, Request, Response, RolloutError, Scope, Settings,
 };
 
 /// A connection between a member and the API server. Each has its own delay.
@@ -86,7 +86,7 @@ pub struct Pod {
     /// The time before which each channel delivers nothing.
     pub stalled_until: [Duration; CHANNELS.len()],
     /// The files, the own copy and the unproven start of the previous container.
-    pub cache: (Option<Edit>, Option<ConfigMapSnapshot>, Option<SnapshotId>),
+    pub cache: (Option<Edit>, Option<ConfigMapSnapshot>, Handover),
 }
 
 pub fn pod_name(index: usize) -> String {
@@ -143,7 +143,7 @@ impl World {
             is_crashing: false,
             is_lost: false,
             stalled_until: Default::default(),
-            cache: (None, None, None),
+            cache: Default::default(),
         });
     }
 
@@ -159,6 +159,7 @@ impl World {
             config_maps: vec![NAMES[pod.template.name].to_owned()],
             settings: pod.settings,
             template_hash: Some(pod.template.hash()),
+            scope: Scope::Group,
             control: match self.setup.reload {
                 _ if !self.setup.is_labeled => Control::Full,
                 Reload::None => Control::Files,
@@ -167,26 +168,24 @@ impl World {
                 },
             },
         };
-        let (mut service, (files, cached, previous_start)) = (
+        let (mut service, (files, cached, handover)) = (
             Service::new(self.setup, pod.is_crashing, self.has_bad_secret),
             pod.cache.clone(),
         );
         let mut local = Local {
-            cached,
-            previous_start,
             leader: self.setup.leader == Some(index),
             ..Local::default()
         };
         if self.access != Access::Unreachable {
             local.latest = Some(self.edits[pod.template.name].snapshot(pod.template.name));
         } else if let Some(files) = files {
-            local.running = Some(files.snapshot(pod.template.name));
+            local.written = Some(files.snapshot(pod.template.name));
             service.write_files(files, self.now);
         }
         (pod.starts_at, pod.serving) = (None, Some(false));
         pod.container = Some(Container {
             started_at: self.now,
-            member: Member::new(config),
+            member: Member::new(config, cached, handover),
             service,
             local: local.clone(),
             call: None,
@@ -218,7 +217,7 @@ impl World {
             pod.cache = (
                 container.service.files,
                 own_copy,
-                container.member.unproven_start(),
+                container.member.handover(false),
             );
         }
         if let Some(Call::Sent(Request::Write(patch))) = container.call {
@@ -301,6 +300,7 @@ impl World {
         let next = Local {
             progress: attempt.map(|(number, _, progress)| (number, progress)),
             confirmed: service.confirmed.map(|edit| edit.snapshot(name).revision()),
+            written: service.files.map(|edit| edit.snapshot(name)),
             secrets: service.secrets,
             secret_changes: service.secret_changes,
             health: service.health,

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use kubesup_render::package::{BasePackage, Package};
+use kubesup_render::package::BasePackage;
 use kubesup_rollout::ConfigMapSnapshot;
 use kubesup_state::{Inputs, Part, Parts, RevisionId};
 
@@ -13,9 +13,20 @@ use crate::config_maps;
 pub(crate) struct Revision {
     pub(crate) inputs: Arc<Inputs>,
     pub(crate) base: BasePackage,
+    /// The named ConfigMaps of `inputs`.
+    pub(crate) config_maps: ConfigMapSnapshot,
 }
 
 impl Revision {
+    pub(crate) fn new(inputs: Arc<Inputs>, base: BasePackage) -> Revision {
+        let config_maps = config_maps::snapshot(&inputs.sources);
+        Revision {
+            inputs,
+            base,
+            config_maps,
+        }
+    }
+
     pub(crate) fn id(&self) -> &RevisionId {
         &self.inputs.revision
     }
@@ -23,15 +34,6 @@ impl Revision {
     /// Returns whether both revisions render the same files.
     pub(crate) fn has_same_content(&self, other: &Revision) -> bool {
         self.id() == other.id() && self.base == other.base
-    }
-
-    /// Returns the package without `user.toml`.
-    pub(super) fn package(&self) -> Option<Package> {
-        let package = self.base.as_deref().ok()?;
-        Some(Package {
-            user_toml: None,
-            ..package.clone()
-        })
     }
 
     pub(super) fn changes(&self, newer: &Revision) -> Parts {
@@ -54,38 +56,19 @@ impl Revision {
         } else {
             self
         };
-        Revision {
-            inputs: if sources == self.inputs.sources {
-                Arc::clone(&self.inputs)
-            } else {
-                Arc::new(sources.into())
-            },
-            base: local.base.clone(),
-        }
+        let inputs = if sources == self.inputs.sources {
+            Arc::clone(&self.inputs)
+        } else {
+            Arc::new(sources.into())
+        };
+        Revision::new(inputs, local.base.clone())
     }
 
     /// Returns whether both revisions refer to the same named ConfigMaps, whatever their content.
-    pub(super) fn has_same_names(&self, other: &Revision) -> bool {
+    pub(crate) fn has_same_names(&self, other: &Revision) -> bool {
         let own = &self.inputs.sources.references;
         let theirs = &other.inputs.sources.references;
         own == theirs || config_maps::names(own) == config_maps::names(theirs)
-    }
-
-    /// Returns a copy with the named ConfigMaps of `other`. Other names come with the annotations of `other`.
-    pub(super) fn with_config_maps_of(&self, other: &Revision) -> Revision {
-        let mut parts = self.changes(other);
-        if self.has_same_names(other) {
-            parts.retain(Part::is_named_config_map);
-        } else {
-            let references = &self.inputs.sources.references;
-            parts.retain(|part| {
-                part.is_named_config_map() || (*part != Part::Local && !references.covers(part))
-            });
-        }
-        if parts.is_empty() {
-            return self.clone();
-        }
-        self.with(other, &parts)
     }
 
     /// Returns a copy with the named ConfigMaps of a snapshot. Shares the objects and the inputs of `known` revisions.
@@ -94,7 +77,7 @@ impl Revision {
         snapshot: &ConfigMapSnapshot,
         known: [Option<&Revision>; 4],
     ) -> Revision {
-        if config_maps::contains(&self.inputs.sources, snapshot) {
+        if self.config_maps == *snapshot {
             return self.clone();
         }
         let mut sources = self.inputs.sources.clone();
@@ -105,7 +88,6 @@ impl Revision {
             Some(same) => Arc::clone(&same.inputs),
             None => Arc::new(sources.into()),
         };
-        let base = self.base.clone();
-        Revision { inputs, base }
+        Revision::new(inputs, self.base.clone())
     }
 }

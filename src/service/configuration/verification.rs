@@ -1,7 +1,4 @@
-//! Passes the program's exits, reloads and health to the verifier, and acts on its verdicts.
-//!
-//! `Revisions` rolls back every part except the named ConfigMaps of a rollout. For those, the rollout reads the
-//! verifier's judgment, and responds with another permission.
+//! Passes the program's exits, reloads and health to the verifier, and performs the member's rollbacks.
 
 use std::time::Duration;
 
@@ -9,15 +6,12 @@ use kubesup_lifecycle::status::Phase;
 use kubesup_lifecycle::{Command, Notice};
 use kubesup_rollout::Control;
 use kubesup_settings::Hook;
-use kubesup_settings::signal::KILL;
-use kubesup_state::Part;
 
 use super::Configuration;
 use super::message::{Facts, Output};
 use super::start_gate::StartGate;
-use super::verifier::{Cause, ProgramState, UNCONFIRMED_RELOAD_DELAY, Verdict, VerifierInput};
-use crate::LogRecord;
-use crate::error::{RevisionError, Rollback};
+use super::verifier::{ProgramState, UNCONFIRMED_RELOAD_DELAY, VerifierInput};
+use crate::error::RevisionError;
 
 /// Returns when the running program has finished its last reload, whatever the result, or `None` if a reload is due.
 pub(super) fn reloaded_at(facts: &Facts<'_>) -> Option<Duration> {
@@ -70,8 +64,7 @@ impl Configuration {
                 ..
             } => self.verifier.delivering(),
             Command::Notify(Notice::ReconfigureFailed { error, .. }) => {
-                self.verifier
-                    .reload_failed(error, self.has_blocked_updates());
+                self.verifier.reload_failed(error);
             }
             Command::Notify(
                 notice @ (Notice::Failed { .. }
@@ -79,29 +72,11 @@ impl Configuration {
                 | Notice::NotStarted { .. }
                 | Notice::Unhealthy { .. }),
             ) if !facts.program.is_terminating() => {
-                let ended = facts.program.status().last_end;
-                let is_external = !matches!(notice, Notice::Unhealthy { .. })
-                    && ended.is_some_and(|ended| {
-                        ended.cause.signal == Some(KILL)
-                            && ended.cause.out_of_memory.is_none()
-                            && !ended.killed
-                    });
-                let error = RevisionError::Exited(Box::new(notice.clone()));
-                self.revisions.exited();
-                self.verifier.exited(Cause { error, is_external });
+                self.verifier
+                    .exited(RevisionError::Exited(Box::new(notice.clone())));
             }
             _ => {}
         }
-    }
-
-    /// Returns whether the disk has cluster state or Secrets that the program has not loaded.
-    fn has_blocked_updates(&self) -> bool {
-        let (Some(written), Some(loaded)) = (self.applier.written(), &self.loaded) else {
-            return false;
-        };
-        let (written, loaded) = (&written.cluster_state, &loaded.cluster_state);
-        let changes = loaded.inputs.sources.changes(&written.inputs.sources);
-        !written.has_same_cluster_state(loaded) || changes.iter().any(Part::is_secret)
     }
 
     /// Returns whether the selected revision can change now. A write of a candidate is about to replace it.
@@ -111,18 +86,16 @@ impl Configuration {
         self.startup.gate() == StartGate::Open && !is_selecting && !self.is_frozen(facts)
     }
 
-    /// Returns when the verification or a retry is next due.
+    /// Returns when the verification is next due.
     pub(super) fn verification_deadline(&self, facts: &Facts<'_>) -> Option<Duration> {
-        let verifies = if self.may_verify(facts) {
+        if self.may_verify(facts) {
             self.verifier.next_deadline(facts.now())
         } else {
             None
-        };
-        let retries = self.revisions.next_retry_at(self.program_state());
-        verifies.into_iter().chain(retries).min()
+        }
     }
 
-    /// Records what the program has loaded, acts on the verifier's verdict, and starts the retries that are due.
+    /// Records what the program has loaded, and advances the verifier.
     pub(super) fn verify(&mut self, facts: &Facts<'_>) {
         let (now, wall) = (facts.now(), facts.clocks.lifecycle.wall);
         let status = facts.program.status();
@@ -135,22 +108,16 @@ impl Configuration {
             }
         }
         if self.may_verify(facts) {
-            self.follow_rollout_failure(now);
+            self.roll_back(now);
             self.track_attempt();
-            self.judge(has_loaded, facts);
+            self.step_verifier(has_loaded, facts);
         } else if self.startup.gate() != StartGate::Open {
-            // The program has not started, so the permitted ConfigMaps are an ordinary candidate.
-            self.rollout_failure = None;
+            if !self.applier.is_busy() {
+                self.roll_back(now);
+            }
             self.track_attempt();
         }
-        let program = self.program_state();
-        let retry_at = self.revisions.next_retry_at(program);
-        if retry_at.is_some_and(|at| at <= now) {
-            let line = LogRecord::info("retrying the failed revision");
-            self.outputs.push(Output::Log(line));
-            self.revisions.retry_due(program, now);
-        }
-        // After a Secret update, the program has not run with the rollback target yet.
+        // After a Secret update, the program has not run with the stable revision yet.
         if self.verifier.is_verified()
             && let Some(stable) = self.revisions.selected_if_stable()
             && self.last_known_good.as_ref().map(|it| &it.id) != Some(stable.id())
@@ -160,8 +127,7 @@ impl Configuration {
         }
     }
 
-    /// Advances the verifier, and passes its verdict to the revisions.
-    fn judge(&mut self, has_loaded: bool, facts: &Facts<'_>) {
+    fn step_verifier(&mut self, has_loaded: bool, facts: &Facts<'_>) {
         let both = self.loaded.as_ref().zip(self.revisions.selected());
         let is_selected =
             both.is_some_and(|(loaded, selected)| loaded.revision.has_same_content(selected));
@@ -176,43 +142,27 @@ impl Configuration {
             timeout,
             threshold: self.current.settings().health_check_threshold,
         };
-        let verdict = self.verifier.step(input, facts.now());
+        self.verifier.step(input, facts.now());
         if self.verifier.take_check_request() {
             self.outputs.push(Output::CheckHealth);
         }
-        match verdict {
-            Some(Verdict::Verified) => self.revisions.verified(),
-            Some(Verdict::Failed(cause)) if self.can_roll_back() => {
-                self.interrupt_change(facts.now());
-                let rollback =
-                    self.revisions
-                        .roll_back(cause.error, !cause.is_external, facts.now());
-                self.rolled_back(rollback);
-            }
-            _ if self.verifier.state() == ProgramState::Healthy => self.revisions.became_healthy(),
-            _ => {}
+        if self.verifier.state() == ProgramState::Healthy {
+            self.revisions.enable_cache();
         }
     }
 
-    /// Rolls the named ConfigMaps back if the rollout has returned to this member's own copy.
+    /// Rolls the named ConfigMaps back if the member has returned to its own copy.
     ///
     /// Unlike a new candidate, a rollback skips the `check` hook and precedes the next start of the program.
-    fn follow_rollout_failure(&mut self, now: Duration) {
-        let Some(error) = self.rollout_failure.take() else {
+    fn roll_back(&mut self, now: Duration) {
+        let Some(revision) = self.revisions.due_rollback() else {
             return;
         };
-        let selected = self.revisions.selected();
-        if selected.is_some_and(|selected| !self.revisions.is_permitted(selected)) {
-            self.interrupt_change(now);
-            let rollback = self.revisions.select_permitted(error);
-            self.rolled_back(rollback);
+        self.interrupt_change(now);
+        if let Some(failed) = self.written() {
+            let (failed, target) = (failed.id().clone(), revision.id().clone());
+            self.outputs.push(Output::RolledBack { failed, target });
         }
-    }
-
-    fn rolled_back(&mut self, rollback: Option<Rollback>) {
-        if let Some(rollback) = rollback {
-            self.outputs.push(Output::RolledBack(Box::new(rollback)));
-            self.verifier.begin(true);
-        }
+        self.revisions.select(revision);
     }
 }

@@ -1,0 +1,300 @@
+//! Chooses the revision that the service must use.
+
+use std::time::Duration;
+
+use super::{Attempt, ContainerHistory, Member, MemberState, WORKLOAD_TIMEOUT};
+use crate::client::Watch;
+use crate::{
+    ConfigMapSnapshot, Control, Event, Group, Health, Permission, Slot, SnapshotId, Stage,
+};
+
+/// The reason for a change of the revision, which determines the next state.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Choice {
+    /// The change tests nothing, because the program is starting or only its files change.
+    Follow,
+    /// The program applies the revision.
+    Try,
+    /// The program keeps its previous revision until the group can afford a restart.
+    Withdraw,
+    /// The permitted revision did not work on this member.
+    Return,
+    /// The failed revision gets another attempt.
+    Retry,
+}
+
+impl Member {
+    /// Returns the revision that the service must use, or `None` to change nothing. No other function chooses one.
+    /// `has_failed` is the result of [`Member::fail`]. The numbers refer to the [rules](crate#rules).
+    pub(super) fn choose(
+        &self,
+        has_failed: bool,
+        now: Duration,
+    ) -> Option<(Choice, &ConfigMapSnapshot)> {
+        match &self.state {
+            // An offline start has already used the cache.
+            MemberState::Waiting if !self.is_alone() && self.local.written.is_some() => {
+                return Some((Choice::Follow, self.local.written.as_ref()?));
+            }
+            // 1 and 2: a container starts with the latest or the stable revision.
+            MemberState::Waiting if self.local.written.is_none() => return self.start(now),
+            // 7: a retry lasts until it has a result.
+            MemberState::Retrying(attempt) if self.latest() == Some(attempt.revision()) => {
+                if !self.must_end_retry(now) {
+                    return None;
+                }
+                return Some((Choice::Return, self.fallback(attempt.revision())?));
+            }
+            // 6: the member that fails an edit returns without a slot.
+            _ if has_failed => return Some((Choice::Return, self.fallback(self.permitted()?)?)),
+            // 5: a restart waits until enough other members are available.
+            MemberState::Trying {
+                attempt,
+                previous: Some(previous),
+            } if self.must_withdraw(attempt) => {
+                return Some((Choice::Withdraw, previous));
+            }
+            _ => {}
+        }
+        // 7: one member retries a failed edit while nothing else works.
+        if self.wants_retry(now) && self.has_retry_slot() {
+            return Some((Choice::Retry, self.local.latest.as_ref()?));
+        }
+        // A member that is alone tries each edit that has passed validation.
+        if self.is_alone() {
+            let written = self.local.written.as_ref()?;
+            return match self.own_copy() {
+                Some(own) if self.has_failed(written.revision()) => Some((Choice::Return, own)),
+                Some(_) => Some((Choice::Try, written)),
+                None => Some((Choice::Follow, written)),
+            };
+        }
+        if *self.client.watch() == Watch::Starting {
+            return None;
+        }
+        // 3 and 5: files disrupt nothing, so they only wait for a release.
+        if self.config.control == Control::Files {
+            let goal = self.goal()?;
+            let is_due = self.is_return(goal.revision())
+                || self.is_promoted(goal.revision())
+                || self.is_edit_due(now);
+            return is_due.then_some((Choice::Follow, goal));
+        }
+        // 1: a program that has never been healthy needs no slot.
+        if self.history == ContainerHistory::New {
+            return self.start(now);
+        }
+        // 4 and 5: every other change needs a slot, unless it may be a fix and the state cannot grant one.
+        let goal = self.goal()?;
+        let may_apply = self.has_slot_for(goal.revision())
+            || self.is_promoted(goal.revision())
+            || self.may_fix_without_slot();
+        may_apply.then_some((Choice::Try, goal))
+    }
+
+    /// Enters the state for a choice. Returns an event if the member loads the stored copy.
+    pub(super) fn begin(
+        &mut self,
+        choice: Choice,
+        config_maps: ConfigMapSnapshot,
+        now: Duration,
+    ) -> Option<Event> {
+        let revision = config_maps.revision();
+        // A program that has never worked may not handle signals yet, and a restart costs nothing.
+        let is_stuck = self.local.health != Health::Healthy
+            && self.state.attempt().is_some_and(|it| !it.has_worked());
+        let is_stored = self.latest() != Some(revision)
+            && !self.is_own_copy(revision)
+            && matches!(self.client.stored(), Some(Ok(stored)) if *stored == config_maps);
+        let rollback = if self.own_copy() == Some(&config_maps) {
+            self.rollback_reason(now)
+        } else {
+            None
+        };
+        let permission = Permission {
+            rollback,
+            attempt: self.permission().map_or(1, |it| it.attempt + 1),
+            prefers_restart: is_stuck && self.config.control == Control::Full && !self.is_alone(),
+            is_stored,
+            config_maps,
+        };
+        if self.state.is_retrying() {
+            self.retries.backoffs = self.retries.backoffs.saturating_add(1);
+            self.failed_start = self.permitted();
+        }
+        self.baseline = self.next_baseline();
+        // The slot's time limits begin again.
+        self.since.slot = self.since.slot.and(Some(now));
+
+        let attempt = Attempt::new(permission, now);
+        self.state = match choice {
+            Choice::Follow | Choice::Return if self.history == ContainerHistory::New => {
+                MemberState::Starting(attempt)
+            }
+            Choice::Follow => MemberState::Steady(attempt),
+            Choice::Try => MemberState::Trying {
+                attempt,
+                previous: self.permission().map(|it| it.config_maps.clone()),
+            },
+            Choice::Withdraw => {
+                self.needs_restart = self.permitted();
+                MemberState::Trying {
+                    attempt,
+                    previous: None,
+                }
+            }
+            Choice::Return => MemberState::Returning {
+                attempt,
+                has_exited: false,
+            },
+            Choice::Retry => MemberState::Retrying(attempt),
+        };
+        is_stored.then_some(Event::StoredCopy(revision))
+    }
+
+    /// Returns whether a change to the revision undoes a failed or reverted edit.
+    pub(super) fn is_return(&self, revision: SnapshotId) -> bool {
+        self.is_own_copy(revision) || self.latest() != Some(revision)
+    }
+
+    fn is_promoted(&self, revision: SnapshotId) -> bool {
+        self.usable_group()
+            .is_some_and(|it| it.stage == Stage::Promoted && it.target == revision)
+    }
+
+    /// Returns whether this is the member that may retry the failed revision.
+    fn has_retry_slot(&self) -> bool {
+        match (self.usable_group(), self.slot()) {
+            (Some(group), Some(row)) => self.is_canary(group) && row.revision == group.target,
+            _ => self.is_alone(),
+        }
+    }
+
+    fn has_slot_for(&self, revision: SnapshotId) -> bool {
+        self.slot().is_some_and(|row| {
+            let is_sufficient =
+                self.needs_restart != Some(revision) || row.slot == Some(Slot::Restart);
+            row.revision == revision && is_sufficient
+        })
+    }
+
+    /// Returns whether the permitted revision turned out to need a restart that the group cannot afford. The member
+    /// then frees its slot, because an unavailable member may need it.
+    fn must_withdraw(&self, attempt: &Attempt) -> bool {
+        !attempt.has_worked()
+            && self.local.wants_restart
+            && !self.may_restart()
+            && self
+                .slot()
+                .is_some_and(|row| row.revision == attempt.revision())
+            && self.group().is_some_and(|it| !self.can_spare(it))
+    }
+
+    /// The part of [`Member::choose`] for a container that has not been healthy yet.
+    fn start(&self, now: Duration) -> Option<(Choice, &ConfigMapSnapshot)> {
+        if self.is_alone() {
+            // Without a failure, the grant allows the latest revision.
+            let ((failed, _), own) = (self.recorded_failure()?, self.own_copy()?);
+            if self.failed_start == Some(own.revision()) && self.latest() == Some(failed) {
+                return Some((Choice::Retry, self.local.latest.as_ref()?));
+            }
+            return Some((Choice::Follow, own));
+        }
+        let latest = self.latest().or(self.permitted())?;
+        let is_live = *self.client.watch() == Watch::Live;
+        let is_edit = self.group().is_some_and(|group| group.stable != latest);
+        let awaits_workload = self.owner.is_none() && now < self.since.latest + WORKLOAD_TIMEOUT;
+        if *self.client.watch() == Watch::Starting || (is_live && is_edit && awaits_workload) {
+            return None;
+        }
+        if self.starts_with_stable(latest) {
+            if let Some(stable) = self.fallback(latest) {
+                return Some((Choice::Follow, stable));
+            }
+            if is_live && self.awaits_stored_copy() && self.client.error().is_none() {
+                return None;
+            }
+        }
+        let is_retry = self.has_failed(latest)
+            && self.failed_start.is_some()
+            && self.group().is_some()
+            && !self.has_working_peer();
+        let choice = if is_retry {
+            Choice::Retry
+        } else {
+            Choice::Follow
+        };
+        Some((choice, self.local.latest.as_ref()?))
+    }
+
+    /// Returns whether a container that has not been healthy yet uses the stable revision instead of the latest.
+    fn starts_with_stable(&self, latest: SnapshotId) -> bool {
+        let Some(group) = self.group().filter(|group| group.stable != latest) else {
+            return self.has_failed(latest);
+        };
+        let is_failed = group.target == latest && group.failure().is_some();
+        // A Pod of a new template must fail with a bad edit, so that the rolling update stalls.
+        let has_choice = is_failed || self.stable_template().is_some() || self.own_copy().is_some();
+        match self.failed_start {
+            Some(exited) if has_choice && exited == latest => true,
+            Some(exited) if has_choice && (exited == group.stable || self.is_own_copy(exited)) => {
+                false
+            }
+            _ => self.has_failed(latest) || self.is_held(group, latest),
+        }
+    }
+
+    /// Returns whether the latest revision belongs to another Pod template, or has yet to pass a working canary.
+    fn is_held(&self, group: &Group, latest: SnapshotId) -> bool {
+        let is_target = group.target == latest;
+        if self.permitted() == Some(latest)
+            || self.is_own_copy(latest)
+            || (is_target && group.stage == Stage::Promoted)
+        {
+            return false;
+        }
+        let Some(template) = self.stable_template() else {
+            return self.own_copy().is_some() && !self.is_newest(self.template);
+        };
+        if self.workload().is_some_and(|it| it.template != template) || self.is_undone() {
+            return true;
+        }
+        // Without a reload, the program would never receive the edit after the canary.
+        if self.config.control == Control::Files || (is_target && group.stage != Stage::Canary) {
+            return false;
+        }
+        let is_running =
+            |id| id != self.config.id && self.roster.get(id).is_some_and(|peer| !peer.terminating);
+        let has_canary = group
+            .canary
+            .is_some_and(|it| !it.was_down && is_running(it.pod));
+        // In a group whose containers keep exiting, no canary will begin.
+        let mut rows = group.rows.iter();
+        let expects_canary = !self.has_restarted
+            && rows.any(|(id, row)| {
+                is_running(*id) && self.roster.is_available(*id) && row.revision != latest
+            });
+        self.usable_group().is_some() && (has_canary || expects_canary)
+    }
+
+    /// Returns the revision that this member should have: the latest revision, unless it has failed.
+    pub(super) fn goal(&self) -> Option<&ConfigMapSnapshot> {
+        match self.latest().or(self.permitted()) {
+            Some(revision) if self.has_failed(revision) => self.fallback(revision),
+            _ => self.local.latest.as_ref(),
+        }
+    }
+
+    /// Returns whether this member needs the stored copy of the stable revision, and has not read it yet.
+    pub(super) fn awaits_stored_copy(&self) -> bool {
+        let (Some(group), Some(latest)) = (self.group(), self.latest().or(self.permitted())) else {
+            return false;
+        };
+        let is_needed = self.has_failed(latest)
+            || (self.history == ContainerHistory::New && self.starts_with_stable(latest));
+        is_needed
+            && group.snapshot_size.is_some()
+            && self.client.stored().is_none()
+            && self.fallback(latest).is_none()
+    }
+}

@@ -1,0 +1,114 @@
+//! Keeps the revisions that a member can return to.
+
+use std::time::Duration;
+
+use super::{Attempt, Condition, ContainerHistory, Member};
+use crate::{ConfigMapSnapshot, Progress, Scope, SnapshotId, Stage};
+
+/// The revisions that have worked on this member.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub struct Copies {
+    own: OwnCopy,
+    /// An unconfirmed revision whose rollout is finished. The running program returns to it instead of the own copy.
+    delivered: Option<ConfigMapSnapshot>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+enum OwnCopy {
+    /// The member has never worked. When it does, the last revision that the program confirmed becomes its copy.
+    Missing {
+        confirmed: Option<ConfigMapSnapshot>,
+    },
+    /// This container has not been healthy with a stable revision.
+    Provisional(ConfigMapSnapshot),
+    /// This container has been healthy, and has observed the revision as stable. A forged failure cannot replace it.
+    Stable(ConfigMapSnapshot),
+}
+
+impl Copies {
+    /// Starts with the own copy of the previous container.
+    pub fn new(cached: Option<ConfigMapSnapshot>) -> Copies {
+        Copies {
+            own: cached.map_or(OwnCopy::Missing { confirmed: None }, OwnCopy::Provisional),
+            delivered: None,
+        }
+    }
+
+    pub fn own(&self) -> Option<&ConfigMapSnapshot> {
+        match &self.own {
+            OwnCopy::Missing { .. } => None,
+            OwnCopy::Provisional(own) | OwnCopy::Stable(own) => Some(own),
+        }
+    }
+}
+
+impl Member {
+    /// Returns the revision that replaces a failed revision.
+    pub(super) fn fallback(&self, failed: SnapshotId) -> Option<&ConfigMapSnapshot> {
+        match (&self.copies.delivered, &self.copies.own) {
+            (Some(delivered), _) if delivered.revision() != failed => Some(delivered),
+            (_, OwnCopy::Stable(own)) => Some(own),
+            (_, OwnCopy::Provisional(own)) if own.revision() != failed => Some(own),
+            _ => self.client.stored()?.as_ref().ok(),
+        }
+    }
+
+    pub(super) fn is_own_copy(&self, revision: SnapshotId) -> bool {
+        let mut copies = self.own_copy().into_iter().chain(&self.copies.delivered);
+        copies.any(|copy| copy.revision() == revision)
+    }
+
+    /// Returns whether rollbacks are enabled, and the own copy is another revision.
+    pub(super) fn can_return_from(&self, revision: SnapshotId) -> bool {
+        match self.config.scope {
+            Scope::Alone {
+                rollback: false, ..
+            } => false,
+            _ => self
+                .own_copy()
+                .is_some_and(|own| own.revision() != revision),
+        }
+    }
+
+    /// Keeps the permitted revision if it is stable, is delivered, or is the first that works.
+    pub(super) fn track_copies(&mut self, now: Duration) {
+        let Some(permitted) = self.permission().map(|it| it.config_maps.clone()) else {
+            return;
+        };
+        let revision = permitted.revision();
+        let is_stable = match self.config.scope {
+            Scope::Group => self.group().is_some_and(|it| it.stable == revision),
+            Scope::Alone { .. } => self.progress() == Some(&Progress::Verified),
+        };
+        if is_stable {
+            self.copies.delivered = None;
+            self.copies.own = match self.history {
+                ContainerHistory::New => OwnCopy::Provisional(permitted),
+                _ => OwnCopy::Stable(permitted),
+            };
+            return;
+        }
+
+        let is_delivered = self
+            .group()
+            .is_some_and(|it| it.stage == Stage::Delivered && it.target == revision);
+        let works =
+            |attempt: &Attempt| attempt.has_worked() && attempt.condition != Condition::Failing;
+        if is_delivered && self.state.attempt().is_some_and(works) {
+            self.copies.delivered = Some(permitted.clone());
+        } else if self.symptom(now).is_some() {
+            // The program may never have accepted the delivered revision.
+            self.copies.delivered.take_if(|it| *it == permitted);
+        }
+
+        let is_down = self.is_down();
+        if let OwnCopy::Missing { confirmed } = &mut self.copies.own {
+            if self.local.confirmed == Some(revision) {
+                *confirmed = Some(permitted.clone());
+            }
+            if !is_down {
+                self.copies.own = OwnCopy::Provisional(confirmed.take().unwrap_or(permitted));
+            }
+        }
+    }
+}

@@ -1,0 +1,216 @@
+//! Decides whether an error of the program counts against its revision.
+
+use std::time::Duration;
+
+use super::{Baseline, Condition, ContainerHistory, Member, MemberState, Milestone};
+use crate::{Cause, Control, Failure, Group, Health, Progress, SnapshotId, Stage};
+
+/// The maximum number of characters in the reason for a failure.
+/// Every write sends the state to every member.
+/// At the limit, the rest appears only in the log of the Pod that failed.
+const MAX_REASON_CHARS: usize = 400;
+
+/// The reason for a failure that only the kubelet has noticed.
+const UNREADY: &str =
+    "the Pod did not stay Ready; see its Events for the probe or the container that failed";
+
+impl Member {
+    /// Fails a revision if the evidence is sufficient. No other function does. Returns whether the member must leave
+    /// the permitted revision immediately.
+    pub(super) fn fail(&mut self, now: Duration) -> bool {
+        if let Some((revision, cause)) = self.interrupted.take() {
+            let reason = match &self.local.exit_cause {
+                Some(cause) => format!("the container exited during or after the reload; {cause}"),
+                None => "the container exited during or after the reload".to_owned(),
+            };
+            self.remember(revision, cause, &reason);
+        }
+        let (Some(revision), Some((cause, reason))) = (self.permitted(), self.symptom(now)) else {
+            return false;
+        };
+        let reason = reason.to_owned();
+        if self.prevents_start(cause) {
+            self.failed_start = Some(revision);
+        }
+        if self.is_exempt(revision) {
+            return false;
+        }
+        // The edit may belong to another Pod template, unless the program worked until it applied the edit.
+        let is_open = self.is_alone()
+            || (self.group().is_some_and(|it| it.can_fail(revision))
+                && !self.is_workload_updating());
+        // The program works with its previous files.
+        let is_refused = matches!(cause, Cause::Rejected | Cause::Reload)
+            && self.local.health == Health::Healthy;
+        let counts = match &self.state {
+            MemberState::Waiting | MemberState::Returning { .. } | MemberState::Retrying(_) => {
+                false
+            }
+            MemberState::Starting(_) | MemberState::Steady(_) => is_open && is_refused,
+            MemberState::Trying { .. } if self.is_witness() => !self.may_lack_quorum(cause),
+            // The program did not work before either, and the edit can be a part of the fix.
+            MemberState::Trying { attempt, .. } => {
+                let is_overdue = attempt.since.saturating_add(self.config.settings.timeout) <= now;
+                let is_conclusive = match cause {
+                    Cause::Rejected => true,
+                    Cause::Exit | Cause::Reload if self.is_alone() => true,
+                    _ => is_overdue && self.group().is_none_or(|it| self.is_untested(it)),
+                };
+                is_open && (is_refused || is_conclusive)
+            }
+        };
+        if counts {
+            self.remember(revision, cause, &reason);
+        }
+        counts
+    }
+
+    /// Keeps a failure, unless the group has already decided about the revision.
+    fn remember(&mut self, revision: SnapshotId, cause: Cause, reason: &str) {
+        let is_open = if self.is_alone() {
+            self.can_return_from(revision)
+        } else {
+            self.usable_group().is_none_or(|it| it.can_fail(revision))
+        };
+        if is_open {
+            self.failed = Some((revision, self.own_failure(cause, reason)));
+        }
+    }
+
+    fn own_failure(&self, cause: Cause, reason: &str) -> Failure {
+        Failure {
+            pod: self.config.name.clone(),
+            reason: reason.chars().take(MAX_REASON_CHARS).collect(),
+            cause,
+        }
+    }
+
+    /// Returns the failure that explains a return to the own copy, or `None` if the user has only reverted the edit.
+    pub(super) fn rollback_reason(&self, now: Duration) -> Option<Failure> {
+        match self.symptom(now) {
+            Some((cause, reason)) => Some(self.own_failure(cause, reason)),
+            None => self.recorded_failure().map(|(_, failure)| failure.clone()),
+        }
+    }
+
+    /// Returns the current error of the program or the Pod with the permitted revision.
+    pub(super) fn symptom(&self, now: Duration) -> Option<(Cause, &str)> {
+        match self.progress()? {
+            Progress::Failed(cause, reason) => Some((*cause, reason)),
+            _ if self.readiness_deadline()? <= now => Some((Cause::Health, UNREADY)),
+            _ => None,
+        }
+    }
+
+    /// Returns when a Pod that is not ready with the permitted revision has failed.
+    pub(super) fn readiness_deadline(&self) -> Option<Duration> {
+        let (attempt, timeout) = (self.state.attempt()?, self.config.settings.timeout);
+        let recovery = match self.config.control {
+            Control::Reload { recovery } => recovery.min(timeout),
+            // A restarted program can take long to pass the kubelet's probes.
+            Control::Full | Control::Files => timeout,
+        };
+        let deadline = self
+            .condition_since(Condition::Unready)?
+            .saturating_add(recovery);
+        match (attempt.milestone, attempt.loaded_at, self.since.live) {
+            // A Pod that keeps switching between ready and unready would never get a verdict.
+            (Milestone::Selected | Milestone::Worked, Some(loaded_at), Some(live)) => {
+                Some(deadline.min(loaded_at.max(live).saturating_add(timeout)))
+            }
+            _ => Some(deadline),
+        }
+    }
+
+    /// Returns whether the error makes a new container start with the other revision. That proves nothing for the group.
+    fn prevents_start(&self, cause: Cause) -> bool {
+        if self.history > ContainerHistory::New || self.cause().is_none() {
+            return false;
+        }
+        // Only an exit counts against the stable revision. Any other error may be an outage that affects both.
+        let is_latest = self.permitted() == self.latest();
+        match cause {
+            Cause::Exit => true,
+            Cause::Rejected => is_latest,
+            Cause::Health => is_latest && self.has_working_peer(),
+            Cause::Reload => false,
+        }
+    }
+
+    /// Returns whether no error counts against the revision.
+    fn is_exempt(&self, revision: SnapshotId) -> bool {
+        if self.is_alone() {
+            // A newer edit can have replaced the revision on disk.
+            return !self.can_return_from(revision) || self.written() != Some(revision);
+        }
+        let is_final = |group: &Group| {
+            matches!(group.stage, Stage::Promoted | Stage::Delivered) && group.target == revision
+        };
+        self.is_own_copy(revision) || self.group().is_some_and(is_final)
+    }
+
+    /// Returns whether the program worked before or after it applied the permitted revision in place.
+    pub(super) fn is_witness(&self) -> bool {
+        match &self.state {
+            MemberState::Trying { attempt, .. } => {
+                self.baseline == Baseline::Working || attempt.has_worked()
+            }
+            _ => false,
+        }
+    }
+
+    /// Returns whether an error of this member's program would fail the group's target.
+    pub(super) fn can_fail_target(&self) -> bool {
+        let both = self.group().zip(self.permitted());
+        self.is_witness() && both.is_some_and(|(group, revision)| group.can_fail(revision))
+    }
+
+    /// Returns whether no other member that worked before is testing the target.
+    fn is_untested(&self, group: &Group) -> bool {
+        group.stage == Stage::Canary
+            && (self.is_canary(group) || group.canary.is_none_or(|it| it.was_down))
+    }
+
+    /// Returns whether another member's restart can explain the error.
+    fn may_lack_quorum(&self, cause: Cause) -> bool {
+        cause == Cause::Health && self.roster.has_restart()
+    }
+
+    /// Returns whether a health failure is ignored only because another member is restarting.
+    pub(super) fn is_suspect(&self) -> bool {
+        self.can_fail_target() && self.cause().is_some_and(|it| self.may_lack_quorum(it))
+    }
+
+    /// Returns the failure that retries refer to: that of the group's target, or that of a member that is alone.
+    pub(super) fn recorded_failure(&self) -> Option<(SnapshotId, &Failure)> {
+        if self.is_alone() {
+            let (revision, failure) = self.failed.as_ref()?;
+            return Some((*revision, failure));
+        }
+        let group = self.group()?;
+        Some((group.target, group.failure()?))
+    }
+
+    /// Returns whether this member must avoid the revision, because it has failed on any member.
+    pub(super) fn has_failed(&self, revision: SnapshotId) -> bool {
+        if self.failed.as_ref().is_some_and(|it| it.0 == revision) {
+            return true;
+        }
+        match self.recorded_failure() {
+            // An edit whose reload was refused may only need a restart.
+            Some((failed, failure)) if failed == revision => {
+                failure.cause != Cause::Reload || !self.starts_release(revision)
+            }
+            _ => false,
+        }
+    }
+
+    /// Returns whether this Pod has a new template, and its program starts or has started with the revision.
+    fn starts_release(&self, revision: SnapshotId) -> bool {
+        let is_new_template = self.group().is_some_and(|it| it.stable_template.is_some())
+            && self.stable_template().is_none();
+        is_new_template
+            && self.is_first_attempt()
+            && self.permitted().is_none_or(|it| it == revision)
+    }
+}

@@ -1,0 +1,91 @@
+//! Decides which request a member sends next, and how long it waits for the other members.
+
+use std::time::Duration;
+
+use super::Member;
+use crate::client::Urgency;
+use crate::{Peer, Request, Row, Stage};
+
+/// The delay between the writes of members with consecutive ranks.
+/// A write usually reaches the other members' watches within this time.
+const RANK_DELAY: Duration = Duration::from_millis(100);
+
+/// The additional delay of the leader's writes. A member that is down waits twice as long.
+/// The available followers claim first even if their watches are slower.
+const LEADER_DELAY: Duration = Duration::from_secs(1);
+
+impl Member {
+    /// Returns the request to send now.
+    pub(super) fn schedule(&mut self, now: Duration) -> Option<Request> {
+        if !self.client.prepare(now) {
+            return None;
+        }
+        let (reads, write, urgency) = (self.needed_reads(), self.plan(now), self.urgency());
+        self.client
+            .schedule(self.config.id, reads, write, urgency, now)
+    }
+
+    /// Returns how many of the matching peers go before this member: followers by descending name, then the leader.
+    pub(super) fn rank(&self, matches: impl Fn(&Peer) -> bool) -> u32 {
+        let peers = self.roster.peers().iter();
+        let before = peers
+            .filter(|peer| (self.local.leader || peer.name > self.config.name) && matches(peer));
+        u32::try_from(before.count()).unwrap_or(u32::MAX)
+    }
+
+    /// Orders this member among the members that probably want to make the same change.
+    fn urgency(&self) -> Urgency {
+        let is_suspect = self.cause().is_some()
+            && self.is_witness()
+            && self.row().is_some_and(|row| !row.is_own_copy);
+        if self.failed.is_some() || self.local.terminating || is_suspect {
+            return Urgency::Urgent;
+        }
+        let (group, row) = (self.group(), self.row());
+        // The canary of an unfinished edit also tries the next edit.
+        if row.is_some_and(|row| row.slot.is_some() || self.is_only_member_with(row)) {
+            return Urgency::After(Duration::ZERO);
+        }
+        let is_rival = |peer: &Peer| {
+            peer.is_available() && group.and_then(|group| group.rows.get(&peer.id)) == row
+        };
+        let mut delay = RANK_DELAY * self.rank(is_rival);
+        let mut others = self.roster.peers().iter();
+        if others.any(|peer| peer.id != self.config.id && peer.is_available()) {
+            if self.is_down() && group.is_none_or(|it| it.stage != Stage::Repairing) {
+                delay += RANK_DELAY * u32::try_from(self.roster.size()).unwrap_or(0);
+                delay += LEADER_DELAY * 2;
+            } else if self.local.leader {
+                delay += LEADER_DELAY;
+            }
+        }
+        Urgency::After(delay)
+    }
+
+    /// Returns whether only this member has applied the revision in its row.
+    fn is_only_member_with(&self, own: &Row) -> bool {
+        let rows = self.group().into_iter().flat_map(|it| it.rows.values());
+        !own.is_own_copy && rows.filter(|row| row.revision == own.revision).count() == 1
+    }
+
+    fn needed_reads(&self) -> Vec<Request> {
+        let mut reads = Vec::new();
+        let Some(group) = &self.client.state().group else {
+            return reads;
+        };
+        if self.local.terminating {
+            return reads;
+        }
+        if self.awaits_stored_copy() {
+            reads.push(Request::Snapshot(group.stable));
+        }
+        if self.group().is_some() && self.latest().is_some_and(|latest| latest != group.target) {
+            reads.push(Request::ConfigMaps);
+        }
+        let is_listed = |id| self.roster.get(id).is_some();
+        if is_listed(self.config.id) && !group.rows.keys().all(|id| is_listed(*id)) {
+            reads.push(Request::Pods);
+        }
+        reads
+    }
+}

@@ -1,0 +1,179 @@
+//! Decides when a failed revision gets another attempt.
+//!
+//! While nothing else works, a member *retries* the revision, which stays marked as failed. If the cause may be gone,
+//! the failure is *lifted*, and the revision is an ordinary edit again.
+
+use std::time::Duration;
+
+use kubesup_settings::backoff::exponential;
+
+use super::{Condition, ContainerHistory, Member};
+use crate::{Cause, Group, Handover, Health, Scope, SnapshotId};
+
+/// The initial backoff before a failing member retries a failed edit. It doubles up to the timeout.
+/// A short failure of the stable revision is over by then.
+const RETRY_BACKOFF: Duration = Duration::from_secs(5);
+
+/// The delay before a healthy Pod without the canary first tries a failed edit again.
+///
+/// A short outage of a dependency is over by then.
+const FIRST_EXPIRY: Duration = Duration::from_secs(60);
+
+/// The delay before a healthy Pod without the canary tries an edit that has failed twice.
+///
+/// Each attempt can disrupt the program.
+/// After a third failure, only an edit whose reload was refused is tried again without a request.
+const LATER_EXPIRY: Duration = Duration::from_secs(600);
+
+/// The counters that schedule the attempts of a failed revision.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
+pub struct Retries {
+    /// The number of retries since the member last worked.
+    pub backoffs: u32,
+    /// How often a failure of the latest revision has expired.
+    pub expiries: u32,
+    /// The failed revision, and the number of Secret changes when this member first observed the failure.
+    secrets_at_failure: Option<(SnapshotId, u64)>,
+}
+
+impl Retries {
+    pub fn after(handover: Handover) -> Retries {
+        Retries {
+            expiries: handover.expiries,
+            ..Retries::default()
+        }
+    }
+}
+
+impl Member {
+    pub(super) fn track_retries(&mut self, now: Duration) {
+        let has_recovered = match self.config.scope {
+            Scope::Group => self.ready_since().is_some(),
+            // Without a health check, even a program that keeps exiting is ready after each start.
+            Scope::Alone { .. } => self.has_passed_window(now),
+        };
+        if has_recovered {
+            self.retries.backoffs = 0;
+        }
+        let failed = self.recorded_failure().map(|(revision, _)| revision);
+        if failed
+            != self
+                .retries
+                .secrets_at_failure
+                .map(|(revision, _)| revision)
+        {
+            self.retries.secrets_at_failure = failed.map(|it| (it, self.local.secret_changes));
+        }
+    }
+
+    /// Returns when this member next switches between a failed edit and the revision that it returned to.
+    pub(super) fn retry_deadline(&self) -> Option<Duration> {
+        let (attempt, settings) = (self.state.attempt()?, self.config.settings);
+        self.recorded_failure()?;
+        let (since, initial) = match self.condition_since(Condition::Failing) {
+            Some(since) => (since, RETRY_BACKOFF),
+            None if self.is_alone() => return None,
+            // A program that starts slowly looks like a program that cannot start, and it can stall a release.
+            None if self.state.is_retrying() || self.history == ContainerHistory::New => {
+                (attempt.since, settings.stability_window)
+            }
+            None => return None,
+        };
+        since.checked_add(exponential(
+            initial,
+            self.retries.backoffs,
+            settings.timeout,
+        ))
+    }
+
+    /// Returns whether this member should retry the failed revision, because nothing else works.
+    pub(super) fn wants_retry(&self, now: Duration) -> bool {
+        let failed = self.recorded_failure().map(|(revision, _)| revision);
+        self.retry_deadline().is_some_and(|at| at <= now)
+            && self.latest() == failed
+            && self.permitted() != failed
+            && self.is_newest(self.template)
+            && !self.has_working_peer()
+    }
+
+    pub(super) fn must_end_retry(&self, now: Duration) -> bool {
+        let is_overdue = self.retry_deadline().is_some_and(|at| at <= now);
+        self.cause().is_some()
+            || (is_overdue && self.ready_since().is_none())
+            || self.recorded_failure().is_none()
+            || self.has_working_peer()
+    }
+
+    /// Returns when the failure of a member that is alone expires.
+    pub(super) fn expiry(&self) -> Option<Duration> {
+        let (Scope::Alone { seed, .. }, Health::Healthy) = (self.config.scope, self.local.health)
+        else {
+            return None;
+        };
+        let (_, failure) = self.recorded_failure()?;
+        let delay = match (self.retries.expiries, failure.cause) {
+            (0, _) => FIRST_EXPIRY,
+            (1, _) | (_, Cause::Reload) => LATER_EXPIRY,
+            _ => return None,
+        };
+        let jitter = delay * u32::try_from(seed % 199).ok()? / 1000;
+        Some(self.state.attempt()?.since + delay + jitter)
+    }
+
+    /// Forgets this member's own failure if the state shows it, or if it is obsolete or lifted.
+    pub(super) fn forget_failure(&mut self, now: Duration) {
+        let Some((revision, _)) = self.failed else {
+            return;
+        };
+        let is_replaced = self.latest().is_some_and(|latest| latest != revision);
+        let is_over = if let Some(group) = self.usable_group() {
+            !group.can_fail(revision)
+        } else if !self.is_alone() {
+            is_replaced
+        } else if is_replaced {
+            // The newer edit may be rejected, so the rollback must still happen.
+            self.written().is_some_and(|written| written != revision)
+        } else if self.state.is_retrying() {
+            self.ready_since().is_some()
+        } else if self.expiry().is_some_and(|at| at <= now) {
+            self.retries.expiries = self.retries.expiries.saturating_add(1);
+            true
+        } else {
+            self.may_be_fixed_by_secret()
+        };
+        if is_over {
+            self.failed = None;
+        }
+    }
+
+    /// Returns whether the failed revision was rejected or refused, and a Secret has changed since.
+    fn may_be_fixed_by_secret(&self) -> bool {
+        let (Some((_, failure)), Some((_, changes))) =
+            (self.recorded_failure(), self.retries.secrets_at_failure)
+        else {
+            return false;
+        };
+        // A harmful edit would fail requests again at every renewal of a certificate.
+        matches!(failure.cause, Cause::Rejected | Cause::Reload)
+            && changes != self.local.secret_changes
+    }
+
+    /// Lifts the group's failure if a Secret may have fixed its cause. Returns whether it did.
+    pub(super) fn retry_after_secret(&self, group: &mut Group) -> bool {
+        let Some(failure) = group.failure() else {
+            return false;
+        };
+        // The kubelet updates each Pod at another time, and one change must cause only one retry.
+        let peers = self.roster.peers();
+        let is_responsible = if peers.iter().any(|peer| peer.name == failure.pod) {
+            failure.pod == self.config.name
+        } else {
+            peers.iter().all(|peer| peer.name <= self.config.name)
+        };
+        if !is_responsible || !self.may_be_fixed_by_secret() {
+            return false;
+        }
+        group.begin();
+        true
+    }
+}

@@ -1,0 +1,138 @@
+//! Defines the states of a member. ARCHITECTURE.md has the diagram.
+
+use std::time::Duration;
+
+use crate::{ConfigMapSnapshot, Permission, SnapshotId};
+
+/// A member's relation to the revision that it permits.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
+pub enum MemberState {
+    /// The member has no revision yet.
+    #[default]
+    Waiting,
+    /// The program has not been healthy in this container, so a change disrupts nothing.
+    Starting(Attempt),
+    /// The program's health is no evidence against the revision: it is the own copy, the container started with it,
+    /// or kubesup only wrote its files.
+    Steady(Attempt),
+    /// The member has given the program another revision, which the program can fail.
+    Trying {
+        attempt: Attempt,
+        /// The revision to keep if this one needs a restart that the group cannot afford.
+        previous: Option<ConfigMapSnapshot>,
+    },
+    /// The member has left a revision that failed on it, and the program has not recovered yet.
+    Returning {
+        attempt: Attempt,
+        /// Whether [`Output::Exit`](crate::Output::Exit) was sent.
+        has_exited: bool,
+    },
+    /// The member uses a revision that is still marked as failed, because the fallback does not work either.
+    Retrying(Attempt),
+}
+
+impl MemberState {
+    pub fn attempt(&self) -> Option<&Attempt> {
+        match self {
+            MemberState::Waiting => None,
+            MemberState::Starting(attempt)
+            | MemberState::Steady(attempt)
+            | MemberState::Trying { attempt, .. }
+            | MemberState::Returning { attempt, .. }
+            | MemberState::Retrying(attempt) => Some(attempt),
+        }
+    }
+
+    pub fn attempt_mut(&mut self) -> Option<&mut Attempt> {
+        match self {
+            MemberState::Waiting => None,
+            MemberState::Starting(attempt)
+            | MemberState::Steady(attempt)
+            | MemberState::Trying { attempt, .. }
+            | MemberState::Returning { attempt, .. }
+            | MemberState::Retrying(attempt) => Some(attempt),
+        }
+    }
+
+    pub fn is_returning(&self) -> bool {
+        matches!(self, MemberState::Returning { .. })
+    }
+
+    pub fn is_retrying(&self) -> bool {
+        matches!(self, MemberState::Retrying(_))
+    }
+}
+
+/// A permitted revision, and the program's results with it.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub struct Attempt {
+    pub permission: Permission,
+    pub since: Duration,
+    /// When the program had loaded the revision.
+    pub loaded_at: Option<Duration>,
+    pub milestone: Milestone,
+    pub condition: Condition,
+    pub condition_since: Duration,
+}
+
+impl Attempt {
+    pub fn new(permission: Permission, now: Duration) -> Attempt {
+        Attempt {
+            permission,
+            since: now,
+            loaded_at: None,
+            milestone: Milestone::Selected,
+            condition: Condition::Pending,
+            condition_since: now,
+        }
+    }
+
+    pub fn revision(&self) -> SnapshotId {
+        self.permission.config_maps.revision()
+    }
+
+    pub fn has_worked(&self) -> bool {
+        self.milestone >= Milestone::Worked
+    }
+}
+
+/// The furthest point that an attempt has reached.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Milestone {
+    Selected,
+    /// The member has been healthy and available.
+    Worked,
+    /// The member has been so for a whole stability window.
+    Verified,
+}
+
+/// The current condition of the Pod with the permitted revision.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum Condition {
+    /// No other condition applies.
+    Pending,
+    /// The program is healthy, and the Pod is available.
+    Ready,
+    /// The program has loaded the revision and has not failed, but the Pod is not available.
+    Unready,
+    /// The program is failing.
+    Failing,
+}
+
+/// Whether a member worked before its last change, which is a new revision or the purpose of its slot.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum Baseline {
+    Working,
+    Down,
+}
+
+/// The best health that the program has had in this container.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum ContainerHistory {
+    New,
+    Healthy,
+    /// The Pod has also been available.
+    Available,
+    /// Both have lasted for a stability window.
+    Verified,
+}
