@@ -3,7 +3,6 @@
 //! Each read lists by name or label without a `resourceVersion`. The result is therefore never older than the request,
 //! and needs the same permission as the watch.
 
-
 use futures::{Stream, StreamExt as _, stream};
 use k8s_openapi::api::core::v1::ConfigMap;
 use k8s_openapi::api::discovery::v1::EndpointSlice;

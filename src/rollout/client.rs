@@ -17,7 +17,7 @@ const WRITE_BACKOFF: Duration = Duration::from_secs(1);
 const READ_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The status of the watch of the state object.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub enum Watch {
     /// The watch has reported nothing yet.
     #[default]
@@ -45,7 +45,7 @@ pub enum Urgency {
 }
 
 /// The values that are valid only for one `resourceVersion` of the state object.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
 struct Version {
     /// `None` until the first readable state arrives.
     id: Option<String>,
@@ -58,7 +58,7 @@ struct Version {
 }
 
 /// The reads that started after the state was observed, and their results.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
 struct Reads {
     sent: Vec<Request>,
     latest: Option<SnapshotId>,
@@ -66,7 +66,7 @@ struct Reads {
     expiry: Option<Duration>,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 struct InFlight {
     /// Whether the version is unchanged since the request was sent.
     is_current: bool,
@@ -75,7 +75,7 @@ struct InFlight {
 }
 
 /// One member's connection to the state object. At most one request is in flight.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
+#[derive(Debug, Default)]
 pub struct Client {
     watch: Watch,
     /// The last readable state.

@@ -1,7 +1,7 @@
 //! Defines the errors of requests for the rollout state.
 
 /// A failed request.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct RolloutError {
     /// The kind of the failure.
@@ -21,7 +21,7 @@ impl RolloutError {
 }
 
 /// The kind of a [`RolloutError`].
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ErrorKind {
     /// The state object does not exist.
     Missing,

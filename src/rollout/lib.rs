@@ -38,7 +38,8 @@
 //!    waits for no canary.
 //! 6. **A member that worked before it applied the edit can fail it**, until the rollout has ended. A Pod that stays
 //!    unready fails the edit too. The member returns to its own copy immediately, and the others follow with slots. A
-//!    member that was down fails the edit only in place of a working canary, and only after `rollout-timeout`.
+//!    member that was down fails the edit only in place of a working canary, and only after `rollout-timeout`,
+//!    unless it rejects the edit or a healthy program exits with it.
 //! 7. **A failure is not final.** The edit gets another canary after each change of the Pod template, once the new
 //!    Pods are available. If only its reload was refused, those Pods start with it. An edit that was rejected or
 //!    refused also gets another canary after a Secret changes. While no member of the newest template is available
@@ -82,9 +83,9 @@
 //!   even if the permission ends. A restart after an exit, or for a change of leadership, needs no permission.
 //! - **Ask before loading a Secret or a watched file:** report [`Secrets::Waiting`], and wait for
 //!   [`Member::may_load_secrets`].
-//! - **Cache [`Member::own_copy`] and [`Member::handover`]** for the next container.
+//! - **Cache [`Grant::own_copy`] and [`Member::handover`]** for the next container.
 //! - **Send [`Input::Tick`]** at [`Member::next_deadline`].
-//! - **Log each new element of [`Member::problems`].** [`Member::summary`] provides the status.
+//! - **Log each new element of [`Summary::problems`].** [`Member::summary`] provides the status.
 //! - **Keep stepping while the Pod terminates**, so that the member can remove its row.
 //!
 //! A step takes time in proportion to the number of members, but not to the size of the ConfigMaps. Call

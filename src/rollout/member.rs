@@ -45,7 +45,7 @@ const WORKLOAD_TIMEOUT: Duration = Duration::from_secs(3);
 const CHECK_DELAY: Duration = Duration::from_secs(3);
 
 /// The rollout state machine of one member. The [crate documentation](crate) describes how to use it.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+#[derive(Debug)]
 pub struct Member {
     config: MemberConfig,
     local: Local,
@@ -76,7 +76,7 @@ pub struct Member {
 }
 
 /// The times at which conditions that still hold began.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 struct Since {
     /// The latest revision is unchanged.
     latest: Duration,
@@ -98,7 +98,7 @@ fn track(since: &mut Option<Duration>, holds: bool, now: Duration) {
 }
 
 impl Member {
-    /// Returns the member of a new process, with the [own copy](Member::own_copy) and the
+    /// Returns the member of a new process, with the [own copy](Grant::own_copy) and the
     /// [handover](Member::handover) of its predecessor.
     pub fn new(
         config: MemberConfig,
@@ -120,7 +120,7 @@ impl Member {
             history: ContainerHistory::New,
             has_restarted: false,
             state: MemberState::Waiting,
-            baseline: Baseline::Down,
+            baseline: Baseline::Unhealthy,
             copies: Copies::new(own_copy),
             failed_start: handover.unproven_start,
             interrupted,
@@ -171,7 +171,7 @@ impl Member {
 
     /// Returns the revision that this member returns to if an edit fails: the last stable revision that it ran, or else
     /// the revision with which it first became healthy and available. The service caches it for the next container.
-    pub fn own_copy(&self) -> Option<&ConfigMapSnapshot> {
+    fn own_copy(&self) -> Option<&ConfigMapSnapshot> {
         self.copies.own()
     }
 
@@ -283,7 +283,7 @@ impl Member {
     }
 
     /// Returns the conditions that stop this member's rollout or weaken its guarantees.
-    pub fn problems(&self) -> Vec<Problem> {
+    fn problems(&self) -> Vec<Problem> {
         if let Watch::Broken(problem) = self.client.watch() {
             return vec![problem.clone()];
         }
@@ -407,7 +407,7 @@ impl Member {
         let is_loaded = is_healthy || (self.local.confirmed == self.permitted() && !has_error);
         let condition = if is_healthy && !self.is_down() {
             Condition::Ready
-        } else if is_loaded && !self.local.wants_restart && !self.is_available() {
+        } else if is_loaded && !self.local.wants_restart && self.is_seen_unready() {
             Condition::Unready
         } else if has_error && self.local.health == Health::Failing {
             Condition::Failing
@@ -437,7 +437,20 @@ impl Member {
         let is_stable = self.permitted() == self.own_copy().map(ConfigMapSnapshot::revision);
         let is_lifted =
             self.recorded_failure().is_none() && (self.is_alone() || self.group().is_some());
+        let awaits_reload = self.config.control != Control::Files
+            && !self.is_first_attempt()
+            && self.cause().is_none();
         self.state = match std::mem::take(&mut self.state) {
+            // The program has become healthy with its previous revision, so it tests this one.
+            MemberState::Starting(attempt)
+                if !is_new && awaits_reload && attempt.loaded_at.is_none() =>
+            {
+                self.baseline = Baseline::Working;
+                MemberState::Trying {
+                    attempt,
+                    previous: None,
+                }
+            }
             MemberState::Starting(attempt) if !is_new => MemberState::Steady(attempt),
             MemberState::Trying { attempt, .. } if is_stable && attempt.has_worked() => {
                 MemberState::Steady(attempt)
@@ -472,7 +485,7 @@ impl Member {
             MemberState::Returning {
                 attempt,
                 has_exited: false,
-            } if !self.is_available() => {
+            } if self.is_seen_unready() => {
                 let since = attempt.loaded_at.unwrap_or(attempt.since);
                 Some(since.saturating_add(recovery))
             }
@@ -623,6 +636,11 @@ impl Member {
         self.is_alone() || self.roster.is_available(self.config.id)
     }
 
+    /// Returns whether the Pod is known to be unavailable. Its endpoint does not change while the API server is down.
+    fn is_seen_unready(&self) -> bool {
+        !self.is_available() && *self.client.watch() != Watch::Disconnected
+    }
+
     fn is_down(&self) -> bool {
         self.local.health != Health::Healthy || !self.is_available()
     }
@@ -651,10 +669,12 @@ impl Member {
     /// Returns the baseline of a change that begins now. A member that is down only for its previous change still works.
     fn next_baseline(&self) -> Baseline {
         let is_changing = self.worked_before_slot() && self.local.health != Health::Failing;
-        if self.is_down() && !is_changing {
-            Baseline::Down
-        } else {
+        if is_changing || !self.is_down() {
             Baseline::Working
+        } else if self.local.health == Health::Healthy {
+            Baseline::Unready
+        } else {
+            Baseline::Unhealthy
         }
     }
 

@@ -12,7 +12,7 @@ use crate::{
 };
 
 /// The fixed properties of a member. If one changes, create a new member.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MemberConfig {
     /// This Pod's ID.
     pub id: PodId,
@@ -31,7 +31,7 @@ pub struct MemberConfig {
 }
 
 /// The Pods that decide about an edit together.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Scope {
     /// The members share the state object, as with `rollout: canary`.
     Group,
@@ -45,7 +45,7 @@ pub enum Scope {
 }
 
 /// The facts that a member passes to the member of the next container, through the cache.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Handover {
     /// The revision with which the program could not start, if the container exits now.
     pub unproven_start: Option<SnapshotId>,
@@ -56,7 +56,7 @@ pub struct Handover {
 }
 
 /// What kubesup can do with a member's program.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Control {
     /// kubesup reloads and restarts the program, as in the user's own image.
     Full,
@@ -70,7 +70,7 @@ pub enum Control {
 }
 
 /// An input to the state machine.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Input {
     /// The status of the local service changed.
     Local(Local),
@@ -89,7 +89,7 @@ pub enum Input {
 }
 
 /// The status of the local service. Each report replaces the previous report.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Local {
     /// The latest revision, after the debounce period and whether or not it is valid. `None` until the watches have
     /// synced. In a group, also `None` while a required ConfigMap does not exist.
@@ -117,7 +117,7 @@ pub struct Local {
 }
 
 /// The progress of a change to the Secrets or the watched files.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Secrets {
     /// No change is waiting. The last one has passed a health check, or was rejected.
     #[default]
@@ -186,7 +186,7 @@ impl Grant {
 }
 
 /// The ConfigMaps that the service must use.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Permission {
     /// The content of the ConfigMaps that the annotations name.
     pub config_maps: ConfigMapSnapshot,
@@ -202,7 +202,7 @@ pub struct Permission {
 }
 
 /// The progress of the permitted revision on this member.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Progress {
     /// The service is validating or applying the revision, or is waiting for a health check.
     Applying,
@@ -216,7 +216,7 @@ pub enum Progress {
 }
 
 /// The kind of a failure.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Cause {
     /// Validation, rendering or the check rejected the revision, so the program still has its previous files.
@@ -230,7 +230,7 @@ pub enum Cause {
 }
 
 /// The health of the program.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Health {
     /// The program has not become healthy since kubesup started or since a planned restart, and has not failed.
     #[default]
@@ -242,7 +242,7 @@ pub enum Health {
 }
 
 /// The status of the state object. Observations must be in order, so the watch must list with a consistent read.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 #[expect(clippy::large_enum_variant, reason = "almost every update has a state")]
 pub enum RolloutWatchUpdate {
     /// The object exists. Send this again after the watch has recovered, even if the object is unchanged.
@@ -259,7 +259,7 @@ pub enum RolloutWatchUpdate {
 }
 
 /// An action for the caller to perform.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Output {
     /// Send the request once, and pass exactly one [`Input::Response`]. At most one request is in flight.
     Request(Request),
@@ -270,7 +270,7 @@ pub enum Output {
 }
 
 /// A request to the API server. Every read must be a new, consistent read, which bypasses all caches.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Request {
     /// Patch the state object. Respond with [`Response::Written`] or [`Response::Conflict`].
     Write(Patch),
@@ -283,7 +283,7 @@ pub enum Request {
 }
 
 /// The result of a [`Request`].
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Response {
     /// The patch was applied.
     Written,
@@ -298,7 +298,7 @@ pub enum Response {
 }
 
 /// An event. Only the member whose write caused a change of the phase reports that change.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Event {
     /// This revision became the target.
     Started(SnapshotId),

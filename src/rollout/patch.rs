@@ -9,7 +9,7 @@ use crate::{
 };
 
 /// A compare-and-swap of the state object, which changes the state and the snapshot together.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Patch {
     pub(crate) version: String,
     pub(crate) state: Box<State>,

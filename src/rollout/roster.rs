@@ -11,7 +11,7 @@ use crate::{Group, Peer, PodId, Row, Slot, SnapshotId, Stage};
 const RECOVERY: Duration = Duration::from_secs(5);
 
 /// One member's observations of the other members.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
+#[derive(Debug, Default)]
 pub struct Roster {
     /// Sorted by ID.
     peers: Vec<Peer>,

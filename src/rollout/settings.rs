@@ -7,7 +7,7 @@ use kubesup_settings::MaxUnavailable;
 use serde::{Deserialize, Serialize};
 
 /// A member's rollout settings.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Settings {
     /// The `rollout-max-unavailable` setting.

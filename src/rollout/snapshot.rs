@@ -7,7 +7,6 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 use crate::Blob;
@@ -38,7 +37,7 @@ pub struct ConfigMapSnapshot {
 }
 
 /// The reason why a snapshot cannot be used.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, thiserror::Error)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum SnapshotError {
     /// The key does not exist.
     #[error("it is missing")]
@@ -160,12 +159,6 @@ impl PartialEq for ConfigMapSnapshot {
 }
 
 impl Eq for ConfigMapSnapshot {}
-
-impl Hash for ConfigMapSnapshot {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        self.revision.hash(state);
-    }
-}
 
 impl fmt::Debug for ConfigMapSnapshot {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -16,7 +16,7 @@ use crate::{
 const VERSION: u64 = 3;
 
 /// The content of the state annotation.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct State {
     /// The rollout, or `None` until the first member has joined.
     pub group: Option<Group>,
@@ -25,7 +25,7 @@ pub struct State {
 }
 
 /// The rollout of a group.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Group {
     /// The workload that owns the members, if a member could read it.
@@ -56,7 +56,7 @@ pub struct Group {
 }
 
 /// The two identities of the stable revision's Pod template.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StableTemplate {
     /// The identity that a Pod compares with its own label.
     pub hash: TemplateHash,
@@ -65,7 +65,7 @@ pub struct StableTemplate {
 }
 
 /// What the group knows about its target.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Stage {
     /// Only the canary may apply the target.
@@ -83,7 +83,7 @@ pub enum Stage {
 }
 
 /// The member that goes first.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Canary {
     /// The member's Pod.
@@ -93,7 +93,7 @@ pub struct Canary {
 }
 
 /// The failure of a target revision. Another Pod wrote the text, so escape it before you print it.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Failure {
     /// The name of the Pod on which the revision failed.
     pub pod: String,
@@ -104,7 +104,7 @@ pub struct Failure {
 }
 
 /// The record of one member.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Row {
     /// The revision that the member runs, or applies with its slot.
@@ -126,7 +126,7 @@ pub struct Row {
 }
 
 /// What a program has made of the revision in its row.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Outcome {
     /// The Pod has not been healthy and ready with the revision.
@@ -140,7 +140,7 @@ pub enum Outcome {
 }
 
 /// A member's recorded permission to disrupt its program.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Slot {
     /// The member may reload its program.
@@ -150,7 +150,7 @@ pub enum Slot {
 }
 
 /// The progress of a rollout.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Phase {
     /// The target is neither stable nor failed.
     Progressing,
@@ -169,7 +169,7 @@ impl fmt::Display for Phase {
 }
 
 /// The reason why the state annotation cannot be used.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum StateError {
     /// The annotation does not have the expected format.
     #[error(

@@ -13,7 +13,7 @@ use crate::{
 pub const MAX_MEMBERS: usize = 200;
 
 /// A Pod in the EndpointSlices of the peer Service.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Peer {
     /// The Pod's name.
     pub name: String,
@@ -160,7 +160,7 @@ impl fmt::Display for Wait {
 }
 
 /// A condition that stops a rollout or weakens its guarantees.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Problem {
     /// The state annotation cannot be used.
     #[error(transparent)]

@@ -1,11 +1,6 @@
 //! Provides the values that the tests share.
 
-mod faults;
 mod formats;
-mod labeled;
-mod model;
-mod rules;
-mod world;
 
 use std::time::Duration;
 
@@ -22,8 +17,4 @@ const SETTINGS: Settings = Settings {
 fn snapshot(name: &str, value: &str) -> ConfigMapSnapshot {
     let data = [("a.toml".to_owned(), value.as_bytes().into())];
     ConfigMapSnapshot::new([(name.to_owned(), data.into())].into())
-}
-
-const fn secs(seconds: u64) -> Duration {
-    Duration::from_secs(seconds)
 }

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::{RolloutError, TemplateId};
 
 /// The result of watching the workload that owns a Pod.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Owner {
     /// The last observed state of the workload.
     Known(Workload),
@@ -19,7 +19,7 @@ pub enum Owner {
 }
 
 /// The facts about a workload that a rollout depends on.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Workload {
     /// The kind and the name.
     pub reference: WorkloadRef,
@@ -34,7 +34,7 @@ pub struct Workload {
 }
 
 /// The state of a workload's unfinished update.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Update {
     /// The controller is replacing the Pods.
     Progressing,

@@ -106,7 +106,11 @@ impl Member {
         let is_stored = self.latest() != Some(revision)
             && !self.is_own_copy(revision)
             && matches!(self.client.stored(), Some(Ok(stored)) if *stored == config_maps);
-        let rollback = if self.own_copy() == Some(&config_maps) {
+        // A rollback writes its files immediately, which can force a restart even if the member then withdraws them.
+        let may_withdraw = choice == Choice::Try
+            && self.config.control == Control::Full
+            && self.group().is_some_and(|it| !self.can_spare(it));
+        let rollback = if self.own_copy() == Some(&config_maps) && !may_withdraw {
             self.rollback_reason(now)
         } else {
             None
@@ -143,6 +147,8 @@ impl Member {
                     previous: None,
                 }
             }
+            // The failed revision never reached the program.
+            Choice::Return if self.written() == Some(revision) => MemberState::Steady(attempt),
             Choice::Return => MemberState::Returning {
                 attempt,
                 has_exited: false,

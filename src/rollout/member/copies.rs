@@ -3,17 +3,17 @@
 use std::time::Duration;
 
 use super::{Attempt, Condition, ContainerHistory, Member};
-use crate::{ConfigMapSnapshot, Progress, Scope, SnapshotId, Stage};
+use crate::{Cause, ConfigMapSnapshot, Progress, Scope, SnapshotId, Stage};
 
 /// The revisions that have worked on this member.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+#[derive(Debug)]
 pub struct Copies {
     own: OwnCopy,
     /// An unconfirmed revision whose rollout is finished. The running program returns to it instead of the own copy.
     delivered: Option<ConfigMapSnapshot>,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 enum OwnCopy {
     /// The member has never worked. When it does, the last revision that the program confirmed becomes its copy.
     Missing {
@@ -94,19 +94,31 @@ impl Member {
             .is_some_and(|it| it.stage == Stage::Delivered && it.target == revision);
         let works =
             |attempt: &Attempt| attempt.has_worked() && attempt.condition != Condition::Failing;
+        // The program may never have accepted the delivered revision. Once it has worked, bad health does not show that.
+        let is_doubtful = match self.symptom(now) {
+            Some((Cause::Health, _)) => !self.state.attempt().is_some_and(Attempt::has_worked),
+            symptom => symptom.is_some(),
+        };
         if is_delivered && self.state.attempt().is_some_and(works) {
             self.copies.delivered = Some(permitted.clone());
-        } else if self.symptom(now).is_some() {
-            // The program may never have accepted the delivered revision.
+        } else if is_doubtful {
             self.copies.delivered.take_if(|it| *it == permitted);
         }
 
-        let is_down = self.is_down();
+        // A member that is alone also trusts an unconfirmed reload, so it waits for the result.
+        let (is_trusted, is_decided) = match self.config.scope {
+            Scope::Group => (false, true),
+            Scope::Alone { .. } => (
+                self.ready_since().is_some(),
+                self.progress().is_some_and(|it| *it != Progress::Applying),
+            ),
+        };
+        let works = is_decided && !self.is_down();
         if let OwnCopy::Missing { confirmed } = &mut self.copies.own {
-            if self.local.confirmed == Some(revision) {
+            if is_trusted || self.local.confirmed == Some(revision) {
                 *confirmed = Some(permitted.clone());
             }
-            if !is_down {
+            if works {
                 self.copies.own = OwnCopy::Provisional(confirmed.take().unwrap_or(permitted));
             }
         }

@@ -53,6 +53,7 @@ impl Member {
                 let is_overdue = attempt.since.saturating_add(self.config.settings.timeout) <= now;
                 let is_conclusive = match cause {
                     Cause::Rejected => true,
+                    Cause::Exit if self.baseline == Baseline::Unready => true,
                     Cause::Exit | Cause::Reload if self.is_alone() => true,
                     _ => is_overdue && self.group().is_none_or(|it| self.is_untested(it)),
                 };

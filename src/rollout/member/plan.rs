@@ -18,7 +18,11 @@ impl Member {
         if let Some(group) = &mut group {
             self.remove_departed(group, now);
         }
-        let is_listed = self.roster.get(self.config.id).is_some();
+        // The endpoint can show a deletion before the Pod does.
+        let is_listed = self
+            .roster
+            .get(self.config.id)
+            .is_some_and(|it| !it.terminating);
         let is_member = is_listed && !self.local.terminating;
         let is_vacant =
             self.group().is_none() && group.as_ref().is_none_or(|it| it.rows.is_empty());
@@ -200,7 +204,7 @@ impl Member {
             return;
         }
         let is_verified = self.has_passed_window(now);
-        let was_down = self.baseline == Baseline::Down;
+        let was_down = self.baseline.is_down();
         let is_repaired = was_down && self.is_canary(group);
         match group.stage {
             Stage::Canary | Stage::Repairing if is_verified && !self.is_workload_updating() => {
@@ -294,7 +298,7 @@ impl Member {
         }
         let canary = Some(Canary {
             pod: self.config.id,
-            was_down: self.next_baseline() == Baseline::Down,
+            was_down: self.next_baseline().is_down(),
         });
         if group.failure().is_some() && self.wants_retry(now) {
             let is_taken = group.canary.is_some_and(|other| {
@@ -433,7 +437,8 @@ impl Member {
             // The floor stops the other members, and the slot would also delay their rollbacks and restarts.
             return !self.local.wants_restart;
         }
-        if (self.worked_before_slot() && self.local.secrets == Secrets::Loading)
+        let can_be_harmed = self.worked_before_slot() || !self.is_down();
+        if (can_be_harmed && self.local.secrets == Secrets::Loading)
             || self.awaits_secret_slot(group)
         {
             return false;
@@ -451,7 +456,7 @@ impl Member {
             // A program that cannot start would otherwise keep the slot of its previous container.
             _ if self.history == ContainerHistory::New && self.failed_start.is_some() => true,
             // A member that was already down may never recover.
-            Some(since) if self.baseline == Baseline::Down => {
+            Some(since) if self.baseline.is_down() => {
                 let awaits_restart = slot == Slot::Restart && self.history > ContainerHistory::New;
                 (cause.is_some() && !awaits_restart)
                     || has_elapsed(since, self.config.settings.stability_window)

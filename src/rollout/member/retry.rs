@@ -26,7 +26,7 @@ const FIRST_EXPIRY: Duration = Duration::from_secs(60);
 const LATER_EXPIRY: Duration = Duration::from_secs(600);
 
 /// The counters that schedule the attempts of a failed revision.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Retries {
     /// The number of retries since the member last worked.
     pub backoffs: u32,
@@ -56,12 +56,10 @@ impl Member {
             self.retries.backoffs = 0;
         }
         let failed = self.recorded_failure().map(|(revision, _)| revision);
-        if failed
-            != self
-                .retries
-                .secrets_at_failure
-                .map(|(revision, _)| revision)
-        {
+        let previous = self.retries.secrets_at_failure.map(|it| it.0);
+        if failed != previous {
+            // A lifted failure also gives the revision another start.
+            self.failed_start.take_if(|it| Some(*it) == previous);
             self.retries.secrets_at_failure = failed.map(|it| (it, self.local.secret_changes));
         }
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::{ConfigMapSnapshot, Permission, SnapshotId};
 
 /// A member's relation to the revision that it permits.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub enum MemberState {
     /// The member has no revision yet.
     #[default]
@@ -64,7 +64,7 @@ impl MemberState {
 }
 
 /// A permitted revision, and the program's results with it.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Attempt {
     pub permission: Permission,
     pub since: Duration,
@@ -97,7 +97,7 @@ impl Attempt {
 }
 
 /// The furthest point that an attempt has reached.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Milestone {
     Selected,
     /// The member has been healthy and available.
@@ -107,7 +107,7 @@ pub enum Milestone {
 }
 
 /// The current condition of the Pod with the permitted revision.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Condition {
     /// No other condition applies.
     Pending,
@@ -120,14 +120,22 @@ pub enum Condition {
 }
 
 /// Whether a member worked before its last change, which is a new revision or the purpose of its slot.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Baseline {
     Working,
-    Down,
+    /// The program was healthy, but the Pod was not available.
+    Unready,
+    Unhealthy,
+}
+
+impl Baseline {
+    pub fn is_down(self) -> bool {
+        self != Baseline::Working
+    }
 }
 
 /// The best health that the program has had in this container.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ContainerHistory {
     New,
     Healthy,

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use kubesup_lifecycle::status::Phase;
+use kubesup_lifecycle::status::{Condition, Phase};
 use kubesup_lifecycle::{Command, Notice};
 use kubesup_rollout::Control;
 use kubesup_settings::Hook;
+use kubesup_state::WatchKey;
 
 use super::Configuration;
 use super::message::{Facts, Output};
@@ -132,9 +133,14 @@ impl Configuration {
         let is_selected =
             both.is_some_and(|(loaded, selected)| loaded.revision.has_same_content(selected));
         let (window, timeout) = self.verification_times(facts);
+        let condition = self.program_condition(facts);
+        let is_only_unready =
+            condition == Condition::Starting && facts.program.condition() == Condition::Healthy;
         let input = VerifierInput {
             program: facts.program,
-            condition: self.program_condition(facts),
+            condition,
+            awaits_kubelet: is_only_unready
+                && facts.observed.watch_errors.contains_key(&WatchKey::Pod),
             probe_error: self.copies.error(),
             has_applied: has_loaded && is_selected,
             awaits_restart: self.awaits_restart || facts.program.wants_restart(),

@@ -78,6 +78,8 @@ pub(crate) struct VerifierInput<'a> {
     pub(crate) has_applied: bool,
     /// Whether a planned restart is waiting for other members, which suspends the timeout of a change that is not loaded.
     pub(crate) awaits_restart: bool,
+    /// Whether the program passes its own checks, and the kubelet's verdict cannot be read. This suspends the timeout.
+    pub(crate) awaits_kubelet: bool,
     /// How long the program must stay healthy.
     pub(crate) window: Duration,
     /// How long the program can take to become healthy.
@@ -234,7 +236,7 @@ impl Verifier {
         }
         let is_starting = input.condition == Condition::Starting;
         // Later restarts, such as those of a leader that keeps stepping down, must not extend the timeout.
-        let is_suspended = input.awaits_restart && self.loaded.is_none();
+        let is_suspended = input.awaits_kubelet || (input.awaits_restart && self.loaded.is_none());
         let is_timed = (is_starting || self.is_applying()) && !is_suspended;
         self.deadline = is_timed.then(|| self.deadline.unwrap_or(now + input.timeout));
         let is_overdue = self.deadline.is_some_and(|at| at <= now);

@@ -1,9 +1,9 @@
 //! Runs the operations in which the first design did worse than a rolling update.
 
-use super::world::Edit::{Forged, NeedsV2, New, Newer, Old, SlowlyHarmful, Typo, Unhealthy};
-use super::world::{Change, Image, Reload, SETUP, Setup, World};
-use crate::Phase::{Complete, Failed, Progressing, Unconfirmed};
-use crate::{Phase, Wait};
+use crate::world::Edit::{Forged, NeedsV2, New, Newer, Old, SlowlyHarmful, Typo, Unhealthy};
+use crate::world::{Change, Image, Reload, SETUP, Setup, World};
+use kubesup_rollout::Phase::{Complete, Failed, Progressing, Unconfirmed};
+use kubesup_rollout::{Phase, Wait};
 
 pub(super) fn group(replicas: usize, reload: Reload) -> World {
     World::new(Setup {

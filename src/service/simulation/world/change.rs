@@ -2,8 +2,8 @@
 
 use super::pod::Status;
 use super::{Access, Channel, Edit, Image, World};
-use crate::tests::secs;
-use crate::{Failure, Stage, State};
+use crate::secs;
+use kubesup_rollout::{Cause, Failure, Stage, State};
 
 /// An operation or a fault. A `usize` is the index of a Pod, and a `u64` is a duration in seconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -17,7 +17,7 @@ pub enum Change {
     /// `kubectl rollout restart`.
     RestartPods,
     Scale(u8),
-    /// The Secret gets a good value. A labeled Pod reloads it, and any other program needs a restart.
+    /// The Secret gets a good value.
     Secret,
     /// The Secret gets a value that makes every program unhealthy.
     BadSecret,
@@ -40,7 +40,7 @@ pub enum Change {
     Delete(usize),
     /// The Pod disappears without terminating.
     ForceDelete(usize),
-    /// The Pod becomes unready after 40 s, and stays Terminating from 300 s later.
+    /// The Pod becomes unready after 40 s, and stays Terminating from one `rollout-timeout` later.
     LoseNode(usize),
     /// The container restarts.
     Crash(usize),
@@ -48,13 +48,44 @@ pub enum Change {
     Exit(usize),
     /// The program is unhealthy with any edit.
     Break(usize),
-    /// The program exits at startup with any edit, and so does the container after 20 s.
+    /// The program exits at startup with any edit.
     CrashLoop(usize),
     /// The member's request times out.
     LoseCall(usize),
     /// The channel delivers nothing for 10 s.
     Stall(usize, Channel),
 }
+
+/// The faults and operations that can interrupt a rollout. The index of the Pod is a placeholder.
+pub const INTERRUPTIONS: &[Change] = &[
+    Change::Crash(0),
+    Change::Exit(0),
+    Change::Break(0),
+    Change::CrashLoop(0),
+    Change::Delete(0),
+    Change::ForceDelete(0),
+    Change::LoseNode(0),
+    Change::LoseCall(0),
+    Change::Stall(0, Channel::State),
+    Change::Stall(0, Channel::Call),
+    Change::Stall(0, Channel::Peers),
+    Change::Outage(45),
+    Change::Obsolete(Edit::Old),
+    Change::Access(Access::Unreachable, 60),
+    Change::Access(Access::Missing, 60),
+    Change::Access(Access::ReadOnly, 60),
+    Change::Scale(1),
+    Change::Scale(3),
+    Change::Image(Image::V2),
+    Change::Secret,
+    Change::Retry,
+    Change::Promote,
+    Change::Reset,
+    Change::Forge,
+    Change::Edit(Edit::Old),
+    Change::Edit(Edit::Newer),
+    Change::Edit(Edit::Typo),
+];
 
 impl Change {
     /// Returns the Pod that the change affects.
@@ -133,26 +164,26 @@ impl World {
             Change::RestoreAccess => self.set_access(Access::Full),
             Change::HideWorkload => self.spec.is_readable = false,
             Change::Delete(index) => self.delete_pod(index),
-            Change::ForceDelete(index) => {
-                self.allow_replacement_canary(index);
-                self.remove_pod(index);
-            }
+            Change::ForceDelete(index) => self.remove_pod(index),
             Change::LoseNode(index) => self.lose_node(index),
-            Change::Crash(index) => self.crash(index),
+            Change::Crash(index) => self.crash(index, 137, "Error"),
             Change::Exit(index) => {
-                self.container(index).service.exit(now);
+                self.end_program(index, 1);
                 self.run_service(index);
             }
             Change::Break(index) => self.pods[index].is_broken = true,
             Change::CrashLoop(index) => {
                 let pod = &mut self.pods[index];
                 (pod.is_broken, pod.is_crashing) = (true, true);
-                self.crash(index);
+                self.crash(index, 137, "Error");
             }
             Change::LoseCall(index) => self.lose_call(index),
             Change::Stall(index, channel) => {
                 self.pods[index].stalled_until[channel as usize] = now + secs(10);
             }
+        }
+        if self.spec.template != spec.template {
+            self.track_template(spec.template);
         }
         if self.spec != spec {
             self.spec.is_outdated = true;
@@ -161,40 +192,39 @@ impl World {
     }
 
     fn edit(&mut self, edit: Edit) {
-        self.edits[self.spec.template.name] = edit;
         self.track_edit(edit);
+        self.edits[self.spec.template.name] = edit;
         self.notify_all(Channel::ConfigMaps);
     }
 
     fn renew_secret(&mut self, is_bad: bool) {
-        self.has_bad_secret = is_bad;
-        for index in 0..self.pods.len() {
-            if let Some(container) = &mut self.pods[index].container {
-                container.service.change_secret(is_bad);
-                self.run_service(index);
-            }
-        }
+        self.bad_secrets.push(is_bad);
+        self.notify_all(Channel::ConfigMaps);
     }
 
     fn forge(&mut self) {
-        let (mut group, forged) = (self.group().clone(), Edit::Forged.snapshot(0));
+        let name = usize::from(self.group().config_maps != [super::program::NAMES[0]]);
+        let (mut group, forged) = (self.group().clone(), Edit::Forged.snapshot(name));
         (group.stable, group.snapshot_size) = (forged.revision(), Some(forged.size()));
         group.stage = Stage::Failed(Failure {
             pod: "web-000".into(),
             reason: "forged".into(),
-            cause: crate::Cause::Exit,
+            cause: Cause::Exit,
         });
-        self.snapshots = [(forged.revision(), forged)].into();
+        self.snapshots = [(
+            kubesup_rollout::snapshot_key(forged.revision()),
+            forged.encode(),
+        )]
+        .into();
         self.commit(State::new(Some(group)));
     }
 
     fn lose_node(&mut self, index: usize) {
-        self.allow_replacement_canary(index);
         self.stop_container(index);
         let pod = &mut self.pods[index];
         (pod.is_lost, pod.stops_at) = (true, None);
         pod.probe_at = (pod.serving == Some(true)).then(|| self.now + secs(40));
-        let eviction = self.now + secs(340);
+        let eviction = self.now + secs(40) + self.setup.timeout;
         self.scheduled.push((eviction, Change::Delete(index)));
     }
 }

@@ -1,19 +1,20 @@
-//! Runs a scenario for each rule in the crate documentation, and for unusable state.
+//! Runs a scenario for each rule in the documentation of the `rollout` crate, and for unusable state.
 
 use super::faults::{after, group};
-use super::world::Edit::{
+use crate::world::Edit::{
     Huge, NeedsV2, New, Newer, Old, OutOfMemory, Rejected, SlowlyHarmful, Typo, Unhealthy,
 };
-use super::world::{Access, Change, Image, Reload, SETUP, Setup, Strategy, World, pod_name};
-use crate::MaxUnavailable::Count;
-use crate::Phase::{Complete, Failed, Progressing, Unconfirmed};
-use crate::{
-    Event, Input, Local, MAX_MEMBERS, Peer, PodId, Problem, SnapshotError, StateError, Update, Wait,
+use crate::world::{
+    Access, Change, Image, Reload, SETUP, Setup, Strategy, World, objects, pod_name,
 };
-
-fn problems(world: &mut World, pod: usize) -> Vec<Problem> {
-    world.container(pod).member.problems()
-}
+use kubesup_rollout::MaxUnavailable::Count;
+use kubesup_rollout::Phase::{Complete, Failed, Progressing, Unconfirmed};
+use kubesup_rollout::{
+    ErrorKind, Event, MAX_MEMBERS, Problem, RolloutError, Settings, SnapshotError, StateError,
+    Update, Wait, snapshot_key,
+};
+use kubesup_service::Input;
+use kubesup_state::{Delta, WatchKey};
 
 #[test]
 fn new_container_waits_for_canary() {
@@ -41,10 +42,9 @@ fn offline_start_uses_cache_and_catches_up() {
 #[test]
 fn deleted_config_map_changes_nothing() {
     let mut world = group(1, Reload::Confirming);
-    let container = world.container(0);
-    container.local.latest = None;
-    let local: Local = container.local.clone();
-    world.step(0, Input::Local(local));
+    let watch = WatchKey::ConfigMap { name: "web".into() };
+    let deletion = watch.update(kubesup_state::Change::ConfigMaps(Delta::Reset(Vec::new())));
+    world.step(0, Input::Observed(vec![deletion]));
     world.run(3600);
     assert_eq!((world.log.writes, world.log.selections.len()), (0, 0));
 }
@@ -87,6 +87,8 @@ fn failure_of_new_pods_only_stalls_update() {
     for edit in [Rejected, Typo, Unhealthy] {
         let mut world = after(Change::Release(edit, Image::V2));
         world.settle();
+        // The new Pod repeats its check, or its container restarts.
+        world.log.selections.dedup();
         assert_eq!(world.log.selections, [(3, edit)]);
         assert_eq!(world.gate(), Progressing);
         world.change(Change::Release(Old, Image::V1));
@@ -169,10 +171,8 @@ fn unreadable_workload_is_reported_and_blocks_nothing() {
     world.change(Change::Edit(New));
     world.within(45, |it| it.all_run(New));
     world.assert_settles(Complete, New);
-    assert!(matches!(
-        problems(&mut world, 0)[..],
-        [Problem::Workload(_)]
-    ));
+    let error = RolloutError::new(ErrorKind::Rejected, "403 Forbidden");
+    assert_eq!(world.errors(0), [Problem::Workload(error).to_string()]);
 }
 
 #[test]
@@ -227,7 +227,7 @@ fn restart_edit_waits_for_unready_pod() {
 }
 
 #[test]
-fn signaled_edit_is_stable_after_a_start() {
+fn signaled_edit_is_stable_after_startup() {
     for replicas in [1, 3] {
         let mut world = group(replicas, Reload::Signal);
         world.change(Change::Edit(New));
@@ -361,6 +361,8 @@ fn failed_edit_is_retried_if_stable_stops_working() {
     world.change(Change::Exit(2));
     world.assert_settles(Failed, Old);
     world.change(Change::Obsolete(Old));
+    // An idle service notices the harm at its next health check, within 30 s.
+    world.within(30, |it| it.active().all(|(_, pod)| !pod.is_available()));
     world.within(30, |it| it.all_run(New));
     world.assert_settles(Complete, New);
 }
@@ -458,7 +460,11 @@ fn edit_refused_during_startup_is_not_own_copy() {
         world.run(2);
         world.change(Change::Edit(edit));
         world.assert_settles(Failed, Old);
-        assert_eq!(world.container(3).member.own_copy(), Some(&Old.snapshot(0)));
+        let stages = world.container(3).service.snapshot().revisions;
+        assert_eq!(
+            stages.last_known_good.unwrap().id.config_maps().to_string(),
+            Old.snapshot(0).revision().to_string()
+        );
     }
 }
 
@@ -472,7 +478,9 @@ fn only_new_pod_loads_stored_copy() {
     assert_eq!(world.log.events, []);
     world.change(Change::Scale(4));
     world.assert_settles(Failed, Old);
-    assert_eq!(world.log.events, [Event::StoredCopy(world.group().stable)]);
+    let event = Event::StoredCopy(world.group().stable);
+    assert_eq!(world.log.reasons(), [event.reason()]);
+    assert_eq!(world.log.events[0].text, event.to_string());
 }
 
 #[test]
@@ -490,33 +498,33 @@ fn new_pod_starts_latest_without_stored_copy() {
         world.run(10);
         assert_eq!(world.pods[3].loaded(), Some(Unhealthy));
         let problem = Problem::Snapshot(world.group().stable, error);
-        assert_eq!(problems(&mut world, 3), [problem]);
+        assert_eq!(world.errors(3), [problem.to_string()]);
         world.change(Change::Edit(Newer));
         world.assert_settles(Complete, Newer);
-        assert_eq!(problems(&mut world, 3), []);
+        assert_eq!(world.errors(3), [""; 0]);
     }
 }
 
 #[test]
 fn unusable_state_holds_members_and_starts_new_pods() {
-    for access in [Access::Missing, Access::Damaged, Access::ReadOnly] {
+    for (access, error) in [
+        (Access::Missing, "Missing"),
+        (Access::Damaged, &StateError::Edited.to_string()),
+        (Access::ReadOnly, "Rejected"),
+    ] {
         let mut world = after(Change::Access(access, 3600));
         world.change(Change::Edit(New));
         world.run(600);
         assert_eq!(world.log.selections, []);
         assert!(world.log.writes < 100, "{} writes", world.log.writes);
-        match (access, &problems(&mut world, 0)[..]) {
-            (Access::Damaged, [Problem::State(StateError::Edited)])
-            | (Access::Missing | Access::ReadOnly, [Problem::Request(_)]) => {}
-            other => panic!("{other:?}"),
-        }
+        assert_eq!(world.errors(0), [error]);
         world.change(Change::Scale(4));
         world.within(6, |it| it.working().count() == 4);
         // Members that can still read the state expect a canary.
         let start = if access == Access::ReadOnly { Old } else { New };
         assert_eq!(world.log.selections, [(3, start)]);
         world.assert_settles(Complete, New);
-        assert_eq!(problems(&mut world, 0), []);
+        assert_eq!(world.errors(0), [""; 0]);
     }
 }
 
@@ -550,7 +558,12 @@ fn reset_tries_failed_edit_on_one_canary() {
     world.change(Change::Reset);
     world.assert_settles(Failed, Old);
     assert_eq!(world.log.selectors(Unhealthy).len(), 2);
-    assert!(world.snapshots.keys().eq([&world.group().stable]));
+    assert!(
+        world
+            .snapshots
+            .keys()
+            .eq([&snapshot_key(world.group().stable)])
+    );
 }
 
 #[test]
@@ -564,10 +577,15 @@ fn different_settings_warn_and_use_lowest_budget() {
     world.setup.budget = Count(1);
     world.change(Change::Scale(5));
     world.run(60);
-    assert!(matches!(
-        problems(&mut world, 0)[..],
-        [Problem::Settings(..)]
-    ));
+    let settings = |count| Settings {
+        max_unavailable: Count(count),
+        stability_window: SETUP.window,
+        timeout: SETUP.timeout,
+    };
+    assert_eq!(
+        world.errors(0),
+        [Problem::Settings(settings(1), settings(3)).to_string()]
+    );
     world.change(Change::Edit(New));
     world.assert_settles(Complete, New);
 }
@@ -575,17 +593,12 @@ fn different_settings_warn_and_use_lowest_budget() {
 #[test]
 fn oversized_group_holds_edits() {
     let mut world = group(1, Reload::Confirming);
-    let mut peers = world.peers();
-    let first = peers[0].clone();
-    peers.extend((0..MAX_MEMBERS).map(|n| Peer {
-        id: PodId::of(&format!("x{n}")),
-        ..first.clone()
-    }));
-    world.step(0, Input::Peers(peers));
+    let endpoints = (0..=MAX_MEMBERS).map(|index| (index, true, false));
+    world.step(0, Input::Observed(vec![objects::slice(endpoints)]));
     world.change(Change::Edit(New));
     world.run(3600);
     assert_eq!(world.log.selections, []);
-    assert_eq!(problems(&mut world, 0), [Problem::TooManyMembers(201)]);
+    assert_eq!(world.errors(0), [Problem::TooManyMembers(201).to_string()]);
 }
 
 #[test]

@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use super::World;
 use super::program::Template;
-use crate::{ErrorKind, Owner, RolloutError, Update, Workload, WorkloadKind, WorkloadRef};
+use kubesup_rollout::{
+    ErrorKind, Owner, RolloutError, Update, Workload, WorkloadKind, WorkloadRef,
+};
 
 /// How the controller replaces the Pods of an old template.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]

@@ -1,12 +1,12 @@
 //! Runs the scenarios of labeled Pods, whose programs only the kubelet restarts, and those of Secrets.
 
 use super::faults::group;
-use super::world::Edit::{
+use crate::world::Edit::{
     New, Newer, Old, OutOfMemory, Rejected, StartOnly, Typo, Unhealthy, Unready,
 };
-use super::world::{Access, Change, Image, Reload, SETUP, Setup, Strategy, World, pod_name};
-use crate::Phase::{Complete, Failed, Progressing, Unconfirmed};
-use crate::{Problem, Wait};
+use crate::world::{Access, Change, Image, Reload, SETUP, Setup, Strategy, World, pod_name};
+use kubesup_rollout::Phase::{Complete, Failed, Progressing, Unconfirmed};
+use kubesup_rollout::{Problem, Wait};
 
 fn labeled(replicas: usize, reload: Reload) -> World {
     World::new(Setup {
@@ -88,7 +88,7 @@ fn exit_before_readiness_selects_other_revision() {
 }
 
 #[test]
-fn replacement_of_healthy_pod_avoids_edit_on_trial() {
+fn replacement_of_healthy_pod_avoids_unverified_edit() {
     for seconds in [2, 7] {
         let mut world = labeled(2, Reload::Confirming);
         world.change(Change::Edit(Unhealthy));
@@ -183,7 +183,7 @@ fn old_pods_load_no_secret_during_update() {
     world.change(Change::Image(Image::V2));
     world.settle();
     assert_eq!(world.log.fewest_working, Some(3));
-    assert_eq!(world.container(0).member.problems(), [Problem::SecretHeld]);
+    assert_eq!(world.errors(0), [Problem::SecretHeld.to_string()]);
 }
 
 #[test]

@@ -1,9 +1,36 @@
 //! Defines the ConfigMap values and the images, and how a program behaves with them.
 
 use std::sync::LazyLock;
+use std::time::Duration;
 
-use crate::tests::snapshot;
-use crate::{ConfigMapSnapshot, MAX_SNAPSHOT_BYTES, SnapshotId, TemplateHash, TemplateId};
+use kubesup_rollout::{ConfigMapSnapshot, MAX_SNAPSHOT_BYTES, SnapshotId, TemplateId};
+
+/// The files that a program reads.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Content {
+    pub edit: Edit,
+    /// The version of the Secret.
+    pub secret: usize,
+    /// The number of members, if the template renders it.
+    pub members: Option<usize>,
+}
+
+/// A running process.
+#[derive(Debug, Clone, Copy)]
+pub struct Program {
+    pub content: Content,
+    pub started_with: Edit,
+    /// When the program loaded its edit.
+    pub loaded_at: Duration,
+    /// When the program finishes its startup. `None` afterward.
+    pub up_at: Option<Duration>,
+    pub reloads_at: Option<Duration>,
+    /// When the program exits after a stop signal.
+    pub stops_at: Option<Duration>,
+    /// Whether kubesup is draining or stopping the program.
+    pub is_leaving: bool,
+    pub has_passed_last_check: bool,
+}
 
 /// The content of the ConfigMap, named after its effect on a program.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -19,7 +46,7 @@ pub enum Edit {
     NeedsV2,
     /// A program starts with it, but refuses it on a reload.
     StartOnly,
-    /// The program becomes unhealthy after 55 s.
+    /// The program becomes unhealthy 5 s before the end of its second stability window.
     SlowlyHarmful,
     /// The check rejects it.
     Rejected,
@@ -49,17 +76,28 @@ static SNAPSHOTS: LazyLock<Vec<(Edit, usize, ConfigMapSnapshot)>> = LazyLock::ne
     let mut snapshots = Vec::new();
     for edit in good.into_iter().chain(bad) {
         let value = match edit {
-            Huge => "x".repeat(MAX_SNAPSHOT_BYTES),
-            _ => format!("{edit:?}"),
+            Huge => format!("edit = 'Huge' #{}", "x".repeat(MAX_SNAPSHOT_BYTES - 21)),
+            _ => format!("edit = '{edit:?}'"),
         };
         for (index, name) in NAMES.iter().enumerate() {
-            snapshots.push((edit, index, snapshot(name, &value)));
+            let data = [("a.toml".to_owned(), value.as_bytes().into())];
+            let contents = [((*name).to_owned(), data.into())];
+            snapshots.push((edit, index, ConfigMapSnapshot::new(contents.into())));
         }
     }
     snapshots
 });
 
 impl Edit {
+    /// Returns the edit in a configuration file.
+    pub fn parse(file: &[u8]) -> Edit {
+        let line = file.split(|byte| *byte == b'#').next().unwrap();
+        let mut all = SNAPSHOTS.iter();
+        all.find(|it| it.2.contents()[NAMES[it.1]]["a.toml"].starts_with(line))
+            .unwrap()
+            .0
+    }
+
     pub fn of(revision: SnapshotId) -> Edit {
         let mut all = SNAPSHOTS.iter();
         all.find(|it| it.2.revision() == revision).unwrap().0
@@ -118,8 +156,8 @@ impl Template {
         TemplateId::of(format!("{self:?}"))
     }
 
-    pub fn hash(self) -> TemplateHash {
-        TemplateHash::of(&format!("{self:?}"))
+    pub fn hash(self) -> String {
+        format!("{}x{}x{}", self.image as u8, self.name, self.restarts)
     }
 }
 

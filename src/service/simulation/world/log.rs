@@ -1,19 +1,24 @@
 //! Records what happens in a world, for assertions and for the timeline of a failed test.
 
 use std::fmt::{self, Write};
-use std::hash::{Hash, Hasher};
 use std::time::Duration;
 
 use super::{Change, Edit};
-use crate::{Event, State};
+use kubesup_rollout::State;
+use kubesup_service::announce::PodEvent;
 
-/// The record. It is not part of the world's identity, so the model checker merges worlds with different pasts.
+/// The record.
 #[derive(Debug, Clone, Default)]
 pub struct Log {
     /// `None` while the log is disabled.
     timeline: Option<String>,
-    pub events: Vec<Event>,
-    /// Each Pod that selected an edit.
+    /// The Events of the rollout.
+    pub events: Vec<PodEvent>,
+    /// The number of steps after which a [replay](crate::replay) can interrupt.
+    pub steps: usize,
+    /// The Pod that sent the last write, and the number of that step.
+    pub last_sender: Option<(usize, usize)>,
+    /// Each Pod whose files changed to an edit, or whose check rejected an edit.
     pub selections: Vec<(usize, Edit)>,
     /// Each Pod that restarted a healthy program.
     pub restarts: Vec<usize>,
@@ -39,10 +44,19 @@ impl Log {
     }
 
     pub fn reasons(&self) -> Vec<&str> {
-        self.events.iter().map(Event::reason).collect()
+        self.events.iter().map(|event| event.reason).collect()
     }
 
-    fn line(&mut self, now: Duration, text: fmt::Arguments<'_>) {
+    /// Returns the first 1000 lines of the timeline, and the last 50.
+    pub fn timeline(&self) -> String {
+        let mut lines: Vec<_> = self.timeline.iter().flat_map(|it| it.lines()).collect();
+        if lines.len() > 1050 {
+            lines.splice(1000..lines.len() - 50, ["..."]);
+        }
+        lines.join("\n")
+    }
+
+    pub(super) fn line(&mut self, now: Duration, text: fmt::Arguments<'_>) {
         if let Some(timeline) = &mut self.timeline {
             writeln!(timeline, "{:8.2} {text}", now.as_secs_f64()).unwrap();
         }
@@ -56,11 +70,6 @@ impl Log {
         self.line(now, format_args!("CHANGE {change:?}"));
     }
 
-    pub(super) fn record_event(&mut self, now: Duration, pod: usize, event: Event) {
-        self.record(now, pod, format_args!("{}", event.reason()));
-        self.events.push(event);
-    }
-
     pub(super) fn record_state(&mut self, now: Duration, state: &State) {
         let (Some(group), true) = (&state.group, self.is_enabled()) else {
             return;
@@ -70,13 +79,11 @@ impl Log {
         text.extend(group.is_release.then_some(" release"));
         text.extend(group.secret_floor.map(|floor| format!(" floor={floor}")));
         if let Some(canary) = group.canary {
-            write!(text, " canary={}/{}", canary.pod, canary.was_down).unwrap();
+            write!(text, " canary={}", canary.pod).unwrap();
         }
         for (id, row) in &group.rows {
             write!(text, " | {id} {:?}", Edit::of(row.revision)).unwrap();
             write!(text, " {:?}", row.outcome).unwrap();
-            text.extend(row.is_own_copy.then_some(" own"));
-            text.extend(row.exit_fails.then_some(" witness"));
             text.extend(row.slot.map(|slot| format!(" [{slot:?}]")));
         }
         self.line(now, format_args!("STATE {text}"));
@@ -84,26 +91,10 @@ impl Log {
 }
 
 impl Drop for Log {
+    #[expect(clippy::print_stdout, reason = "the timeline explains a failed test")]
     fn drop(&mut self) {
-        if let (Some(timeline), true) = (&self.timeline, std::thread::panicking()) {
-            let start: Vec<_> = timeline.lines().take(500).collect();
-            // The test harness captures only the output of the print macros.
-            #[expect(clippy::print_stdout, reason = "the timeline explains a failed test")]
-            {
-                print!("{}", start.join("\n"));
-            }
+        if std::thread::panicking() {
+            print!("{}", self.timeline());
         }
     }
-}
-
-impl PartialEq for Log {
-    fn eq(&self, _: &Log) -> bool {
-        true
-    }
-}
-
-impl Eq for Log {}
-
-impl Hash for Log {
-    fn hash<H: Hasher>(&self, _: &mut H) {}
 }

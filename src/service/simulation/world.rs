@@ -1,36 +1,39 @@
-//! Simulates a cluster with one clock: real [`Member`](crate::Member)s, their services and programs, the API server,
-//! the kubelet and the workload's controller. It checks the guarantees after every event.
+//! Simulates a cluster with one clock: real services, their programs, the API server, the kubelet and the workload's
+//! controller. It checks the guarantees after every event.
 
 mod api;
 mod change;
+mod container;
 mod controller;
+mod excuses;
 mod guarantees;
+mod history;
 mod log;
+pub mod objects;
 mod pod;
 mod program;
-mod service;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-pub use api::Access;
-pub use change::Change;
+pub use api::{Access, CHANNELS, Channel};
+pub use change::{Change, INTERRUPTIONS};
 pub use controller::Strategy;
+pub use excuses::Excuse;
 pub use guarantees::Guarantee;
-pub use pod::{CHANNELS, Channel, pod_name};
+pub use pod::pod_name;
 pub use program::{Edit, Image, Reload};
 
 use self::controller::{Spec, Step};
-use self::guarantees::Monitor;
+use self::history::History;
 use self::log::Log;
 use self::pod::{Pod, Status};
 use self::program::{NAMES, Template};
-use super::{SETTINGS, secs};
-use crate::{
-    ConfigMapSnapshot, Group, Health, Input, MaxUnavailable, Patch, Peer, Phase, SnapshotId, State,
-    Summary,
-};
+use crate::secs;
+use kubesup_render::revision::Renderer;
+use kubesup_rollout::{Group, MaxUnavailable, Patch, Peer, Phase, State, Summary};
+use kubesup_service::{Input, Signal};
 
 /// The fixed properties of a world.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -46,7 +49,16 @@ pub struct Setup {
     pub is_labeled: bool,
     pub strategy: Strategy,
     pub min_ready_seconds: u64,
+    /// The Pod that is the leader. The other Pods take no part in the election.
     pub leader: Option<usize>,
+    /// Whether `rollout` is `canary`.
+    pub has_canary: bool,
+    /// The `stability-window`.
+    pub window: Duration,
+    /// The `rollout-timeout`.
+    pub timeout: Duration,
+    /// Whether the Secret is an environment variable, which needs a restart.
+    pub has_secret_variable: bool,
     /// Whether a Pod is ready as soon as its program runs.
     pub has_tcp_probe: bool,
     /// Whether the cache survives a container restart.
@@ -59,14 +71,30 @@ pub struct Setup {
     pub latency: Duration,
 }
 
+impl Setup {
+    /// Returns the time after which [`Edit::SlowlyHarmful`] takes effect.
+    fn slow_harm(self) -> Duration {
+        (self.window * 2).saturating_sub(secs(5))
+    }
+
+    /// Returns the time after which a revision that works must be stable.
+    pub fn long(self) -> Duration {
+        self.window * 2 + secs(10 + self.min_ready_seconds)
+    }
+}
+
 pub const SETUP: Setup = Setup {
     replicas: 3,
-    budget: SETTINGS.max_unavailable,
+    budget: MaxUnavailable::Percent(25),
     reload: Reload::Confirming,
     is_labeled: false,
     strategy: Strategy::Surge,
     min_ready_seconds: 0,
     leader: None,
+    has_canary: true,
+    window: secs(30),
+    timeout: secs(300),
+    has_secret_variable: true,
     has_tcp_probe: false,
     has_cache: true,
     has_quorum: false,
@@ -79,8 +107,14 @@ pub const SETUP: Setup = Setup {
 pub enum Task {
     Deliver(usize, Channel),
     Tick(usize),
-    Service(usize),
-    /// A harmful edit takes effect, or a container exits.
+    /// A labeled Pod tries to join the rollout.
+    Join(usize),
+    /// The program finishes its startup.
+    Up(usize),
+    Reload(usize),
+    /// The program exits after a stop signal.
+    Exit(usize),
+    /// A harmful edit takes effect.
     Harm(usize),
     Probe(usize),
     Start(usize),
@@ -92,7 +126,6 @@ pub enum Task {
     Scheduled(usize),
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct World {
     pub setup: Setup,
     pub now: Duration,
@@ -104,14 +137,16 @@ pub struct World {
     pub state: Arc<State>,
     /// The number of writes, which is also the `resourceVersion`.
     pub version: u32,
-    pub snapshots: BTreeMap<SnapshotId, ConfigMapSnapshot>,
+    pub snapshots: BTreeMap<String, Vec<u8>>,
     access: Access,
     late_writes: Vec<(Duration, Patch)>,
     scheduled: Vec<(Duration, Change)>,
     /// Whether a dependency of all programs is down.
     has_outage: bool,
-    /// Whether the Secret makes every program unhealthy.
-    has_bad_secret: bool,
+    /// Whether each version of the Secret makes every program unhealthy.
+    bad_secrets: Vec<bool>,
+    /// The ConfigMaps and the version of the Secret that the kubelets last read.
+    volumes: ([Edit; NAMES.len()], usize),
     /// The edits with which programs have become unhealthy, and those with which they run out of memory.
     obsolete: BTreeSet<Edit>,
     overloaded: BTreeSet<Edit>,
@@ -120,7 +155,10 @@ pub struct World {
     /// The workload that the watches were last notified of, and whether it was updating.
     published_workload: Option<(Spec, bool)>,
     controller_at: Option<Duration>,
-    monitor: Monitor,
+    history: History,
+    renderer: Renderer,
+    /// Chooses among simultaneous tasks. Without it, their order is fixed.
+    pub shuffle: Option<fastrand::Rng>,
     pub log: Log,
 }
 
@@ -150,24 +188,27 @@ impl World {
             late_writes: Vec::new(),
             scheduled: Vec::new(),
             has_outage: false,
-            has_bad_secret: false,
+            bad_secrets: vec![false],
+            volumes: ([Edit::Old; NAMES.len()], 0),
             obsolete: BTreeSet::new(),
             overloaded: BTreeSet::new(),
             published_endpoints: Vec::new(),
             published_workload: None,
             controller_at: None,
-            monitor: Monitor::new(setup),
+            history: History::new(setup),
+            renderer: Renderer::default(),
+            shuffle: None,
             log: Log::default(),
         };
         world.propagate();
         world
     }
 
-    /// Returns a world in which all members have joined with [`Edit::Old`]. The clock shows 1000 s.
+    /// Returns a world in which all members have long worked with [`Edit::Old`].
     pub fn warm(setup: Setup) -> World {
         let mut world = World::cold(setup);
-        world.run(1000);
-        assert_eq!(world.group().rows.len(), setup.replicas);
+        world.run(setup.long().as_secs() + 15);
+        assert!(world.all_run(Edit::Old), "{setup:?}");
         world.log = Log::default();
         world
     }
@@ -202,6 +243,11 @@ impl World {
         self.edits[self.spec.template.name]
     }
 
+    /// Returns the latest version of the Secret.
+    fn secret(&self) -> usize {
+        self.bad_secrets.len() - 1
+    }
+
     pub fn group(&self) -> &Group {
         self.state.group.as_ref().unwrap()
     }
@@ -219,18 +265,16 @@ impl World {
 
     /// Returns whether the Pod's program can serve requests now.
     fn works(&self, pod: &Pod) -> bool {
-        let Some((edit, since)) = pod.service().and_then(service::Service::loaded) else {
+        let Some(program) = pod.program().filter(|it| it.up_at.is_none()) else {
             return false;
         };
-        let is_harmed = edit == Edit::SlowlyHarmful && since + secs(55) <= self.now;
-        let has_bad_secret = pod.service().is_some_and(service::Service::has_bad_secret);
-        let is_restarting = |(_, other): (_, &Pod)| {
-            let container = other.container.as_ref();
-            container.is_some_and(|it| it.is_disrupted && it.service.health == Health::Starting)
-        };
-        let has_quorum = !self.setup.has_quorum
-            || pod.service().is_some_and(|it| it.health != Health::Healthy)
-            || !self.active().any(is_restarting);
+        let edit = program.content.edit;
+        let is_harmed =
+            edit == Edit::SlowlyHarmful && program.loaded_at + self.setup.slow_harm() <= self.now;
+        let has_bad_secret = self.bad_secrets[program.content.secret];
+        let is_restarting =
+            |(_, other): (_, &Pod)| self.is_disrupted(other) && other.loaded().is_none();
+        let has_quorum = !self.setup.has_quorum || !self.active().any(is_restarting);
         pod.template.image.accepts(edit)
             && !self.obsolete.contains(&edit)
             && !(pod.is_broken || is_harmed || self.has_outage || has_bad_secret)
@@ -254,17 +298,11 @@ impl World {
     }
 
     fn harm_at(&self, pod: &Pod) -> Option<Duration> {
-        if pod.service()?.has_exited {
-            return Some(self.now);
-        }
-        if pod.is_crashing {
-            return Some(pod.container.as_ref()?.started_at + secs(20));
-        }
-        let (edit, since) = pod.service()?.loaded()?;
+        let (edit, since) = (pod.loaded()?, pod.program()?.loaded_at);
         if self.runs_out_of_memory(edit) {
             return Some(since + secs(8));
         }
-        let at = since + secs(55);
+        let at = since + self.setup.slow_harm();
         (edit == Edit::SlowlyHarmful && self.now < at).then_some(at)
     }
 
@@ -289,7 +327,12 @@ impl World {
                 continue;
             };
             add(self.harm_at(pod), Task::Harm(index));
-            add(container.service.next_deadline(), Task::Service(index));
+            add(container.joins_at, Task::Join(index));
+            if let Some(program) = &container.program {
+                add(program.up_at, Task::Up(index));
+                add(program.reloads_at, Task::Reload(index));
+                add(program.stops_at, Task::Exit(index));
+            }
             for channel in CHANNELS {
                 let due = container.due[channel as usize];
                 let due = due.map(|at| at.max(pod.stalled_until[channel as usize]));
@@ -317,25 +360,30 @@ impl World {
     /// Advances the clock to `at`, and performs the task.
     pub fn perform(&mut self, at: Duration, task: Task) {
         self.now = at;
+        if matches!(
+            task,
+            Task::Start(_)
+                | Task::Up(_)
+                | Task::Reload(_)
+                | Task::Exit(_)
+                | Task::Harm(_)
+                | Task::Probe(_)
+        ) {
+            self.log.steps += 1;
+        }
         match task {
             Task::Deliver(index, channel) => self.deliver(index, channel),
             Task::Tick(index) => self.step(index, Input::Tick),
-            Task::Service(index) => {
-                self.container(index).service.tick(at);
+            Task::Join(index) => self.join(index),
+            Task::Up(index) => self.finish_startup(index),
+            Task::Reload(index) => self.reload(index),
+            Task::Exit(index) => {
+                self.end_program(index, 0);
                 self.run_service(index);
             }
-            Task::Harm(index)
-                if self.pods[index].loaded() == Some(Edit::SlowlyHarmful)
-                    && !self.pods[index].service().unwrap().has_exited => {}
-            Task::Harm(index) => {
-                self.log.record(at, index, format_args!("container exits"));
-                self.track_exit(index);
-                self.crash(index);
-            }
-            Task::Probe(index) => {
-                let pod = &mut self.pods[index];
-                (pod.serving, pod.probe_at) = (pod.serving.map(|it| !it), None);
-            }
+            Task::Harm(index) if self.pods[index].loaded() == Some(Edit::SlowlyHarmful) => {}
+            Task::Harm(index) => self.crash(index, 137, "OOMKilled"),
+            Task::Probe(index) => self.flip_readiness(index),
             Task::Start(index) => self.start_container(index),
             Task::Stop(index) => self.remove_pod(index),
             Task::Controller => {
@@ -361,15 +409,14 @@ impl World {
 
     fn delete_pod(&mut self, index: usize) {
         self.log.record(self.now, index, format_args!("deleted"));
-        self.allow_replacement_canary(index);
+        self.track_loss(index);
         let pod = &mut self.pods[index];
         (pod.status, pod.starts_at) = (Status::Terminating, None);
         if !pod.is_lost {
             pod.stops_at = Some(self.now + secs(5));
         }
-        if pod.container.is_some() {
-            self.run_service(index);
-        }
+        self.notify(index, Channel::Pod);
+        self.step(index, Input::Signal(Signal::Stop(15)));
     }
 
     fn remove_pod(&mut self, index: usize) {
@@ -379,23 +426,19 @@ impl World {
         (pod.starts_at, pod.stops_at, pod.probe_at) = (None, None, None);
     }
 
-    /// Schedules the effects of a change: health checks, probes, watch updates and the controller's next step.
+    /// Schedules the effects of a change: probes, watch updates and the controller's next step.
     fn propagate(&mut self) {
         let now = self.now;
+        if self.access != Access::Unreachable {
+            self.volumes = (self.edits, self.secret());
+        }
         for index in 0..self.pods.len() {
-            let works = self.works(&self.pods[index]);
-            let pod = &mut self.pods[index];
-            let Some(container) = &mut pod.container else {
+            if self.pods[index].container.is_none() {
                 continue;
-            };
-            let service = &mut container.service;
-            service.observe(works, now);
-            let is_ready = if self.setup.has_tcp_probe {
-                service.loaded().is_some()
-            } else {
-                service.health == Health::Healthy && !service.is_draining()
-            };
-            let is_ready = is_ready && service.loaded().is_none_or(|it| it.0 != Edit::Unready);
+            }
+            let is_ready =
+                self.passes_probe(index) && self.pods[index].loaded() != Some(Edit::Unready);
+            let pod = &mut self.pods[index];
             let at = pod.probe_at.unwrap_or(now + self.setup.probe);
             pod.probe_at = (pod.serving != Some(is_ready)).then_some(at);
         }
@@ -414,7 +457,7 @@ impl World {
         let can_act = self.access != Access::Unreachable && self.controller_step().is_some();
         let at = self.controller_at;
         self.controller_at = can_act.then(|| at.unwrap_or(now + Duration::from_millis(100)));
-        self.track_availability();
+        self.track_programs();
     }
 
     fn notify_all(&mut self, channel: Channel) {
@@ -423,46 +466,52 @@ impl World {
         }
     }
 
-    /// Runs until the condition holds, for at most this many seconds. Returns whether it holds.
-    #[track_caller]
-    fn run_until(&mut self, seconds: u64, condition: impl Fn(&World) -> bool) -> bool {
-        let end = self.now + secs(seconds);
-        while !condition(self) {
-            assert_eq!(self.violation(), None);
+    /// Runs for at most this long, until the condition holds or a guarantee is violated.
+    pub fn advance(&mut self, time: Duration, condition: impl Fn(&World) -> bool) {
+        let (end, mut simultaneous) = (self.now + time, 0);
+        while !condition(self) && self.violation().is_none() {
             let (at, tasks) = self.next_tasks();
             if at > end {
                 self.now = end;
-                return false;
+                return self.track_programs();
             }
-            self.perform(at, tasks[0]);
+            simultaneous = if at == self.now { simultaneous + 1 } else { 0 };
+            self.require(Guarantee::NoBusyLoop, None, simultaneous < 10_000);
+            let choice = self
+                .shuffle
+                .as_mut()
+                .map_or(0, |rng| rng.usize(..tasks.len()));
+            self.perform(at, tasks[choice]);
         }
-        true
     }
 
     #[track_caller]
     pub fn run(&mut self, seconds: u64) {
-        self.run_until(seconds, |_| false);
+        self.advance(secs(seconds), |_| false);
+        assert_eq!(self.violation(), None);
     }
 
     /// Runs until the condition holds, which must happen within this many seconds.
     #[track_caller]
     pub fn within(&mut self, seconds: u64, condition: impl Fn(&World) -> bool) {
-        let holds = self.run_until(seconds, condition);
-        assert!(holds, "the condition is false after {seconds} s");
+        self.advance(secs(seconds), &condition);
+        assert_eq!(self.violation(), None);
+        assert!(condition(self), "the condition is false after {seconds} s");
     }
 
     /// Runs until the group must be at rest, and asserts all guarantees, the outcome and the edit of every Pod.
     #[track_caller]
     pub fn assert_settles(&mut self, outcome: Phase, edit: Edit) {
         self.settle();
-        assert_eq!((self.gate(), self.all_run(edit)), (outcome, true));
-        assert_eq!(self.next_tasks().1, [], "the group is not idle");
+        self.within(0, |it| it.all_run(edit));
+        assert_eq!(self.gate(), outcome);
+        assert!(self.is_idle(), "the group is not idle");
     }
 
     /// Runs until the group must be at rest, and asserts all guarantees.
     #[track_caller]
     pub fn settle(&mut self) {
-        self.within(24 * 3600, World::has_ended);
-        assert_eq!(self.verdict(), None);
+        self.finish();
+        assert_eq!(self.violation(), None);
     }
 }

@@ -1,0 +1,265 @@
+//! Checks the guarantees over random schedules.
+//!
+//! `KUBESUP_SIMULATION_SEEDS` selects one seed, such as `17`, or a range, such as `0..5000`.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Write;
+use std::ops::Range;
+use std::time::Duration;
+
+use kubesup_rollout::MaxUnavailable::Count;
+
+use crate::world::Edit::{
+    NeedsV2, New, Newer, Old, OutOfMemory, Rejected, SlowlyHarmful, StartOnly, Typo, Unhealthy,
+    Unready,
+};
+use crate::world::{
+    Access, CHANNELS, Change, Excuse, Guarantee, INTERRUPTIONS, Image, Reload, Setup, Strategy,
+    World,
+};
+use crate::{map_in_parallel, secs};
+
+fn random_setup(rng: &mut fastrand::Rng) -> Setup {
+    use Strategy::{OnDelete, Recreate, Replace, Surge};
+    let (is_labeled, has_canary) = (rng.bool(), rng.u8(..4) != 0);
+    let third = if is_labeled {
+        Reload::None
+    } else {
+        Reload::Restart
+    };
+    let reloads = [Reload::Confirming, Reload::Signal, third];
+    let strategies = [Surge, Surge, Surge, Replace, Replace, Recreate, OnDelete];
+    Setup {
+        replicas: rng.usize(1..=if has_canary { 5 } else { 2 }),
+        has_canary,
+        window: secs(15),
+        timeout: secs(60),
+        budget: Count(rng.choice([1, 1, 2]).unwrap()),
+        reload: rng.choice(reloads).unwrap(),
+        is_labeled,
+        strategy: rng.choice(strategies).unwrap(),
+        min_ready_seconds: rng.choice([0, 0, 10]).unwrap(),
+        has_secret_variable: rng.bool() && !is_labeled,
+        has_tcp_probe: rng.u8(..5) == 0,
+        has_cache: is_labeled || rng.u8(..4) != 0,
+        has_quorum: false,
+        leader: None,
+        probe: secs(rng.choice([1, 1, 5]).unwrap()),
+        latency: Duration::from_millis(rng.choice([0, 5, 50, 300]).unwrap()),
+    }
+}
+
+fn random_change(rng: &mut fastrand::Rng, world: &World) -> Change {
+    let bad = [
+        SlowlyHarmful,
+        Rejected,
+        Typo,
+        Unhealthy,
+        Unready,
+        OutOfMemory,
+    ];
+    let edit = if rng.bool() {
+        rng.choice([Old, New, New, Newer, NeedsV2, StartOnly])
+    } else {
+        rng.choice(bad)
+    };
+    let edit = edit.unwrap();
+    let images = [Image::V1, Image::V2, Image::V2, Image::StrictV2];
+    let image = rng.choice(
+        images
+            .into_iter()
+            .chain([Image::Broken, Image::Missing])
+            .collect::<Vec<_>>(),
+    );
+    let access = [
+        Access::Unreachable,
+        Access::Missing,
+        Access::ReadOnly,
+        Access::Damaged,
+    ];
+    let duration = rng.choice([10, 45, 150]).unwrap();
+    let mut change = match rng.u8(..24) {
+        0..7 => Change::Edit(edit),
+        7 => Change::Image(image.unwrap()),
+        8 => Change::Release(edit, image.unwrap()),
+        9 => Change::Scale(rng.u8(0..=5)),
+        10 => Change::Outage(duration),
+        11 => Change::Access(rng.choice(access).unwrap(), duration),
+        12 => Change::Stall(0, rng.choice(CHANNELS).unwrap()),
+        13 => {
+            let rare = [
+                Change::Rename(edit),
+                Change::RestartPods,
+                Change::BadSecret,
+                Change::Overload(New),
+                Change::Obsolete(New),
+                Change::HideWorkload,
+            ];
+            rng.choice(rare).unwrap()
+        }
+        _ => *rng.choice(INTERRUPTIONS).unwrap(),
+    };
+    if let Some(pod) = change.pod() {
+        let active: Vec<_> = world.active().map(|(index, _)| index).collect();
+        *pod = rng.choice(active).unwrap_or(0);
+    }
+    change
+}
+
+/// Runs the schedule of a seed, which has up to seven changes. Returns the world and the number of changes.
+fn simulate(seed: u64, has_timeline: bool) -> (World, usize) {
+    let mut rng = fastrand::Rng::with_seed(seed);
+    let mut world = World::warm(random_setup(&mut rng));
+    if has_timeline {
+        world.log.enable();
+    }
+    world.shuffle = Some(rng.fork());
+    let (total, mut changes) = (rng.usize(1..=7), 0);
+    while changes < total && world.violation().is_none() {
+        world.change(random_change(&mut rng, &world));
+        changes += 1;
+        let longest = rng
+            .choice([2_000, 10_000, 25_000, 50_000, 200_000])
+            .unwrap();
+        world.advance(Duration::from_millis(rng.u64(..longest)), |_| false);
+    }
+    world.finish();
+    (world, changes)
+}
+
+/// The result of a schedule. Shorter schedules sort first.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Outcome {
+    changes: usize,
+    pods: usize,
+    seed: u64,
+    has_canary: bool,
+    violation: Option<Guarantee>,
+    excuses: BTreeSet<Excuse>,
+}
+
+fn outcome(seed: u64) -> Outcome {
+    let result = std::panic::catch_unwind(|| simulate(seed, false));
+    let (world, changes) = result.unwrap_or_else(|_| panic!("seed {seed} panics"));
+    Outcome {
+        changes,
+        pods: world.pods.len(),
+        seed,
+        has_canary: world.setup.has_canary,
+        violation: world.violation(),
+        excuses: world.excuses().clone(),
+    }
+}
+
+fn selected_seeds() -> Option<Range<u64>> {
+    let text = std::env::var_os("KUBESUP_SIMULATION_SEEDS")?
+        .into_string()
+        .unwrap();
+    let number = |text: &str| text.parse::<u64>().expect("a seed");
+    Some(match text.split_once("..") {
+        Some((start, end)) => number(start)..number(end),
+        None => number(&text)..number(&text) + 1,
+    })
+}
+
+/// Asserts the guarantees for each seed, and prints the counts. Prints the timeline of a single seed, or of the
+/// shortest schedule that fails.
+#[expect(clippy::print_stdout, reason = "the counts are part of the result")]
+fn assert_schedules(seeds: Range<u64>) {
+    let seeds: Vec<_> = selected_seeds().unwrap_or(seeds).collect();
+    let mut outcomes = map_in_parallel(&seeds, |seed| outcome(*seed));
+    outcomes.sort();
+    let (mut excused, mut violated) = (BTreeMap::<_, Vec<_>>::new(), BTreeMap::<_, Vec<_>>::new());
+    for outcome in &outcomes {
+        for excuse in &outcome.excuses {
+            excused.entry(*excuse).or_default().push(outcome.seed);
+        }
+        if let Some(guarantee) = outcome.violation {
+            let mode = if outcome.has_canary {
+                "canary"
+            } else {
+                "parallel"
+            };
+            violated
+                .entry((mode, guarantee))
+                .or_default()
+                .push(outcome.seed);
+        }
+    }
+    let mut report = String::new();
+    if let Some(shown) = outcomes
+        .iter()
+        .find(|it| it.violation.is_some() || outcomes.len() == 1)
+    {
+        let (world, _) = simulate(shown.seed, true);
+        writeln!(
+            report,
+            "seed {}: {:?}\n{}",
+            shown.seed,
+            world.setup,
+            world.log.timeline()
+        )
+        .unwrap();
+    }
+    let describe = |seeds: &[u64]| {
+        format!(
+            "{} of {}, shortest {:?}",
+            seeds.len(),
+            outcomes.len(),
+            &seeds[..seeds.len().min(20)]
+        )
+    };
+    for (excuse, seeds) in &excused {
+        writeln!(
+            report,
+            "excused {excuse:?} (limit {} in 1000): {}",
+            excuse.limit(),
+            describe(seeds)
+        )
+        .unwrap();
+    }
+    for ((mode, guarantee), seeds) in &violated {
+        writeln!(
+            report,
+            "violated {guarantee:?} ({mode}): {}",
+            describe(seeds)
+        )
+        .unwrap();
+    }
+    print!("{report}");
+    assert!(violated.is_empty(), "a guarantee is violated");
+    for (excuse, seeds) in excused {
+        // A small sample can exceed a share by chance.
+        let limit = excuse.limit() * outcomes.len() / 1000 + 5;
+        assert!(
+            seeds.len() <= limit,
+            "{excuse:?} excuses too many schedules"
+        );
+    }
+}
+
+#[test]
+fn guarantees_hold_in_random_schedules() {
+    assert_schedules(0..250);
+}
+
+#[test]
+#[ignore = "needs minutes of CPU time: run make soak"]
+fn soak_guarantees_hold_in_many_random_schedules() {
+    assert_schedules(0..100_000);
+}
+
+/// These schedules have each found a bug.
+#[test]
+fn guarantees_hold_in_regression_schedules() {
+    for seed in [
+        209, 5407, 8719, 9761, 11_521, 12_466, 12_856, 13_629, 15_157, 37_279, 40_137, 62_451,
+    ] {
+        let outcome = outcome(seed);
+        assert_eq!(outcome.violation, None, "seed {seed}");
+        assert!(
+            !outcome.excuses.contains(&Excuse::OverdueRestart),
+            "seed {seed}"
+        );
+    }
+}

@@ -1,0 +1,312 @@
+//! Models the API server: its watches, its consistent reads and its compare-and-swap.
+
+use std::sync::Arc;
+
+use k8s_openapi::ByteString;
+use kubesup_rollout::{
+    ConfigMapSnapshot, ErrorKind, Patch, Request, Response, RolloutError, RolloutWatchUpdate,
+    STATE_ANNOTATION, SnapshotError, State, StateError, snapshot_key,
+};
+use kubesup_service::{Input, RolloutEvent};
+use kubesup_state::{WatchError, WatchUpdate};
+
+use super::{Reload, World, objects};
+use crate::secs;
+
+/// A connection between a container and the API server. Each has its own delay.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum Channel {
+    Pod,
+    /// The ConfigMap and the Secret, from watches or volumes.
+    ConfigMaps,
+    Peers,
+    Workload,
+    State,
+    Call,
+}
+
+pub const CHANNELS: [Channel; 6] = [
+    Channel::Pod,
+    Channel::ConfigMaps,
+    Channel::Peers,
+    Channel::Workload,
+    Channel::State,
+    Channel::Call,
+];
+
+/// A request in flight.
+pub enum Call {
+    Sent(Request),
+    Answered(Result<Response, RolloutError>),
+}
+
+/// The source of a container's cluster state.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Source {
+    /// A labeled Pod waits for the API server.
+    None,
+    Volumes,
+    /// The watches have yet to list their objects.
+    Disconnected,
+    Watches,
+}
+
+/// What the members can do with the API server and the state object.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum Access {
+    Full,
+    Unreachable,
+    /// The state object does not exist, or the watch is forbidden.
+    Missing,
+    /// Writes are forbidden.
+    ReadOnly,
+    /// The annotation was edited by hand.
+    Damaged,
+}
+
+fn error(kind: ErrorKind) -> RolloutError {
+    RolloutError::new(kind, format!("{kind:?}"))
+}
+
+impl World {
+    pub(super) fn set_access(&mut self, access: Access) {
+        self.access = access;
+        for channel in CHANNELS.into_iter().filter(|it| *it != Channel::Call) {
+            self.notify_all(channel);
+        }
+    }
+
+    /// Schedules a delivery on the channel.
+    pub(super) fn notify(&mut self, index: usize, channel: Channel) {
+        // Each Pod has a different latency.
+        let latency = self.setup.latency * [2, 1, 3][index % 3];
+        if let Some(container) = &mut self.pods[index].container {
+            container.due[channel as usize].get_or_insert(self.now + latency);
+        }
+    }
+
+    /// Chooses the source of a new container, as `app::source` does.
+    pub(super) fn connect(&mut self, index: usize, has_joined: bool) {
+        if !self.setup.is_labeled || (has_joined && self.setup.reload != Reload::None) {
+            self.list(index);
+        } else if self.setup.has_canary {
+            self.join(index);
+        } else {
+            self.read_volumes(index);
+        }
+    }
+
+    /// Switches a labeled Pod to the API server if the rollout's prerequisites exist.
+    pub(super) fn join(&mut self, index: usize) {
+        let (now, access) = (self.now, self.access);
+        if !matches!(access, Access::Unreachable | Access::Missing) {
+            self.container(index).joins_at = None;
+            return self.list(index);
+        }
+        self.container(index).joins_at = Some(now + secs(5));
+        if self.container(index).source == Source::None {
+            let cause = WatchUpdate::RolloutUnavailable(Some(WatchError::other("no access")));
+            self.step(index, Input::Observed(vec![cause]));
+            if access == Access::Missing || self.container(index).started_at + secs(10) <= now {
+                self.read_volumes(index);
+            }
+        }
+    }
+
+    fn read_volumes(&mut self, index: usize) {
+        self.container(index).source = Source::Volumes;
+        let mut updates = vec![objects::mounted_pod(&self.pods[index])];
+        updates.extend(self.configuration(index));
+        self.step(index, Input::Observed(updates));
+    }
+
+    /// Returns the ConfigMap, and the Secret unless it is a volume.
+    fn configuration(&mut self, index: usize) -> Vec<WatchUpdate> {
+        let ((edits, secret), pod) = (self.volumes, &mut self.pods[index]);
+        let edit = edits[pod.template.name];
+        pod.history.offered.push((self.now, edit));
+        let mut updates = vec![objects::config_map(pod.template.name, edit)];
+        updates.extend((!self.setup.is_labeled).then(|| objects::secret(secret)));
+        updates
+    }
+
+    /// Starts all watches of the cluster state again.
+    fn list(&mut self, index: usize) {
+        let error = self.watch_error();
+        let watches = self
+            .container(index)
+            .service
+            .desired_watches()
+            .keys()
+            .cloned();
+        let mut updates: Vec<_> = watches
+            .map(|watch| WatchUpdate::Error {
+                watch,
+                error: error.clone(),
+            })
+            .collect();
+        if error.is_some() {
+            self.container(index).source = Source::Disconnected;
+            updates.push(WatchUpdate::ServerUnreachable);
+        } else {
+            self.container(index).source = Source::Watches;
+            updates.extend([
+                objects::watched_pod(&self.pods[index]),
+                objects::slice(self.endpoints()),
+                WatchUpdate::RolloutUnavailable(None),
+            ]);
+            updates.extend(self.configuration(index));
+        }
+        self.step(index, Input::Observed(updates));
+    }
+
+    fn watch_error(&self) -> Option<WatchError> {
+        (self.access == Access::Unreachable).then(|| WatchError::other("connection refused"))
+    }
+
+    pub(super) fn deliver(&mut self, index: usize, channel: Channel) {
+        let (setup, secret, is_down) = (
+            self.setup,
+            self.volumes.1,
+            self.access == Access::Unreachable,
+        );
+        let container = self.container(index);
+        container.due[channel as usize] = None;
+        if channel == Channel::ConfigMaps && setup.is_labeled {
+            container.mount_secret(secret);
+        }
+        let follows_volumes = !setup.has_canary || setup.reload == Reload::None;
+        let input = match (channel, container.source) {
+            (Channel::Call, _) => return self.advance_call(index),
+            (Channel::State | Channel::Workload, _) if !container.watches_rollout => return,
+            (Channel::State, _) => {
+                if !is_down {
+                    self.step(
+                        index,
+                        Input::Rollout(RolloutEvent::Seen(self.watch_update())),
+                    );
+                }
+                let Some(container) = &mut self.pods[index].container else {
+                    return;
+                };
+                if std::mem::replace(&mut container.has_state_error, is_down) == is_down {
+                    return;
+                }
+                Input::Rollout(RolloutEvent::WatchError(self.watch_error()))
+            }
+            (Channel::Pod, Source::Watches) if is_down => return self.list(index),
+            _ if is_down => return self.run_service(index),
+            (Channel::Workload, _) => Input::Rollout(RolloutEvent::Workload(self.owner())),
+            (_, Source::Disconnected) => return self.list(index),
+            (Channel::Pod, Source::Watches) => {
+                Input::Observed(vec![objects::watched_pod(&self.pods[index])])
+            }
+            (Channel::Peers, Source::Watches) => {
+                Input::Observed(vec![objects::slice(self.endpoints())])
+            }
+            (Channel::ConfigMaps, Source::Watches) => Input::Observed(self.configuration(index)),
+            (Channel::ConfigMaps, Source::Volumes) if follows_volumes => {
+                Input::Observed(self.configuration(index))
+            }
+            _ => return self.run_service(index),
+        };
+        self.step(index, input);
+    }
+
+    fn watch_update(&self) -> RolloutWatchUpdate {
+        let state = match self.access {
+            Access::Unreachable => return RolloutWatchUpdate::Disconnected,
+            Access::Missing => return RolloutWatchUpdate::Unusable(error(ErrorKind::Missing)),
+            Access::Damaged => Err(StateError::Edited),
+            Access::Full | Access::ReadOnly => Ok(State::clone(&self.state)),
+        };
+        let version = self.version.to_string();
+        RolloutWatchUpdate::Present { version, state }
+    }
+
+    /// Handles the member's request, or delivers the response.
+    fn advance_call(&mut self, index: usize) {
+        let (number, call) = self.container(index).call.take().unwrap();
+        match call {
+            Call::Sent(request) => {
+                let response = self.respond(index, request);
+                self.container(index).call = Some((number, Call::Answered(response)));
+                self.notify(index, Channel::Call);
+            }
+            Call::Answered(response) => self.step(
+                index,
+                Input::Rollout(RolloutEvent::Response(number, response)),
+            ),
+        }
+    }
+
+    /// Makes the member's request time out. A write still takes effect later.
+    pub(super) fn lose_call(&mut self, index: usize) {
+        let lost = Call::Answered(Err(error(ErrorKind::Unknown)));
+        if let Some((_, call)) = &mut self.container(index).call
+            && let Call::Sent(Request::Write(patch)) = std::mem::replace(call, lost)
+        {
+            self.late_writes.push((self.now + secs(2), patch));
+        }
+    }
+
+    fn respond(&mut self, index: usize, request: Request) -> Result<Response, RolloutError> {
+        let name = self.pods[index].template.name;
+        if matches!(request, Request::Write(_)) {
+            self.log.writes += 1;
+        }
+        self.history.requested_at = self.now;
+        Ok(match (request, self.access) {
+            (_, Access::Unreachable) => return Err(error(ErrorKind::Unknown)),
+            (Request::Write(_) | Request::Snapshot(_), Access::Missing) => {
+                return Err(error(ErrorKind::Missing));
+            }
+            (Request::Write(_), Access::ReadOnly) => return Err(error(ErrorKind::Rejected)),
+            (Request::Write(patch), _) => self.write(&patch),
+            (Request::ConfigMaps, _) => {
+                Response::ConfigMaps(Some(self.edits[name].snapshot(name).revision()))
+            }
+            (Request::Pods, _) => Response::Pods(self.peers().iter().map(|it| it.id).collect()),
+            (Request::Snapshot(revision), _) => {
+                let bytes = self
+                    .snapshots
+                    .get(&snapshot_key(revision))
+                    .ok_or(SnapshotError::Missing);
+                let snapshot = bytes.and_then(|it| ConfigMapSnapshot::decode(it, revision));
+                Response::Snapshot(self.version.to_string(), snapshot)
+            }
+        })
+    }
+
+    pub(super) fn write(&mut self, patch: &Patch) -> Response {
+        let (patch, version) = (patch.to_json(), self.version.to_string());
+        if patch["metadata"]["resourceVersion"] != version || self.access != Access::Full {
+            return Response::Conflict;
+        }
+        if patch
+            .get("binaryData")
+            .is_some_and(serde_json::Value::is_null)
+        {
+            self.snapshots.clear();
+        }
+        for (key, value) in patch["binaryData"].as_object().into_iter().flatten() {
+            match serde_json::from_value(value.clone()).unwrap() {
+                Some(ByteString(bytes)) => self.snapshots.insert(key.clone(), bytes),
+                None => self.snapshots.remove(key),
+            };
+        }
+        self.commit(
+            State::parse(patch["metadata"]["annotations"][STATE_ANNOTATION].as_str()).unwrap(),
+        );
+        Response::Written
+    }
+
+    pub(super) fn commit(&mut self, state: State) {
+        self.log.record_state(self.now, &state);
+        let previous = std::mem::replace(&mut self.state, Arc::new(state));
+        self.version += 1;
+        self.log.steps += 1;
+        self.check_write(&previous);
+        self.notify_all(Channel::State);
+    }
+}

@@ -1,0 +1,458 @@
+//! Drives a real [`Service`] as the supervisor does, and runs its program and hooks.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Duration;
+
+use kubesup_election::{Lease, Moment, ObservedBy, Record, WriteOutcome};
+use kubesup_lifecycle::{Command, Drained, Event, ExitCause, Now};
+use kubesup_rollout::Request;
+use kubesup_service::announce::EventTracker;
+use kubesup_service::{
+    CacheUpdate, Clocks, Input, LeaseEvent, LeaseRequest, LeaseSnapshot, Level, LoadedCache,
+    Output, RolloutRequest, Service, UnverifiedRevision, Write, WriteReport,
+};
+use kubesup_settings::Hook;
+use kubesup_state::{CachedState, Part};
+
+use super::api::{Call, Source};
+use super::guarantees::Disruption;
+use super::program::{Content, Program};
+use super::{CHANNELS, Channel, Edit, Guarantee, Reload, World};
+use crate::secs;
+
+const STARTUP: Duration = secs(2);
+const RELOAD: Duration = Duration::from_millis(500);
+const SHUTDOWN: Duration = Duration::from_millis(500);
+
+/// The cache directory, with the supervisor's interval between writes.
+#[derive(Default)]
+pub struct Cache {
+    written: Option<CacheUpdate>,
+    unverified: Option<UnverifiedRevision>,
+    pending: Option<CacheUpdate>,
+    not_before: Duration,
+}
+
+impl Cache {
+    pub fn load(&mut self, uid: &str) -> LoadedCache {
+        (self.pending, self.not_before) = (None, Duration::ZERO);
+        let cached = self.written.clone().map(|update| {
+            let state = CachedState {
+                cached_at: "earlier".into(),
+                pod: update.pod,
+                cluster_state: update.cluster_state,
+                last_known_good: update.last_known_good,
+            };
+            let mut bytes = Vec::new();
+            state.write(&mut bytes, u64::MAX).unwrap();
+            CachedState::read(&bytes, uid).unwrap()
+        });
+        LoadedCache {
+            cached,
+            unverified: self.unverified.clone(),
+        }
+    }
+
+    fn update(&mut self, service: &Service, now: Duration) {
+        self.write_if_due(now);
+        if service.current().is_some() {
+            self.unverified = service.unverified();
+        }
+        let latest = self.pending.as_ref().or(self.written.as_ref());
+        if let Some(update) = service.cache_update()
+            && !latest.is_some_and(|it| it.is_same(&update))
+        {
+            (self.pending, self.not_before) = (Some(update), self.not_before.max(now));
+        }
+    }
+
+    pub fn write_if_due(&mut self, now: Duration) {
+        if self.not_before <= now && self.pending.is_some() {
+            self.written = self.pending.take();
+            self.not_before += secs(5);
+        }
+    }
+}
+
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "the flags are independent facts"
+)]
+pub struct Container {
+    pub service: Service,
+    inputs: VecDeque<Input>,
+    events: EventTracker,
+    pub started_at: Duration,
+    pub tick_at: Option<Duration>,
+    pub source: Source,
+    pub joins_at: Option<Duration>,
+    pub watches_rollout: bool,
+    pub has_state_error: bool,
+    /// The request in flight, and its ID.
+    pub call: Option<(u64, Call)>,
+    /// When each channel next delivers.
+    pub due: [Option<Duration>; CHANNELS.len()],
+    pub disk: Option<Content>,
+    /// The version of the Secret in the volume of a labeled Pod.
+    mounted_secret: usize,
+    watches_files: bool,
+    pub program: Option<Program>,
+    /// Whether the reload command is waiting for the program.
+    is_reloading: bool,
+    pub starts: u32,
+}
+
+impl Container {
+    pub fn new(service: Service, mounted_secret: usize, now: Duration) -> Container {
+        Container {
+            service,
+            inputs: VecDeque::new(),
+            events: EventTracker::default(),
+            started_at: now,
+            tick_at: None,
+            source: Source::None,
+            joins_at: None,
+            watches_rollout: false,
+            has_state_error: false,
+            call: None,
+            due: Default::default(),
+            disk: None,
+            mounted_secret,
+            watches_files: false,
+            program: None,
+            is_reloading: false,
+            starts: 0,
+        }
+    }
+
+    pub fn mount_secret(&mut self, version: usize) {
+        if std::mem::replace(&mut self.mounted_secret, version) != version && self.watches_files {
+            self.inputs.push_back(self.watched_files());
+        }
+        if let Some(disk) = &mut self.disk {
+            disk.secret = version;
+        }
+    }
+
+    fn watched_files(&self) -> Input {
+        let digests = [("/etc/tls/VERSION".into(), self.mounted_secret.to_string())];
+        Input::WatchedFiles(Arc::new(digests.into()))
+    }
+
+    fn content(&self, write: &Write) -> Content {
+        if let Some(mount) = write.revision.mounts.first() {
+            return Content {
+                edit: Edit::parse(&mount["a.toml"].content),
+                secret: self.mounted_secret,
+                members: None,
+            };
+        }
+        let files = &write.revision.files;
+        let secret = &write.cluster_state.inputs.sources.objects[&Part::Secret("tls".into())];
+        Content {
+            edit: Edit::parse(files["config/a.toml"].as_bytes()),
+            secret: String::from_utf8_lossy(&secret.content["VERSION"])
+                .parse()
+                .unwrap(),
+            members: files.get("config/members").map(|it| it.parse().unwrap()),
+        }
+    }
+
+    fn report(&mut self, event: Event) {
+        self.inputs.push_back(Input::Lifecycle(event));
+    }
+
+    fn end_reload(&mut self, code: i32) {
+        if std::mem::take(&mut self.is_reloading) {
+            self.report(ended(Hook::Reconfigure, code));
+        }
+    }
+}
+
+fn ended(job: Hook, code: i32) -> Event {
+    Event::Ended {
+        job,
+        code,
+        output: Vec::new(),
+        cause: ExitCause::default(),
+    }
+}
+
+impl World {
+    /// Passes an input to the service, if its container runs.
+    pub fn step(&mut self, index: usize, input: Input) {
+        if let Some(container) = &mut self.pods[index].container {
+            container.inputs.push_back(input);
+            self.run_service(index);
+        }
+    }
+
+    /// Steps the service until it has no input left. Renders, writes and checks take no time.
+    pub(super) fn run_service(&mut self, index: usize) {
+        let now = self.now;
+        let mono = now.saturating_sub(self.container(index).started_at);
+        let clocks = Clocks {
+            lifecycle: Now {
+                mono,
+                wall: now.as_secs(),
+            },
+            leadership: Moment {
+                boot: mono,
+                wall: now.as_micros().try_into().unwrap(),
+            },
+        };
+        let (mut exit, mut steps) = (None, 0);
+        while exit.is_none()
+            && let Some(input) = self.container(index).inputs.pop_front()
+        {
+            steps += 1;
+            if steps > 1000 {
+                return self.require(Guarantee::NoBusyLoop, Some(index), false);
+            }
+            for output in self.container(index).service.step(input, clocks) {
+                match output {
+                    Output::Exit(code) => exit = Some(code),
+                    output => self.execute(index, output),
+                }
+            }
+        }
+        let pod = &mut self.pods[index];
+        let container = pod.container.as_mut().unwrap();
+        container.tick_at = container.service.due().map(|at| container.started_at + at);
+        if self.setup.has_cache {
+            pod.cache.update(&container.service, now);
+        }
+        if let Some(code) = exit {
+            pod.cache.write_if_due(Duration::MAX);
+            self.crash(index, code, "Error");
+        }
+    }
+
+    fn execute(&mut self, index: usize, output: Output) {
+        let container = self.container(index);
+        let response = match output {
+            Output::Render(request) => Input::Rendered(request.execute(&mut self.renderer)),
+            Output::Check(write) => {
+                let is_rejected = container.content(&write).edit == Edit::Rejected;
+                if is_rejected {
+                    self.log.selections.push((index, Edit::Rejected));
+                }
+                Input::Checked(Ok(ended(Hook::Check, is_rejected.into())))
+            }
+            Output::Write(write) => {
+                let content = container.content(&write);
+                self.check_files(index, content.edit);
+                self.log.steps += 1;
+                self.container(index).disk = Some(content);
+                Input::WriteReport(Ok(WriteReport::default()))
+            }
+            Output::Probe(pod) => {
+                let result = self
+                    .passes_probe(index)
+                    .then_some(())
+                    .ok_or_else(|| "failed".into());
+                Input::Probed(vec![result; pod.container.probes.copies.len()])
+            }
+            Output::Drain(_) => {
+                self.begin_shutdown(index);
+                if self.pods[index].is_available() {
+                    return;
+                }
+                Input::Lifecycle(Event::Drained(Drained::Gone))
+            }
+            Output::WatchUserToml(_) => Input::UserToml(Ok(None)),
+            Output::WatchFiles(_) => {
+                container.watches_files = true;
+                container.watched_files()
+            }
+            Output::PersistHistory(_) => Input::HistoryLoaded(Vec::new()),
+            Output::Run(command) => return self.run_command(index, command),
+            Output::Rollout(RolloutRequest::Watch { .. }) => {
+                container.watches_rollout = true;
+                self.notify(index, Channel::Workload);
+                return self.notify(index, Channel::State);
+            }
+            Output::Rollout(RolloutRequest::Send {
+                number, request, ..
+            }) => {
+                let is_write = matches!(request, Request::Write(_));
+                assert!(
+                    container
+                        .call
+                        .replace((number, Call::Sent(request)))
+                        .is_none()
+                );
+                if is_write {
+                    self.log.steps += 1;
+                    self.log.last_sender = Some((index, self.log.steps));
+                }
+                return self.notify(index, Channel::Call);
+            }
+            // The leader is the only candidate, so each of its writes succeeds.
+            Output::Lease(LeaseRequest::Watch { .. }) => {
+                Input::Lease(LeaseEvent::Seen(LeaseSnapshot {
+                    lease: Lease::Present(Record {
+                        version: "1".into(),
+                        term: 1,
+                        released: Some(1),
+                        ..Record::default()
+                    }),
+                    fencing_token: None,
+                    observed_by: ObservedBy::Listed,
+                }))
+            }
+            Output::Lease(LeaseRequest::Write { write, .. }) => {
+                let version = self.now.as_micros().to_string();
+                Input::Lease(LeaseEvent::Written(write.id, WriteOutcome::Ok(version)))
+            }
+            Output::Log(line) if line.level != Level::Debug => {
+                // The service logs each Event.
+                let events = container
+                    .events
+                    .rollout_events(&container.service.snapshot());
+                self.log.events.extend(events);
+                return self
+                    .log
+                    .record(self.now, index, format_args!("    log: {}", line.text));
+            }
+            _ => return,
+        };
+        self.container(index).inputs.push_back(response);
+    }
+
+    fn run_command(&mut self, index: usize, command: Command) {
+        let now = self.now;
+        match command {
+            Command::Start { job, .. } => {
+                self.container(index).report(Event::Started { job, pid: 2 });
+                match job {
+                    Hook::Run => self.start_program(index),
+                    Hook::Reconfigure => self.begin_reload(index),
+                    Hook::HealthCheck => self.check_health(index),
+                    _ => panic!("the package has no hook {job:?}"),
+                }
+            }
+            Command::Signal { job: Hook::Run, .. } => {
+                self.begin_shutdown(index);
+                if let Some(program) = &mut self.container(index).program {
+                    program.stops_at.get_or_insert(now + SHUTDOWN);
+                }
+            }
+            Command::Kill(Hook::Run) => self.end_program(index, 137),
+            Command::Kill(Hook::Reconfigure)
+            | Command::Signal {
+                job: Hook::Reconfigure,
+                ..
+            } => self.container(index).end_reload(137),
+            Command::Cleanup { .. } => self.container(index).report(Event::CleanedUp),
+            _ => {}
+        }
+    }
+
+    fn check_health(&mut self, index: usize) {
+        let works = self.works(&self.pods[index]);
+        let container = self.container(index);
+        if let Some(program) = &mut container.program {
+            program.has_passed_last_check = works;
+        }
+        container.report(ended(Hook::HealthCheck, if works { 0 } else { 2 }));
+    }
+
+    fn start_program(&mut self, index: usize) {
+        let (up_at, content) = (self.now + STARTUP, self.container(index).disk.unwrap());
+        self.log
+            .record(self.now, index, format_args!("starts with {content:?}"));
+        self.check_start(index, content);
+        let container = self.container(index);
+        container.starts += 1;
+        container.program = Some(Program {
+            content,
+            started_with: content.edit,
+            loaded_at: up_at,
+            up_at: Some(up_at),
+            reloads_at: None,
+            stops_at: None,
+            is_leaving: false,
+            has_passed_last_check: false,
+        });
+    }
+
+    pub(super) fn finish_startup(&mut self, index: usize) {
+        let program = self.container(index).program.as_mut().unwrap();
+        program.up_at = None;
+        if matches!(program.content.edit, Edit::Typo | Edit::Rejected)
+            || self.pods[index].is_crashing
+        {
+            self.end_program(index, 1);
+            self.run_service(index);
+        }
+        self.end_disruption(index);
+    }
+
+    /// Requests a reload, which a starting program performs after its startup.
+    fn begin_reload(&mut self, index: usize) {
+        self.check_disruption(index, Disruption::Reload);
+        let (now, is_signal) = (self.now, self.setup.reload == Reload::Signal);
+        let container = self.container(index);
+        container.is_reloading = true;
+        let Some(program) = &mut container.program else {
+            return container.end_reload(1);
+        };
+        program
+            .reloads_at
+            .get_or_insert(program.up_at.unwrap_or(now) + RELOAD);
+        if is_signal {
+            container.end_reload(0);
+        }
+    }
+
+    pub(super) fn reload(&mut self, index: usize) {
+        let (now, container) = (self.now, self.container(index));
+        let (content, mut program) = (container.disk.unwrap(), container.program.unwrap());
+        let is_refused = matches!(content.edit, Edit::Typo | Edit::StartOnly)
+            && program.started_with != content.edit;
+        program.reloads_at = None;
+        if is_refused {
+            self.log
+                .record(now, index, format_args!("refuses {content:?}"));
+            self.pods[index].history.has_suffered = true;
+        } else {
+            self.log
+                .record(now, index, format_args!("reloads {content:?}"));
+            self.check_load(index, content);
+            if program.content.edit != content.edit {
+                program.loaded_at = now;
+            }
+            program.content = content;
+        }
+        self.container(index).program = Some(program);
+        self.container(index).end_reload(is_refused.into());
+        if !program.is_leaving {
+            self.end_disruption(index);
+        }
+        self.run_service(index);
+    }
+
+    fn begin_shutdown(&mut self, index: usize) {
+        if self.pods[index].program().is_some_and(|it| !it.is_leaving) {
+            self.log
+                .record(self.now, index, format_args!("is drained or stopped"));
+            self.check_disruption(index, Disruption::Restart);
+            self.container(index).program.as_mut().unwrap().is_leaving = true;
+        }
+    }
+
+    pub(super) fn end_program(&mut self, index: usize, code: i32) {
+        let container = self.container(index);
+        if container.program.take().is_some() {
+            container.report(ended(Hook::Run, code));
+            container.end_reload(1);
+            self.log
+                .record(self.now, index, format_args!("exits with status {code}"));
+            if code != 0 {
+                self.end_disruption(index);
+            }
+        }
+    }
+}

@@ -1,0 +1,278 @@
+//! Defines the situations in which a guarantee does not hold. `docs/explanation/rollout-guarantees.md` describes each.
+//!
+//! An excuse depends only on the schedule and on the programs. It counts only if a guarantee would be violated.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use super::Guarantee::{
+    self, Budget, Converges, Floor, NoEditDuringUpdate, NoSecretRollback, OneCanary, Recovers,
+    RollsBack, ServesGoodEdit, StableWorks, UpToDate,
+};
+use super::pod::Pod;
+use super::{Access, Change, Edit, Reload, World};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Excuse {
+    /// A member acts before it has observed a change of the workload or of another Pod.
+    StaleView,
+    /// A Pod takes a change while it is starting or failing, and begins to work just before it applies the change.
+    JustReady,
+    /// The canary disappears before it reports a result.
+    LostCanary,
+    /// A Secret has waited for `rollout-timeout`.
+    OverdueSecret,
+    /// The files of a rollback have made a restart necessary, which has waited for `rollout-timeout`.
+    OverdueRestart,
+    /// The program ignores a signal, and kubesup cannot detect that.
+    UnconfirmedReload,
+    /// New Pods have started with an edit that the other Pods cannot reload.
+    StartOnlyEdit,
+    /// A revision passes kubesup's checks at first, so it can be the rollback target although it is harmful.
+    UndetectedHarm,
+    /// No working program tries the edit: the container starts with it, or the program is already failing.
+    NoWitness,
+    /// An unconfirmed edit arrives before a new Pod template has proven itself, so it counts as a part of that release.
+    UnfinishedRelease,
+    /// A good edit fails for another reason, and a Pod is available without it.
+    Coincidence,
+    /// The Pod template with which the edit arrived is undone.
+    UndoneRelease,
+    /// A restart or a Secret waits for a Pod that stays unavailable.
+    UnavailablePeer,
+    /// The rollout state is promoted, reset or forged.
+    StateOverridden,
+    /// The API server, the rollout state or the workload is not accessible.
+    NoAccess,
+}
+
+/// Each excuse, the number of schedules in 1000 that may need it, and the guarantees that it suspends.
+const EXCUSES: &[(Excuse, usize, &[Guarantee])] = &[
+    (Excuse::StaleView, 4, &[Floor, NoEditDuringUpdate]),
+    (
+        Excuse::JustReady,
+        7,
+        &[Budget, Floor, OneCanary, NoEditDuringUpdate],
+    ),
+    (Excuse::LostCanary, 4, &[OneCanary]),
+    (Excuse::OverdueSecret, 3, &[Budget, Floor]),
+    (Excuse::OverdueRestart, 1, &[Floor]),
+    (Excuse::UnconfirmedReload, 5, &[RollsBack, UpToDate]),
+    (Excuse::StartOnlyEdit, 1, &[Converges, UpToDate]),
+    (Excuse::UndetectedHarm, 14, &[RollsBack, StableWorks]),
+    (Excuse::NoWitness, 5, &[RollsBack]),
+    (Excuse::UnfinishedRelease, 1, &[RollsBack]),
+    (Excuse::Coincidence, 12, &[Recovers, ServesGoodEdit]),
+    (
+        Excuse::UndoneRelease,
+        1,
+        &[Recovers, ServesGoodEdit, Converges],
+    ),
+    (Excuse::UnavailablePeer, 1, &[ServesGoodEdit, UpToDate]),
+    (
+        Excuse::StateOverridden,
+        22,
+        &[
+            Budget,
+            Floor,
+            OneCanary,
+            NoEditDuringUpdate,
+            StableWorks,
+            RollsBack,
+            ServesGoodEdit,
+            Converges,
+        ],
+    ),
+    (
+        Excuse::NoAccess,
+        4,
+        &[
+            Floor,
+            OneCanary,
+            NoEditDuringUpdate,
+            NoSecretRollback,
+            RollsBack,
+        ],
+    ),
+];
+
+impl Excuse {
+    /// Returns the number of schedules in 1000 that may need the excuse.
+    pub fn limit(self) -> usize {
+        EXCUSES.iter().find(|it| it.0 == self).unwrap().1
+    }
+}
+
+impl World {
+    pub fn excuses(&self) -> &BTreeSet<Excuse> {
+        &self.history.excuses
+    }
+
+    /// Returns the first excuse for a violation on this Pod, or in the group.
+    pub(super) fn excuse(&self, guarantee: Guarantee, pod: Option<usize>) -> Option<Excuse> {
+        let pod = pod.map(|index| &self.pods[index]);
+        let mut excuses = EXCUSES
+            .iter()
+            .filter(|it| it.2.contains(&guarantee))
+            .map(|it| it.0);
+        excuses.find(|excuse| self.applies(*excuse, guarantee, pod))
+    }
+
+    fn applies(&self, excuse: Excuse, guarantee: Guarantee, pod: Option<&Pod>) -> bool {
+        let (history, setup, latest) = (&self.history, self.setup, self.latest());
+        let targets = match pod {
+            Some(pod) if !setup.has_canary => &pod.history.targets,
+            _ => &history.targets,
+        };
+        match excuse {
+            Excuse::StaleView if guarantee == Floor => {
+                self.now < history.resized_at + self.view_delay()
+            }
+            Excuse::StaleView => self.has_update_just_begun(),
+            Excuse::JustReady => match guarantee {
+                OneCanary => pod
+                    .and_then(Pod::files)
+                    .is_some_and(|it| history.early.contains(&it)),
+                Budget => self.active().any(|(_, it)| {
+                    self.is_disrupted(it) && self.is_fresh(it, it.history.disrupted_at)
+                }),
+                _ => pod.is_some_and(|it| self.is_fresh(it, self.now)),
+            },
+            Excuse::LostCanary => pod
+                .and_then(Pod::files)
+                .is_some_and(|it| history.lost.contains(&it)),
+            Excuse::OverdueSecret => self
+                .active()
+                .any(|(_, pod)| self.is_disrupted(pod) && self.has_overdue_secret(pod)),
+            Excuse::OverdueRestart => pod.is_some_and(|it| self.has_overdue_restart(it)),
+            // In a rollout, an unconfirmed edit does not become stable, but leaves a broken program as it is.
+            Excuse::UnconfirmedReload if setup.has_canary && guarantee == RollsBack => {
+                (self.is_ignored(latest) || setup.reload == Reload::None)
+                    && pod.is_some_and(|it| {
+                        it.files() == Some(latest) && it.loaded().is_some_and(|edit| edit != latest)
+                    })
+            }
+            Excuse::UnconfirmedReload => {
+                self.is_ignored(latest) || targets.iter().any(|it| self.is_ignored(*it))
+            }
+            Excuse::UndetectedHarm if guarantee == StableWorks => {
+                targets.contains(&Edit::OutOfMemory)
+            }
+            // In a rollout, the kubelet's verdict and a confirmation count too.
+            Excuse::UndetectedHarm => targets.iter().any(|it| {
+                !(self.can_return_to(*it)
+                    || setup.has_canary && matches!(it, Edit::Unready | Edit::Typo))
+            }),
+            Excuse::StartOnlyEdit => {
+                setup.has_canary
+                    && latest == Edit::StartOnly
+                    && !self.is_applicable(latest)
+                    && self.working().any(|it| it.loaded() == Some(latest))
+            }
+            // A program that cannot start with the edit must start with the stable revision instead.
+            Excuse::NoWitness if setup.has_canary && latest == Edit::Typo => false,
+            Excuse::NoWitness => {
+                let is_witness = |pod: &Pod| pod.history.witnessed == Some(latest);
+                if setup.has_canary {
+                    !self.active().any(|it| is_witness(it.1)) || history.lost.contains(&latest)
+                } else {
+                    !pod.is_some_and(is_witness)
+                }
+            }
+            Excuse::UnfinishedRelease => pod.is_some_and(|it| self.starts_unfinished_release(it)),
+            Excuse::Coincidence => {
+                let is_alternative = |(_, pod): (_, &Pod)| {
+                    let other = pod
+                        .history
+                        .announced
+                        .map(|it| it.edit)
+                        .filter(|it| *it != latest);
+                    other.is_some_and(|it| pod.is_available() || self.runs_out_of_memory(it))
+                };
+                let has_failed = history
+                    .failed_at
+                    .get(&latest)
+                    .is_some_and(|at| history.settled_at <= *at);
+                let lost_access =
+                    history.has(history.edited_at, |it| matches!(it, Change::Access(..)));
+                let has_waited = lost_access && setup.reload == Reload::Restart;
+                setup.has_canary && (has_failed || has_waited) && self.active().any(is_alternative)
+            }
+            Excuse::UndoneRelease => {
+                let is_return = history
+                    .templates
+                    .iter()
+                    .any(|it| it.1 == self.spec.template);
+                setup.has_canary
+                    && is_return
+                    && history
+                        .templates
+                        .last()
+                        .is_some_and(|it| history.edited_at <= it.0)
+            }
+            Excuse::UnavailablePeer => {
+                let needs_peers = setup.reload == Reload::Restart || self.secret() > 0;
+                setup.has_canary && needs_peers && self.working().count() < self.spec.replicas
+            }
+            Excuse::StateOverridden if guarantee == Converges => {
+                !self.is_applicable(latest)
+                    && history.has(history.edited_at, |it| it == Change::Promote)
+            }
+            Excuse::StateOverridden => {
+                setup.has_canary
+                    && (history.has(history.settled_at, |it| {
+                        matches!(it, Change::Promote | Change::Reset)
+                    }) && guarantee != ServesGoodEdit
+                        || history.has(Duration::ZERO, |it| it == Change::Forge))
+            }
+            Excuse::NoAccess if guarantee == NoSecretRollback => {
+                self.access == Access::Unreachable && pod.is_some_and(|it| it.program().is_none())
+            }
+            Excuse::NoAccess if guarantee == RollsBack => {
+                setup.has_canary && !self.spec.is_readable && !history.templates.is_empty()
+            }
+            Excuse::NoAccess => {
+                !self.spec.is_readable
+                    || history.has(history.settled_at, |it| matches!(it, Change::Access(..)))
+            }
+        }
+    }
+
+    fn has_overdue_restart(&self, pod: &Pod) -> bool {
+        let written_at = pod.history.written_at;
+        pod.program().is_some_and(|it| it.loaded_at < written_at)
+            && written_at + self.setup.timeout <= self.now
+    }
+
+    /// Returns whether a Pod can have taken its slot before it observed the rolling update.
+    fn has_update_just_begun(&self) -> bool {
+        // The `check` setting waits until the program has handled the last two signals.
+        let waits = self.setup.is_labeled && self.setup.reload == Reload::Signal;
+        let delay = self.view_delay() + crate::secs(if waits { 10 } else { 0 });
+        self.history
+            .updating_since
+            .is_none_or(|at| self.now < at + delay)
+    }
+
+    fn starts_unfinished_release(&self, pod: &Pod) -> bool {
+        let history = &self.history;
+        self.setup.has_canary
+            && matches!(self.setup.reload, Reload::Signal | Reload::None)
+            && pod.history.proven.is_none()
+            && history
+                .templates
+                .last()
+                .is_some_and(|it| history.settled_at <= it.0)
+    }
+
+    fn has_overdue_secret(&self, pod: &Pod) -> bool {
+        let mut renewals = self
+            .history
+            .changes
+            .iter()
+            .filter(|it| matches!(it.1, Change::Secret | Change::BadSecret));
+        renewals
+            .nth(pod.history.secret_before)
+            .is_some_and(|it| it.0 + self.setup.timeout <= self.now)
+    }
+}

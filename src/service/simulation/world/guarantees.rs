@@ -1,0 +1,371 @@
+//! Checks the guarantees. kubesup's state can be the subject of a check, but never decides whether a check applies.
+
+use std::time::Duration;
+
+use kubesup_rollout::{Phase, State};
+
+use super::pod::Pod;
+use super::program::Content;
+use super::{Change, Edit, Reload, World};
+use crate::secs;
+
+/// The time after the last change within which the group must come to rest. Without the canary, three attempts of an
+/// edit can take 45 minutes.
+const HORIZON: Duration = secs(3600);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Guarantee {
+    /// At most `rollout-max-unavailable` working programs are disrupted at the same time.
+    Budget,
+    /// A planned restart leaves enough members available, unless it has waited for `rollout-timeout`.
+    Floor,
+    /// Each attempt of a bad edit reaches one working program.
+    OneCanary,
+    /// No working member applies an edit during the workload's update.
+    NoEditDuringUpdate,
+    /// A bad edit never becomes stable.
+    StableWorks,
+    /// A container that has long run the group's revision never loads a forged revision.
+    NoForgery,
+    /// The target never returns to an earlier edit.
+    EditOrder,
+    /// A rejected edit never reaches a program, except at the start of a labeled container.
+    RejectedStaysOut,
+    /// A Pod never returns to an older Secret.
+    NoSecretRollback,
+    /// Without the canary, a Pod never rolls back past a revision that has long worked.
+    NoDeepRollback,
+    /// Without the canary, a bad edit disrupts a working program at most four times.
+    BoundedRetries,
+    /// A labeled program never restarts in its container.
+    NoLabeledRestart,
+    /// Time passes.
+    NoBusyLoop,
+    /// In the end, the gate succeeds only if every available Pod has loaded the latest edit.
+    TrueSuccess,
+    /// In the end, all Pods work if the latest edit is good.
+    Recovers,
+    /// In the end, Pods that worked before a bad edit work again.
+    RollsBack,
+    /// In the end, all Pods serve the latest edit if it is good, and the gate does not report a failure.
+    ServesGoodEdit,
+    /// In the end, working programs have the latest Secret and members, even if an edit is rejected or has failed.
+    UpToDate,
+    /// In the end, the gate of a working group reports an outcome.
+    Converges,
+    /// In the end, a working group sends no requests.
+    Idle,
+}
+
+/// An action that can disturb a running program.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Disruption {
+    Reload,
+    Restart,
+}
+
+impl World {
+    pub fn violation(&self) -> Option<Guarantee> {
+        self.history.violation
+    }
+
+    pub(super) fn require(&mut self, guarantee: Guarantee, pod: Option<usize>, holds: bool) {
+        if holds || self.violation().is_some() {
+            return;
+        }
+        if let Some(excuse) = self.excuse(guarantee, pod) {
+            self.log.line(
+                self.now,
+                format_args!("EXCUSED {guarantee:?} on Pod {pod:?}: {excuse:?}"),
+            );
+            self.history.excuses.insert(excuse);
+        } else {
+            self.log.line(
+                self.now,
+                format_args!("VIOLATION {guarantee:?} on Pod {pod:?}"),
+            );
+            self.history.violation = Some(guarantee);
+        }
+    }
+
+    /// Checks that kubesup may write the edit to disk.
+    pub(super) fn check_files(&mut self, index: usize, edit: Edit) {
+        let pod = &self.pods[index];
+        if pod.files() == Some(edit) {
+            return;
+        }
+        self.log
+            .record(self.now, index, format_args!("gets the files of {edit:?}"));
+        self.log.selections.push((index, edit));
+        let is_latest = edit == self.edits[pod.template.name];
+        let is_new = is_latest && !pod.history.files.contains(&edit);
+        let is_working = pod.is_available() && self.works(pod);
+        let started_at = pod.container.as_ref().unwrap().started_at;
+        let is_veteran =
+            started_at < self.history.settled_at && pod.history.files.contains(&Edit::Old);
+        let history = &mut self.pods[index].history;
+        if is_working && is_latest {
+            history.witnessed = Some(edit);
+        }
+        history.files.push(edit);
+        history.written_at = self.now;
+        self.require(
+            Guarantee::NoForgery,
+            Some(index),
+            edit != Edit::Forged || !is_veteran,
+        );
+        if self.setup.has_canary && is_working && is_new {
+            self.require(
+                Guarantee::NoEditDuringUpdate,
+                Some(index),
+                !self.is_updating(),
+            );
+        }
+    }
+
+    pub(super) fn check_start(&mut self, index: usize, content: Content) {
+        let is_first = self.container(index).starts == 0;
+        self.require(
+            Guarantee::NoLabeledRestart,
+            Some(index),
+            is_first || !self.setup.is_labeled,
+        );
+        self.check_load(index, content);
+        let history = &mut self.pods[index].history;
+        history.announced = Some(content);
+    }
+
+    /// Checks that the program may load the content.
+    pub(super) fn check_load(&mut self, index: usize, Content { edit, secret, .. }: Content) {
+        let is_unchecked = self.setup.is_labeled && self.container(index).starts == 0;
+        let history = &mut self.pods[index].history;
+        let is_recent = history.proven.is_none_or(|it| it == edit)
+            || history.offered.iter().any(|it| it.1 == edit);
+        let previous_secret = std::mem::replace(&mut history.secret, secret);
+        self.require(
+            Guarantee::RejectedStaysOut,
+            Some(index),
+            edit != Edit::Rejected || is_unchecked,
+        );
+        self.require(
+            Guarantee::NoSecretRollback,
+            Some(index),
+            previous_secret <= secret,
+        );
+        self.require(
+            Guarantee::NoDeepRollback,
+            Some(index),
+            is_recent || self.setup.has_canary,
+        );
+    }
+
+    /// Checks that the program may be reloaded or restarted.
+    pub(super) fn check_disruption(&mut self, index: usize, disruption: Disruption) {
+        let content = self.container(index).disk.unwrap();
+        let (edit, previous) = (
+            content.edit,
+            self.pods[index].history.announced.replace(content),
+        );
+        // A repeated reload applies nothing new.
+        if disruption == Disruption::Reload && previous == Some(content) {
+            return;
+        }
+        let is_edit = previous.is_none_or(|it| it.edit != edit);
+        let pod = &self.pods[index];
+        if !pod.is_available() || !self.works(pod) || pod.loaded() == Some(Edit::Unready) {
+            return;
+        }
+        if disruption == Disruption::Restart {
+            self.log.restarts.push(index);
+        }
+        let is_return =
+            edit != self.edits[pod.template.name] || pod.history.targets.contains(&edit);
+        let is_harmful = is_edit && edit.is_bad() && !self.is_ignored(edit);
+        if !self.setup.has_canary {
+            if is_harmful && self.has_worked(pod, self.setup.long()) {
+                self.pods[index].history.setbacks += 1;
+            }
+            return self.require(
+                Guarantee::BoundedRetries,
+                Some(index),
+                self.pods[index].history.setbacks <= 4,
+            );
+        }
+        // A Pod on which an edit has failed returns without a slot.
+        if is_return && is_edit && pod.history.has_suffered {
+            return;
+        }
+        if is_harmful {
+            if self.is_fresh(pod, self.now) {
+                self.history.early.insert(edit);
+            }
+            let left = self.history.canaries.entry(edit).or_default();
+            let holds = *left > 0;
+            *left -= i32::from(holds);
+            self.require(Guarantee::OneCanary, Some(index), holds);
+        }
+        let history = &mut self.pods[index].history;
+        (history.disrupted_at, history.disrupted_until) = (self.now, Duration::MAX);
+        history.secret_before = history.secret;
+        history.has_suffered &= !is_edit;
+        let budget = self.setup.budget.of(self.history.most_replicas);
+        let disrupted = self
+            .active()
+            .filter(|(_, pod)| self.is_disrupted(pod))
+            .count();
+        self.require(Guarantee::Budget, Some(index), disrupted <= budget);
+        if disruption == Disruption::Restart {
+            let is_serving = |(_, pod): &(_, &Pod)| {
+                pod.is_available() && !pod.program().is_some_and(|it| it.is_leaving)
+            };
+            let serving = self.active().filter(is_serving).count();
+            self.require(
+                Guarantee::Floor,
+                Some(index),
+                serving + budget > self.spec.replicas,
+            );
+        }
+    }
+
+    /// Returns whether the programs ignore the edit without reporting that. It then reaches them all, and harms none.
+    pub(super) fn is_ignored(&self, edit: Edit) -> bool {
+        matches!(edit, Edit::Typo | Edit::StartOnly) && self.setup.reload == Reload::Signal
+    }
+
+    pub(super) fn check_write(&mut self, previous: &State) {
+        let state = self.state.clone();
+        let (Some(group), Some(previous)) = (&state.group, &previous.group) else {
+            return;
+        };
+        if previous.config_maps != group.config_maps {
+            return;
+        }
+        if previous.target != group.target
+            && !self
+                .history
+                .has(Duration::ZERO, |it| matches!(it, Change::Rename(_)))
+        {
+            let position = self
+                .history
+                .pending
+                .iter()
+                .position(|it| *it == Edit::of(group.target));
+            self.require(Guarantee::EditOrder, None, position.is_some());
+            self.history.pending.drain(..position.unwrap_or(0));
+        }
+        if previous.stable != group.stable {
+            self.require(
+                Guarantee::StableWorks,
+                None,
+                !Edit::of(group.stable).is_bad(),
+            );
+        }
+    }
+
+    /// Returns whether a new Pod works with the edit indefinitely.
+    pub(super) fn is_good(&self, edit: Edit) -> bool {
+        self.spec.template.image.accepts(edit)
+            && edit < Edit::SlowlyHarmful
+            && !self.bad_secrets[self.secret()]
+            && !self.obsolete.contains(&edit)
+            && !self.overloaded.contains(&edit)
+    }
+
+    /// Returns whether a running program can load the edit, and then works indefinitely.
+    pub(super) fn is_applicable(&self, edit: Edit) -> bool {
+        let needs_start = self.setup.reload == Reload::None
+            || (edit == Edit::StartOnly && self.setup.reload != Reload::Restart);
+        self.is_good(edit) && !needs_start
+    }
+
+    /// Returns whether a rollback to the edit repairs a Pod. After an exit, that needs no reload.
+    pub(super) fn can_return_to(&self, edit: Edit) -> bool {
+        self.is_applicable(edit)
+            || (self.is_good(edit) && self.setup.has_canary && self.latest() == Edit::Typo)
+    }
+
+    pub(super) fn is_idle(&self) -> bool {
+        self.history.requested_at + self.setup.timeout + self.setup.window < self.now
+    }
+
+    /// Returns the guarantees that would be violated if the schedule ended now.
+    fn unmet(&self) -> Vec<(Guarantee, Option<usize>)> {
+        let (latest, has_canary, gate) = (self.latest(), self.setup.has_canary, self.gate());
+        let is_well = |pod: &Pod| self.has_worked(pod, self.setup.long());
+        let is_whole = !self.is_updating() && self.active().all(|it| is_well(it.1));
+        let current = || {
+            self.active()
+                .filter(|(_, pod)| !pod.is_broken && pod.template == self.spec.template)
+        };
+        let has_good_past =
+            |pod: &Pod| pod.history.targets.iter().any(|it| self.can_return_to(*it));
+        let is_held = has_canary && self.is_updating();
+        let mut unmet = Vec::new();
+        for (index, pod) in self.active() {
+            if gate == Phase::Complete && pod.is_available() && pod.loaded() != Some(latest) {
+                unmet.push((Guarantee::TrueSuccess, Some(index)));
+            }
+        }
+        for (index, pod) in current() {
+            let mut require =
+                |guarantee, holds: bool| unmet.extend((!holds).then_some((guarantee, Some(index))));
+            if self.is_applicable(latest) {
+                require(Guarantee::Recovers, is_well(pod));
+                let is_served = pod.loaded() == Some(latest) && gate != Phase::Failed;
+                require(
+                    Guarantee::ServesGoodEdit,
+                    is_served || is_held || !is_well(pod),
+                );
+            } else if !is_held
+                && (has_good_past(pod) || has_canary && current().any(|it| has_good_past(it.1)))
+            {
+                require(Guarantee::RollsBack, is_well(pod));
+            }
+            if is_well(pod)
+                && !is_held
+                && self.setup.reload != Reload::None
+                && !self.bad_secrets[self.secret()]
+            {
+                let content = pod.program().unwrap().content;
+                let alive = self.endpoints().filter(|it| !it.2).count();
+                let has_members = content
+                    .members
+                    .is_none_or(|it| (alive..=self.endpoints().count()).contains(&it));
+                require(
+                    Guarantee::UpToDate,
+                    content.secret == self.secret() && has_members,
+                );
+            }
+        }
+        if has_canary && is_whole && self.spec.replicas > 0 {
+            unmet.extend((gate == Phase::Progressing).then_some((Guarantee::Converges, None)));
+            unmet.extend((!self.is_idle()).then_some((Guarantee::Idle, None)));
+        }
+        unmet
+    }
+
+    /// Returns whether more time after the last change is unlikely to change the result.
+    fn may_end(&self, elapsed: Duration) -> bool {
+        // Without the canary, a Pod that has rolled back tries the edit again after a long pause.
+        let may_retry =
+            elapsed < HORIZON / 2 && self.active().any(|(_, pod)| pod.history.setbacks > 0);
+        let is_excused = |(guarantee, pod)| {
+            elapsed > self.setup.timeout * 8 && self.excuse(guarantee, pod).is_some()
+        };
+        elapsed > HORIZON || (!may_retry && self.unmet().into_iter().all(is_excused))
+    }
+
+    /// Runs until the group is at rest or must be, and checks the guarantees that apply in the end.
+    pub fn finish(&mut self) {
+        self.advance(secs(24 * 3600), |it| it.scheduled.is_empty());
+        let changed_at = self.history.changed_at();
+        let earliest = changed_at + self.setup.timeout + self.setup.long();
+        self.advance(earliest.saturating_sub(self.now), |_| false);
+        while self.violation().is_none() && !self.may_end(self.now.saturating_sub(changed_at)) {
+            self.advance(self.setup.window, |_| false);
+        }
+        for (guarantee, pod) in self.unmet() {
+            self.require(guarantee, pod, false);
+        }
+    }
+}

@@ -1,0 +1,279 @@
+//! Records the schedule and what the programs experience. Nothing here comes from kubesup's state or status.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use super::pod::{Pod, Status};
+use super::program::{Content, Template};
+use super::{Change, Edit, Excuse, Guarantee, Setup, World};
+use crate::secs;
+
+#[derive(Default)]
+pub struct History {
+    pub violation: Option<Guarantee>,
+    pub excuses: BTreeSet<Excuse>,
+    pub changes: Vec<(Duration, Change)>,
+    /// When the content of the ConfigMap last changed.
+    pub edited_at: Duration,
+    pub requested_at: Duration,
+    /// Each previous Pod template, and when it was replaced.
+    pub templates: Vec<(Duration, Template)>,
+    pub updating_since: Option<Duration>,
+    /// The last time at which the number of available or desired Pods changed for another reason than a restart.
+    pub resized_at: Duration,
+    available: usize,
+    pub most_replicas: usize,
+    /// The edits since the one that the rollout last began.
+    pub pending: Vec<Edit>,
+    /// How many more working programs may receive each edit, if it is bad.
+    pub canaries: BTreeMap<Edit, i32>,
+    /// The edits that were on a Pod when it disappeared, or on a recently restarted container when it exited.
+    pub lost: BTreeSet<Edit>,
+    /// The bad edits that reached a Pod just as it began to work.
+    pub early: BTreeSet<Edit>,
+    /// The last time at which a program did not work with each edit on disk.
+    pub failed_at: BTreeMap<Edit, Duration>,
+    /// The last time at which the whole group had long worked with the latest edit.
+    pub settled_at: Duration,
+    /// The edit at that time, and each later edit that may have become a rollback target.
+    pub targets: BTreeSet<Edit>,
+}
+
+impl History {
+    pub fn new(setup: Setup) -> History {
+        History {
+            most_replicas: setup.replicas,
+            pending: vec![Edit::Old],
+            ..History::default()
+        }
+    }
+
+    pub fn changed_at(&self) -> Duration {
+        self.changes.last().map_or(Duration::ZERO, |it| it.0)
+    }
+
+    /// Returns whether such a change has happened since this time.
+    pub fn has(&self, since: Duration, matches: impl Fn(Change) -> bool) -> bool {
+        self.changes
+            .iter()
+            .any(|(at, change)| since <= *at && matches(*change))
+    }
+}
+
+#[derive(Default)]
+pub struct PodHistory {
+    /// Since when the Pod has been available, with a working program.
+    pub working_since: Option<Duration>,
+    /// The edit on disk, and since when the program has worked with it.
+    spell: Option<(Edit, Duration)>,
+    /// The last edit with which the program has long worked.
+    pub proven: Option<Edit>,
+    /// The edits that the Pod has received since then, and when.
+    pub offered: Vec<(Duration, Edit)>,
+    /// The proven edit or the first edit that worked, and each later edit that has worked for a stability window.
+    pub targets: BTreeSet<Edit>,
+    /// The edits that the Pod has ever had on disk, in order.
+    pub files: Vec<Edit>,
+    /// When the last of them was written.
+    pub written_at: Duration,
+    /// The files for which the program was last started or reloaded.
+    pub announced: Option<Content>,
+    /// Whether the program has failed, or has refused a reload, since it last worked with the announced edit.
+    pub has_suffered: bool,
+    /// The last edit that reached the files of a working program.
+    pub witnessed: Option<Edit>,
+    /// The last time at which the Pod began to work.
+    pub recovered_at: Duration,
+    /// The version of the Secret that the program last loaded, and its version before the last disruption.
+    pub secret: usize,
+    pub secret_before: usize,
+    pub disrupted_at: Duration,
+    pub disrupted_until: Duration,
+    /// How often a bad edit has replaced a working one since the last change.
+    pub setbacks: u32,
+}
+
+impl World {
+    pub(super) fn track_change(&mut self, change: Change) {
+        self.history.changes.push((self.now, change));
+        for pod in &mut self.pods {
+            pod.history.setbacks = 0;
+        }
+        match change {
+            Change::Scale(replicas) => {
+                self.history.most_replicas = self.history.most_replicas.max(replicas.into());
+                self.history.resized_at = self.now;
+            }
+            Change::Exit(index) => self.track_failure(index),
+            Change::Retry => self.allow_canary(self.latest()),
+            Change::Secret | Change::BadSecret if self.latest() == Edit::Typo => {
+                self.allow_canary(Edit::Typo);
+            }
+            Change::ForceDelete(index) | Change::LoseNode(index) => self.track_loss(index),
+            _ => {}
+        }
+    }
+
+    fn allow_canary(&mut self, edit: Edit) {
+        *self.history.canaries.entry(edit).or_default() += 1;
+    }
+
+    pub(super) fn track_edit(&mut self, edit: Edit) {
+        self.history.pending.push(edit);
+        if edit != self.latest() {
+            self.history.edited_at = self.now;
+            self.allow_canary(edit);
+        }
+    }
+
+    pub(super) fn track_template(&mut self, previous: Template) {
+        self.history.templates.push((self.now, previous));
+        self.allow_canary(self.latest());
+    }
+
+    pub(super) fn track_loss(&mut self, index: usize) {
+        // A canary rolls back before its report of the failure arrives.
+        let pod = &self.pods[index];
+        if pod.container.as_ref().is_some_and(|it| it.call.is_some()) {
+            self.history
+                .lost
+                .extend(pod.history.files.iter().nth_back(1));
+        }
+        self.history
+            .lost
+            .extend(self.pods[index].history.announced.map(|it| it.edit));
+    }
+
+    /// Records a failure that kubesup can attribute to the edit on disk, or to one that the Pod is about to apply.
+    fn track_failure(&mut self, index: usize) {
+        for edit in self.pods[index].files().into_iter().chain([self.latest()]) {
+            self.history.failed_at.insert(edit, self.now);
+        }
+    }
+
+    pub(super) fn track_exit(&mut self, index: usize) {
+        if self.pods[index].status == Status::Active {
+            self.track_failure(index);
+        }
+        let pod = &self.pods[index];
+        let started_at = pod.container.as_ref().unwrap().started_at;
+        if self.now < started_at + self.setup.long() {
+            self.track_loss(index);
+        }
+        if !self.setup.has_cache {
+            let history = &mut self.pods[index].history;
+            (history.proven, history.spell, history.targets) = (None, None, BTreeSet::new());
+        }
+    }
+
+    pub(super) fn is_disrupted(&self, pod: &Pod) -> bool {
+        self.now < pod.history.disrupted_until
+    }
+
+    pub(super) fn end_disruption(&mut self, index: usize) {
+        self.pods[index].history.disrupted_until = self.now;
+    }
+
+    /// Returns whether the Pod has been available, with a working program, for this long.
+    pub(super) fn has_worked(&self, pod: &Pod, time: Duration) -> bool {
+        pod.history
+            .working_since
+            .is_some_and(|since| since + time <= self.now)
+    }
+
+    /// Returns whether the Pod had only just begun to work at this time. kubesup repeats a failing check within 5 s.
+    pub(super) fn is_fresh(&self, pod: &Pod, at: Duration) -> bool {
+        at < pod.history.recovered_at + self.view_delay() + secs(5)
+    }
+
+    /// Returns how long a member can take to observe a change and to act on it.
+    pub(super) fn view_delay(&self) -> Duration {
+        let is_stalled = self.history.has(self.now.saturating_sub(secs(13)), |it| {
+            matches!(it, Change::Stall(..))
+        });
+        secs(if is_stalled { 11 } else { 1 }) + self.setup.latency * 12
+    }
+
+    fn track_program(&mut self, index: usize) {
+        let (now, setup, pod) = (self.now, self.setup, &self.pods[index]);
+        let (works, files, loaded, is_available) = (
+            self.works(pod),
+            pod.files(),
+            pod.loaded(),
+            pod.is_available(),
+        );
+        let history = &mut self.pods[index].history;
+        if let Some((edit, since)) = history.spell {
+            // A health check needs some seconds to notice a failure.
+            if history.targets.is_empty() || since + setup.window <= now + secs(6) {
+                history.targets.insert(edit);
+                self.history.targets.insert(edit);
+            }
+            if since + setup.long() <= now && loaded == Some(edit) {
+                (history.proven, history.has_suffered) = (Some(edit), false);
+                history.targets.retain(|it| *it == edit);
+                // A retry of the previous edit can be under way when the next one arrives.
+                let settled = history
+                    .offered
+                    .iter()
+                    .rposition(|it| it.0 + setup.window <= now);
+                history.offered.drain(..settled.unwrap_or(0));
+            }
+        }
+        history.spell = match (history.spell, files) {
+            (Some(spell), Some(edit)) if works && spell.0 == edit => Some(spell),
+            (_, Some(edit)) if works => Some((edit, now)),
+            _ => None,
+        };
+        history.working_since =
+            (works && is_available).then(|| history.working_since.unwrap_or(now));
+        history.recovered_at = history.working_since.unwrap_or(history.recovered_at);
+        if history.working_since.is_none() && history.disrupted_until <= now {
+            history.has_suffered = true;
+        }
+        if !works
+            && loaded.is_some()
+            && let Some(edit) = files
+        {
+            self.history.failed_at.insert(edit, now);
+        }
+    }
+
+    pub(super) fn track_programs(&mut self) {
+        let (now, latest, long) = (self.now, self.latest(), self.setup.long());
+        for index in 0..self.pods.len() {
+            if self.pods[index].status == Status::Active {
+                self.track_program(index);
+            }
+        }
+        let since = self.history.updating_since.unwrap_or(now);
+        self.history.updating_since = self.is_updating().then_some(since);
+        let available = self
+            .active()
+            .filter(|(_, pod)| pod.is_available() || self.is_disrupted(pod))
+            .count();
+        if available < std::mem::replace(&mut self.history.available, available) {
+            self.history.resized_at = now;
+        }
+        let is_settled = |(_, pod): (_, &Pod)| {
+            pod.history.proven == Some(latest)
+                && pod.files() == Some(latest)
+                && self.has_worked(pod, long)
+        };
+        let is_quiet = self.scheduled.is_empty() && self.history.changed_at() + long <= now;
+        if is_quiet && available > 0 && !self.is_updating() && self.active().all(is_settled) {
+            self.history.settled_at = now;
+            // Without a confirmation, the previous revision stays stable.
+            if self.setup.reload != super::Reload::Signal {
+                self.history.targets.retain(|it| *it == latest);
+            }
+            self.history.lost.clear();
+            self.history.early.clear();
+            self.history.canaries.clear();
+        }
+        if self.log.is_enabled() {
+            let working = self.working().count();
+            self.log.fewest_working = Some(working.min(self.log.fewest_working.unwrap_or(working)));
+        }
+    }
+}

@@ -1,0 +1,237 @@
+//! Builds the package, the service and the API objects of a Pod.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use k8s_openapi::api::core::v1 as core;
+use k8s_openapi::api::discovery::v1::{Endpoint, EndpointConditions, EndpointSlice};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use kubesup_render::package::{CommandLine, Package, Source};
+use kubesup_service::{DrainMode, ElectionMode, Service, ServiceParams};
+use kubesup_settings::{Hook, Key, Layer, Layers, Origin, load, resolve};
+use kubesup_state::{Change, Delta, LocalPod, PodIdentity, Store, WatchKey, WatchUpdate};
+use serde_json::json;
+
+use super::pod::{Pod, Status, pod_name, pod_uid};
+use super::program::{NAMES, Template};
+use super::{Edit, Reload, Setup};
+
+const PEER_SERVICE: &str = "web-kubesup";
+
+fn package(setup: Setup) -> Package {
+    let mut package = Package {
+        command: Some(CommandLine {
+            program: "web".into(),
+            args: Vec::new(),
+        }),
+        ..Package::default()
+    };
+    if setup.is_labeled {
+        return package;
+    }
+    let source = |text: &str| Source {
+        origin: "a test".into(),
+        text: text.into(),
+    };
+    package
+        .config
+        .insert("a.toml".into(), source("edit = '{{cfg.edit}}'"));
+    if !setup.has_canary {
+        package
+            .config
+            .insert("members".into(), source("{{len svc.members}}"));
+    }
+    for hook in [Hook::Check, Hook::HealthCheck] {
+        package.hooks.insert(hook, source("#!/bin/sh\n"));
+    }
+    package
+}
+
+pub fn service(setup: Setup, index: usize, pod: &core::Pod) -> Service {
+    let layers = Layers {
+        below_pod: vec![load::defaults()],
+        above_pod: vec![Layer::new(Origin::Flag).with(Key::Name, "web")],
+    };
+    let identity = PodIdentity {
+        namespace: "shop".into(),
+        pod_name: pod_name(index),
+        pod_uid: Some(pod_uid(index)),
+        container: Some("web".into()),
+    };
+    let layer = setup.is_labeled.then(|| {
+        let own = LocalPod::from_api(pod, &identity).unwrap();
+        let (layer, ignored) = kubesup_state::pod::layer(pod, &own, &layers.below_pod);
+        assert!(ignored.is_empty(), "{ignored:?}");
+        layer
+    });
+    Service::new(ServiceParams {
+        settings: resolve(&layers, layer.as_ref()).unwrap(),
+        store: Store::new(identity, layers),
+        base: Ok(Arc::new(package(setup))),
+        variables: BTreeMap::new(),
+        http: None,
+        drains: DrainMode::Yes,
+        election_mode: ElectionMode::Group {
+            nonce: "nonce".into(),
+        },
+    })
+}
+
+fn annotations(setup: Setup, template: Template) -> BTreeMap<String, String> {
+    let mut all = BTreeMap::new();
+    let mut set =
+        |key: &str, value: &str| _ = all.insert(format!("kubesup.dev/{key}"), value.to_owned());
+    set("stability-window", &format!("{:?}", setup.window));
+    if setup.has_canary {
+        set("rollout", "canary");
+        set("rollout-timeout", &format!("{:?}", setup.timeout));
+        set("rollout-max-unavailable", &setup.budget.to_string());
+    }
+    match setup.reload {
+        Reload::Confirming => set("reconfigure", "exec:reload"),
+        Reload::Signal => set("reconfigure", "signal:HUP"),
+        Reload::Restart => set("reconfigure", "restart"),
+        Reload::None => {}
+    }
+    if setup.is_labeled {
+        set("check", "check");
+        // Otherwise, the copy of the readiness probe detects harm.
+        if setup.has_tcp_probe || !setup.has_canary {
+            set("health-check", "exec:health");
+        }
+    } else {
+        set("service", PEER_SERVICE);
+        set("config", NAMES[template.name]);
+        set(
+            if setup.has_secret_variable {
+                "env"
+            } else {
+                "files"
+            },
+            "secret/tls",
+        );
+    }
+    all
+}
+
+pub fn pod(setup: Setup, index: usize, template: Template) -> core::Pod {
+    let mut probe = json!({"periodSeconds": setup.probe.as_secs(), "failureThreshold": 1});
+    if setup.has_tcp_probe {
+        probe["tcpSocket"] = json!({"port": 80});
+    } else {
+        probe["httpGet"] =
+            json!({"port": if setup.is_labeled { 80 } else { 9631 }, "path": "/readyz"});
+    }
+    let mut container =
+        json!({"name": "web", "image": format!("{:?}", template.image), "readinessProbe": probe});
+    if setup.is_labeled {
+        let mount = json!({"mountPath": "/etc/web", "configMap": {"name": NAMES[template.name]}});
+        let injection =
+            json!({"name": "web", "workload": "web", "mounts": [mount], "watch": ["/etc/tls"]});
+        container["command"] = json!(["kubesup", "run", "--injected=/pod"]);
+        container["env"] = json!([{"name": "KUBESUP_INJECTION", "value": injection.to_string()}]);
+    }
+    let mut annotations = annotations(setup, template);
+    if setup.leader == Some(index) {
+        annotations.insert("kubesup.dev/topology".into(), "leader".into());
+    }
+    let hash = template.hash();
+    let owner = json!({"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": format!("web-{hash}"), "controller": true});
+    let pod = json!({
+        "metadata": {
+            "name": pod_name(index), "namespace": "shop", "uid": pod_uid(index), "resourceVersion": "1",
+            "labels": {"pod-template-hash": hash}, "ownerReferences": [owner],
+            "annotations": annotations,
+        },
+        "spec": {"containers": [container]},
+        "status": {"podIP": address(index)},
+    });
+    serde_json::from_value(pod).unwrap()
+}
+
+fn address(index: usize) -> String {
+    format!("10.0.0.{}", index + 1)
+}
+
+/// Returns the Pod as the API server reports it.
+pub fn watched_pod(pod: &Pod) -> WatchUpdate {
+    let mut object = core::Pod::clone(&pod.object);
+    let last = pod
+        .last_exit
+        .map(|(code, reason)| json!({"terminated": {"exitCode": code, "reason": reason}}));
+    let status = json!([{"name": "web", "ready": pod.serving == Some(true), "restartCount": pod.crashes, "lastState": last}]);
+    object.status.as_mut().unwrap().container_statuses = serde_json::from_value(status).unwrap();
+    if pod.status != Status::Active {
+        object.metadata.deletion_timestamp =
+            serde_json::from_value(json!("2026-01-01T00:00:00Z")).unwrap();
+    }
+    WatchKey::Pod.update(Change::Pods(Delta::Reset(vec![object])))
+}
+
+/// Returns the Pod as the Downward API describes it.
+pub fn mounted_pod(pod: &Pod) -> WatchUpdate {
+    let mut object = core::Pod::clone(&pod.object);
+    (
+        object.metadata.resource_version,
+        object.metadata.owner_references,
+    ) = (None, None);
+    let container = &mut object.spec.as_mut().unwrap().containers[0];
+    (container.readiness_probe, container.image) = (None, None);
+    WatchKey::Pod.update(Change::Pods(Delta::Reset(vec![object])))
+}
+
+fn metadata(name: &str, version: usize) -> ObjectMeta {
+    ObjectMeta {
+        name: Some(name.into()),
+        resource_version: Some(version.to_string()),
+        ..ObjectMeta::default()
+    }
+}
+
+pub fn config_map(name: usize, edit: Edit) -> WatchUpdate {
+    let (snapshot, name) = (edit.snapshot(name), NAMES[name]);
+    let text = String::from_utf8_lossy(&snapshot.contents()[name]["a.toml"]);
+    let object = core::ConfigMap {
+        metadata: metadata(name, edit as usize),
+        data: Some([("a.toml".into(), text.into())].into()),
+        ..core::ConfigMap::default()
+    };
+    WatchKey::ConfigMap { name: name.into() }.update(Change::ConfigMaps(Delta::Reset(vec![object])))
+}
+
+pub fn secret(version: usize) -> WatchUpdate {
+    let object = core::Secret {
+        metadata: metadata("tls", version),
+        string_data: Some([("VERSION".into(), version.to_string())].into()),
+        ..core::Secret::default()
+    };
+    WatchKey::Secret { name: "tls".into() }.update(Change::Secrets(Delta::Reset(vec![object])))
+}
+
+pub fn slice(endpoints: impl Iterator<Item = (usize, bool, bool)>) -> WatchUpdate {
+    let endpoints = endpoints.map(|(index, serving, terminating)| Endpoint {
+        addresses: vec![address(index)],
+        conditions: Some(EndpointConditions {
+            ready: Some(true),
+            serving: Some(serving),
+            terminating: Some(terminating),
+        }),
+        target_ref: Some(core::ObjectReference {
+            kind: Some("Pod".into()),
+            name: Some(pod_name(index)),
+            uid: Some(pod_uid(index)),
+            ..core::ObjectReference::default()
+        }),
+        ..Endpoint::default()
+    });
+    let slice = EndpointSlice {
+        metadata: metadata("web-x", 1),
+        address_type: "IPv4".into(),
+        endpoints: endpoints.collect(),
+        ports: None,
+    };
+    WatchKey::EndpointSlices {
+        service: PEER_SERVICE.into(),
+    }
+    .update(Change::EndpointSlices(Delta::Reset(vec![slice])))
+}

@@ -1,0 +1,192 @@
+//! Models a Pod and its kubelet.
+
+use std::time::Duration;
+
+use kubesup_lifecycle::{Drained, Event};
+use kubesup_rollout::{Peer, PodId, Request};
+use kubesup_service::Input;
+
+use super::api::Call;
+use super::container::{Cache, Container};
+use super::history::PodHistory;
+use super::program::{Edit, Program, Template};
+use super::{CHANNELS, Channel, Image, World, objects};
+use crate::secs;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Status {
+    Active,
+    Terminating,
+    Gone,
+}
+
+pub struct Pod {
+    pub template: Template,
+    pub object: Box<k8s_openapi::api::core::v1::Pod>,
+    pub status: Status,
+    pub container: Option<Box<Container>>,
+    /// The endpoint's condition, or `None` if the Pod has no endpoint yet.
+    pub serving: Option<bool>,
+    /// When the endpoint's condition changes.
+    pub probe_at: Option<Duration>,
+    pub starts_at: Option<Duration>,
+    pub stops_at: Option<Duration>,
+    pub crashes: u32,
+    /// The exit status of the previous container, and the reason.
+    pub last_exit: Option<(i32, &'static str)>,
+    /// Whether the program is unhealthy with any edit.
+    pub is_broken: bool,
+    /// Whether the program exits at startup with any edit.
+    pub is_crashing: bool,
+    pub is_lost: bool,
+    /// The time before which each channel delivers nothing.
+    pub stalled_until: [Duration; CHANNELS.len()],
+    pub cache: Cache,
+    pub history: PodHistory,
+}
+
+pub fn pod_name(index: usize) -> String {
+    format!("web-{index:03}")
+}
+
+pub fn pod_uid(index: usize) -> String {
+    format!("{index:03}")
+}
+
+pub fn peer(index: usize, serving: bool, terminating: bool) -> Peer {
+    Peer {
+        name: pod_name(index),
+        id: PodId::of(&pod_uid(index)),
+        serving,
+        terminating,
+    }
+}
+
+impl Pod {
+    pub fn is_available(&self) -> bool {
+        self.status == Status::Active && self.serving == Some(true)
+    }
+
+    pub fn program(&self) -> Option<&Program> {
+        self.container.as_ref()?.program.as_ref()
+    }
+
+    /// Returns the edit that the program has loaded.
+    pub fn loaded(&self) -> Option<Edit> {
+        let program = self.program()?;
+        program.up_at.is_none().then_some(program.content.edit)
+    }
+
+    /// Returns the edit on disk.
+    pub fn files(&self) -> Option<Edit> {
+        Some(self.container.as_ref()?.disk?.edit)
+    }
+}
+
+impl World {
+    pub(super) fn create_pod(&mut self) {
+        let template = self.spec.template;
+        self.pods.push(Pod {
+            template,
+            object: Box::new(objects::pod(self.setup, self.pods.len(), template)),
+            status: Status::Active,
+            container: None,
+            serving: None,
+            probe_at: None,
+            starts_at: (template.image != Image::Missing).then(|| self.now + secs(1)),
+            stops_at: None,
+            crashes: 0,
+            last_exit: None,
+            is_broken: false,
+            is_crashing: false,
+            is_lost: false,
+            stalled_until: Default::default(),
+            cache: Cache::default(),
+            history: PodHistory::default(),
+        });
+    }
+
+    pub fn container(&mut self, index: usize) -> &mut Container {
+        self.pods[index].container.as_mut().unwrap()
+    }
+
+    /// Returns the rollout errors in the Pod's status.
+    pub fn errors(&mut self, index: usize) -> Vec<String> {
+        let status = self.container(index).service.snapshot().rollout.unwrap();
+        status.body.errors.clone()
+    }
+
+    pub(super) fn start_container(&mut self, index: usize) {
+        let pod = &mut self.pods[index];
+        self.log.record(
+            self.now,
+            index,
+            format_args!("container starts with {:?}", pod.template.image),
+        );
+        let mut service = objects::service(self.setup, index, &pod.object);
+        service.await_cache();
+        let cache = pod.cache.load(&pod_uid(index));
+        let has_joined = cache
+            .cached
+            .as_ref()
+            .is_some_and(|it| it.pod.metadata.resource_version.is_some());
+        (pod.starts_at, pod.serving) = (None, Some(false));
+        pod.container = Some(Box::new(Container::new(service, self.volumes.1, self.now)));
+        self.step(index, Input::CacheLoaded(Box::new(cache)));
+        self.connect(index, has_joined);
+    }
+
+    /// Ends the container. Its last write can still take effect.
+    pub(super) fn stop_container(&mut self, index: usize) {
+        let pod = &mut self.pods[index];
+        let Some(container) = pod.container.take() else {
+            return;
+        };
+        pod.cache.write_if_due(self.now);
+        pod.history.disrupted_until = Duration::ZERO;
+        if let Some((_, Call::Sent(Request::Write(patch)))) = container.call {
+            self.late_writes.push((self.now + secs(2), patch));
+        }
+    }
+
+    /// Restarts the container with the kubelet's backoff.
+    pub(super) fn crash(&mut self, index: usize, code: i32, reason: &'static str) {
+        self.log.record(
+            self.now,
+            index,
+            format_args!("container exits: {reason} {code}"),
+        );
+        self.track_exit(index);
+        self.stop_container(index);
+        let pod = &mut self.pods[index];
+        let backoff = kubesup_settings::backoff::exponential(secs(5), pod.crashes, secs(300));
+        pod.crashes += 1;
+        (pod.serving, pod.probe_at, pod.last_exit) = (Some(false), None, Some((code, reason)));
+        pod.starts_at = (pod.status == Status::Active).then(|| self.now + backoff);
+    }
+
+    /// Returns the result of the readiness probe, which tests the program's port, the program or kubesup.
+    pub(super) fn passes_probe(&self, index: usize) -> bool {
+        let pod = &self.pods[index];
+        if self.setup.has_tcp_probe {
+            pod.loaded().is_some()
+        } else if self.setup.is_labeled {
+            self.works(pod)
+        } else {
+            pod.program()
+                .is_some_and(|it| it.has_passed_last_check && !it.is_leaving)
+        }
+    }
+
+    pub(super) fn flip_readiness(&mut self, index: usize) {
+        let pod = &mut self.pods[index];
+        let is_ready = pod.serving != Some(true);
+        (pod.serving, pod.probe_at) = (Some(is_ready), None);
+        self.log
+            .record(self.now, index, format_args!("ready={is_ready}"));
+        if !is_ready && pod.program().is_some_and(|it| it.is_leaving) {
+            self.step(index, Input::Lifecycle(Event::Drained(Drained::Gone)));
+        }
+        self.notify(index, Channel::Pod);
+    }
+}
