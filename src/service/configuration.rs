@@ -304,7 +304,9 @@ impl Configuration {
 
     /// Passes the member's decisions to the revisions.
     fn on_grant(&mut self, grant: Grant, facts: &Facts<'_>) {
-        if self.revisions.grant(grant, facts.is_offline()) {
+        let has_changed = self.revisions.grant(grant, facts.is_offline());
+        // Without a group, no slot is waiting, and a retry must not overtake the Secret that caused it.
+        if has_changed && self.revisions.has_rollout() {
             self.interrupt_change(facts.now());
         }
         self.track_attempt();

@@ -1,6 +1,6 @@
 //! Connects this Pod's [`Member`] to the service.
 //!
-//! The member makes every decision about the named ConfigMaps, with or without `rollout: canary`. This module reports
+//! The member chooses and fails the named ConfigMaps, with or without `rollout: canary`. This module reports
 //! the facts to the member, and passes its grant to the configuration.
 
 mod status;

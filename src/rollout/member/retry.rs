@@ -129,6 +129,7 @@ impl Member {
         } else if !self.is_alone() {
             is_replaced
         } else if is_replaced {
+            self.retries.expiries = 0;
             // The newer edit may be rejected, so the rollback must still happen.
             self.written().is_some_and(|written| written != revision)
         } else if self.state.is_retrying() {

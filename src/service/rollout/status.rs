@@ -3,17 +3,19 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use kubesup_rollout::{Edits, Event, Failure, Group, MemberSummary, Slot, SnapshotId};
+use kubesup_rollout::{
+    ConfigMapSnapshot, Edits, Event, Failure, Group, MemberSummary, Slot, SnapshotId,
+};
 use kubesup_settings::{printable, truncate};
 use kubesup_state::RevisionId;
 
 use super::Rollout;
-use crate::LogRecord;
 use crate::announce::{PodEvent, reported};
 use crate::blocker_log::{Blocker, Reporting};
 use crate::configuration::Revision;
 use crate::error::{RevisionError, Rollback};
 use crate::status_body::{FailureBody, RolloutBody, RolloutMemberBody};
+use crate::{LogRecord, Output};
 
 /// The number of rollout Events that wait for the task that writes them.
 ///
@@ -95,6 +97,7 @@ impl Rollout {
         &mut self,
         failed: RevisionId,
         target: RevisionId,
+        outputs: &mut Vec<Output>,
     ) -> Option<Rollback> {
         let Failure { pod, reason, .. } = self.grant.permission.as_ref()?.rollback.clone()?;
         // Only this member's own error includes the output of the program.
@@ -107,7 +110,10 @@ impl Rollout {
             target,
             error,
         };
-        if !self.has_joined {
+        if self.latest != self.local.written.as_ref().map(ConfigMapSnapshot::revision) {
+            // The status, whose changes are logged, shows only a failure of the latest revision.
+            outputs.push(Output::Log(LogRecord::warn(rollback.to_string())));
+        } else if !self.has_joined {
             self.rollback = Some(rollback.clone());
         }
         Some(rollback)

@@ -70,7 +70,8 @@ impl Service {
             From::ReadReplicas(reads) => self.observer.read_replicas(reads, &mut self.outputs),
             From::Concluded(conclusion) => self.record_update(*conclusion),
             From::RolledBack { failed, target } => {
-                if let Some(rollback) = self.rollout.rolled_back(failed, target) {
+                if let Some(rollback) = self.rollout.rolled_back(failed, target, &mut self.outputs)
+                {
                     self.recorder.record_rollback(&rollback, now);
                 }
             }

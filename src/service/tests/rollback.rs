@@ -2,7 +2,7 @@
 
 use kubesup_lifecycle::control::{ControlOutcome, ControlRequest};
 
-use super::pod::{APP, Edit, Outage, Pod};
+use super::pod::{APP, Content, Edit, Outage, Pod};
 use super::*;
 use crate::status_body::FailureBody;
 
@@ -507,4 +507,39 @@ fn renamed_config_map_is_not_rolled_back_to_defaults() {
     shell.end(Hook::Run, 1);
     shell.advance(5 * S);
     assert_eq!(shell.disk[APP], "b leads=false");
+}
+
+#[test]
+fn edit_between_containers_gets_its_own_retries() {
+    let mut pod = rolled_back(&[]);
+    pod.run(80);
+    pod.greeting = "Crashing-2".into();
+    pod.kill_container();
+    pod.run(90);
+    assert_eq!(starts(&pod, "Crashing-2"), 2);
+}
+
+#[test]
+fn rollback_is_logged_despite_newer_edit() {
+    let mut pod = Pod::verified(true, &[]);
+    pod.edit(Edit::Unhealthy);
+    pod.run(2);
+    pod.edit(Edit::Invalid);
+    pod.run(10);
+    let lines = pod.shell.logged("revision ");
+    let rollbacks = lines.iter().filter(|it| it.contains("rolling back"));
+    assert_eq!(rollbacks.count(), 1, "{lines:?}");
+}
+
+#[test]
+fn secret_precedes_retry_that_it_causes() {
+    let mut pod = Pod::verified(true, &[]);
+    pod.edit(Edit::Unloadable);
+    pod.run(10);
+    let before = pod.shell.writes.len();
+    pod.renew_secret();
+    pod.run(10);
+    let writes: Vec<_> = pod.shell.writes[before..].iter().map(Content::of).collect();
+    assert!(writes.iter().all(|it| it.secret == 1), "{writes:?}");
+    assert!(writes.iter().any(|it| it.is(Edit::Unloadable)));
 }
