@@ -283,6 +283,7 @@ impl Workload<'_> {
         assert_eq!(canary, Some(json!("canary")));
         workload.remove("remove-annotations");
         workload.pod.annotations["kubesup.dev/reconfigure-timeout"] = json!("15s");
+        workload.pod.annotations["kubesup.dev/stability-window"] = json!("5s");
         if let Some(setup) = program.setup {
             let output = Command::new(AS_NOBODY[0])
                 .args(&AS_NOBODY[1..])
@@ -417,6 +418,9 @@ fn verify_reloads(program: &Program) {
     let applied = wait_applied(&kubesup);
 
     if let Some(replacement) = program.refused {
+        // The failed reload rolls back to the stable revision.
+        let stable = || status(&kubesup)["revisions"]["stable"]["id"].take();
+        wait_until("the edit is stable", stable, |id| *id == applied);
         workload.edit_with("version-3", replacement);
         wait_refused(&workload, &kubesup);
         assert_eq!(status(&kubesup)["revisions"]["applied"]["id"], applied);
