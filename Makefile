@@ -124,7 +124,7 @@ recording: node-programs ## Record the README's terminal session on a real node 
 soak: ## Run the soak tests: ten-minute runs, hundreds of rounds and larger models
 	@$(require) utilities root debian go npm
 	@$(install) $(control_plane)
-	KUBESUP_SOAK=1 cargo test --locked --workspace --profile bench --no-fail-fast -- --include-ignored
+	TEST_SOAK=1 cargo test --locked --workspace --profile bench --no-fail-fast -- --include-ignored
 
 attack: build ## Send floods and hostile input to a release binary over loopback, for a minute each (`make test` runs a short version)
 	@$(require)

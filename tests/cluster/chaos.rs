@@ -4,8 +4,8 @@
 //! The invariants must hold at all times, and the members must converge after the faults stop.
 //!
 //! Each seed defines a schedule. `make test` runs a short schedule. The soak test runs long schedules with random seeds
-//! for 10 minutes, or for `KUBESUP_CHAOS` seconds. Long schedules also pause and kill the API server and fill disks.
-//! Set `KUBESUP_CHAOS_SEED` to repeat a schedule.
+//! for 10 minutes, or for `TEST_CHAOS` seconds. Long schedules also pause and kill the API server and fill disks.
+//! Set `TEST_CHAOS_SEED` to repeat a schedule.
 //!
 //! Frozen nodes are not simulated, because a leader's program may briefly keep its role after resuming. The leader
 //! tests cover that case.
@@ -388,13 +388,13 @@ fn number(variable: &str) -> Option<u64> {
 fn group_keeps_invariants_and_converges_after_random_faults() {
     /// A dedicated API server, because this test kills it.
     static DEDICATED_SERVER: OnceLock<ApiServer> = OnceLock::new();
-    let fixed_seed = number("KUBESUP_CHAOS_SEED");
-    if std::env::var_os("KUBESUP_SOAK").is_none() {
+    let fixed_seed = number("TEST_CHAOS_SEED");
+    if std::env::var_os("TEST_SOAK").is_none() {
         run_schedule(ApiServer::shared(), fixed_seed.unwrap_or(1), Length::Short);
         return;
     }
     let server = DEDICATED_SERVER.get_or_init(ApiServer::start);
-    let time = Duration::from_secs(number("KUBESUP_CHAOS").unwrap_or(600));
+    let time = Duration::from_secs(number("TEST_CHAOS").unwrap_or(600));
     let began = Instant::now();
     loop {
         let seed = fixed_seed.unwrap_or_else(|| fastrand::u32(..).into());

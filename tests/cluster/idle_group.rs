@@ -19,7 +19,7 @@ fn non_watch_requests(group: &Group, user: User) -> Vec<String> {
 fn idle_group_sends_only_lease_renewals() {
     // The service unit tests cover ten minutes of simulated time. This test covers the I/O tasks, whose periods are all
     // shorter than one minute.
-    let minutes = if std::env::var_os("KUBESUP_SOAK").is_some() {
+    let minutes = if std::env::var_os("TEST_SOAK").is_some() {
         10
     } else {
         1

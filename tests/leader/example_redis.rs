@@ -69,7 +69,7 @@ fn replicated_writes_survive_killed_leaders() {
     run_serially(
         "leader::example_redis::replicated_writes_survive_killed_leaders",
         || {
-            let rounds = if std::env::var_os("KUBESUP_SOAK").is_some() {
+            let rounds = if std::env::var_os("TEST_SOAK").is_some() {
                 10
             } else {
                 3

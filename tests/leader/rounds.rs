@@ -149,7 +149,7 @@ impl Rounds {
 }
 
 fn is_soak() -> bool {
-    std::env::var_os("KUBESUP_SOAK").is_some()
+    std::env::var_os("TEST_SOAK").is_some()
 }
 
 #[test]

@@ -188,7 +188,7 @@ fn no_request_fails_during_endpoint_churn() {
     in_own_network_with_the_api_server(
         "packaging::example_nginx::no_request_fails_during_endpoint_churn",
         || {
-            let changes = if std::env::var_os("KUBESUP_SOAK").is_some() {
+            let changes = if std::env::var_os("TEST_SOAK").is_some() {
                 100
             } else {
                 20

@@ -24,7 +24,7 @@ fn code(script_text: &str, flags: &[(&str, &str)]) -> i32 {
 /// Unit tests cover all 256 × 256 mappings. This test checks the exit status of the real process.
 #[test]
 fn exit_status_is_propagated_and_can_be_remapped() {
-    let soak = std::env::var_os("KUBESUP_SOAK").is_some();
+    let soak = std::env::var_os("TEST_SOAK").is_some();
     for number in (0..256).step_by(if soak { 1 } else { 51 }) {
         let script = format!("exit {number}");
         assert_eq!(code(&script, &[]), number);

@@ -250,7 +250,7 @@ type State = (
     &'static str,
 );
 
-/// Stops kubesup in each state once, or 100 times if `KUBESUP_SOAK` is set.
+/// Stops kubesup in each state once, or 100 times if `TEST_SOAK` is set.
 #[test]
 fn stop_in_every_state_exits_successfully() {
     let run = "#!/bin/sh\necho up\nexec sleep 1000\n";
@@ -285,7 +285,7 @@ fn stop_in_every_state_exits_successfully() {
             "hook=\"post-stop\"",
         ),
     ];
-    let rounds = if std::env::var_os("KUBESUP_SOAK").is_some() {
+    let rounds = if std::env::var_os("TEST_SOAK").is_some() {
         100
     } else {
         1

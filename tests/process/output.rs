@@ -44,7 +44,7 @@ fn output(flags: &[&str], script: &str) -> Vec<u8> {
 #[test]
 #[ignore = "needs time to run under load: run make test"]
 fn final_bytes_arrive_in_every_output_mode() {
-    let runs = if std::env::var_os("KUBESUP_SOAK").is_some() {
+    let runs = if std::env::var_os("TEST_SOAK").is_some() {
         1000
     } else {
         34

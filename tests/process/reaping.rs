@@ -10,9 +10,9 @@ use crate::support::{wait_for, wait_until};
 /// The timeout for running 10,000 processes on a loaded machine.
 const BURST_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// Returns the number of orphans to create: 1,000, or 10,000 if `KUBESUP_SOAK` is set.
+/// Returns the number of orphans to create: 1,000, or 10,000 if `TEST_SOAK` is set.
 fn orphans() -> usize {
-    if std::env::var_os("KUBESUP_SOAK").is_some() {
+    if std::env::var_os("TEST_SOAK").is_some() {
         10_000
     } else {
         1_000
@@ -126,7 +126,7 @@ fn idle_supervisor_rarely_wakes_up() {
     assert!(woken <= 8, "woken {woken} times in 8 s");
 }
 
-/// Runs consecutive health checks that each leave an orphan, for six seconds, or ten minutes if `KUBESUP_SOAK` is set.
+/// Runs consecutive health checks that each leave an orphan, for six seconds, or ten minutes if `TEST_SOAK` is set.
 #[test]
 #[expect(
     clippy::disallowed_methods,
@@ -144,7 +144,7 @@ fn zombies_are_rare_while_hooks_run_continuously() {
         .flag("--health-check-interval", "100ms")
         .start();
     kubesup.wait_ready();
-    let soak = std::env::var_os("KUBESUP_SOAK").is_some();
+    let soak = std::env::var_os("TEST_SOAK").is_some();
     let time = Duration::from_secs(if soak { 600 } else { 6 });
     let (mut max_zombies, mut samples, mut samples_with_zombies) = (0, 0, 0);
     let started = std::time::Instant::now();

@@ -216,12 +216,12 @@ fn hook_background_processes_survive_program_restart() {
     }
 }
 
-/// Starts 1,000 processes that ignore `SIGTERM`. With `KUBESUP_SOAK`, starts 3,000 in separate sessions and allows no
+/// Starts 1,000 processes that ignore `SIGTERM`. With `TEST_SOAK`, starts 3,000 in separate sessions and allows no
 /// extra time.
 #[test]
 #[ignore = "needs bash and util-linux: run make test"]
 fn shutdown_meets_deadline_with_thousands_ignoring_sigterm() {
-    let is_long = std::env::var_os("KUBESUP_SOAK").is_some();
+    let is_long = std::env::var_os("TEST_SOAK").is_some();
     let (many, prefix) = if is_long {
         (3000, "setsid")
     } else {

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 /// Returns whether the long variant is enabled.
 pub fn is_long() -> bool {
-    ["KUBESUP_ATTACK", "KUBESUP_SOAK"]
+    ["KUBESUP_ATTACK", "TEST_SOAK"]
         .iter()
         .any(|name| std::env::var_os(name).is_some())
 }

@@ -92,7 +92,7 @@ const NONE: Faults = Faults {
 
 fn checker(bounds: Bounds) -> CheckerBuilder<ElectionModel> {
     // Use one thread while other tests occupy the CPUs, because more threads would only contend for locks.
-    let is_soak = std::env::var_os("KUBESUP_SOAK").is_some();
+    let is_soak = std::env::var_os("TEST_SOAK").is_some();
     let cpus = std::thread::available_parallelism().ok();
     let threads = cpus.filter(|_| is_soak).map_or(1, std::num::NonZero::get);
     let checker = ElectionModel { bounds }.checker().threads(threads);

@@ -1,6 +1,6 @@
 //! Checks the guarantees over random schedules.
 //!
-//! `KUBESUP_SIMULATION_SEEDS` selects one seed, such as `17`, or a range, such as `0..5000`.
+//! `TEST_SIMULATION_SEEDS` selects one seed, such as `17`, or a range, such as `0..5000`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
@@ -152,7 +152,7 @@ fn outcome(seed: u64) -> Outcome {
 }
 
 fn selected_seeds() -> Option<Range<u64>> {
-    let text = std::env::var_os("KUBESUP_SIMULATION_SEEDS")?
+    let text = std::env::var_os("TEST_SIMULATION_SEEDS")?
         .into_string()
         .unwrap();
     let number = |text: &str| text.parse::<u64>().expect("a seed");

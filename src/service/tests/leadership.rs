@@ -128,7 +128,7 @@ const RELOAD_METHODS: &[ReloadMethod] = &[
 ];
 
 fn scenario_count() -> u32 {
-    if std::env::var_os("KUBESUP_SOAK").is_some() {
+    if std::env::var_os("TEST_SOAK").is_some() {
         20_000
     } else {
         200

@@ -238,7 +238,7 @@ fn run(reloads: bool, elects: bool, scenario: &[Step]) {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(if std::env::var_os("KUBESUP_SOAK").is_some() { 1_000 } else { 64 }))]
+    #![proptest_config(ProptestConfig::with_cases(if std::env::var_os("TEST_SOAK").is_some() { 1_000 } else { 64 }))]
 
     #[test]
     fn lifecycle_properties_hold(reloads: bool, elects: bool, scenario in prop::collection::vec(select(STEPS), 1..16)) {

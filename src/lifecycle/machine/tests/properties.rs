@@ -278,9 +278,9 @@ impl Harness {
     }
 }
 
-/// Returns the number of test cases, which `KUBESUP_SOAK` increases.
+/// Returns the number of test cases, which `TEST_SOAK` increases.
 fn case_count() -> u32 {
-    if std::env::var_os("KUBESUP_SOAK").is_some() {
+    if std::env::var_os("TEST_SOAK").is_some() {
         50_000
     } else {
         1_000

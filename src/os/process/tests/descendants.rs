@@ -252,7 +252,7 @@ fn excluded_child_and_its_descendants_survive() {
     });
 }
 
-/// Uses 1,000 processes, or 10,000 with `KUBESUP_SOAK`, and prints the timings.
+/// Uses 1,000 processes, or 10,000 with `TEST_SOAK`, and prints the timings.
 #[test]
 #[ignore = "needs bash: run make test"]
 #[expect(
@@ -260,7 +260,7 @@ fn excluded_child_and_its_descendants_survive() {
     reason = "the test measures the real duration of a scan"
 )]
 fn scan_slices_stay_short_with_many_processes() {
-    let many = if std::env::var_os("KUBESUP_SOAK").is_some() {
+    let many = if std::env::var_os("TEST_SOAK").is_some() {
         10_000
     } else {
         1_000
