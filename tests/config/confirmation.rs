@@ -14,11 +14,12 @@ const PROGRAM: &str = r#"load() {
 trap load HUP; echo $$ >$PID_FILE; load
 while sleep 0.02; do [ -z "$WATCHES" ] || [ $(cat $FILE) = $seen ] || load; done"#;
 
-fn wait_applied(kubesup: &Kubesup, output: &str) {
+/// Waits until the program has printed the output, and its revision has become the target of a rollback.
+fn wait_stable(kubesup: &Kubesup, output: &str) {
     kubesup.wait_printed(output);
     let observe = || (revisions(kubesup), kubesup.log());
-    wait_until("the latest revision is applied", observe, |(now, _)| {
-        now["applied"]["id"] == now["latest"]["id"]
+    wait_until("the latest revision is stable", observe, |(now, _)| {
+        now["applied"]["id"] == now["latest"]["id"] && now["stable"]["id"] == now["latest"]["id"]
     });
 }
 
@@ -32,6 +33,7 @@ fn verify(method: &str) {
         "kubesup.dev/reconfigure": method,
         "kubesup.dev/reconfigure-confirm": "output:ready",
         "kubesup.dev/reconfigure-timeout": "4s",
+        "kubesup.dev/stability-window": "1s",
     });
     let mut pod = InjectedPod::new(&[("app", b"first")], annotations);
     let kubesup = pod
@@ -42,15 +44,20 @@ fn verify(method: &str) {
         .command(&["sh", "-c", PROGRAM])
         .start();
     let first = "loaded first: ready\n";
-    wait_applied(&kubesup, first);
+    wait_stable(&kubesup, first);
     pod.source.update(&[("app", b"second")]);
-    wait_applied(&kubesup, &format!("{first}loaded second: ready\n"));
-    let applied = revisions(&kubesup)["applied"].take();
+    let second = "loaded second: ready\n";
+    wait_stable(&kubesup, &format!("{first}{second}"));
+    let applied = revisions(&kubesup)["applied"]["id"].take();
 
     pod.source.update(&[("app", b"typo")]);
     kubesup.wait_readyz(r#"waited 4s for the output in reconfigure-confirm: "ready""#);
-    assert_eq!(revisions(&kubesup)["applied"], applied);
-    assert!(kubesup.output().contains("ready\nrefused\n"));
+    assert_eq!(revisions(&kubesup)["applied"]["id"], applied);
+
+    kubesup.wait_printed(&format!("{first}{second}refused\n{second}"));
+    let revisions = revisions(&kubesup);
+    assert_eq!(revisions["applied"]["id"], applied);
+    assert_eq!(revisions["failed"], revisions["latest"]);
 }
 
 #[test]
