@@ -3,6 +3,7 @@
 //! In a step, a member sends a write, the state changes, a service writes its files, a container starts, a program
 //! starts, reloads or exits, or a Pod's readiness changes. A service cannot be cloned, so each replay has a new world.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::world::Edit::{New, Newer, OutOfMemory, Rejected, Typo, Unhealthy, Unready};
@@ -18,6 +19,10 @@ const PAIR: Setup = Setup {
     latency: Duration::ZERO,
     ..SETUP
 };
+
+/// The share of replays that may need an excuse. The limits of the random schedules do not apply, because most
+/// replays interrupt a bad edit.
+const MAX_EXCUSED_PERCENT: usize = 13;
 
 /// A schedule whose changes are placed by steps instead of times.
 #[derive(Debug, Clone)]
@@ -118,13 +123,17 @@ fn pairs() -> Vec<(Replay, Change)> {
 }
 
 /// Asserts the guarantees for each replay. A failure shows the timeline of the first replay that violates one.
+#[expect(clippy::print_stdout, reason = "the counts are part of the result")]
 fn assert_replays(replays: &[Replay]) {
     assert!(replays.len() > 20, "only {} replays", replays.len());
-    let violations = map_in_parallel(replays, |it| it.run(World::warm(it.setup)).violation());
+    let results = map_in_parallel(replays, |it| {
+        let world = it.run(World::warm(it.setup));
+        (world.violation(), world.excuses().clone())
+    });
     let failures: Vec<_> = replays
         .iter()
-        .zip(violations)
-        .filter_map(|(replay, violation)| Some((replay, violation?)))
+        .zip(&results)
+        .filter_map(|(replay, (violation, _))| Some((replay, (*violation)?)))
         .collect();
     if let Some((replay, _)) = failures.first() {
         let timeline = replay.run(World::new(replay.setup)).log.timeline();
@@ -140,6 +149,16 @@ fn assert_replays(replays: &[Replay]) {
             list.join("\n")
         );
     }
+    let mut counts = BTreeMap::<_, usize>::new();
+    for excuse in results.iter().flat_map(|(_, excuses)| excuses) {
+        *counts.entry(excuse).or_default() += 1;
+    }
+    let excused = results.iter().filter(|(_, it)| !it.is_empty()).count();
+    println!("excused {excused} of {} replays: {counts:?}", replays.len());
+    assert!(
+        excused * 100 <= replays.len() * MAX_EXCUSED_PERCENT,
+        "too many replays need an excuse"
+    );
 }
 
 #[test]

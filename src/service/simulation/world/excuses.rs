@@ -1,6 +1,7 @@
 //! Defines the situations in which a guarantee does not hold. `docs/explanation/rollout-guarantees.md` describes each.
 //!
-//! An excuse depends only on the schedule and on the programs. It counts only if a guarantee would be violated.
+//! An excuse depends only on the schedule, the programs and the requests in flight, and never on a service's status. It
+//! counts only if a guarantee would be violated.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -14,6 +15,8 @@ use super::{Access, Change, Edit, Reload, World};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Excuse {
+    /// The rolling update of the workload does not end.
+    StalledUpdate,
     /// A member acts before it has observed a change of the workload or of another Pod.
     StaleView,
     /// A Pod takes a change while it is starting or failing, and begins to work just before it applies the change.
@@ -48,6 +51,11 @@ pub enum Excuse {
 
 /// Each excuse, the number of schedules in 1000 that may need it, and the guarantees that it suspends.
 const EXCUSES: &[(Excuse, usize, &[Guarantee])] = &[
+    (
+        Excuse::StalledUpdate,
+        2,
+        &[RollsBack, ServesGoodEdit, UpToDate],
+    ),
     (Excuse::StaleView, 4, &[Floor, NoEditDuringUpdate]),
     (
         Excuse::JustReady,
@@ -125,6 +133,7 @@ impl World {
             _ => &history.targets,
         };
         match excuse {
+            Excuse::StalledUpdate => setup.has_canary && self.is_updating(),
             Excuse::StaleView if guarantee == Floor => {
                 self.now < history.resized_at + self.view_delay()
             }

@@ -299,7 +299,6 @@ impl World {
         };
         let has_good_past =
             |pod: &Pod| pod.history.targets.iter().any(|it| self.can_return_to(*it));
-        let is_held = has_canary && self.is_updating();
         let mut unmet = Vec::new();
         for (index, pod) in self.active() {
             if gate == Phase::Complete && pod.is_available() && pod.loaded() != Some(latest) {
@@ -312,19 +311,11 @@ impl World {
             if self.is_applicable(latest) {
                 require(Guarantee::Recovers, is_well(pod));
                 let is_served = pod.loaded() == Some(latest) && gate != Phase::Failed;
-                require(
-                    Guarantee::ServesGoodEdit,
-                    is_served || is_held || !is_well(pod),
-                );
-            } else if !is_held
-                && (has_good_past(pod) || has_canary && current().any(|it| has_good_past(it.1)))
-            {
+                require(Guarantee::ServesGoodEdit, is_served || !is_well(pod));
+            } else if has_good_past(pod) || has_canary && current().any(|it| has_good_past(it.1)) {
                 require(Guarantee::RollsBack, is_well(pod));
             }
-            if is_well(pod)
-                && !is_held
-                && self.setup.reload != Reload::None
-                && !self.bad_secrets[self.secret()]
+            if is_well(pod) && self.setup.reload != Reload::None && !self.bad_secrets[self.secret()]
             {
                 let content = pod.program().unwrap().content;
                 let alive = self.endpoints().filter(|it| !it.2).count();
