@@ -395,7 +395,12 @@ pub fn restart_preview(status: &Status) -> String {
     }
     let configuration = &status.configuration;
     let written = configuration.revision.as_deref().unwrap_or_default();
-    if written == id(status.revisions.applied.as_ref()) {
+    // A restart retries this member's own failure, but not the failure of a rollout.
+    let own_failure = configuration.failures.iter().find(|it| it.pod.is_none());
+    let retried = own_failure.map(|it| &it.message);
+    if let Some(line) = retried {
+        add(&format!("would retry the failed configuration: {line}"));
+    } else if written == id(status.revisions.applied.as_ref()) {
         add(&format!("would keep revision {written}"));
     } else if written == id(status.revisions.signaled.as_ref()) {
         add(&format!(
@@ -409,7 +414,11 @@ pub fn restart_preview(status: &Status) -> String {
     for line in &configuration.drifted {
         add(&format!("would restore a modified file: {line}"));
     }
-    for line in &configuration.rejections {
+    for line in configuration
+        .rejections
+        .iter()
+        .filter(|it| Some(*it) != retried)
+    {
         add(&format!(
             "would not apply the rejected configuration: {line}"
         ));
@@ -430,7 +439,7 @@ pub fn restart_preview(status: &Status) -> String {
 
 #[cfg(test)]
 mod tests {
-    use kubesup_service::status_body::Configuration;
+    use kubesup_service::status_body::{Configuration, FailureBody};
     use serde_json::json;
 
     use super::*;
@@ -559,6 +568,33 @@ mod tests {
         assert!(!is_ok(&status));
         status.configuration.pending_settings = vec!["group".into()];
         assert!(is_ok(&status));
+    }
+
+    #[test]
+    fn restart_preview_announces_retry_only_without_canary() {
+        let preview = |pod: Option<&str>| {
+            let mut status = status("demo-0", "bbb");
+            status.configuration = Configuration {
+                revision: Some("bbb".into()),
+                rejections: vec!["revision ccc failed".into()],
+                failures: vec![FailureBody {
+                    message: "revision ccc failed".into(),
+                    reason: None,
+                    pod: pod.map(str::to_owned),
+                }],
+                ..Configuration::default()
+            };
+            restart_preview(&status)
+        };
+        insta::assert_snapshot!(preview(None), @r"
+        would stop the main process (pid 42) and start the program again
+        would retry the failed configuration: revision ccc failed
+        ");
+        insta::assert_snapshot!(preview(Some("demo-1")), @r"
+        would stop the main process (pid 42) and start the program again
+        would keep revision bbb
+        would not apply the rejected configuration: revision ccc failed
+        ");
     }
 
     #[test]
