@@ -25,7 +25,7 @@ root: /kubesup
 
 # Cache directory for starting without the API server, or "none" to disable [default: ROOT/cache]. The cache contains
 # the Pod, the members, and the ConfigMaps and Secrets that the program has applied. Use a directory that survives
-# container restarts, such as an emptyDir volume. Not available as an annotation.
+# container restarts, such as an emptyDir volume. Local mode has no cache. Not available as an annotation.
 # cache: /kubesup/cache
 
 # Time to wait for a slow API server at startup before starting from the cache. Not available as an annotation.

@@ -36,7 +36,8 @@ macro_rules! table {
             Cache ["cache" "DIR" Local Unset("/kubesup/cache")]
                 "Cache directory for starting without the API server, or \"none\" to disable [default: ROOT/cache]"
                 + "The cache contains the Pod, the members, and the ConfigMaps and Secrets that the program has \
-                 applied. Use a directory that survives container restarts, such as an emptyDir volume."
+                 applied. Use a directory that survives container restarts, such as an emptyDir volume. \
+                 Local mode has no cache."
                 { cache: CacheSettings = cache() };
             OfflineTimeout ["offline-timeout" "DURATION" Local Is("10s")]
                 "Time to wait for a slow API server at startup before starting from the cache";
