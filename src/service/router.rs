@@ -207,7 +207,9 @@ impl Service {
     /// Sends the control requests that waited for a retry. Returns whether any request was waiting.
     fn resume_control_requests(&mut self) -> bool {
         let configuration = &self.configuration;
-        if !configuration.is_settled(self.now()) && !configuration.is_frozen(&self.facts()) {
+        let has_retried =
+            configuration.is_settled(self.now()) && !configuration.has_new_candidate();
+        if !has_retried && !configuration.is_frozen(&self.facts()) {
             return false;
         }
         let deferred = self.control.take_deferred();

@@ -37,6 +37,11 @@ impl Configuration {
         self.applier.is_idle() && self.due.is_none_or(|due| due > now)
     }
 
+    /// Returns whether a change has yet to be validated, for example because the program is still reloading.
+    pub(crate) fn has_new_candidate(&self) -> bool {
+        self.revisions.has_new_candidate()
+    }
+
     /// Returns whether the startup settings are fixed.
     pub(crate) fn is_pinned(&self) -> bool {
         self.current.is_pinned()

@@ -1,5 +1,6 @@
 //! Tests `reconfigure-confirm` in one Pod and in a rollout.
 
+use kubesup_lifecycle::control::{ControlOutcome, ControlRequest};
 use kubesup_rollout::Phase::{Complete, Failed};
 
 use super::pod::{Edit, Pod};
@@ -74,6 +75,19 @@ fn refused_edit_is_never_applied_without_canary() {
         pod.run(7);
         assert_eq!((pod.running(), is_applied(&pod)), ("Good-2", true));
     }
+}
+
+#[test]
+fn reconfigure_request_reports_result_of_its_retry() {
+    let mut pod = Pod::verified(true, &flags("signal:HUP"));
+    pod.refuses_reload = Some("Good-1".into());
+    pod.edit(Edit::Good);
+    pod.run(32);
+    assert_eq!(pod.disk().expect("files").greeting, OLD, "rolled back");
+    let request = ControlRequest::Reconfigure;
+    pod.shell.send(Input::Control { number: 1, request });
+    pod.run(120);
+    assert_ne!(pod.shell.responses[0].1.outcome, ControlOutcome::Done);
 }
 
 #[test]
