@@ -35,6 +35,13 @@ impl CachedState {
         self.cluster_state.inputs.secret().or(last_known_good)
     }
 
+    /// Replaces the inputs of the cluster state with the stable inputs, so that the cache has only one revision.
+    pub fn keep_only_stable(&mut self) {
+        if let Some(stable) = self.last_known_good.take() {
+            Arc::make_mut(&mut self.cluster_state).inputs = stable;
+        }
+    }
+
     /// Replaces this Pod's addresses, which change if the Pod gets a new sandbox. The primary address is first.
     pub fn set_addresses(&mut self, addresses: &[IpAddr]) {
         let ips: Vec<String> = addresses.iter().map(ToString::to_string).collect();
@@ -84,7 +91,7 @@ impl CachedState {
         let mut sealed = BufWriter::new(HashingWriter {
             to,
             digest: Context::new(&SHA256),
-            remaining: max_bytes,
+            remaining: max_bytes.saturating_sub(CHECKSUM_LINE_BYTES as u64),
         });
         sealed.write_all(HEADER.as_bytes())?;
         serde_json::to_writer(&mut sealed, self)?;

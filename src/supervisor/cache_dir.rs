@@ -109,20 +109,16 @@ impl Cache {
         (unverified.pod == pod_uid).then_some(unverified)
     }
 
-    /// Saves the state for the next startup. Omits the stable inputs if they exceed the size limit or contain
-    /// a Secret that must not be cached.
+    /// Saves the state for the next startup. If only one revision fits, saves the stable revision, because the next
+    /// container treats a single revision as stable.
     pub fn save(&self, state: &CachedState) -> Result<(), CacheWriteError> {
         match self.save_all(state) {
-            Err(CacheWriteError::Secret { .. } | CacheWriteError::TooLarge(_))
-                if state.last_known_good.is_some() =>
-            {
-                let reduced = CachedState {
-                    last_known_good: None,
-                    ..state.clone()
-                };
+            Err(CacheWriteError::TooLarge(_)) if state.last_known_good.is_some() => {
+                let mut reduced = state.clone();
+                reduced.keep_only_stable();
                 self.save_all(&reduced)
             }
-            state => state,
+            result => result,
         }
     }
 
@@ -363,15 +359,22 @@ mod tests {
     }
 
     #[test]
-    fn omits_last_known_good_instead_of_failing() {
-        let dir = tempfile::tempdir_in("/var/tmp").expect("a directory");
-        let cache = cache(dir.path());
+    fn stable_revision_is_cached_if_only_one_fits() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let stable = Arc::new(Inputs::default());
         let both = CachedState {
-            last_known_good: Some(Arc::clone(&state(Sensitivity::Secret).cluster_state.inputs)),
+            last_known_good: Some(Arc::clone(&stable)),
             ..state(Sensitivity::Public)
         };
+        let mut bytes = Vec::new();
+        both.write(&mut bytes, u64::MAX).expect("no limit");
+        let cache = Cache {
+            max_size: bytes.len() as u64 - 1,
+            ..cache(dir.path())
+        };
         cache.save(&both).expect("the write succeeds");
-        assert!(cache.read(UID).cached.is_some());
+        let cached = cache.read(UID).cached.expect("cached state");
+        assert_eq!(cached.cluster_state.inputs, stable);
     }
 
     #[test]
