@@ -21,6 +21,7 @@ mod state;
 
 use std::time::Duration;
 
+use self::choose::Decision;
 use self::copies::Copies;
 use self::retry::Retries;
 use self::state::{Attempt, Baseline, Condition, ContainerHistory, MemberState, Milestone};
@@ -59,6 +60,8 @@ pub struct Member {
     /// Whether a previous container of this Pod has joined the group.
     has_restarted: bool,
     state: MemberState,
+    /// The last result of [`Member::choose`]. Its change has become the attempt in `state`.
+    decision: Decision,
     baseline: Baseline,
     copies: Copies,
     /// The last revision with which the program of this Pod could not start.
@@ -105,10 +108,10 @@ impl Member {
         own_copy: Option<ConfigMapSnapshot>,
         handover: Handover,
     ) -> Member {
-        let interrupted = match config.scope {
-            // The member's row has newer information.
-            Scope::Group => None,
-            Scope::Alone { .. } => handover.failed,
+        let (edits, interrupted) = match config.scope {
+            // The member's row has newer information than the handover.
+            Scope::Group => (Edits::Coordinated, None),
+            Scope::Alone { .. } => (Edits::All, handover.failed),
         };
         Member {
             config,
@@ -120,6 +123,10 @@ impl Member {
             history: ContainerHistory::New,
             has_restarted: false,
             state: MemberState::Waiting,
+            decision: Decision {
+                edits,
+                ..Decision::default()
+            },
             baseline: Baseline::Unhealthy,
             copies: Copies::new(own_copy),
             failed_start: handover.unproven_start,
@@ -141,10 +148,9 @@ impl Member {
             self.forget_failure(now);
             self.settle();
             let has_failed = self.fail(now);
-            if let Some((choice, config_maps)) = self.choose(has_failed, now)
-                && Some(config_maps.revision()) != self.permitted()
-            {
-                events.extend(self.begin(choice, config_maps.clone(), now));
+            self.decision = self.choose(has_failed, now);
+            if let Some((choice, config_maps)) = self.decision.change.take() {
+                events.extend(self.begin(choice, config_maps, now));
                 self.track_copies(now);
             }
             self.track_conditions(now);
@@ -177,15 +183,11 @@ impl Member {
 
     /// Returns the decisions that the service must follow.
     pub fn grant(&self) -> Grant {
-        let edits = match (self.config.scope, &self.failed) {
-            (Scope::Group, _) => Edits::Coordinated,
-            (Scope::Alone { .. }, None) => Edits::All,
-            (Scope::Alone { .. }, Some((failed, _))) => Edits::AllExcept(*failed),
-        };
         let phase = self.group().map(Group::phase);
         Grant {
             permission: self.permission().cloned(),
-            edits,
+            edits: self.decision.edits,
+            caches_only_own_copy: self.decision.caches_only_own_copy,
             own_copy: self.own_copy().cloned(),
             may_return: self.permitted().is_some_and(|it| self.can_return_from(it)),
             is_watching: phase == Some(Phase::Progressing) || self.since.slot.is_some(),

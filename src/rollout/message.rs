@@ -137,6 +137,9 @@ pub struct Grant {
     pub edits: Edits,
     /// The ConfigMaps that the member returns to after a failure.
     pub own_copy: Option<ConfigMapSnapshot>,
+    /// Whether the cache must have the own copy instead of the revision on disk. In a group, the next container starts
+    /// with the cached revision if it cannot reach the API server.
+    pub caches_only_own_copy: bool,
     /// Whether a rollback can follow a failure of the program.
     pub may_return: bool,
     /// Whether health checks must run often, because the rollout is incomplete or waits for this member.
@@ -156,6 +159,19 @@ pub enum Edits {
 }
 
 impl Grant {
+    /// Forgets the decisions of a member that is about to be replaced, because they concern other ConfigMaps. The
+    /// result is the same as for a member that has not decided yet.
+    pub fn expire(&mut self) {
+        let edits = match self.edits {
+            Edits::Coordinated => Edits::Coordinated,
+            Edits::All | Edits::AllExcept(_) => Edits::All,
+        };
+        *self = Grant {
+            edits,
+            ..Grant::default()
+        };
+    }
+
     /// Returns the ConfigMaps to validate and write if these are the latest, or `None` if the member has not decided.
     pub fn resolve<'a>(&'a self, latest: &'a ConfigMapSnapshot) -> Option<&'a ConfigMapSnapshot> {
         if self.allows(latest) {

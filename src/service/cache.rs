@@ -25,9 +25,25 @@ pub struct CacheUpdate {
     pub cluster_state: Arc<ClusterState>,
     /// The stable inputs, if they differ from the inputs of `cluster_state`.
     pub last_known_good: Option<Arc<Inputs>>,
+    /// Whether the next container must use the stable inputs instead of the inputs of `cluster_state`.
+    pub is_stable_only: bool,
 }
 
 impl CacheUpdate {
+    /// Returns the state to write. `cached_at` is the current time, formatted for display.
+    pub fn into_state(self, cached_at: String) -> CachedState {
+        let mut state = CachedState {
+            cached_at,
+            pod: self.pod,
+            cluster_state: self.cluster_state,
+            last_known_good: self.last_known_good,
+        };
+        if self.is_stable_only {
+            state.keep_only_stable();
+        }
+        state
+    }
+
     /// Returns whether both values are the same. Pointer comparison is sufficient, because unchanged parts are shared.
     pub fn is_same(&self, other: &CacheUpdate) -> bool {
         let last_known_good = match (&self.last_known_good, &other.last_known_good) {
@@ -36,6 +52,7 @@ impl CacheUpdate {
             _ => false,
         };
         last_known_good
+            && self.is_stable_only == other.is_stable_only
             && Arc::ptr_eq(&self.pod, &other.pod)
             && Arc::ptr_eq(&self.cluster_state, &other.cluster_state)
     }

@@ -146,6 +146,11 @@ impl Rollout {
         (handover != Handover::default()).then_some(handover)
     }
 
+    /// See [`Grant::caches_only_own_copy`].
+    pub(super) fn caches_only_own_copy(&self) -> bool {
+        self.grant.caches_only_own_copy
+    }
+
     /// Returns whether the changed Secrets and watched files may be loaded.
     pub(super) fn may_load_secrets(&self) -> bool {
         self.member().is_some_and(Member::may_load_secrets)

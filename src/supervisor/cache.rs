@@ -8,7 +8,6 @@ use std::time::Duration;
 use kubesup_os::clock;
 use kubesup_os::metrics::Metrics;
 use kubesup_service::{CacheUpdate, Input, LoadedCache, Service, UnverifiedRevision};
-use kubesup_state::CachedState;
 use tokio::time::Instant;
 use tracing::{info, warn};
 
@@ -199,20 +198,10 @@ impl CacheWriter {
         let (Some(cache), Some(cache_update)) = (self.cache.clone(), self.latest.clone()) else {
             return;
         };
-        let CacheUpdate {
-            pod,
-            cluster_state,
-            last_known_good,
-        } = cache_update;
         let at = clock::wall().strftime("%Y-%m-%dT%H:%M:%SZ").to_string();
         self.writing = Blocking::spawn("cache", move || {
             let began = clock::boot();
-            let ended = cache.save(&CachedState {
-                cached_at: at,
-                pod,
-                cluster_state,
-                last_known_good,
-            });
+            let ended = cache.save(&cache_update.into_state(at));
             (ended, clock::boot().saturating_sub(began))
         });
         self.not_before = Instant::now() + MIN_WRITE_INTERVAL;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::{Attempt, ContainerHistory, Member, MemberState, WORKLOAD_TIMEOUT};
 use crate::client::Watch;
 use crate::{
-    ConfigMapSnapshot, Control, Event, Group, Health, Permission, Slot, SnapshotId, Stage,
+    ConfigMapSnapshot, Control, Edits, Event, Group, Health, Permission, Slot, SnapshotId, Stage,
 };
 
 /// The reason for a change of the revision, which determines the next state.
@@ -23,10 +23,45 @@ pub enum Choice {
     Retry,
 }
 
+/// The result of [`Member::choose`].
+#[derive(Debug, Default)]
+pub struct Decision {
+    /// The edits that the service may validate and write before the member begins an attempt with them.
+    pub edits: Edits,
+    /// See [`Grant::caches_only_own_copy`](crate::Grant::caches_only_own_copy).
+    pub caches_only_own_copy: bool,
+    /// The revision of the next attempt, or `None` to continue the current attempt.
+    pub change: Option<(Choice, ConfigMapSnapshot)>,
+}
+
 impl Member {
-    /// Returns the revision that the service must use, or `None` to change nothing. No other function chooses one.
-    /// `has_failed` is the result of [`Member::fail`]. The numbers refer to the [rules](crate#rules).
-    pub(super) fn choose(
+    /// Chooses the revisions that the service may use. `has_failed` is the result of [`Member::fail`].
+    pub(super) fn choose(&self, has_failed: bool, now: Duration) -> Decision {
+        // Without a group, an invalid edit must not interrupt the attempt of the revision on disk.
+        let edits = match (self.is_alone(), &self.failed) {
+            (false, _) => Edits::Coordinated,
+            (true, None) => Edits::All,
+            (true, Some((failed, _))) => Edits::AllExcept(*failed),
+        };
+        let change = match self.next_revision(has_failed, now) {
+            Some((choice, next)) if Some(next.revision()) != self.permitted() => {
+                Some((choice, next.clone()))
+            }
+            _ => None,
+        };
+        // Without the API server, the next container cannot learn whether the edit that the program is trying has failed.
+        let caches_only_own_copy = !self.is_alone()
+            && self.is_witness()
+            && self.permitted().is_some_and(|it| !self.is_own_copy(it));
+        Decision {
+            edits,
+            caches_only_own_copy,
+            change,
+        }
+    }
+
+    /// The part of [`Member::choose`] that finds the revision to attempt. The numbers refer to the [rules](crate#rules).
+    fn next_revision(
         &self,
         has_failed: bool,
         now: Duration,
@@ -38,15 +73,15 @@ impl Member {
             }
             // 1 and 2: a container starts with the latest or the stable revision.
             MemberState::Waiting if self.local.written.is_none() => return self.start(now),
-            // 7: a retry lasts until it has a result.
+            // 6: the member that fails an edit returns without a slot.
+            _ if has_failed => return Some((Choice::Return, self.fallback(self.permitted()?)?)),
+            // 7: a retry lasts until it fails, or is no longer needed.
             MemberState::Retrying(attempt) if self.latest() == Some(attempt.revision()) => {
-                if !self.must_end_retry(now) {
+                if self.recorded_failure().is_some() && !self.has_working_peer() {
                     return None;
                 }
                 return Some((Choice::Return, self.fallback(attempt.revision())?));
             }
-            // 6: the member that fails an edit returns without a slot.
-            _ if has_failed => return Some((Choice::Return, self.fallback(self.permitted()?)?)),
             // 5: a restart waits until enough other members are available.
             MemberState::Trying {
                 attempt,

@@ -25,13 +25,18 @@ impl Member {
             };
             self.remember(revision, cause, &reason);
         }
+        if self.prevents_start() {
+            self.failed_start = self.permitted();
+        }
+        // The failure of a revision that the member retries is already recorded.
+        if self.state.is_retrying() && self.latest() == self.permitted() {
+            let is_overdue = self.retry_deadline().is_some_and(|at| at <= now);
+            return self.cause().is_some() || (is_overdue && self.ready_since().is_none());
+        }
         let (Some(revision), Some((cause, reason))) = (self.permitted(), self.symptom(now)) else {
             return false;
         };
         let reason = reason.to_owned();
-        if self.prevents_start(cause) {
-            self.failed_start = Some(revision);
-        }
         if self.is_exempt(revision) {
             return false;
         }
@@ -124,10 +129,10 @@ impl Member {
     }
 
     /// Returns whether the error makes a new container start with the other revision. That proves nothing for the group.
-    fn prevents_start(&self, cause: Cause) -> bool {
-        if self.history > ContainerHistory::New || self.cause().is_none() {
+    fn prevents_start(&self) -> bool {
+        let (ContainerHistory::New, Some(cause)) = (self.history, self.cause()) else {
             return false;
-        }
+        };
         // Only an exit counts against the stable revision. Any other error may be an outage that affects both.
         let is_latest = self.permitted() == self.latest();
         match cause {

@@ -94,14 +94,6 @@ impl Member {
             && !self.has_working_peer()
     }
 
-    pub(super) fn must_end_retry(&self, now: Duration) -> bool {
-        let is_overdue = self.retry_deadline().is_some_and(|at| at <= now);
-        self.cause().is_some()
-            || (is_overdue && self.ready_since().is_none())
-            || self.recorded_failure().is_none()
-            || self.has_working_peer()
-    }
-
     /// Returns when the failure of a member that is alone expires.
     pub(super) fn expiry(&self) -> Option<Duration> {
         let (Scope::Alone { seed, .. }, Health::Healthy) = (self.config.scope, self.local.health)

@@ -80,8 +80,8 @@ pub(crate) struct Revisions {
     /// Whether `wanted` has older Secrets than `latest`. Cached, because the comparison visits every object.
     holds_secrets: bool,
     selected: Option<Revision>,
-    /// The selected revision with the member's own copy, for the cache and the status. `None` until the program of
-    /// this Pod has been healthy.
+    /// The selected revision with the member's own copy, for the cache and the status. `None` until a member of
+    /// this Pod has an own copy.
     stable: Option<Revision>,
     rejections: Vec<Rejection>,
 }
@@ -208,9 +208,9 @@ impl Revisions {
             && self
                 .latest()
                 .is_some_and(|before| !before.has_same_names(&latest))
+            && let Some(grant) = &mut self.grant
         {
-            // The rollout has decided about other ConfigMaps.
-            self.grant = Some(Grant::default());
+            grant.expire();
         }
         self.latest = Some(latest);
         self.update_wanted(is_offline);
@@ -477,12 +477,9 @@ impl Revisions {
             && self
                 .selected()
                 .is_some_and(|it| !it.has_same_names(&revision))
+            && let Some(grant) = &mut self.grant
         {
-            // The member has decided about other ConfigMaps, and is about to be replaced.
-            self.grant = Some(Grant {
-                edits: Edits::All,
-                ..Grant::default()
-            });
+            grant.expire();
         }
         self.selected = Some(revision);
         self.update_stable();
@@ -494,22 +491,19 @@ impl Revisions {
 
     /// Combines the selected revision with the member's own copy, which applies only to ConfigMaps with the same names.
     fn update_stable(&mut self) {
-        let (Some(stable), Some(selected)) = (&self.stable, &self.selected) else {
+        let Some(selected) = &self.selected else {
             return;
         };
-        let own_copy = self.grant.as_ref().and_then(|it| it.own_copy.as_ref());
-        let own_copy = own_copy.unwrap_or(&stable.config_maps);
-        self.stable = stable
-            .has_same_names(selected)
-            .then(|| selected.with_snapshot(own_copy, self.known()));
-    }
-
-    /// Lets the cache have the selected revision from now on.
-    pub(crate) fn enable_cache(&mut self) {
-        if self.stable.is_none() {
-            self.stable.clone_from(&self.selected);
-            self.update_stable();
-        }
+        let granted = self.grant.as_ref().and_then(|it| it.own_copy.as_ref());
+        let own_copy = match &self.stable {
+            None => granted,
+            // A new member receives the own copy of its predecessor from here.
+            Some(stable) if stable.has_same_names(selected) => {
+                granted.or(Some(&stable.config_maps))
+            }
+            Some(_) => None,
+        };
+        self.stable = own_copy.map(|own_copy| selected.with_snapshot(own_copy, self.known()));
     }
 
     /// Returns the revision that replaces the selected revision, if the member has rolled that back.

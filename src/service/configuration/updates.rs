@@ -217,7 +217,7 @@ impl Configuration {
             return false;
         }
         let line = LogRecord::warn(
-            "the check failed, starting anyway because this Pod has no previous files",
+            "the check failed, starting anyway because this Pod has no files that pass it",
         );
         self.outputs
             .push(Output::Log(line.with("error", error.lines().join("; "))));

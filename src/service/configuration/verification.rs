@@ -11,7 +11,7 @@ use kubesup_state::WatchKey;
 use super::Configuration;
 use super::message::{Facts, Output};
 use super::start_gate::StartGate;
-use super::verifier::{ProgramState, UNCONFIRMED_RELOAD_DELAY, VerifierInput};
+use super::verifier::{UNCONFIRMED_RELOAD_DELAY, VerifierInput};
 use crate::error::RevisionError;
 
 /// Returns when the running program has finished its last reload, whatever the result, or `None` if a reload is due.
@@ -151,9 +151,6 @@ impl Configuration {
         self.verifier.step(input, facts.now());
         if self.verifier.take_check_request() {
             self.outputs.push(Output::CheckHealth);
-        }
-        if self.verifier.state() == ProgramState::Healthy {
-            self.revisions.enable_cache();
         }
     }
 

@@ -187,6 +187,7 @@ impl Service {
             pod: Arc::clone(self.observer.store().source()?),
             cluster_state: Arc::clone(cluster_state),
             last_known_good: target.cloned(),
+            is_stable_only: self.rollout.caches_only_own_copy(),
         })
     }
 

@@ -7,23 +7,14 @@ use serde_json::json;
 
 use super::S;
 use crate::test_support::simulator::Simulator;
-use crate::{CacheUpdate, Input, LoadedCache, UnverifiedRevision};
+use crate::{Input, LoadedCache, UnverifiedRevision};
 
 const APP: &str = "config/app.conf";
 
 /// Returns the state that a running service would cache.
 fn cached(shell: &Simulator) -> CachedState {
-    let CacheUpdate {
-        pod,
-        cluster_state,
-        last_known_good,
-    } = shell.service.cache_update().expect("the program is up");
-    CachedState {
-        cached_at: "yesterday".into(),
-        pod,
-        cluster_state,
-        last_known_good,
-    }
+    let update = shell.service.cache_update().expect("the program is up");
+    update.into_state("yesterday".into())
 }
 
 fn up(given: &[(Key, &str)]) -> Simulator {

@@ -40,6 +40,24 @@ fn offline_start_uses_cache_and_catches_up() {
 }
 
 #[test]
+fn offline_start_of_canary_uses_own_copy() {
+    for is_labeled in [false, true] {
+        let mut world = World::new(Setup {
+            is_labeled,
+            ..SETUP
+        });
+        world.change(Change::Edit(SlowlyHarmful));
+        world.run(15);
+        assert_eq!(world.log.selectors(SlowlyHarmful), [2]);
+        world.change(Change::Access(Access::Unreachable, 600));
+        world.change(Change::Crash(2));
+        world.within(60, |it| it.all_run(Old));
+        world.assert_settles(Failed, Old);
+        assert_eq!(world.log.selections, [(2, SlowlyHarmful), (2, Old)]);
+    }
+}
+
+#[test]
 fn deleted_config_map_changes_nothing() {
     let mut world = group(1, Reload::Confirming);
     let watch = WatchKey::ConfigMap { name: "web".into() };

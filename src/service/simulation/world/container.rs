@@ -38,12 +38,7 @@ impl Cache {
     pub fn load(&mut self, uid: &str) -> LoadedCache {
         (self.pending, self.not_before) = (None, Duration::ZERO);
         let cached = self.written.clone().map(|update| {
-            let state = CachedState {
-                cached_at: "earlier".into(),
-                pod: update.pod,
-                cluster_state: update.cluster_state,
-                last_known_good: update.last_known_good,
-            };
+            let state = update.into_state("earlier".into());
             let mut bytes = Vec::new();
             state.write(&mut bytes, u64::MAX).unwrap();
             CachedState::read(&bytes, uid).unwrap()
