@@ -50,9 +50,10 @@ impl Member {
             _ => None,
         };
         // Without the API server, the next container cannot learn whether the edit that the program is trying has failed.
-        let caches_only_own_copy = !self.is_alone()
-            && self.is_witness()
-            && self.permitted().is_some_and(|it| !self.is_own_copy(it));
+        let is_trying =
+            self.is_witness() && self.permitted().is_some_and(|it| !self.is_own_copy(it));
+        // The failed edit stays on disk for the first part of a return.
+        let caches_only_own_copy = !self.is_alone() && (is_trying || self.state.is_returning());
         Decision {
             edits,
             caches_only_own_copy,

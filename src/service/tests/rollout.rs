@@ -25,6 +25,25 @@ fn causes(pod: &Pod) -> Vec<String> {
 }
 
 #[test]
+fn failed_edit_is_not_cached_during_rollback() {
+    let cached = |pod: &Pod| {
+        let update = pod.shell.service.cache_update().expect("an own copy");
+        let state = update.into_state(String::new());
+        crate::config_maps::snapshot(&state.cluster_state.inputs.sources).revision()
+    };
+    let mut group = Group::new(3, true);
+    let stable = cached(&group.pods[2]);
+    let bad = group.edit(Edit::Unhealthy, 1);
+    group.until(|group| group.running()[2] == bad);
+    assert_eq!(cached(&group.pods[2]), stable);
+
+    group.pods[2].shell.holds_renders = true;
+    group.until(|group| group.state().is_some_and(|it| it.phase() == Failed));
+    assert_eq!(group.running()[2], bad);
+    assert_eq!(cached(&group.pods[2]), stable);
+}
+
+#[test]
 fn good_edit_reaches_one_member_at_a_time() {
     for reloads in [true, false] {
         let mut group = Group::new(3, reloads);
