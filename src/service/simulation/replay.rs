@@ -123,7 +123,11 @@ fn pairs() -> Vec<(Replay, Change)> {
 }
 
 /// Asserts the guarantees for each replay. A failure shows the timeline of the first replay that violates one.
-#[expect(clippy::print_stdout, reason = "the counts are part of the result")]
+#[expect(
+    clippy::print_stdout,
+    clippy::disallowed_macros,
+    reason = "the counts are part of the result"
+)]
 fn assert_replays(replays: &[Replay]) {
     assert!(replays.len() > 20, "only {} replays", replays.len());
     let results = map_in_parallel(replays, |it| {
