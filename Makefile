@@ -28,7 +28,7 @@ summary = status=$$?; [ $$status = 0 ] && result=ok || result=FAILED; echo "make
 other_tiers := make test, make test-system, make soak
 rest_of_node := $(other_tiers), the rest of make test-node
 
-.PHONY: help demo demo-cluster demo-node node-programs build demo-program manual-program image release docs test test-system test-versions test-node test-node-short test-node-rollout compare compare-short compare-node compare-node-short recording soak attack fuzz lint lint-release audit format bench fleet
+.PHONY: help demo demo-cluster demo-node node-programs build demo-program manual-program image release docs test test-system test-versions test-node test-node-short test-node-rollout compare compare-short compare-node compare-node-short recording soak attack fuzz lint lint-macos lint-release audit format bench fleet
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -137,6 +137,11 @@ fuzz: ## Fuzz the properties in tests/fuzz with cargo-fuzz: [TARGET=templates] [
 lint: ## Check formatting and lints, treating warnings as errors
 	cargo fmt --all --check
 	cargo clippy --locked --workspace --all-targets -- -D warnings
+
+lint-macos: ## Type-check the command for macOS, with the standard library from conda-forge
+	@# Nothing is linked, so skip the C code of ring, which needs Apple's SDK.
+	rustc="$$(tests/tools/install.py rustc@macos)" && RUSTC="$$rustc" CC_aarch64_apple_darwin=true AR_aarch64_apple_darwin=true \
+	  cargo check --locked --package kubesup --target aarch64-apple-darwin --target-dir target/macos
 
 lint-release: ## Check the workflows, and the licenses, sources and duplicates of the dependencies
 	actionlint="$$(tests/tools/install.py actionlint)" && "$$actionlint" .github/workflows/*.yaml

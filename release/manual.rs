@@ -12,8 +12,8 @@ fn main() -> io::Result<()> {
     fs::create_dir_all(&completions)?;
     fs::create_dir_all(&man)?;
     for shell in [Shell::Bash, Shell::Fish, Shell::Zsh] {
-        let mut command = kubesup::commands::definition();
+        let mut command = kubesup_cli::commands::definition();
         clap_complete::generate_to(shell, &mut command, "kubesup", &completions)?;
     }
-    clap_mangen::generate_to(kubesup::commands::definition(), man)
+    clap_mangen::generate_to(kubesup_cli::commands::definition(), man)
 }

@@ -1,13 +1,14 @@
 //! Configures the HTTP gateway at startup: the token, redaction and data sources.
 
 use kubesup_cluster::freshness::Freshness;
-use kubesup_http::auth::{Access, TOKEN_VARIABLE};
+use kubesup_http::auth::Access;
 use kubesup_http::status::{WatchAge, Watches};
 use kubesup_http::tls::Tls;
 use kubesup_http::{Gateway, Redaction};
 use kubesup_os::metrics::Metrics;
 use kubesup_service::snapshot::Snapshot;
 use kubesup_settings::Settings;
+use kubesup_settings::keys::TOKEN_VARIABLE;
 use kubesup_state::PodIdentity;
 use tokio::sync::watch;
 use tokio::time::Instant;

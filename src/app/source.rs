@@ -2,7 +2,6 @@
 
 mod injected;
 mod no_cluster;
-mod package;
 mod requests;
 
 use std::collections::BTreeMap;
@@ -10,26 +9,27 @@ use std::path::{Path, PathBuf};
 
 use injected::Injected;
 pub(crate) use injected::POD_IP_VARIABLE;
+use kubesup_cli::inputs::{
+    PackageSource, in_cluster, load_options, local_identity, merge_environment,
+};
+use kubesup_cli::{Arguments, ProcessEnv, StartError};
 use kubesup_cluster::client::{self, Connection};
 use kubesup_cluster::freshness::Freshness;
 use kubesup_cluster::timeouts::Timeouts;
 use kubesup_cluster::{announce, identity, lease_task, rollout_task};
-use kubesup_manifests::{Depth, Files, LoadOptions, Piped, PodFilter, Reader};
+use kubesup_manifests::{LoadOptions, Reader};
 use kubesup_os::files::watcher::DirWatcher;
 use kubesup_render::package::BasePackage;
 use kubesup_render::package::problems::Problems;
 use kubesup_settings::{Key, Layer, Layers, Origin, Settings};
 use kubesup_state::PodIdentity;
 use kubesup_supervisor::Handle;
-pub(crate) use package::PackageSource;
 use requests::Requests;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tracing::info;
 
-use super::Arguments;
 use super::tasks::Tasks;
-use super::{ProcessEnv, StartError, layer};
 
 /// The source of the cluster state.
 pub(crate) enum StateSource {
@@ -146,13 +146,8 @@ impl StateSource {
             Some(directory) => format!("{directory}/kubesup"),
             None => "./.kubesup".to_owned(),
         };
-        Some(layer(
-            Origin::LocalMode,
-            &[
-                (Key::Root, root),
-                (Key::ListenHttp, "127.0.0.1:9631".to_owned()),
-            ],
-        ))
+        let layer = Layer::new(Origin::LocalMode).with(Key::Root, root);
+        Some(layer.with(Key::ListenHttp, "127.0.0.1:9631"))
     }
 
     /// Returns the container's literal variables from the manifests. In a cluster, the kubelet has already set them.
@@ -328,147 +323,4 @@ fn serve_requests(
         freshness_tx,
         shutdown,
     )
-}
-
-/// Merges the process environment over the container's variables from the manifests.
-pub(crate) fn merge_environment(
-    own: &BTreeMap<String, String>,
-    mut literal: BTreeMap<String, String>,
-) -> BTreeMap<String, String> {
-    literal.extend(own.clone());
-    literal
-}
-
-/// Determines the Pod identity. The error includes both the access error and the identity error.
-pub(crate) fn in_cluster(
-    access: Result<client::Access, client::ClientError>,
-    arguments: &Arguments,
-    process_env: &ProcessEnv,
-) -> Result<(client::Access, PodIdentity), StartError> {
-    let identified = identity::identify(
-        &named(arguments, &process_env.environment),
-        &identity::Files::read(Path::new(identity::SERVICE_ACCOUNT)),
-        Some(&process_env.hostname),
-        container(arguments, process_env).as_deref(),
-    );
-    match (access, identified) {
-        (Ok(access), Ok(identity)) => Ok((access, identity)),
-        (access, identified) => {
-            let problems = [
-                access.err().map(|error| error.to_string()),
-                identified.err().map(|error| error.to_string()),
-            ];
-            Err(StartError::Usage(problems.into_iter().flatten().collect()))
-        }
-    }
-}
-
-/// Returns the environment with `POD_NAMESPACE` and `POD_NAME` overridden by the flags.
-fn named(
-    arguments: &Arguments,
-    environment: &BTreeMap<String, String>,
-) -> BTreeMap<String, String> {
-    let mut environment = environment.clone();
-    let mut set = |name: &str, value: &str| {
-        environment.insert(name.to_owned(), value.to_owned());
-    };
-    if let Some(namespace) = &arguments.namespace {
-        set("POD_NAMESPACE", namespace);
-    }
-    if let Some(pod) = &arguments.pod {
-        let (namespace, name) = pod.split_once('/').unwrap_or(("", pod));
-        if !namespace.is_empty() {
-            set("POD_NAMESPACE", namespace);
-        }
-        set("POD_NAME", name);
-    }
-    environment
-}
-
-/// Builds the options for loading the manifests of `-f`.
-pub(crate) fn load_options(
-    arguments: &Arguments,
-    process_env: &ProcessEnv,
-) -> Result<LoadOptions, StartError> {
-    let piped = if process_env.piped.is_empty() {
-        Piped::read(&arguments.manifests)
-            .map_err(|error| StartError::Usage(vec![error.to_string()]))?
-    } else {
-        process_env.piped.clone()
-    };
-    let environment = &process_env.environment;
-    let named = environment.get("POD_NAMESPACE");
-    Ok(LoadOptions {
-        files: Files {
-            paths: arguments.manifests.clone(),
-            depth: if arguments.recursive {
-                Depth::Recursive
-            } else {
-                Depth::Flat
-            },
-            piped,
-        },
-        pod_filter: PodFilter {
-            pod: arguments.pod.clone(),
-            namespace: arguments.namespace.as_ref().or(named).cloned(),
-            name: local_identity(arguments, process_env).pod_name,
-            container: container(arguments, process_env),
-            previous: None,
-        },
-    })
-}
-
-/// Returns the Pod identity for local mode.
-pub(crate) fn local_identity(arguments: &Arguments, process_env: &ProcessEnv) -> PodIdentity {
-    let environment = &process_env.environment;
-    let named = |name: &str, default: &str| {
-        environment
-            .get(name)
-            .cloned()
-            .unwrap_or_else(|| default.to_owned())
-    };
-    PodIdentity {
-        namespace: named("POD_NAMESPACE", "default"),
-        pod_name: named("POD_NAME", &process_env.hostname),
-        pod_uid: None,
-        container: container(arguments, process_env),
-    }
-}
-
-/// Returns the container name from `--container` or `KUBESUP_CONTAINER`.
-fn container(arguments: &Arguments, process_env: &ProcessEnv) -> Option<String> {
-    arguments
-        .container
-        .clone()
-        .or_else(|| process_env.environment.get("KUBESUP_CONTAINER").cloned())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn container_flag_overrides_environment() {
-        let process_env = |value: Option<&str>| ProcessEnv {
-            environment: value
-                .map(|value| ("KUBESUP_CONTAINER".to_owned(), value.to_owned()))
-                .into_iter()
-                .collect(),
-            token: None,
-            hostname: "host".to_owned(),
-            piped: Piped::default(),
-        };
-        let flag = Arguments {
-            container: Some("flag".to_owned()),
-            ..Arguments::default()
-        };
-        let none = Arguments::default();
-        let selected = |arguments, value| local_identity(arguments, &process_env(value)).container;
-        assert_eq!(selected(&flag, Some("variable")).as_deref(), Some("flag"));
-        assert_eq!(
-            selected(&none, Some("variable")).as_deref(),
-            Some("variable")
-        );
-        assert_eq!(selected(&none, None), None);
-    }
 }

@@ -1,10 +1,9 @@
 //! Runs the supervisor's background tasks. If a task exits early, the service shuts down gracefully.
 
+use kubesup_cli::error::EXIT_INTERNAL;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tracing::error;
-
-use super::EXIT_INTERNAL;
 
 /// The running background tasks.
 pub(crate) struct Tasks {

@@ -41,6 +41,7 @@ const PROBES: u32 = 3;
 /// How long sent data may remain unacknowledged before the kernel closes the connection.
 ///
 /// About the same as TCP keepalive.
+#[cfg(target_os = "linux")]
 const UNACKNOWLEDGED: Duration = Duration::from_secs(25);
 
 /// The response headers did not arrive in time.

@@ -13,13 +13,11 @@ use axum::extract::{FromRequestParts, Request, State};
 use axum::middleware::Next;
 use http::request::Parts;
 use http::{HeaderMap, StatusCode, header};
+use kubesup_settings::keys::TOKEN_VARIABLE;
 use kubesup_settings::private::Audience;
 use ring::hmac;
 
 use super::reply::{self, HttpResponse};
-
-/// The only source of the token, which keeps the token out of files and command lines.
-pub const TOKEN_VARIABLE: &str = "HAB_SUP_GATEWAY_AUTH_TOKEN";
 
 /// Paths that need no token, because kubelet probes do not send a token by default.
 const OPEN: [&str; 3] = ["/", "/livez", "/readyz"];

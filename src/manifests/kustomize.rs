@@ -7,8 +7,6 @@ use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
 
-use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
-
 use super::size_limit::read_limited;
 
 /// The timeout for `kubectl kustomize` when you pass `-k`.
@@ -42,26 +40,20 @@ pub(super) fn build(kustomization: &Path) -> io::Result<Vec<u8>> {
         .stdout(Stdio::piped())
         .spawn()
         .map_err(|error| io::Error::new(error.kind(), format!("cannot run kubectl: {error}")))?;
-    let process = pidfd_open(Pid::from_child(&kubectl), PidfdFlags::empty())?;
-    let (done, is_done) = mpsc::channel::<()>();
-    let watchdog = thread::spawn(move || {
-        let timed_out = is_done.recv_timeout(TIMEOUT) == Err(mpsc::RecvTimeoutError::Timeout);
-        // The signal fails if kubectl has just exited.
-        timed_out && pidfd_send_signal(&process, Signal::KILL).is_ok()
+    let stdout = kubectl.stdout.take();
+    let (output_tx, output_rx) = mpsc::channel();
+    thread::spawn(move || output_tx.send(stdout.map_or(Ok(Vec::new()), read_limited)));
+    let output = output_rx.recv_timeout(TIMEOUT).unwrap_or_else(|_| {
+        let message = format!("kubectl kustomize timed out after {TIMEOUT:?}");
+        Err(io::Error::other(message))
     });
-    let output = kubectl.stdout.take().map_or(Ok(Vec::new()), read_limited);
     if output.is_err() {
-        // Otherwise, kubectl would block on the full pipe.
+        // The signal fails if kubectl has just exited.
         let _ = kubectl.kill();
     }
     let status = kubectl.wait();
-    drop(done);
-    let killed = watchdog.join().unwrap_or_default();
     let output = output?;
     match status? {
-        _ if killed => Err(io::Error::other(format!(
-            "kubectl kustomize timed out after {TIMEOUT:?}"
-        ))),
         status if status.success() => Ok(output),
         status => Err(io::Error::other(format!(
             "kubectl kustomize failed with {status}; see its output above"

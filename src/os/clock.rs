@@ -22,6 +22,7 @@ pub fn thread() -> Duration {
 }
 
 /// Returns the time since boot (`CLOCK_BOOTTIME`).
+#[cfg(target_os = "linux")]
 pub fn boot() -> Duration {
     since(ClockId::Boottime)
 }

@@ -19,6 +19,7 @@ mod service_files;
 mod staging;
 mod symlinks;
 mod tree;
+#[cfg(target_os = "linux")]
 pub mod trust;
 pub mod volume;
 pub mod watched_file;
@@ -35,10 +36,20 @@ use kubesup_settings::Files;
 use kubesup_settings::path;
 use ledger::Ledger;
 pub use links::Links;
+use rustix::fs::OFlags;
 use rustix::io::Errno;
 use staging::stage;
 use tree::Tree;
 
+/// Opens a file only as a reference to its location, which needs no read permission.
+#[cfg(target_os = "linux")]
+pub(crate) const PATH_ONLY: OFlags = OFlags::PATH;
+/// Replaces `O_PATH`, which macOS lacks. The second flag keeps a FIFO from blocking.
+#[cfg(not(target_os = "linux"))]
+pub(crate) const PATH_ONLY: OFlags = OFlags::RDONLY.union(OFlags::NONBLOCK);
+
+/// The bit of a directory that gives new files its group.
+const SETGID: u32 = 0o2000;
 /// The mode of hooks and the `run` copy.
 const EXECUTABLE: u32 = 0o755;
 /// The mode of hooks that may contain Secret values. Only the owner and the service group have access.

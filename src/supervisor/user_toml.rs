@@ -1,13 +1,10 @@
 //! Reads and watches `user.toml`.
 
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use kubesup_os::files::watched_file::{self, WatchedFile};
-use kubesup_render::error::{ConfigErrorKind, ConfigErrors};
-use kubesup_render::package::location::Location;
-use kubesup_render::package::{BasePackage, LocalLayers, Source, UserToml};
+use kubesup_render::package::{LocalLayers, UserToml};
 use kubesup_service::Input;
 use tokio::runtime::Handle;
 use tracing::info;
@@ -119,7 +116,7 @@ impl UserTomlFile {
                 let cause = format!(
                     "read timed out after {READ_TIMEOUT:?}; check whether the volume is stalled"
                 );
-                Err(read_error(&self.path, cause))
+                LocalLayers::user_toml(&self.path, Err(cause))
             }
         };
         if !rescan_requested && self.content.as_ref() == Some(&content) {
@@ -147,29 +144,8 @@ impl UserTomlFile {
     }
 }
 
-/// Applies the local layers to the package once, without watching. `name` is the service name.
-pub fn apply_local_layers(
-    base: &BasePackage,
-    name: &str,
-    environment: BTreeMap<String, String>,
-    user_toml: &Path,
-) -> BasePackage {
-    let mut layers = LocalLayers::new(environment);
-    layers.user = Some(read(user_toml));
-    layers.apply(base, name)
-}
-
 fn read(path: &Path) -> UserToml {
-    let origin = Location::File(path.display().to_string());
-    match watched_file::read(path) {
-        Ok(text) => Ok(text.map(|text| Source { origin, text })),
-        Err(error) => Err(read_error(path, error)),
-    }
-}
-
-fn read_error(path: &Path, cause: impl std::fmt::Display) -> ConfigErrors {
-    let message = format!("cannot load {}: {cause}", path.display());
-    ConfigErrors::of(ConfigErrorKind::Layer, [message])
+    LocalLayers::user_toml(path, watched_file::read(path))
 }
 
 #[cfg(test)]

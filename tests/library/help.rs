@@ -2,7 +2,7 @@
 
 use std::ffi::OsString;
 
-use kubesup::commands::{Invocation, parse};
+use kubesup_cli::commands::{Invocation, parse};
 
 #[test]
 fn run_help_matches_snapshot() {

@@ -1,6 +1,6 @@
-"""Installs one conda-forge package and its dependencies. install.py runs this script in an environment with py-rattler.
+"""Installs conda-forge packages and their dependencies. install.py runs this script in an environment with py-rattler.
 
-    conda.py SPECIFICATION PREFIX REPODATA_CACHE
+    conda.py PREFIX REPODATA_CACHE SPECIFICATION...
 """
 
 import asyncio
@@ -14,13 +14,13 @@ import rattler.exceptions
 from install import NO_PACKAGE
 
 
-async def main(specification: str, prefix: str, repodata: str) -> int:
+async def main(prefix: str, repodata: str, *specifications: str) -> int:
     # Keep the downloads in the prefix, so that a partial download is discarded with it.
     downloads = Path(prefix) / "downloads"
     try:
         records = await rattler.solve(
             ["conda-forge"],
-            [specification],
+            specifications,
             gateway=rattler.Gateway(cache_dir=Path(repodata)),
             virtual_packages=rattler.VirtualPackage.detect(),
         )

@@ -8,7 +8,10 @@ The tools come from conda-forge and PyPI. A tool that has no package for this pl
     KUBESUP_CACHE                   The cache. The default is $XDG_CACHE_HOME/kubesup or ~/.cache/kubesup.
     KUBEBUILDER_ASSETS              A directory with etcd and kube-apiserver. Every tool in it takes precedence.
     KUBECTL, HELM                   The executable to use for that tool.
+    TEST_KUBERNETES=1.34            Selects the prebuilt Kubernetes that can run the injection policy.
     TEST_KUBERNETES=newest          Compiles the newest supported Kubernetes, regardless of the other variables.
+
+A name such as helm@4 selects a second version of a tool, which the variables do not affect.
 """
 
 import fcntl
@@ -21,14 +24,22 @@ from collections.abc import Callable
 from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
-KUBERNETES = "1.34.3"
+# The oldest supported version, and the oldest version that can run the injection policy.
+KUBERNETES = "1.32.3"
+POLICY_KUBERNETES = "1.34.3"
 COMPONENTS = ["kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubelet", "kube-proxy"]
-# The conda-forge package and version of each program. kubernetes-server depends on kubernetes-node.
+# The conda-forge package and version of each program, and other packages of that version.
+# kubernetes-server depends on kubernetes-node.
 PACKAGES = {
     **dict.fromkeys(COMPONENTS, ("kubernetes-server", KUBERNETES)),
     "kubectl": ("kubernetes-client", KUBERNETES),
+    **{f"{name}@1.34": ("kubernetes-server", POLICY_KUBERNETES) for name in COMPONENTS},
+    "kubectl@1.34": ("kubernetes-client", POLICY_KUBERNETES),
     "etcd": ("etcd", "3.4.16"),
     "helm": ("kubernetes-helm", "3.19.0"),
+    "helm@4": ("kubernetes-helm", "4.2.0"),
+    # A compiler with the standard library for macOS.
+    "rustc@macos": ("rust", "1.96.0", "rust-std-aarch64-apple-darwin"),
     "actionlint": ("actionlint", "1.7.12"),
     "cargo-deny": ("cargo-deny", "0.19.0"),
     "lychee": ("lychee", "0.23.0"),
@@ -104,7 +115,7 @@ def from_pypi(name: str, requirements: str) -> Path:
 
 def from_conda(program: str) -> Path | None:
     """Returns the path of a program from conda-forge, or None if this platform has no package."""
-    package, version = PACKAGES[program]
+    package, version, *others = PACKAGES[program]
     machine = os.uname().machine
     if machine not in CONDA_MACHINES:
         return None
@@ -112,11 +123,11 @@ def from_conda(program: str) -> Path | None:
     def create(directory: Path) -> None:
         python = from_pypi("py-rattler", CONDA_CLIENT) / "python"
         print(f"installing {package} {version} from conda-forge (first run only)", file=sys.stderr)
-        command = [python, "-B", HERE / "conda.py", f"{package}=={version}", directory, cache() / "repodata"]
-        run(command, NETWORK_FIX)
+        specifications = [f"{name}=={version}" for name in (package, *others)]
+        run([python, "-B", HERE / "conda.py", directory, cache() / "repodata", *specifications], NETWORK_FIX)
 
     try:
-        return cached(f"{package}-{version}-{machine}", create) / "bin" / program
+        return cached(f"{package}-{version}-{machine}", create) / "bin" / program.partition("@")[0]
     except InstallError as error:
         if error.status != NO_PACKAGE:
             raise
@@ -127,6 +138,8 @@ def from_conda(program: str) -> Path | None:
 def from_source(program: str) -> Path:
     """Compiles a program, and returns its path."""
     version = PACKAGES[program][1]
+    if program in ("helm@4", "rustc@macos"):
+        raise InstallError("conda-forge has no package for this platform; use amd64 or arm64")
     if program == "actionlint":
 
         def create(directory: Path) -> None:
@@ -137,7 +150,7 @@ def from_source(program: str) -> Path:
     if program in ("cargo-deny", "lychee", "mdbook"):
         command = [HERE / "cargo-install.sh", program, version]
     else:
-        command = [HERE / "kubernetes/build.sh", program]
+        command = [HERE / "kubernetes/build.sh", program.partition("@")[0]]
     result = subprocess.run(command, stdout=subprocess.PIPE, text=True)
     if result.returncode != 0:
         # The script has printed the cause.
@@ -167,10 +180,12 @@ def install(program: str) -> Path:
     if program not in PACKAGES:
         raise InstallError(f"unknown program; expected one of {', '.join(PACKAGES)} or schemathesis")
     kubernetes = os.environ.get("TEST_KUBERNETES") or "oldest"
-    if kubernetes not in ("oldest", "newest"):
-        raise InstallError(f'invalid TEST_KUBERNETES "{kubernetes}": expected oldest or newest')
+    if kubernetes not in ("oldest", "1.34", "newest"):
+        raise InstallError(f'invalid TEST_KUBERNETES "{kubernetes}": expected oldest, 1.34 or newest')
     if kubernetes == "newest" and program in [*COMPONENTS, "etcd", "kubectl"]:
         return from_source(program)
+    if kubernetes == "1.34" and f"{program}@1.34" in PACKAGES:
+        return from_environment(program) or install(f"{program}@1.34")
     return from_environment(program) or from_conda(program) or from_source(program)
 
 

@@ -4,18 +4,15 @@
 //! paths, in which a symlink could replace a directory between two calls.
 
 use std::ffi::OsStr;
-use std::fs::File;
+use std::fs::{File, Permissions};
 use std::io::{self, Write};
 use std::os::fd::OwnedFd;
-use std::os::unix::fs::fchown;
+use std::os::unix::fs::{PermissionsExt as _, fchown};
 use std::path::Path;
 use std::process;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use rustix::fs::{
-    AtFlags, FileType, Gid, Mode, OFlags, Uid, chownat, fchmod, fstat, openat, renameat, statat,
-    symlinkat, unlinkat,
-};
+use rustix::fs::{AtFlags, FileType, Mode, OFlags, openat, renameat, statat, symlinkat, unlinkat};
 use rustix::io::Errno;
 
 use super::Owner;
@@ -57,7 +54,7 @@ pub(super) fn stage<'a>(
         fchown(&file, Some(uid), Some(gid))?;
     }
     // Set the mode explicitly, because `open` applies the umask.
-    fchmod(&file, Mode::from_raw_mode(mode))?;
+    file.set_permissions(Permissions::from_mode(mode))?;
     Ok(staged)
 }
 
@@ -71,16 +68,30 @@ pub(super) fn stage_link<'a>(
     let ((), staged) = create(directory, name.as_ref(), |temporary| {
         symlinkat(target, directory, temporary)
     })?;
-    if let (Some(Owner { uid, gid }), Some(temporary)) = (owner, &staged.temporary) {
-        // The service user can put another file under this name, so check the type of the open file.
-        let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-        let link = openat(directory, temporary, flags, Mode::empty())?;
-        if FileType::from_raw_mode(fstat(&link)?.st_mode).is_symlink() {
-            let (uid, gid) = (Uid::from_raw(uid), Gid::from_raw(gid));
-            chownat(&link, "", Some(uid), Some(gid), AtFlags::EMPTY_PATH)?;
-        }
+    if let (Some(owner), Some(temporary)) = (owner, &staged.temporary) {
+        chown_link(directory, temporary, owner)?;
     }
     Ok(staged)
+}
+
+#[cfg(target_os = "linux")]
+fn chown_link(directory: &OwnedFd, name: &str, owner: Owner) -> Result<(), Errno> {
+    use rustix::fs::{Gid, Uid, chownat, fstat};
+
+    // The service user can put another file under this name, so check the type of the open file.
+    let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
+    let link = openat(directory, name, flags, Mode::empty())?;
+    if FileType::from_raw_mode(fstat(&link)?.st_mode).is_symlink() {
+        let (uid, gid) = (Uid::from_raw(owner.uid), Gid::from_raw(owner.gid));
+        chownat(&link, "", Some(uid), Some(gid), AtFlags::EMPTY_PATH)?;
+    }
+    Ok(())
+}
+
+/// Fails, because other systems cannot open a symlink safely. Only the supervisor sets an owner.
+#[cfg(not(target_os = "linux"))]
+fn chown_link(_: &OwnedFd, _: &str, _: Owner) -> Result<(), Errno> {
+    Err(Errno::NOSYS)
 }
 
 /// Returns a temporary file name that is unique within this process.

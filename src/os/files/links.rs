@@ -17,7 +17,7 @@ use rustix::io::Errno;
 use super::atomic;
 
 /// The flags for opening the ancestor directories of a link.
-const DIRECTORY: OFlags = OFlags::PATH
+const DIRECTORY: OFlags = super::PATH_ONLY
     .union(OFlags::DIRECTORY)
     .union(OFlags::NOFOLLOW)
     .union(OFlags::CLOEXEC);

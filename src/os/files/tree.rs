@@ -50,7 +50,7 @@ impl Tree {
             Ok(()) => {
                 // Preserve the setgid bit inherited from the parent directory.
                 let found = path.metadata().map_err(failed)?;
-                let mode = mode | found.permissions().mode() & Mode::SGID.as_raw_mode();
+                let mode = mode | found.permissions().mode() & super::SETGID;
                 std::fs::set_permissions(&path, Permissions::from_mode(mode)).map_err(failed)?;
             }
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
@@ -217,8 +217,9 @@ impl Tree {
         if !FileType::from_raw_mode(found.st_mode).is_file() {
             return None;
         }
+        #[allow(clippy::useless_conversion, reason = "the mode has 16 bits on macOS")]
         Some(Attributes {
-            mode: found.st_mode & 0o777,
+            mode: u32::from(found.st_mode) & 0o777,
             owner: Owner {
                 uid: found.st_uid,
                 gid: found.st_gid,
@@ -344,6 +345,8 @@ fn init_directory(directory: &OwnedFd, mode: u32, owner: Option<Owner>) -> io::R
         let gid = inherited.is_empty().then_some(gid);
         fchown(directory, Some(uid), gid)?;
     }
+    #[allow(clippy::useless_conversion, reason = "the mode has 16 bits on macOS")]
+    let mode = mode.try_into().map_err(io::Error::other)?;
     fchmod(directory, Mode::from_raw_mode(mode) | inherited)?;
     Ok(())
 }

@@ -8,8 +8,6 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::{fs, io};
 
-use rustix::fs::Mode;
-
 use super::tree::{Tree, split};
 use super::{FilesError, SUPERVISOR_DIRECTORY, atomic};
 
@@ -104,7 +102,7 @@ fn switch(tree: &Tree, files: &[File<'_>]) -> Result<(), FilesError> {
     let has_fs_group = tree
         .path("")
         .metadata()
-        .is_ok_and(|top| top.mode() & Mode::SGID.bits() != 0);
+        .is_ok_and(|top| top.mode() & super::SETGID != 0);
     let added_bits = if has_fs_group { FS_GROUP_BITS } else { 0 };
     let mut names = BTreeSet::new();
     for file in files {

@@ -4,7 +4,7 @@ use std::os::fd::{BorrowedFd, OwnedFd};
 
 use nix::sys::signal::SigSet;
 use rustix::event::{PollFd, PollFlags, poll};
-use rustix::fs::{FileType, Mode, OFlags, Stat};
+use rustix::fs::{Dev, FileType, Mode, OFlags, Stat};
 use rustix::io::Errno;
 use rustix::net::SendFlags;
 
@@ -43,7 +43,7 @@ impl Stream {
 pub(super) struct Descriptor {
     stream: Stream,
     /// The device and inode, used to detect a shared destination.
-    file_id: Option<(u64, u64)>,
+    file_id: Option<(Dev, u64)>,
     strategy: WriteStrategy,
 }
 
@@ -116,9 +116,9 @@ impl Descriptor {
         let written = loop {
             let written = match &self.strategy {
                 WriteStrategy::Pipe(pipe) => rustix::io::write(pipe, bytes),
+                // kubesup discards `SIGPIPE`, so a closed socket is an error, as a closed pipe is.
                 WriteStrategy::Socket => {
-                    let flags = SendFlags::DONTWAIT | SendFlags::NOSIGNAL;
-                    rustix::net::send(self.stream.fd(), bytes, flags)
+                    rustix::net::send(self.stream.fd(), bytes, SendFlags::DONTWAIT)
                 }
                 WriteStrategy::Blocking => Err(Errno::AGAIN),
                 WriteStrategy::Discard => Ok(bytes.len()),

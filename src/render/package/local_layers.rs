@@ -1,13 +1,16 @@
 //! Adds the container's local configuration layers to a package: environment variables and `user.toml`.
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::path::Path;
 use std::sync::Arc;
 
 use kubesup_state::Container;
 
+use super::location::Location;
 use super::redaction::Secrets;
 use super::{Package, Source, variables};
-use crate::error::ConfigErrors;
+use crate::error::{ConfigErrorKind, ConfigErrors};
 
 /// The package as read from its directory, or the errors from reading it.
 pub type BasePackage = Result<Arc<Package>, ConfigErrors>;
@@ -26,6 +29,18 @@ pub struct LocalLayers {
 }
 
 impl LocalLayers {
+    /// Converts the result of reading `user.toml` at `path`. A missing file has no text.
+    pub fn user_toml(path: &Path, read: Result<Option<String>, impl Display>) -> UserToml {
+        let origin = Location::File(path.display().to_string());
+        match read {
+            Ok(text) => Ok(text.map(|text| Source { origin, text })),
+            Err(cause) => {
+                let message = format!("cannot load {}: {cause}", path.display());
+                Err(ConfigErrors::of(ConfigErrorKind::Layer, [message]))
+            }
+        }
+    }
+
     /// Creates the layers from kubesup's own environment.
     pub fn new(environment: BTreeMap<String, String>) -> Self {
         LocalLayers {

@@ -1,0 +1,145 @@
+//! Gathers the inputs that `kubesup run` would have in each container, and runs the checks.
+
+use std::sync::Arc;
+
+use crate::package;
+use kubesup_check::{CheckedContainer, Completeness, Finding, Report, Rule, Target};
+use kubesup_manifests::{LoadError, ManifestError, Objects};
+use kubesup_render::package::{Package, overlay};
+use kubesup_settings::Settings;
+
+use crate::commands::container::Image;
+use crate::commands::inspect::{Inspected, LoadedManifests};
+use crate::commands::local_inputs::observe;
+use crate::commands::render::address;
+
+pub(super) fn report(loaded: LoadedManifests) -> Report {
+    let LoadedManifests {
+        mut objects,
+        manifests,
+        users,
+        errors,
+    } = loaded;
+    // The subjects are already selected. Drop the Pods and workloads, because the objects are cloned for each subject.
+    objects.pods.clear();
+    objects.workloads.clear();
+    let mut findings: Vec<Finding> = errors.iter().map(load_error).collect();
+    let users = match users {
+        // The Pod or its objects may be in a manifest that failed to load.
+        _ if !errors.is_empty() => Vec::new(),
+        Ok(users) => users,
+        Err(no_subject) => {
+            findings.push(no_subject);
+            Vec::new()
+        }
+    };
+    findings.extend(objects.strict_errors.iter().map(strict_error));
+    for notice in &objects.notices {
+        findings.push(Finding::new(Rule::NotChecked, notice));
+    }
+    findings.extend(kubesup_check::misplaced_settings(&manifests));
+    for user in &users {
+        findings.extend(check_container(user, &objects));
+    }
+    manifests.locate(&mut findings);
+    let checked = |user: &Inspected| CheckedContainer {
+        object: user.name(),
+        settings: user.resolved.effective.clone(),
+    };
+    Report::new(users.iter().map(checked).collect(), findings)
+}
+
+fn check_container(user: &Inspected, objects: &Objects) -> Vec<Finding> {
+    let mut findings = user.resolved.findings.clone();
+    let (Some(settings), Some(pod_layer)) = (&user.resolved.settings, &user.resolved.pod_layer)
+    else {
+        return findings;
+    };
+    let objects = objects.clone().scoped_to(user.subject.pod.clone());
+    let base = read_package(user, settings, &mut findings);
+    let is_complete = user.package.is_some() || user.program.image == Image::Unused;
+    findings.extend(kubesup_check::check(&Target {
+        subject: &user.subject,
+        namespace: &user.namespace,
+        settings,
+        layers: &user.layers,
+        pod_layer,
+        objects: &objects,
+        observed: &observe(user.store(), objects.clone()),
+        base: base.as_deref(),
+        completeness: if is_complete {
+            Completeness::Complete
+        } else {
+            Completeness::Partial
+        },
+        paths: &kubesup_service::paths(settings, address(settings)),
+    }));
+    findings
+}
+
+/// Returns the package with its local layers. Adds the errors and warnings to `findings`.
+fn read_package(
+    user: &Inspected,
+    settings: &Settings,
+    findings: &mut Vec<Finding>,
+) -> Option<Arc<Package>> {
+    let mut package = match user.package.as_deref().map(package::read) {
+        None => Package::default(),
+        Some(Ok(read)) => {
+            findings.extend(kubesup_check::directory_warnings(&read.warnings));
+            read.package
+        }
+        Some(Err(errors)) => {
+            findings.extend(kubesup_check::directory_errors(&errors));
+            return None;
+        }
+    };
+    if let Some(command) = overlay::command_hook(&user.program.command) {
+        package.command = Some(command);
+    }
+    let base = crate::package::apply_local_layers(
+        &Ok(Arc::new(package)),
+        &settings.name,
+        user.environment.clone(),
+        &kubesup_service::user_toml(settings),
+    );
+    base.inspect_err(|errors| findings.extend(kubesup_check::configuration_errors(errors)))
+        .ok()
+}
+
+fn load_error(error: &LoadError) -> Finding {
+    match error {
+        LoadError::Read { path: file, .. } | LoadError::Empty { file, .. } => {
+            Finding::new(Rule::Manifest, error.to_string()).in_file(file)
+        }
+        LoadError::Syntax {
+            file, error: cause, ..
+        } => Finding {
+            line: cause.line(),
+            ..Finding::new(Rule::Manifest, error.to_string()).in_file(file)
+        },
+        LoadError::Invalid(error) => manifest_error(Rule::Manifest, error),
+        LoadError::SeveralPods { .. } | LoadError::NoSuchPod { .. } => {
+            Finding::new(Rule::NoPod, error.to_string())
+        }
+    }
+}
+
+/// Converts an error that strict API server validation would report.
+fn strict_error(error: &ManifestError) -> Finding {
+    // An error without a field concerns `kind` or `apiVersion`.
+    if error.error.field.is_empty() {
+        manifest_error(Rule::Manifest, error)
+    } else {
+        manifest_error(Rule::UnknownField, error)
+    }
+}
+
+fn manifest_error(rule: Rule, error: &ManifestError) -> Finding {
+    let field = &error.error.field;
+    Finding {
+        object: error.object.clone(),
+        key: (!field.is_empty()).then(|| field.clone()),
+        ..Finding::new(rule, error.error.to_string()).in_file(&error.file)
+    }
+}

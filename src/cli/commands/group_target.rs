@@ -1,0 +1,177 @@
+//! Connects to the cluster of the service group that `kubesup leader` or `kubesup rollout` acts on.
+
+use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
+use kubesup_check::{CheckInput, EffectiveSetting, Subject};
+use kubesup_cluster::port_forward::{self, ClusterTarget, KubeconfigOptions};
+use kubesup_cluster::workload::{WorkloadObject, Workloads};
+use kubesup_cluster::{client, timeouts::Timeouts};
+use kubesup_manifests::inject::{NotInjected, inject};
+use kubesup_rollout::{ErrorKind, RolloutError, WorkloadRef};
+use kubesup_settings::{Key, Layer, Layers, Origin, Settings, load};
+use kubesup_state::PodIdentity;
+
+use super::container;
+use super::failure::Failure;
+use super::inspect::{LivePod, in_cluster};
+use crate::{ProcessEnv, StartError, inputs};
+
+/// A connection to the namespace of a group.
+pub(super) struct GroupTarget {
+    pub(super) client: kube::Client,
+    pub(super) namespace: String,
+    /// A description of the API server, for messages.
+    pub(super) server: String,
+}
+
+/// The names that identify a group in its namespace.
+pub(super) struct GroupName {
+    pub(super) service: String,
+    pub(super) group: String,
+}
+
+impl GroupTarget {
+    /// Returns the group of a workload's Pods. `group` overrides the name in the Pod template.
+    pub(super) async fn group_of(
+        &self,
+        reference: &WorkloadRef,
+        group: Option<&str>,
+    ) -> Result<GroupName, RolloutError> {
+        let workloads = Workloads::new(self.client.clone(), &self.namespace);
+        let mut pod = template_pod(&workloads.find(reference).await?);
+        let settings = PodSettings::of(pod.clone());
+        let Some(service) = settings.get(Key::Service) else {
+            let cause = match inject(&mut pod) {
+                Ok(_) => "its Pods apply edits independently; add the annotation kubesup.dev/rollout: canary, or run kubesup status".to_owned(),
+                Err(NotInjected::Unlabeled) => "its Pod template has neither the label kubesup.dev/inject nor the annotation \
+                    kubesup.dev/service; add one of them, or pass --service instead".to_owned(),
+                Err(reason) => format!("kubesup is not injected: {reason}"),
+            };
+            let message = format!("cannot determine the group of {reference}: {cause}");
+            return Err(RolloutError::new(ErrorKind::Rejected, message));
+        };
+        let group = group.or(settings.get(Key::Group)).unwrap_or("default");
+        Ok(GroupName {
+            service: service.to_owned(),
+            group: group.to_owned(),
+        })
+    }
+
+    /// Adds the API server to the message of a failed query.
+    pub(super) fn name_server(&self, failure: Failure) -> Failure {
+        match failure {
+            Failure::Query(reason) => Failure::Query(format!("{reason} (server: {})", self.server)),
+            other => other,
+        }
+    }
+}
+
+/// Returns the Pod that a workload creates, after any injection.
+pub(super) fn template_pod(object: &WorkloadObject) -> Pod {
+    let reference = &object.workload.reference;
+    let mut pod = object.pod.clone();
+    pod.metadata.owner_references = Some(vec![OwnerReference {
+        api_version: "apps/v1".to_owned(),
+        kind: format!("{:?}", reference.kind),
+        name: reference.name.clone(),
+        ..OwnerReference::default()
+    }]);
+    let _unchanged_on_error = inject(&mut pod);
+    pod
+}
+
+/// The unparsed settings in a Pod's manifest. Ignores the image and the caller's environment.
+pub(super) struct PodSettings(Vec<EffectiveSetting>);
+
+impl PodSettings {
+    pub(super) fn of(pod: Pod) -> PodSettings {
+        let subject = Subject::in_cluster(pod, None);
+        let layers = Layers {
+            below_pod: vec![load::defaults()],
+            above_pod: container::read(&subject).layers,
+        };
+        let resolved = kubesup_check::resolve_pod(&CheckInput {
+            subject: &subject,
+            identity: &PodIdentity::default(),
+            layers: &layers,
+            unknown_variables: &[],
+        });
+        PodSettings(resolved.effective)
+    }
+
+    pub(super) fn get(&self, key: Key) -> Option<&str> {
+        let setting = self.0.iter().find(|setting| setting.key == key.name())?;
+        Some(&setting.value)
+    }
+}
+
+/// Connects to the selected cluster, for a group that the flags name.
+pub(super) async fn connect(
+    options: &KubeconfigOptions,
+    process_env: &ProcessEnv,
+) -> Result<GroupTarget, Failure> {
+    let environment = &process_env.environment;
+    let namespace = options.namespace.as_ref();
+    let options = KubeconfigOptions {
+        namespace: namespace.or(environment.get("POD_NAMESPACE")).cloned(),
+        ..options.clone()
+    };
+    let query_error = |error: client::ClientError| Failure::Query(error.to_string());
+    let ClusterTarget { access, namespace } =
+        port_forward::local_target(&options, environment).map_err(query_error)?;
+    let server = access.to_string();
+    let connection = client::connect(access, Timeouts::default()).await;
+    Ok(GroupTarget {
+        client: connection.map_err(query_error)?.client(),
+        namespace,
+        server,
+    })
+}
+
+/// Connects as `kubesup run` would, and returns this Pod's settings. `alternative` is the fix if there is no such Pod.
+pub(super) async fn this_pod(
+    options: &KubeconfigOptions,
+    group: Option<&str>,
+    process_env: &ProcessEnv,
+    alternative: &str,
+) -> Result<(GroupTarget, Settings), Failure> {
+    let mut flags = Layer::new(Origin::Flag);
+    if let Some(group) = group {
+        flags = flags.with(Key::Group, group);
+    }
+    let KubeconfigOptions {
+        kubeconfig,
+        context,
+        namespace,
+    } = options.clone();
+    let run = inputs::Arguments {
+        namespace,
+        kubeconfig,
+        context,
+        flags,
+        ..inputs::Arguments::default()
+    };
+    let response = in_cluster(&run, process_env).await;
+    let LivePod {
+        client,
+        server,
+        inspected,
+    } = response.map_err(|error| match error {
+        StartError::Usage(lines) | StartError::Problems(lines) => {
+            Failure::Query(format!("{}; {alternative}", lines.join("; ")))
+        }
+        other @ (StartError::Unavailable(_) | StartError::ClosedPipe) => Failure::Print(other),
+    })?;
+    let (problems, namespace) = (inspected.problems().join("; "), inspected.namespace);
+    let Some(settings) = inspected.resolved.settings else {
+        return Err(Failure::Query(format!(
+            "this Pod in namespace {namespace}: {problems}"
+        )));
+    };
+    let target = GroupTarget {
+        client,
+        namespace,
+        server,
+    };
+    Ok((target, settings))
+}

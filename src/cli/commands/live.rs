@@ -1,0 +1,41 @@
+//! Implements the commands that query or control a running supervisor.
+
+pub mod arguments;
+mod client;
+mod exec;
+mod group;
+mod history;
+mod hook_logs;
+mod local;
+mod locate;
+pub(super) mod output;
+mod selection;
+mod supervisor;
+
+use arguments::{Arguments, Subcommand};
+pub(super) use group::query_pod;
+use supervisor::Supervisor;
+
+use super::failure::exit_code;
+use crate::{ProcessEnv, StartError};
+
+/// Runs the command and prints the response.
+pub async fn live(arguments: Arguments, process_env: ProcessEnv) -> Result<i32, StartError> {
+    let supervisor = Supervisor {
+        location: arguments.location,
+        process_env,
+    };
+    let done = match (arguments.remote, arguments.subcommand) {
+        (Some(remote), Subcommand::Status { output, watch }) => {
+            group::status(&remote, &supervisor.process_env, output, watch).await
+        }
+        (Some(remote), Subcommand::History { output, filter, .. }) => {
+            group::history(&remote, &supervisor.process_env, output, &filter).await
+        }
+        (Some(remote), subcommand) => {
+            exec::run(&remote, &supervisor.process_env, &subcommand).await
+        }
+        (None, subcommand) => local::run(&supervisor, subcommand).await,
+    };
+    exit_code(done)
+}

@@ -1,0 +1,409 @@
+//! Implements `kubesup status` and `history` for several Pods: queries them concurrently through the API server and
+//! merges the results.
+
+use std::io::{IsTerminal as _, Write as _};
+use std::time::Duration;
+
+use futures::future::FusedFuture as _;
+use futures::{FutureExt as _, StreamExt as _, stream};
+use http::Method;
+use k8s_openapi::api::core::v1::Pod;
+use kubesup_cluster::port_forward::{self, Cluster, Forwarded, PodSelection, SelectedPod};
+use kubesup_manifests::inject::{NotInjected, inject, injected_container};
+use kubesup_settings::Key;
+use serde_json::{Value, json};
+use tokio::time::{Instant, interval_at, timeout};
+
+use super::arguments::{HistoryFilter, Output, RemoteTarget};
+use super::client::{RESPONSE_TIMEOUT, RequestError, RequestHeaders, send};
+use super::exec;
+use super::output::{color_mode, document, now, print_escaped};
+use super::selection::select;
+use crate::ProcessEnv;
+use crate::commands::failure::{EXIT_FAILURE, EXIT_QUERY_FAILED, Failure, print_error};
+use crate::commands::group_target::PodSettings;
+use crate::display;
+use crate::display::changes::Change;
+use crate::display::status::{self, Status, Width};
+use crate::display::table::ColorMode;
+
+/// The maximum number of Pods queried concurrently.
+///
+/// Each query opens a connection through the API server and a kubelet.
+const MAX_CONCURRENT_QUERIES: usize = 16;
+
+/// The interval between progress updates on a terminal.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The polling interval of `kubesup status --watch` for several Pods.
+///
+/// Each poll queries every Pod through the API server.
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
+
+/// The response of a Pod, or the reason why the query failed.
+struct Reported {
+    pod: String,
+    response: Result<String, String>,
+}
+
+/// Prints a status row for each Pod.
+pub(super) async fn status(
+    remote: &RemoteTarget,
+    process_env: &ProcessEnv,
+    output: Output,
+    watch: bool,
+) -> Result<i32, Failure> {
+    let mut displayed = None;
+    let mut failed = None;
+    loop {
+        let all = match gather(remote, process_env, "/v1/status").await {
+            Ok(all) => all,
+            // Keep watching through an outage after the first successful poll.
+            Err(Failure::Query(reason)) if displayed.is_some() => {
+                if failed.as_ref() != Some(&reason) {
+                    print_error(&reason);
+                    failed = Some(reason);
+                }
+                tokio::time::sleep(POLL_INTERVAL).await;
+                continue;
+            }
+            Err(failure) => return Err(failure),
+        };
+        failed = None;
+        let statuses: Vec<Status> = all.iter().map(read).collect();
+        let rows = status::rows(&statuses, 0, Width::Wide, ColorMode::None);
+        if displayed.as_ref() != Some(&rows) {
+            displayed = Some(rows);
+            let color = color_mode(process_env);
+            match output {
+                Output::Table => {
+                    print_escaped(&status::rows(&statuses, now(), Width::Narrow, color))?;
+                }
+                Output::Wide => print_escaped(&status::rows(&statuses, now(), Width::Wide, color))?,
+                Output::Json | Output::Yaml => {
+                    let pods: Vec<Value> = all.iter().map(as_json).collect();
+                    document(&json!({"pods": pods}).to_string(), output)?;
+                }
+            }
+        }
+        if !watch {
+            return Ok(
+                if all.iter().any(|pod_result| pod_result.response.is_err()) {
+                    EXIT_QUERY_FAILED
+                } else if statuses.iter().all(status::is_ok) {
+                    0
+                } else {
+                    EXIT_FAILURE
+                },
+            );
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Prints the merged history of all Pods in chronological order.
+pub(super) async fn history(
+    remote: &RemoteTarget,
+    process_env: &ProcessEnv,
+    output: Output,
+    filter: &HistoryFilter,
+) -> Result<i32, Failure> {
+    let wanted = filter.resolve(now());
+    let all = gather(remote, process_env, "/v1/history").await?;
+    let mut changes: Vec<(Change, String, Value)> = Vec::new();
+    let mut failures = Vec::new();
+    for pod_result in &all {
+        match pod_result.response.as_deref().map(changes_of) {
+            Ok(Ok(found)) => changes.extend(
+                found
+                    .into_iter()
+                    .map(|(change, value)| (change, pod_result.pod.clone(), value)),
+            ),
+            Ok(Err(error)) => failures.push(format!("{}: {error}", pod_result.pod)),
+            Err(reason) => failures.push(format!("{}: {reason}", pod_result.pod)),
+        }
+    }
+    changes.retain(|(change, ..)| wanted.matches_change(change));
+    // Within the same second, preserve each Pod's order.
+    changes.sort_by_key(|(change, ..)| (change.last_seen_at, change.id));
+    match output {
+        Output::Json | Output::Yaml => {
+            let changes: Vec<Value> = changes
+                .into_iter()
+                .map(|(_, pod, mut value)| {
+                    if let Some(change) = value.as_object_mut() {
+                        change.insert("pod".to_owned(), pod.into());
+                    }
+                    value
+                })
+                .collect();
+            document(&json!({"changes": changes}).to_string(), output)?;
+        }
+        Output::Table | Output::Wide => {
+            let color = color_mode(process_env);
+            for (change, pod, _) in &changes {
+                print_escaped(&change.lines(Some(pod), color))?;
+            }
+        }
+    }
+    for line in &failures {
+        print_error(&format!("cannot query {line}"));
+    }
+    Ok(if failures.is_empty() {
+        0
+    } else {
+        EXIT_QUERY_FAILED
+    })
+}
+
+/// Sends the same request to each selected Pod, and shows progress if that is slow.
+async fn gather(
+    remote: &RemoteTarget,
+    process_env: &ProcessEnv,
+    path: &str,
+) -> Result<Vec<Reported>, Failure> {
+    let (cluster, pods) = select(remote, process_env).await?;
+    let token = token(process_env);
+    let (count, mut all) = (pods.len(), Vec::new());
+    let cluster = &cluster;
+    let queries = pods.iter().enumerate().map(|(index, pod)| async move {
+        (
+            index,
+            pod_result(cluster, pod, remote.port, path, token).await,
+        )
+    });
+    let mut pending = stream::iter(queries).buffer_unordered(MAX_CONCURRENT_QUERIES);
+    let mut seconds = interval_at(Instant::now() + PROGRESS_INTERVAL, PROGRESS_INTERVAL);
+    let mut progress = Progress::default();
+    loop {
+        tokio::select! {
+            completed = pending.next() => match completed {
+                Some(completed) => all.push(completed),
+                None => break,
+            },
+            _ = seconds.tick() => progress.update(&format!("queried {} of {count} Pods", all.len())),
+        }
+    }
+    drop(progress);
+    all.sort_by_key(|(index, _)| *index);
+    Ok(all.into_iter().map(|(_, pod_result)| pod_result).collect())
+}
+
+/// Sends a request to one Pod. Returns the response, or the reason why the query failed.
+pub(in crate::commands) async fn query_pod(
+    cluster: &Cluster,
+    name: &str,
+    path: &str,
+    process_env: &ProcessEnv,
+) -> Result<String, String> {
+    let selection = PodSelection::Pods(vec![name.to_owned()]);
+    let pods = cluster.pods(&selection).await?;
+    let pod = pods.first().ok_or("Pod not found")?;
+    let reported = pod_result(cluster, pod, None, path, token(process_env)).await;
+    reported.response
+}
+
+fn token(process_env: &ProcessEnv) -> Option<&[u8]> {
+    let token = process_env.token.as_ref();
+    token.map(|token| token.as_encoded_bytes())
+}
+
+async fn pod_result(
+    cluster: &Cluster,
+    named: &SelectedPod,
+    port: Option<u16>,
+    path: &str,
+    token: Option<&[u8]>,
+) -> Reported {
+    let response = match named
+        .pod
+        .as_ref()
+        .map(|pod| (pod, port_forward::unavailable_reason(pod)))
+    {
+        None => Err("Pod not found; list the Pods with kubectl get pods".to_owned()),
+        Some((_, Some(reason))) => Err(reason),
+        Some((pod, None)) => {
+            let response = match port.or_else(|| http_port(pod)) {
+                Some(port) => forward_request(cluster, &named.name, port, path, token).await,
+                None => exec::query(cluster, pod, path)
+                    .await
+                    .map_err(QueryError::Unreachable),
+            };
+            // A waiting container is the likely cause, so prefer its reason.
+            response.map_err(|reason| match reason {
+                QueryError::Unreachable(reason) => port_forward::waiting(pod)
+                    .or_else(|| not_injected(pod))
+                    .unwrap_or(reason),
+                QueryError::Reported(reason) => reason,
+            })
+        }
+    };
+    Reported {
+        pod: named.name.clone(),
+        response,
+    }
+}
+
+/// Returns kubesup's port, or `None` if an injected kubesup does not serve plain HTTP.
+fn http_port(pod: &Pod) -> Option<u16> {
+    if injected_container(pod).is_none() {
+        return Some(port_forward::port(pod));
+    }
+    // The probes can belong to the program, so they do not identify the port.
+    let settings = PodSettings::of(pod.clone());
+    if settings.get(Key::Certs).is_some() {
+        return None;
+    }
+    settings
+        .get(Key::ListenHttp)?
+        .trim()
+        .rsplit(':')
+        .next()?
+        .parse()
+        .ok()
+}
+
+/// Returns the reason why a labeled Pod does not run kubesup.
+fn not_injected(pod: &Pod) -> Option<String> {
+    if injected_container(pod).is_some() {
+        return None;
+    }
+    match inject(&mut pod.clone()) {
+        Ok(_) => Some(
+            "kubesup is not injected; install the injection policy, and then replace the Pod"
+                .to_owned(),
+        ),
+        Err(NotInjected::Unlabeled) => None,
+        Err(reason) => Some(format!("kubesup is not injected: {reason}")),
+    }
+}
+
+/// The reason why a Pod query failed.
+enum QueryError {
+    /// The port is unreachable.
+    Unreachable(String),
+    /// The API server or the Pod returned an error.
+    Reported(String),
+}
+
+async fn forward_request(
+    cluster: &Cluster,
+    pod: &str,
+    port: u16,
+    path: &str,
+    token: Option<&[u8]>,
+) -> Result<String, QueryError> {
+    let forwarded = cluster.forward(pod, port).await;
+    let Forwarded { stream, failure } = forwarded.map_err(QueryError::Reported)?;
+    let mut failure = failure.fuse();
+    let unreachable = |reason: &str| {
+        let reason = reason.trim();
+        QueryError::Unreachable(format!(
+            "cannot reach port {port}: {reason}; set another port with --port"
+        ))
+    };
+    let pending = async {
+        let headers = RequestHeaders {
+            token,
+            ..RequestHeaders::default()
+        };
+        let reply = send(stream, Method::GET, path, headers, RESPONSE_TIMEOUT).await?;
+        reply.text().await
+    };
+    let response = tokio::select! {
+        response = pending => response,
+        Some(reason) = &mut failure => return Err(unreachable(&reason)),
+    };
+    // The port forward reports the cause of a broken connection separately.
+    if let (Err(RequestError::Connection(_)), false) = (&response, failure.is_terminated())
+        && let Ok(Some(reason)) = timeout(PROGRESS_INTERVAL, failure).await
+    {
+        return Err(unreachable(&reason));
+    }
+    response.map_err(|error| match error {
+        RequestError::Status { status, .. } if status.as_u16() == 401 => QueryError::Reported(
+            "the gateway requires a token; set HAB_SUP_GATEWAY_AUTH_TOKEN or use kubectl exec"
+                .to_owned(),
+        ),
+        error @ (RequestError::Connection(_) | RequestError::Timeout(_)) => {
+            QueryError::Unreachable(format!("port {port}: {error}"))
+        }
+        error => QueryError::Reported(format!("port {port}: {error}")),
+    })
+}
+
+fn read(pod_result: &Reported) -> Status {
+    let status = match &pod_result.response {
+        Ok(text) => serde_json::from_str(text)
+            .and_then(|body| display::read::<Status>(&body))
+            .map_err(|error| error.to_string()),
+        Err(reason) => Err(reason.clone()),
+    };
+    match status {
+        Ok(status) => Status {
+            pod: Some(pod_result.pod.clone()),
+            ..status
+        },
+        Err(reason) => status::unknown(&pod_result.pod, &reason),
+    }
+}
+
+fn as_json(pod_result: &Reported) -> Value {
+    match &pod_result.response {
+        Ok(text) => {
+            json!({"pod": pod_result.pod, "status": serde_json::from_str::<Value>(text).unwrap_or_default()})
+        }
+        Err(reason) => json!({"pod": pod_result.pod, "error": reason}),
+    }
+}
+
+fn changes_of(text: &str) -> Result<Vec<(Change, Value)>, serde_json::Error> {
+    let body: Value = serde_json::from_str(text)?;
+    body.get("changes")
+        .and_then(Value::as_array)
+        .into_iter()
+        .flatten()
+        .map(|value| Ok((display::read(value)?, value.clone())))
+        .collect()
+}
+
+/// A temporary progress line on a terminal.
+#[derive(Default)]
+struct Progress {
+    is_shown: bool,
+}
+
+impl Progress {
+    fn update(&mut self, text: &str) {
+        let mut stderr = std::io::stderr();
+        if stderr.is_terminal() {
+            self.is_shown = true;
+            // A closed pipe is not an error.
+            let _ = write!(stderr, "\r{text}\u{1b}[K");
+        }
+    }
+}
+
+impl Drop for Progress {
+    fn drop(&mut self) {
+        if self.is_shown {
+            let _ = write!(std::io::stderr(), "\r\u{1b}[K");
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn terminal_controls_from_pod_are_escaped() {
+        let text = "\u{1b}]0;title\u{7}";
+        let objects = json!([{"object": text, "key": text, "change": text}]);
+        let body = json!({"changes": [{"cause": text, "action": text, "changed": objects}]});
+        let changes = changes_of(&body.to_string()).expect("a history");
+        let lines = changes[0].0.lines(None, ColorMode::None);
+        assert!(!lines.contains(['\u{1b}', '\u{7}']), "{lines:?}");
+        assert_eq!(lines.matches("title").count(), 5, "{lines:?}");
+    }
+}

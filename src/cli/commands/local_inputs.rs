@@ -1,0 +1,172 @@
+//! Loads the package and the manifests once, in the same way as `kubesup run`, for commands that only render or print.
+
+use std::collections::BTreeSet;
+use std::ffi::OsString;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use kubesup_check::Subject;
+use kubesup_manifests::Objects;
+use kubesup_manifests::inject::injected_container;
+use kubesup_render::package::Package;
+use kubesup_render::package::problems::Problems;
+use kubesup_settings::{Settings, resolve};
+use kubesup_state::{ClusterState, ObservedState, PodIdentity, Store, WatchKey};
+
+use super::container;
+use crate::error::usage;
+use crate::inputs::{
+    self, PackageSource, layers, load_options, local_identity, merge_environment, package_directory,
+};
+use crate::{ProcessEnv, StartError};
+
+/// The inputs of the first render.
+pub(super) struct LocalInputs {
+    pub(super) state: Arc<ClusterState>,
+    /// The package with its local layers, before ConfigMap overlays.
+    pub(super) base: Arc<Package>,
+    pub(super) settings: Arc<Settings>,
+    pub(super) warnings: Vec<String>,
+}
+
+/// Loads all inputs, or returns all errors. `no_input_error` is used if neither a package nor manifests are given.
+pub(super) fn gather(
+    arguments: &inputs::Arguments,
+    process_env: &ProcessEnv,
+    no_input_error: &str,
+) -> Result<LocalInputs, StartError> {
+    let identity = local_identity(arguments, process_env);
+    let given = load_options(arguments, process_env)?;
+    let objects = if arguments.manifests.is_empty() {
+        Ok(kubesup_manifests::synthetic_objects(&given.pod_filter))
+    } else {
+        kubesup_manifests::load(&given)
+    };
+    let objects = objects.map_err(|errors| {
+        let lines = Problems::of(errors).into_lines();
+        if given.files.all_exist() {
+            StartError::Problems(lines)
+        } else {
+            StartError::Usage(lines)
+        }
+    })?;
+    let environment = merge_environment(
+        &process_env.environment,
+        objects.literal_environment(&identity),
+    );
+    // Omit the local mode defaults, so that the output matches a cluster and does not depend on the user.
+    let layers = layers(arguments, process_env, None, &environment)?;
+    let settings = resolve(&layers, None).map_err(usage)?;
+    let directory = package_directory(&settings, arguments);
+    let problem = match &settings.user_toml {
+        _ if directory.is_none() && arguments.manifests.is_empty() => {
+            Some(no_input_error.to_owned())
+        }
+        Some(path) if !path.exists() => Some(format!(
+            "cannot read user.toml {}: no such file",
+            path.display()
+        )),
+        _ => None,
+    };
+    if let Some(problem) = problem {
+        return Err(StartError::Usage(vec![problem]));
+    }
+    let mut package = PackageSource {
+        directory,
+        config_from: settings.config_from.clone(),
+        command: command(arguments, &objects),
+        environment: environment.clone(),
+        ..PackageSource::default()
+    };
+    let identity = PodIdentity {
+        pod_name: String::new(),
+        ..identity
+    };
+    let observed = observe(Store::new(identity, layers), objects.clone());
+    let mut problems = observed.problem_lines();
+    let settings = observed.settings.unwrap_or_else(|| Arc::new(settings));
+    let settings = Arc::new(with_absolute_paths(&settings));
+    let base = crate::package::apply_local_layers(
+        &package.read(),
+        &settings.name,
+        environment,
+        &kubesup_service::user_toml(&settings),
+    );
+    let mounts: Vec<String> = settings
+        .mounts()
+        .iter()
+        .map(|mount| {
+            format!(
+                "the output omits ConfigMap {}, which kubesup writes unchanged to {}",
+                mount.config_map.name, mount.mount_path
+            )
+        })
+        .collect();
+    match (observed.state, base) {
+        (Some(state), Ok(base)) => Ok(LocalInputs {
+            state,
+            base,
+            settings,
+            warnings: objects
+                .warnings()
+                .into_iter()
+                .chain(observed.warnings.into_iter().map(|warning| warning.message))
+                .chain(mounts)
+                .collect(),
+        }),
+        (_, base) => {
+            problems.extend(base.err().unwrap_or_default().lines());
+            Err(StartError::Problems(problems))
+        }
+    }
+}
+
+/// Returns the command after `--`. An injected container needs no package, so its own command is the default.
+fn command(arguments: &inputs::Arguments, objects: &Objects) -> Vec<OsString> {
+    match &objects.local_pod {
+        Some(pod) if arguments.command.is_empty() && injected_container(pod).is_some() => {
+            container::read(&Subject::in_cluster(pod.clone(), None))
+                .program
+                .command
+        }
+        _ => arguments.command.clone(),
+    }
+}
+
+/// Makes the paths that templates can read absolute, as `kubesup run` does.
+fn with_absolute_paths(settings: &Settings) -> Settings {
+    let absolute = |path: &PathBuf| std::path::absolute(path).unwrap_or_else(|_| path.clone());
+    Settings {
+        root: absolute(&settings.root),
+        user_toml: settings.user_toml.as_ref().map(absolute),
+        ..settings.clone()
+    }
+}
+
+/// Applies the objects until every desired watch has synced, and returns the observed state. All replicas of a
+/// StatefulSet are members.
+pub(super) fn observe(mut store: Store, mut objects: Objects) -> ObservedState {
+    // Reading the leaders of binds and the replica count is free for local manifests.
+    store.read_leaders(true);
+    store.read_replicas(true);
+    let mut synced = BTreeSet::new();
+    loop {
+        let pending: BTreeSet<_> = store
+            .required_watches()
+            .difference(&synced)
+            .cloned()
+            .collect();
+        if pending.is_empty() {
+            return store.observed_state();
+        }
+        for watch in &pending {
+            if let WatchKey::EndpointSlices { service } = watch {
+                objects.simulate_replicas(service);
+            }
+        }
+        for update in objects.watch_updates(&pending) {
+            store.apply(update);
+        }
+        synced.extend(pending);
+    }
+}

@@ -1,0 +1,245 @@
+//! Implements `kubesup rbac`: prints the Roles and bindings that the Pods need.
+
+pub mod arguments;
+mod injected;
+mod replicas;
+
+use std::collections::BTreeMap;
+
+use k8s_openapi::api::core::v1::ConfigMap;
+use kubesup_check::Finding;
+use kubesup_check::rbac::{self, Rule, Subject};
+use kubesup_cluster::access;
+use kubesup_manifests::Objects;
+use kubesup_render::package::problems::Problems;
+use kubesup_settings::Settings;
+use serde_json::Value;
+
+use self::replicas::stateful_set_rule;
+use super::failure::print_error;
+use super::inspect::{Inspected, in_cluster, load_manifests, print};
+use crate::commands::rbac::arguments::Arguments;
+use crate::{ProcessEnv, StartError};
+
+/// The default service account of a Pod.
+const DEFAULT: &str = "default";
+
+/// The containers that use kubesup, and their related objects.
+#[derive(Default)]
+struct Input {
+    users: Vec<Inspected>,
+    objects: Objects,
+    /// The manifest of each user's workload, by the name of the user's object.
+    workloads: BTreeMap<String, Value>,
+    /// Whether the cluster or the caller determines the namespace of a manifest that has none.
+    has_default_namespace: bool,
+}
+
+/// Prints the Roles and their bindings, and the other objects that an injected workload lacks.
+pub async fn rbac(arguments: Arguments, process_env: ProcessEnv) -> Result<i32, StartError> {
+    let input = if arguments.run.manifests.is_empty() {
+        Box::pin(from_cluster(&arguments, &process_env)).await?
+    } else {
+        from_manifests(&arguments, &process_env)?
+    };
+    let has_valid_user = input
+        .users
+        .iter()
+        .any(|user| user.resolved.settings.is_some());
+    let mut granted: Vec<(Subject, Vec<Rule>)> = Vec::new();
+    let mut additions = Vec::new();
+    let mut problems = Problems::default();
+    for user in &input.users {
+        match &user.resolved.settings {
+            // A chart can apply one set of labels to all of its workloads.
+            None if has_valid_user && user.subject.not_injected.is_some() => {
+                for problem in user.problems() {
+                    warn(&problem);
+                }
+            }
+            None => problems.extend(user.problems()),
+            Some(settings) if settings.injection.is_some() => {
+                match injected::documents(user, settings, &input, arguments.force) {
+                    Ok(mut documents) => {
+                        // Workloads that share a Service also share the rollout state.
+                        documents.retain(|document| !additions.contains(document));
+                        additions.extend(documents);
+                    }
+                    Err(line) => problems.extend([line]),
+                }
+            }
+            Some(settings) => {
+                match rules(user, settings, &input.objects.config_maps, arguments.force) {
+                    Ok((subject, rules)) => grant(&mut granted, subject, rules),
+                    Err(line) => problems.extend([line]),
+                }
+            }
+        }
+    }
+    if !problems.is_empty() {
+        return Err(StartError::Problems(problems.into_lines()));
+    }
+    let manifests = granted
+        .iter()
+        .map(|(subject, rules)| rbac::manifest(rules, subject));
+    print(&manifests.chain(additions).collect::<Vec<_>>().join("---\n"))?;
+    Ok(0)
+}
+
+fn warn(text: &str) {
+    print_error(&format!("warning: {text}"));
+}
+
+fn from_manifests(arguments: &Arguments, process_env: &ProcessEnv) -> Result<Input, StartError> {
+    let loaded = load_manifests(&arguments.run, process_env)?;
+    if !loaded.errors.is_empty() {
+        let problems = Problems::of(loaded.errors);
+        return Err(StartError::Problems(problems.into_lines()));
+    }
+    let no_subject = |no_subject: Finding| StartError::Problems(vec![no_subject.summary()]);
+    let users = loaded.users.map_err(no_subject)?;
+    let workload = |user: &Inspected| {
+        let name = &user.subject.object;
+        Some((name.clone(), loaded.manifests.find(name)?.value.clone()))
+    };
+    Ok(Input {
+        workloads: users.iter().filter_map(workload).collect(),
+        users,
+        objects: loaded.objects,
+        has_default_namespace: arguments.run.namespace.is_some()
+            || process_env.environment.contains_key("POD_NAMESPACE"),
+    })
+}
+
+async fn from_cluster(
+    arguments: &Arguments,
+    process_env: &ProcessEnv,
+) -> Result<Input, StartError> {
+    let pod = in_cluster(&arguments.run, process_env).await?;
+    let user = pod.inspected;
+    let mut input = Input {
+        has_default_namespace: true,
+        ..Input::default()
+    };
+    if let Some(settings) = &user.resolved.settings {
+        input.objects.config_maps =
+            overlay_config_maps(&pod.client, &user.namespace, settings).await;
+        if injected::generated_service(settings).is_some()
+            && let Some(owner) = &user.resolved.features.owner
+        {
+            let kind = format!("{:?}", owner.kind);
+            let workload = access::get(pod.client, "apps/v1", &kind, &user.namespace, &owner.name)
+                .await
+                .map_err(|error| {
+                    StartError::Problems(vec![format!("cannot read {owner}: {error}")])
+                })?;
+            input
+                .workloads
+                .insert(user.subject.object.clone(), workload.unwrap_or_default());
+        }
+    }
+    input.users.push(user);
+    Ok(input)
+}
+
+/// Reads the ConfigMaps that the `hooks` and `templates` settings name. Skips missing and unreadable ConfigMaps.
+async fn overlay_config_maps(
+    client: &kube::Client,
+    namespace: &str,
+    settings: &Settings,
+) -> Vec<ConfigMap> {
+    let mut config_maps = Vec::new();
+    for object in settings.hooks.iter().chain(&settings.templates) {
+        let Some(name) = object.name() else { continue };
+        let read = access::read(client.clone(), namespace, name).await;
+        config_maps.extend(read.ok().flatten());
+    }
+    config_maps
+}
+
+/// Merges rules for the same account and service into a single Role. Otherwise, the second Role would overwrite the
+/// first.
+fn grant(granted: &mut Vec<(Subject, Vec<Rule>)>, subject: Subject, rules: Vec<Rule>) {
+    match granted.iter_mut().find(|(other, _)| *other == subject) {
+        None => granted.push((subject, rules)),
+        Some((_, existing)) => {
+            for rule in rules {
+                if !existing.contains(&rule) {
+                    existing.push(rule);
+                }
+            }
+        }
+    }
+}
+
+fn rules(
+    user: &Inspected,
+    settings: &Settings,
+    config_maps: &[ConfigMap],
+    force: bool,
+) -> Result<(Subject, Vec<Rule>), String> {
+    let resolved = &user.resolved;
+    if resolved.service_account == DEFAULT && !force {
+        return Err(format!(
+            "{} uses the service account {DEFAULT} in namespace {}, so every Pod without a dedicated account \
+             would get these permissions; set spec.serviceAccountName or pass --force",
+            user.subject.object, user.namespace
+        ));
+    }
+    let subject = Subject {
+        namespace: user.namespace.clone(),
+        service_account: resolved.service_account.clone(),
+        service: match &settings.service {
+            Some(service) => format!("{service}.{}", settings.group),
+            None => settings.service_group(),
+        },
+    };
+    let mut rules = rbac::rules(settings, &resolved.features);
+    rules.extend(stateful_set_rule(user, settings, config_maps));
+    Ok((subject, rules))
+}
+
+#[cfg(test)]
+mod tests {
+    use kubesup_check::rbac::PodFeatures;
+    use kubesup_settings::{Key, Layer, Layers, Origin, load, resolve};
+
+    use super::*;
+
+    #[test]
+    fn merges_rules_for_same_account_and_service() {
+        let subject = |account: &str| Subject {
+            namespace: "shop".to_owned(),
+            service_account: account.to_owned(),
+            service: "db.default".to_owned(),
+        };
+        let rules = |map: &str| {
+            let layers = Layers {
+                below_pod: vec![load::defaults()],
+                above_pod: vec![
+                    Layer::new(Origin::Flag)
+                        .with(Key::Name, "db")
+                        .with(Key::Config, map),
+                ],
+            };
+            rbac::rules(
+                &resolve(&layers, None).expect("settings"),
+                &PodFeatures::default(),
+            )
+        };
+        let mut granted = Vec::new();
+        grant(&mut granted, subject("db"), rules("a"));
+        grant(&mut granted, subject("db"), rules("b"));
+        grant(&mut granted, subject("other"), rules("a"));
+        let [(_, both), (_, one)] = &granted[..] else {
+            unreachable!("two accounts");
+        };
+        assert_eq!(both.len(), one.len() + 1);
+        let manifest = rbac::manifest(both, &subject("db"));
+        assert_eq!(manifest.matches("kind: Role\n").count(), 2, "{manifest}");
+        assert!(
+            manifest.contains("[\"a\"]") && manifest.contains("[\"b\"]"),
+            "{manifest}"
+        );
+    }
+}

@@ -1,0 +1,46 @@
+//! Defines the flags of `kubesup rbac`.
+
+use clap::{ArgMatches, Args};
+
+use crate::commands::run::InspectFlags;
+use crate::inputs;
+
+/// The arguments of `kubesup rbac`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Arguments {
+    /// The flags shared with `kubesup run`.
+    pub run: inputs::Arguments,
+    /// `--force`: whether to grant permissions to the `default` service account.
+    pub force: bool,
+}
+
+const HELP: &str = "\
+Without -f or -k, kubesup reads the Pod from the cluster. Inside a Pod, kubesup uses that Pod's
+cluster by default. Elsewhere, kubesup uses the kubeconfig.
+
+Examples:
+  # Print the permissions for the workloads in a directory
+  kubesup rbac -f manifests/
+
+  # Read the output of helm template, and print the objects for the canary of a labeled chart
+  kubesup rbac -n shop -f -";
+
+#[derive(Args)]
+#[command(after_help = HELP)]
+pub(in crate::commands) struct RbacFlags {
+    /// Print RBAC manifests even for Pods that use the shared "default" service account. Without this flag, kubesup
+    /// rejects those Pods, or warns if they are labeled and need only the canary
+    #[arg(long)]
+    force: bool,
+    #[command(flatten)]
+    inspect: InspectFlags,
+}
+
+impl RbacFlags {
+    pub(in crate::commands) fn into_arguments(self, matches: &ArgMatches) -> Arguments {
+        Arguments {
+            run: self.inspect.into_arguments(matches),
+            force: self.force,
+        }
+    }
+}

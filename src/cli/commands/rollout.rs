@@ -1,0 +1,198 @@
+//! Implements `kubesup rollout`: shows a group's rollout, waits for its result, and retries or promotes its target.
+
+pub mod arguments;
+mod failure;
+mod program_error;
+mod progress;
+mod report;
+mod selected;
+
+use std::io::Write as _;
+use std::time::Duration;
+
+use arguments::{Action, Arguments};
+use kubesup_cluster::rollout::ErrorKind;
+use kubesup_rollout::{CommandError, Patch, Phase, State};
+use progress::{POLL_INTERVAL, print_new};
+use report::{Owner, Report};
+use selected::SelectedGroup;
+use tokio::time::{Instant, sleep, timeout_at};
+
+use super::failure::{EXIT_FAILURE, Failure, exit_code};
+use super::inspect::print;
+use super::live::arguments::Output;
+use super::live::output::document;
+use crate::{ProcessEnv, StartError};
+
+/// How long `kubesup rollout status --wait` observes a group before it reports a result.
+///
+/// A tool that runs at the same time can apply the workload shortly after its ConfigMaps.
+const MIN_OBSERVATION: Duration = Duration::from_secs(2);
+
+/// Maximum number of attempts of `kubesup rollout retry` or `promote` if a member writes the state at the same time.
+///
+/// A member writes about twice in a rollout, so repeated conflicts are rare.
+const MAX_ATTEMPTS: usize = 10;
+
+/// How long `kubesup rollout status --wait` waits for a ready Pod to take part, before it asks that Pod for the cause.
+///
+/// A Pod joins within ten seconds after its Role has been applied.
+const SILENCE_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// The exit status of `kubesup rollout status --wait` if a program has not confirmed that it loaded the edit.
+const EXIT_UNCONFIRMED: i32 = 3;
+
+/// Shows or controls the rollout.
+pub async fn rollout(arguments: Arguments, process_env: ProcessEnv) -> Result<i32, StartError> {
+    exit_code(Box::pin(execute(&arguments, &process_env)).await)
+}
+
+async fn execute(arguments: &Arguments, process_env: &ProcessEnv) -> Result<i32, Failure> {
+    let started = Instant::now();
+    let group = SelectedGroup::new(arguments, process_env).await?;
+    let done = match arguments.action {
+        Action::Status(output) => status(&group, output).await,
+        Action::Wait(timeout) => wait(&group, started, timeout).await,
+        Action::Retry => change(&group, State::retry, "retrying").await,
+        Action::Promote => change(&group, State::promote, "promoted").await,
+    };
+    done.map_err(|failure| group.target.name_server(failure))
+}
+
+async fn status(group: &SelectedGroup<'_>, output: Output) -> Result<i32, Failure> {
+    let mut report = group.report().await?;
+    group.add_details(&mut report).await;
+    match output {
+        Output::Table | Output::Wide => {
+            if let Some(lines) = failure::lines(&report) {
+                print(&format!("{}\n\n", lines.join("\n")))?;
+            }
+            print(&report.text(&group.rollout.object()))?;
+        }
+        Output::Json | Output::Yaml => document(&report.to_json().to_string(), output)?,
+    }
+    Ok(if report.phase() == Phase::Failed {
+        EXIT_FAILURE
+    } else {
+        0
+    })
+}
+
+async fn wait(
+    group: &SelectedGroup<'_>,
+    started: Instant,
+    timeout: Option<Duration>,
+) -> Result<i32, Failure> {
+    let mut printed = Vec::new();
+    let mut report = match timeout {
+        None => poll(group, started + MIN_OBSERVATION, &mut printed).await?,
+        Some(timeout) => {
+            let earliest = started + MIN_OBSERVATION.min(timeout / 2);
+            let polling = poll(group, earliest, &mut printed);
+            let Ok(report) = timeout_at(started + timeout, polling).await else {
+                let last = printed.last().map_or("no response", String::as_str);
+                return Err(Failure::Unsuccessful(format!(
+                    "the rollout did not finish within {timeout:?}: {last}"
+                )));
+            };
+            report?
+        }
+    };
+    group.add_details(&mut report).await;
+    if let Some(lines) = failure::lines(&report) {
+        // A closed pipe is not an error.
+        let _ = writeln!(std::io::stderr(), "{}", lines.join("\n"));
+        return Ok(EXIT_FAILURE);
+    }
+    print_new(report.lines(), &mut printed)?;
+    Ok(if report.phase() == Phase::Unconfirmed {
+        EXIT_UNCONFIRMED
+    } else {
+        0
+    })
+}
+
+/// Prints each step, and returns the first report with a result that was read after `earliest`.
+async fn poll(
+    group: &SelectedGroup<'_>,
+    earliest: Instant,
+    printed: &mut Vec<String>,
+) -> Result<Report, Failure> {
+    let mut silent: Option<(String, Instant)> = None;
+    loop {
+        let is_early = Instant::now() < earliest;
+        match group.report().await {
+            // The result would ignore a rolling update.
+            Ok(Report {
+                owner: Owner::Forbidden(error),
+                ..
+            }) => return Err(error.into()),
+            Ok(report) if report.phase() == Phase::Progressing => {
+                print_new(report.lines(), printed)?;
+                if let Some(problem) = report.fatal_problem() {
+                    return Err(Failure::Query(problem.to_string()));
+                }
+                let previous = silent.take();
+                if let Some(pod) = report.silent_pod() {
+                    let mut since = previous
+                        .filter(|it| it.0 == pod)
+                        .map_or_else(Instant::now, |it| it.1);
+                    if since.elapsed() >= SILENCE_TIMEOUT {
+                        Box::pin(group.explain_silence(pod)).await?;
+                        since = Instant::now();
+                    }
+                    silent = Some((pod.to_owned(), since));
+                }
+            }
+            Ok(_) if is_early => {
+                tokio::time::sleep_until(earliest).await;
+                continue;
+            }
+            Ok(report) => return Ok(report),
+            Err(error) if error.kind == ErrorKind::Unknown => {
+                print_new(vec![format!("warning: {error}")], printed)?;
+            }
+            Err(error) => return Err(error.into()),
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Applies a command to the state, and starts again after a conflict.
+async fn change(
+    group: &SelectedGroup<'_>,
+    command: fn(&State) -> Result<State, CommandError>,
+    done: &str,
+) -> Result<i32, Failure> {
+    let rollout = &group.rollout;
+    let mut attempts = 1;
+    let message = loop {
+        let (state, version) = group.read().await?;
+        // Directly after an edit, the recorded target is still the previous revision.
+        let mut proposed = state.clone();
+        if let Some(recorded) = &mut proposed.group {
+            let latest = rollout.read_config_maps(&recorded.config_maps).await?;
+            recorded.propose(latest.revision());
+        }
+        let next = match command(&proposed) {
+            Ok(next) => next,
+            Err(error @ CommandError::NotFailed(_)) => break error.to_string(),
+            Err(error) => {
+                return Err(Failure::Unsuccessful(format!(
+                    "{}: {error}",
+                    rollout.object()
+                )));
+            }
+        };
+        let target = next.group.as_ref().map(|next| next.target.to_string());
+        match rollout.patch(&Patch::new(&version, &state, next)).await {
+            Ok(_) => break format!("{done} revision {}", target.unwrap_or_default()),
+            Err(error) if error.kind == ErrorKind::Conflict && attempts < MAX_ATTEMPTS => {
+                attempts += 1;
+            }
+            Err(error) => return Err(error.into()),
+        }
+    };
+    print(&format!("{message}\n"))?;
+    Ok(0)
+}

@@ -1,0 +1,262 @@
+//! Finds the group that the arguments of `kubesup rollout` select, and reads the objects for its report.
+
+use std::time::Duration;
+
+use kubesup_cluster::access;
+use kubesup_cluster::port_forward::{self, Cluster};
+use kubesup_cluster::rollout::{ErrorKind, GroupRollout, RolloutError};
+use kubesup_cluster::workload::{self, Workloads};
+use kubesup_manifests::inject::injected_container;
+use kubesup_rollout::{Phase, Problem, SnapshotId, State, Summary, WorkloadRef};
+use kubesup_service::status_body::StatusBody;
+use kubesup_settings::{Settings, printable};
+use kubesup_state::rbac::{self, PodFeatures, ROLLOUT_WRITES};
+use serde::de::IgnoredAny;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::arguments::{Action, Arguments};
+use super::program_error::program_error;
+use super::progress::{POLL_INTERVAL, print_new};
+use super::report::{Details, Owner, Report};
+use crate::ProcessEnv;
+use crate::commands::failure::Failure;
+use crate::commands::group_target::{self, GroupName, GroupTarget};
+use crate::commands::live;
+
+/// The time that a report waits for the response of a Pod.
+///
+/// The report is useful without the response, and the Pod may be unreachable.
+const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
+
+const ALTERNATIVE: &str = "or specify the group with --service SERVICE [--group GROUP] or a workload such as deployment/web";
+
+/// The group that a command acts on.
+pub(super) struct SelectedGroup<'a> {
+    pub(super) target: GroupTarget,
+    pub(super) rollout: GroupRollout,
+    workloads: Workloads,
+    arguments: &'a Arguments,
+    process_env: &'a ProcessEnv,
+    /// The problems that only the Pod that runs the command can detect.
+    problems: Vec<Problem>,
+}
+
+impl<'a> SelectedGroup<'a> {
+    /// Selects the group of the workload, of `--service`, or of this Pod.
+    pub(super) async fn new(
+        arguments: &'a Arguments,
+        process_env: &'a ProcessEnv,
+    ) -> Result<SelectedGroup<'a>, Failure> {
+        let (options, group) = (&arguments.cluster_options, arguments.group.as_deref());
+        let mut problems = Vec::new();
+        let (target, name) = if let Some(reference) = &arguments.workload {
+            let target = group_target::connect(options, process_env).await?;
+            let name = of_workload(&target, reference, arguments).await;
+            let name = name.map_err(|failure| target.name_server(failure))?;
+            (target, name)
+        } else if let Some(service) = arguments.service.clone() {
+            let group = group.unwrap_or("default").to_owned();
+            let target = group_target::connect(options, process_env).await?;
+            (target, GroupName { service, group })
+        } else {
+            let (target, settings) =
+                group_target::this_pod(options, group, process_env, ALTERNATIVE).await?;
+            let (Some(_), Some(service)) =
+                (settings.rollout_state_name(), settings.service.clone())
+            else {
+                return Err(Failure::Query(format!(
+                    "this Pod has no rollout state because rollout is parallel; set rollout to canary, {ALTERNATIVE}"
+                )));
+            };
+            problems.extend(missing_write_permission(&target, &settings).await);
+            let group = settings.group;
+            (target, GroupName { service, group })
+        };
+        let (client, namespace) = (&target.client, &target.namespace);
+        Ok(SelectedGroup {
+            rollout: GroupRollout::new(client.clone(), namespace, &name.service, &name.group),
+            workloads: Workloads::new(client.clone(), namespace),
+            target,
+            arguments,
+            process_env,
+            problems,
+        })
+    }
+
+    /// Returns the state and its version.
+    pub(super) async fn read(&self) -> Result<(State, String), RolloutError> {
+        let stored = match self.rollout.read().await {
+            Err(error) if error.kind == ErrorKind::Missing => {
+                return Err(self.explain_missing(error).await);
+            }
+            other => other?,
+        };
+        let state = stored.state.map_err(|error| RolloutError {
+            kind: ErrorKind::Rejected,
+            message: format!("{}: {error}", self.rollout.object()),
+        });
+        Ok((state?, stored.version))
+    }
+
+    /// Adds the other likely causes of a missing state: a wrong name, or a workload without a canary rollout.
+    async fn explain_missing(&self, error: RolloutError) -> RolloutError {
+        let hint = if let Some(reference) = &self.arguments.workload {
+            let workload = workload::argument(reference);
+            if let Ok(object) = self.workloads.read(reference).await
+                && injected_container(&group_target::template_pod(&object)).is_some()
+            {
+                let message = format!(
+                    "the canary of {workload} is off: {} does not exist; apply the output of kubesup rbac",
+                    self.rollout.object()
+                );
+                return RolloutError::new(error.kind, message);
+            }
+            format!("also check that {workload} sets rollout to canary")
+        } else if self.arguments.service.is_some() {
+            let groups = self.workloads.suggestion().await;
+            format!("if the name is wrong: {groups}")
+        } else {
+            return error;
+        };
+        RolloutError::new(error.kind, format!("{error}; {hint}"))
+    }
+
+    /// Reads the state, and then the objects that it refers to.
+    pub(super) async fn report(&self) -> Result<Report, RolloutError> {
+        let (state, _) = self.read().await?;
+        let group = state.group.as_ref();
+        let peers = self.rollout.read_peers().await?;
+        let names = group.map(|group| group.config_maps.as_slice());
+        let latest = self.rollout.read_config_maps(names.unwrap_or_default());
+        let latest = latest.await?;
+        let recorded = group.and_then(|group| group.workload.as_ref());
+        let owner = match recorded.or(self.arguments.workload.as_ref()) {
+            None => Owner::Unknown,
+            Some(reference) => match self.workloads.read(reference).await {
+                Ok(object) => Owner::Known(Box::new(object)),
+                Err(error) if error.kind == ErrorKind::Missing => Owner::Missing(error),
+                Err(error) if error.kind == ErrorKind::Rejected => Owner::Forbidden(error),
+                Err(error) => return Err(error),
+            },
+        };
+        let workload = owner.object().map(|object| &object.workload);
+        let mut summary = Summary::new(&state, &peers, workload);
+        summary.problems.extend_from_slice(&self.problems);
+        let canary = group.and_then(|group| group.canary);
+        let canary = canary.and_then(|canary| peers.iter().find(|peer| peer.id == canary.pod));
+        Ok(Report {
+            summary,
+            latest,
+            owner,
+            canary: canary.map(|peer| peer.name.clone()),
+            details: Details::default(),
+        })
+    }
+
+    /// Adds the facts that are too expensive for each poll. Omits a fact that the caller cannot read.
+    pub(super) async fn add_details(&self, report: &mut Report) {
+        let Some(group) = &report.summary.group else {
+            return;
+        };
+        let stable = group.stable;
+        if report.phase() == Phase::Failed
+            && let Some(failure) = group.failure()
+        {
+            let history = self
+                .query(&failure.pod, "/v1/history")
+                .await
+                .unwrap_or_default();
+            report.details.program_error = program_error(&history, group.target, &failure.reason);
+        }
+        if group.snapshot_size.is_none() {
+            return;
+        }
+        match self.rollout.read_snapshot(stable).await {
+            Ok((_, Ok(snapshot))) => report.details.stable = Some(snapshot),
+            // A rollout that completes between the reads removes the snapshot.
+            Ok((_, Err(error))) if self.is_stable(stable).await => {
+                let problem = Problem::Snapshot(stable, error);
+                report.summary.problems.push(problem);
+            }
+            Ok(_) | Err(_) => {}
+        }
+    }
+
+    async fn is_stable(&self, revision: SnapshotId) -> bool {
+        let group = self.read().await.ok().and_then(|(state, _)| state.group);
+        group.is_some_and(|group| group.stable == revision)
+    }
+
+    /// Fails with the reason why a ready Pod takes no part in the rollout, if the Pod reports one.
+    pub(super) async fn explain_silence(&self, pod: &str) -> Result<(), Failure> {
+        let text = self.query(pod, "/v1/status").await.unwrap_or_default();
+        let Ok(status) = serde_json::from_str::<StatusBody<IgnoredAny>>(&text) else {
+            return Ok(());
+        };
+        let reasons = |name: &str| {
+            let checks = status.checks.iter().filter(|check| check.name == name);
+            checks
+                .flat_map(|check| check.reasons.clone())
+                .collect::<Vec<_>>()
+        };
+        let causes = match &status.rollout {
+            Some(rollout) => [rollout.errors.clone(), reasons("watches")].concat(),
+            None => reasons("rollout"),
+        };
+        if causes.is_empty() {
+            return Ok(());
+        }
+        let message = format!("edits do not reach {pod}: {}", causes.join("; "));
+        Err(Failure::Query(printable::line(&message).into_owned()))
+    }
+
+    /// Returns a Pod's response to a request for this path, if the caller may forward the Pod's port.
+    async fn query(&self, pod: &str, path: &str) -> Option<String> {
+        let (options, process_env) = (&self.arguments.cluster_options, self.process_env);
+        let mut target = port_forward::local_target(options, &process_env.environment).ok()?;
+        target.namespace.clone_from(&self.target.namespace);
+        let cluster = Cluster::new(target).ok()?;
+        let querying = live::query_pod(&cluster, pod, path, process_env);
+        timeout(QUERY_TIMEOUT, querying).await.ok()?.ok()
+    }
+}
+
+/// Returns the group of a workload. With `--wait`, retries while the API server is unavailable.
+async fn of_workload(
+    target: &GroupTarget,
+    reference: &WorkloadRef,
+    arguments: &Arguments,
+) -> Result<GroupName, Failure> {
+    let started = Instant::now();
+    let may_retry = || match arguments.action {
+        Action::Wait(timeout) => timeout.is_none_or(|timeout| started.elapsed() < timeout),
+        Action::Status(_) | Action::Retry | Action::Promote => false,
+    };
+    let mut printed = Vec::new();
+    loop {
+        match target.group_of(reference, arguments.group.as_deref()).await {
+            Err(error) if error.kind == ErrorKind::Unknown && may_retry() => {
+                print_new(vec![format!("warning: {error}")], &mut printed)?;
+                sleep(POLL_INTERVAL).await;
+            }
+            other => return Ok(other?),
+        }
+    }
+}
+
+/// Checks the write permission, because the state cannot show that the members have lost it.
+async fn missing_write_permission(target: &GroupTarget, settings: &Settings) -> Option<Problem> {
+    let rule = rbac::rules(settings, &PodFeatures::default())
+        .into_iter()
+        .find(|rule| rule.permission == ROLLOUT_WRITES)?;
+    let denied = access::denied(&target.client, &target.namespace, &rule)
+        .await
+        .ok()?;
+    let grant = ROLLOUT_WRITES.grant(&rule.names);
+    (!denied.is_empty()).then(|| {
+        Problem::Request(RolloutError::new(
+            ErrorKind::Rejected,
+            format!("cannot update the rollout state: 403 forbidden; {grant}"),
+        ))
+    })
+}

@@ -1,0 +1,254 @@
+//! Reads a directory into a [`Package`]. The directory is a plan (`default.toml`, `hooks/*`, `config/**`) or an
+//! installed Habitat package with metafiles.
+//!
+//! The reader resolves symbolic links, because a mounted ConfigMap consists of links. Each target must be a regular
+//! file or a directory. The kubelet's `..` entries and the files of editors and file managers are ignored.
+
+mod entry;
+mod metafiles;
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use entry::{FileId, entries, existing, metadata, text};
+use kubesup_os::files::watched_file;
+use kubesup_render::package::error::{DirectoryError, DirectoryWarning, WarningKind};
+use kubesup_render::package::ident::Ident;
+use kubesup_render::package::{
+    BasePackage, CommandLine, LocalLayers, Package, PackageMetadata, schema,
+};
+use kubesup_settings::Hook;
+use kubesup_settings::path;
+
+/// The maximum directory depth under `config/`.
+///
+/// The limit stops endless recursion through symbolic links.
+const MAX_DEPTH: usize = 32;
+
+/// A package and the warnings from reading its directory.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Read {
+    /// The package. The settings later fill in its name, version and user.
+    pub package: Package,
+    /// The problems that did not prevent reading.
+    pub warnings: Vec<DirectoryWarning>,
+}
+
+/// Reads the package in `directory`. Returns all errors together.
+pub fn read(directory: &Path) -> Result<Read, Vec<DirectoryError>> {
+    let mut reader = Reader::default();
+    // A path that is not a directory is reported below.
+    let (facts, errors) = if directory.is_dir() {
+        metafiles::read(directory)
+    } else {
+        Default::default()
+    };
+    reader.errors.extend(errors);
+    reader.package.metadata = PackageMetadata {
+        path: directory.display().to_string(),
+        ..facts
+    };
+    if !reader.package.metadata.installed {
+        reader.package.metadata.origin = "kubesup".into();
+        reader.package.metadata.version = "0.0.0".into();
+        reader.package.metadata.release = "0".repeat(14);
+    }
+    if let Err(error) = reader.plan(directory) {
+        reader.errors.push(error);
+    }
+    let Reader {
+        package,
+        warnings,
+        errors,
+    } = reader;
+    if errors.is_empty() {
+        Ok(Read { package, warnings })
+    } else {
+        Err(errors)
+    }
+}
+
+/// Applies the local layers to the package once, without watching. `name` is the service name.
+pub fn apply_local_layers(
+    base: &BasePackage,
+    name: &str,
+    environment: BTreeMap<String, String>,
+    user_toml: &Path,
+) -> BasePackage {
+    let mut layers = LocalLayers::new(environment);
+    layers.user = Some(LocalLayers::user_toml(
+        user_toml,
+        watched_file::read(user_toml),
+    ));
+    layers.apply(base, name)
+}
+
+/// Returns the identifier if `directory` holds an installed package. Ignores errors, which [`read`] reports.
+pub fn installed(directory: &Path) -> Option<Ident> {
+    let text = text(&directory.join("IDENT")).ok()?.text;
+    Ident::parse(text.trim()).ok()
+}
+
+/// A directory of config file templates.
+#[derive(Debug, Clone, Copy)]
+enum Tree {
+    Config,
+    Install,
+}
+
+#[derive(Default)]
+struct Reader {
+    package: Package,
+    warnings: Vec<DirectoryWarning>,
+    errors: Vec<DirectoryError>,
+}
+
+impl Reader {
+    fn plan(&mut self, directory: &Path) -> Result<(), DirectoryError> {
+        let top = entry::directory(directory)?;
+        let mut found = false;
+        if let Some(path) = existing(directory.join("default.toml"), &mut self.errors) {
+            found = true;
+            let source = text(&path);
+            self.package.default_toml = self.ok_or_record(source);
+        }
+        if let Some(path) = existing(directory.join(schema::FILE), &mut self.errors) {
+            let source = text(&path);
+            self.package.schema = self.ok_or_record(source);
+        }
+        if let Some(path) = existing(directory.join("hooks"), &mut self.errors) {
+            found = true;
+            let outcome = self.hooks(&path);
+            self.ok_or_record(outcome);
+        }
+        if let Some(path) = existing(directory.join("config"), &mut self.errors) {
+            found = true;
+            let outcome = self.config(Tree::Config, &path, "", &mut vec![top]);
+            self.ok_or_record(outcome);
+        }
+        if let Some(path) = existing(directory.join("config_install"), &mut self.errors) {
+            let outcome = self.config(Tree::Install, &path, "", &mut vec![top]);
+            self.ok_or_record(outcome);
+        }
+        let run = directory.join("run");
+        if self.package.metadata.installed
+            && !self.package.hooks.contains_key(&Hook::Run)
+            && run.is_file()
+        {
+            found = true;
+            // As in Habitat, a top-level `run` file is the program if the package has no `run` hook.
+            self.package.command = Some(CommandLine {
+                program: run.into_os_string(),
+                args: Vec::new(),
+            });
+        }
+        if !found {
+            self.warnings.push(DirectoryWarning {
+                path: directory.to_owned(),
+                kind: WarningKind::Empty,
+            });
+        }
+        Ok(())
+    }
+
+    fn hooks(&mut self, directory: &Path) -> Result<(), DirectoryError> {
+        entry::directory(directory)?;
+        for (name, path) in entries(directory, &mut self.errors)? {
+            match Hook::named(&name) {
+                Some(Hook::Install) => {
+                    let source = text(&path);
+                    self.package.install = self.ok_or_record(source);
+                }
+                Some(hook) => {
+                    let source = text(&path);
+                    if let Some(source) = self.ok_or_record(source) {
+                        self.package.hooks.insert(hook, source);
+                    }
+                }
+                // kubesup never uninstalls a package.
+                None if name == "uninstall" => {}
+                // Ignore hidden files such as `.gitkeep`.
+                None if name.starts_with('.') => {}
+                None => self.warnings.push(DirectoryWarning {
+                    path,
+                    kind: WarningKind::UnknownHook { name },
+                }),
+            }
+        }
+        Ok(())
+    }
+
+    /// Reads `directory`. `prefix` is its path under `config/`, empty or with a trailing slash. `ancestors` identifies
+    /// its parent directories.
+    fn config(
+        &mut self,
+        tree: Tree,
+        directory: &Path,
+        prefix: &str,
+        ancestors: &mut Vec<FileId>,
+    ) -> Result<(), DirectoryError> {
+        let id = entry::directory(directory)?;
+        let path = || directory.to_path_buf();
+        if ancestors.contains(&id) {
+            return Err(DirectoryError::Cycle { path: path() });
+        }
+        if ancestors.len() > MAX_DEPTH {
+            return Err(DirectoryError::TooDeep {
+                path: path(),
+                max: MAX_DEPTH,
+            });
+        }
+        ancestors.push(id);
+        for (name, path) in entries(directory, &mut self.errors)? {
+            let relative = format!("{prefix}{name}");
+            let outcome = self.config_entry(tree, &relative, path, ancestors);
+            self.ok_or_record(outcome);
+        }
+        ancestors.pop();
+        Ok(())
+    }
+
+    fn config_entry(
+        &mut self,
+        tree: Tree,
+        relative: &str,
+        path: PathBuf,
+        ancestors: &mut Vec<FileId>,
+    ) -> Result<(), DirectoryError> {
+        if let Err(problem) = path::check(relative) {
+            return Err(DirectoryError::Path { path, problem });
+        }
+        if metadata(&path)?.is_dir() {
+            return self.config(tree, &path, &format!("{relative}/"), ancestors);
+        }
+        let files = match tree {
+            Tree::Config => &mut self.package.config,
+            Tree::Install => &mut self.package.config_install,
+        };
+        match text(&path) {
+            // Only warn, so that a binary file such as an image or a keystore does not block other edits.
+            Err(DirectoryError::InvalidUtf8 { path, valid_up_to }) => {
+                self.warnings.push(DirectoryWarning {
+                    path,
+                    kind: WarningKind::InvalidUtf8 { valid_up_to },
+                });
+            }
+            read => drop(files.insert(relative.to_owned(), read?)),
+        }
+        Ok(())
+    }
+
+    /// Returns the value, or records the error.
+    fn ok_or_record<T>(&mut self, outcome: Result<T, DirectoryError>) -> Option<T> {
+        match outcome {
+            Ok(value) => Some(value),
+            Err(error) => {
+                self.errors.push(error);
+                None
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;
