@@ -12,7 +12,7 @@ RUN make build demo-program && \
 RUN apt-get update && apt-get install -y --no-install-recommends busybox-static && cp /bin/busybox /out/sh
 
 FROM scratch AS demo
-COPY --from=build --chmod=755 /out/kubesup /out/demo /out/sh /bin/
+COPY --from=build /out/kubesup /out/demo /out/sh /bin/
 COPY examples/demo/default.toml /demo/
 COPY examples/demo/config /demo/config
 COPY examples/demo/hooks /demo/hooks
@@ -21,7 +21,7 @@ USER 65534:65534
 ENTRYPOINT ["/bin/kubesup"]
 
 FROM scratch
-COPY --from=build --chmod=755 /out/kubesup /bin/kubesup
+COPY --from=build /out/kubesup /bin/kubesup
 COPY LICENSE /usr/share/doc/kubesup/
 COPY --from=build /out/licenses /usr/share/doc/kubesup/licenses
 ENV PATH=/usr/sbin:/usr/bin:/sbin:/bin

@@ -23,6 +23,8 @@ require = tests/tools/require.sh "$(MAKECMDGOALS)"
 install := tests/tools/install.py >/dev/null
 control_plane := etcd kube-apiserver kube-controller-manager kubectl
 node := tests/node/run.sh target/$(host)/node
+# The oldest supported Kubernetes cannot run the injection policy.
+policy_node := TEST_KUBERNETES=$(or $(TEST_KUBERNETES),1.34) $(node)
 # Follows a command on the node, prints its summary line, and keeps its exit status. The argument lists the other tiers.
 summary = status=$$?; [ $$status = 0 ] && result=ok || result=FAILED; echo "make $@: $$result after $$SECONDS s. Not run: $(1)."; exit $$status
 other_tiers := make test, make test-system, make soak
@@ -42,7 +44,7 @@ demo-cluster: ## Run three supervisors with a real API server and a simulated ku
 	cargo build --locked
 	@KUBESUP=target/debug/kubesup exec tests/compare/demo.py
 
-demo-node: node-programs ## Run the README's example under load on a real node, until Ctrl-C (needs root and Go; installs missing packages with apt-get)
+demo-node: node-programs ## Run the README's chart under load on a real node, until Ctrl-C (needs root and Go; installs missing packages with apt-get)
 	$(node) tests/node/demo-node.sh
 
 build: ## Build the static binary: target/<host>/release/kubesup
@@ -70,7 +72,9 @@ image: build demo-program ## Build the kubesup and demo OCI archives and the SBO
 	release/cyclonedx.sh >target/image/kubesup.cdx.json.part
 	mv target/image/kubesup.cdx.json.part target/image/kubesup.cdx.json
 
-release: build manual-program ## Write all files of a release to target/artifacts: [REGISTRY=HOST] [REPOSITORY=kubesup] [SOURCE_URL=URL]
+release: ## Write all files of a release to target/artifacts: [REGISTRY=HOST] [REPOSITORY=kubesup] [SOURCE_URL=URL]
+	@# The binary and the man pages name the default image. A change of the variable causes a rebuild, so set it only if needed.
+	$(if $(REGISTRY)$(REPOSITORY),. release/common.sh && KUBESUP_RELEASE_IMAGE="$$image") $(MAKE) --no-print-directory build manual-program
 	rm -rf target/artifacts
 	release/make.sh target/$(host)/release target/artifacts
 
@@ -79,7 +83,7 @@ docs: ## Build the documentation site in target/book, and check its links
 
 test: ## Run the unit tests, and the black-box tests with a real API server
 	@$(require) utilities
-	@$(install) $(control_plane) helm schemathesis
+	@$(install) $(control_plane) kube-apiserver@1.34 helm schemathesis
 	@tests/run.py $@
 
 test-system: ## Run the tests that need root, a browser or Debian's programs
@@ -96,8 +100,8 @@ test-node: export TEST_KUBERNETES ?= newest
 test-node: node-programs ## Run the tests on a real node with the newest supported Kubernetes (needs root and Go; installs missing packages with apt-get)
 	@$(node); $(call summary,$(other_tiers))
 
-test-node-short: node-programs ## Run the README's example and the tests of the label on a real node with prebuilt Kubernetes, as CI does
-	@$(node) tests/node/readme.sh && $(node) tests/node/injection.sh; $(call summary,$(rest_of_node))
+test-node-short: node-programs ## Run the README's commands and the tests of the label on a real node with prebuilt Kubernetes, as CI does
+	@$(node) tests/node/readme.sh && $(policy_node) tests/node/injection.sh; $(call summary,$(rest_of_node))
 
 test-node-rollout: node-programs ## Run ten rolling updates under load on a real node, to verify a change to draining
 	@ROLLOUT_ALONE=1 $(node) tests/node/rollout.sh 10; $(call summary,$(rest_of_node))
@@ -113,12 +117,12 @@ compare-short: ## Run four scenarios of the comparison with the debug binary, as
 	KUBESUP=target/debug/kubesup tests/compare/compare.py good-edit unhealthy-edit env-secret-with-edit signal-refused-edit
 
 compare-node: node-programs ## Compare labeled charts with plain charts on a real node, with real programs: [SCENARIOS="typo good-edit:step-2"] [JOBS=10] [KEEP=yes]
-	$(node) tests/node/compare/compare.py $(if $(JOBS),--jobs $(JOBS)) $(if $(KEEP),--keep) $(SCENARIOS)
+	$(policy_node) tests/node/compare/compare.py $(if $(JOBS),--jobs $(JOBS)) $(if $(KEEP),--keep) $(SCENARIOS)
 
 compare-node-short: node-programs ## Run a subset of that comparison, as CI does
-	$(node) tests/node/compare/compare.py --short
+	$(policy_node) tests/node/compare/compare.py --short
 
-recording: node-programs ## Record the README's terminal session on a real node (needs root)
+recording: node-programs ## Record the README's first step as a terminal session on a real node (needs root)
 	$(node) tests/node/record.sh $(CURDIR)/docs/images/canary.svg
 
 soak: ## Run the soak tests: ten-minute runs, hundreds of rounds and larger models

@@ -1,15 +1,26 @@
 # Defines the variables and functions that the scripts in release/ share. Source it from the top directory.
+# The release workflow also sources it on macOS, so the top-level code must work with Bash 3.2 and the BSD utilities.
 
 version=$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml | head -1)
 description="A process supervisor that keeps a Pod's configuration up to date"
+image=${REGISTRY:+$REGISTRY/}${REPOSITORY:-kubesup}:$version
 target=$(rustc -vV | sed -n 's/^host: //p')
-# The version of the C library that `make build` links into the binary.
-glibc_version=$(getconf GNU_LIBC_VERSION | cut -d' ' -f2)
 case $target in
   x86_64-*) architecture=amd64 ;;
   aarch64-*) architecture=arm64 ;;
   *) echo "cannot build an image for $target: unsupported architecture" >&2; exit 1 ;;
 esac
+
+# Prints the version of the C library that `make build` links into the binary.
+glibc_version() {
+  getconf GNU_LIBC_VERSION | cut -d' ' -f2
+}
+
+# Packs a directory reproducibly.
+pack() { # DIRECTORY ARCHIVE
+  tar --format=ustar --sort=name --mtime=@0 --owner=0 --group=0 --numeric-owner --mode=u=rwX,go=rX \
+    -C "${1%/*}" -c "${1##*/}" | gzip -n >"$2"
+}
 
 # An empty image has no dynamic loader, so a dynamically linked program would fail with "no such file".
 require_static() { # PROGRAM

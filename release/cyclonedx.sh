@@ -14,7 +14,8 @@ trap 'find . -name target -prune -o -name "$name.json" -exec rm {} +' EXIT
 SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-0} "$cyclonedx" cyclonedx --format json --spec-version 1.5 --no-build-deps --override-filename "$name"
 sbom=$(<"$name.json")
 # Cargo does not know about the C library, which is linked statically.
-jq --arg version "$glibc_version" '
+glibc=$(glibc_version)
+jq --arg version "$glibc" '
   "pkg:generic/glibc@\($version)" as $glibc
   | .metadata.component["bom-ref"] as $kubesup
   | .components += [{

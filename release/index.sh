@@ -27,12 +27,13 @@ spec:
     supervisor, validates manifests, and previews configuration changes.
   platforms:
 MANIFEST
-for archive in kubesup-"$version"-linux-*.tar.gz; do
+for archive in kubesup-"$version"-*.tar.gz; do
   directory=${archive%.tar.gz}
+  platform=${directory#"kubesup-$version-"}
   checksum=$(sha256sum "$archive")
   cat >>krew.yaml <<PLATFORM
     - selector:
-        matchLabels: {os: linux, arch: ${directory##*-}}
+        matchLabels: {os: ${platform%-*}, arch: ${platform#*-}}
       uri: $url/releases/download/v$version/$archive
       sha256: ${checksum%% *}
       files:

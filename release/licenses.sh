@@ -1,14 +1,16 @@
 #!/usr/bin/env bash
-# Collects the license notices of the third-party code in the static binary: the crates, the Rust standard library and the
-# C library. Writes one directory for each component, and an index.
+# Collects the license notices of the third-party code in the binary: the crates, the Rust standard library and, on
+# Linux, the C library. Writes one directory for each component, and an index.
 #
-# Usage: release/licenses.sh OUT
+# Usage: release/licenses.sh OUT [TARGET]
+#   TARGET  Rust target of the binary [default: this machine's target]
 set -euo pipefail
 export LC_ALL=C
 mkdir -p "$1"
 out=$(realpath "$1")
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 . release/common.sh
+target=${2:-$target}
 rust=$(rustc --print sysroot)/share/doc/rust
 
 # Copies the paths that exist, because each distribution has its own locations.
@@ -27,18 +29,23 @@ cat >"$out/README" <<TEXT
 kubesup contains the following third-party code. Each directory has the license files that a component ships. A component
 without a directory ships none, and the standard text of its license is in the directory "rust".
 
+TEXT
+if [[ $target == *-linux-gnu ]]; then
+  glibc=$(glibc_version)
+  cat >>"$out/README" <<TEXT
 The GNU C Library is linked statically. To link kubesup with another version of it, run "make build" in the kubesup source.
 The source of the library is available from the GNU project, and from the distribution that built this binary.
 
-glibc $glibc_version: LGPL-2.1-or-later
-rust $(rustc -V | cut -d' ' -f2): MIT OR Apache-2.0
+glibc $glibc: LGPL-2.1-or-later
 TEXT
-copy_existing glibc /usr/share/doc/libc6/copyright /usr/share/common-licenses/LGPL-2.1 /usr/share/licenses/glibc
+  copy_existing glibc /usr/share/doc/libc6/copyright /usr/share/common-licenses/LGPL-2.1 /usr/share/licenses/glibc
+fi
+echo "rust $(rustc -V | cut -d' ' -f2): MIT OR Apache-2.0" >>"$out/README"
 copy_existing rust "$rust"/COPYRIGHT-library.html "$rust"/licenses/{Apache-2.0,MIT}.txt /usr/share/licenses/rust
 
 # Procedural macros and build scripts run in the compiler, so they are not in the binary.
-crates=$(cargo tree --locked --quiet --package kubesup --edges normal,no-proc-macro --prefix none --format '{p} {l}' |
-  sed '/^$/d; /^kubesup/d; s/ (\*)$//' | sort -u)
+crates=$(cargo tree --locked --quiet --package kubesup --target "$target" --edges normal,no-proc-macro --prefix none \
+  --format '{p} {l}' | sed '/^$/d; /^kubesup/d; s/ (\*)$//' | sort -u)
 sources=$(cargo metadata --locked --quiet --format-version 1 --filter-platform "$target" |
   grep -o '"manifest_path":"[^"]*"' | sed 's/^"manifest_path":"//; s|/Cargo.toml"$||')
 while read -r name release license; do

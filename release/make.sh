@@ -24,7 +24,6 @@ trap 'rm -rf "$work"' EXIT
 prefix=kubesup-$version-linux-$architecture
 
 # The manifests use the short name. containerd finds an imported image only by its fully qualified name.
-image=${REGISTRY:+$REGISTRY/}${REPOSITORY:-kubesup}:$version
 qualified=$image
 if [ -z "${REGISTRY:-}" ]; then
   [[ $image == */* ]] || qualified=library/$image
@@ -33,12 +32,6 @@ fi
 release/licenses.sh "$work/$prefix/licenses"
 digest=$(pack_kubesup "$binaries/kubesup" "$work/$prefix/licenses" "$out/$prefix.oci.tar" "$qualified")
 echo "$image $digest"
-
-# Packs a directory of $work reproducibly.
-pack() { # DIRECTORY ARCHIVE
-  tar --format=ustar --sort=name --mtime=@0 --owner=0 --group=0 --numeric-owner --mode=u=rwX,go=rX -C "$work" -c "$1" |
-    gzip -n >"$out/$2"
-}
 
 # Replaces the default image name in a file.
 set_image() { # FILE
@@ -52,13 +45,13 @@ set_image() { # FILE
 install -D -m 755 "$binaries/kubesup" "$work/$prefix/kubesup"
 cp LICENSE README.md CHANGELOG.md "$work/$prefix"
 "$binaries/examples/manual" "$work/$prefix"
-pack "$prefix" "$prefix.tar.gz"
+pack "$work/$prefix" "$out/$prefix.tar.gz"
 
 # A packaged chart is a tar archive of the chart. Unlike `helm package`, tar produces the same bytes on each run.
 cp -rL manifests/helm "$work/kubesup"
 set_image "$work/kubesup/values.yaml"
 sed -i -E "s/^(version|appVersion): .*/\1: $version/" "$work/kubesup/Chart.yaml"
-pack kubesup "kubesup-$version.tgz"
+pack "$work/kubesup" "$out/kubesup-$version.tgz"
 
 # The state policy gets its own name, because a kustomize overlay can own a copy with the original name.
 {

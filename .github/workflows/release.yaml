@@ -21,10 +21,39 @@ jobs:
   test:
     uses: ./.github/workflows/test.yaml
 
-  build:
+  # Only compiles the command. The build job packs it, because the scripts and the man page generator need Linux.
+  macos:
     strategy:
       matrix:
-        runner: [ubuntu-24.04, ubuntu-24.04-arm]
+        include:
+          - {architecture: amd64, runner: macos-15-intel}
+          - {architecture: arm64, runner: macos-15}
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - run: rustup update --no-self-update stable
+      - name: Build and run the command
+        run: |
+          . release/common.sh
+          KUBESUP_RELEASE_IMAGE=$image cargo build --locked --release --package kubesup --bin kubesup
+          target/release/kubesup render -f examples/demo --no-render
+          target/release/kubesup inject --help | grep -F "$image"
+      - uses: actions/upload-artifact@v4
+        with:
+          name: darwin-${{ matrix.architecture }}
+          path: target/release/kubesup
+          if-no-files-found: error
+
+  build:
+    needs: macos
+    strategy:
+      matrix:
+        include:
+          - {architecture: amd64, runner: ubuntu-24.04}
+          - {architecture: arm64, runner: ubuntu-24.04-arm}
     runs-on: ${{ matrix.runner }}
     container: rust:1-bookworm
     timeout-minutes: 60
@@ -45,9 +74,14 @@ jobs:
         run: |
           tar -xf target/artifacts/kubesup-*-linux-*.tar.gz -C "$RUNNER_TEMP"
           "$RUNNER_TEMP"/kubesup-*/kubesup render -f examples/demo --no-render
+      - uses: actions/download-artifact@v5
+        with:
+          name: darwin-${{ matrix.architecture }}
+          path: target/darwin
+      - run: release/darwin.sh target/darwin/kubesup target/artifacts
       - uses: actions/upload-artifact@v4
         with:
-          name: ${{ matrix.runner }}
+          name: release-${{ matrix.architecture }}
           path: target/artifacts
           if-no-files-found: error
 
@@ -77,6 +111,7 @@ jobs:
       - uses: sigstore/cosign-installer@v3
       - uses: actions/download-artifact@v5
         with:
+          pattern: release-*
           path: downloads
       - name: Merge the architectures
         run: |

@@ -17,7 +17,10 @@ components:
   # Apply the "restricted" Pod Security Standard and a read-only root filesystem.
   restricted: true
 
-# The kubesup image for components.initContainer. `make image` writes the default image to target/image/kubesup.tar.
+# Add a hook Job that fails the release if kubesup rolls its edit back. Requires components.rollout.
+gate: false
+
+# The kubesup image for components.initContainer and the gate. See docs/how-to/install.md.
 kubesup:
   image: kubesup:0.1.0
 

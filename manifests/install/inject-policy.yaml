@@ -5,7 +5,7 @@
 # To use another kubesup image, edit the `image` variable. To select other namespaces, edit `namespaceSelector`.
 #
 # The three policies are in one List, so that they can share their variables through a YAML anchor. The API server
-# evaluates a variable only if a policy uses it. src/manifests implements the same mutation for the kubesup commands.
+# evaluates a variable only if a policy uses it. src/manifests implements the same mutation for `kubesup inject`.
 apiVersion: v1
 kind: List
 items:
@@ -424,6 +424,11 @@ items:
         expression: >-
           dyn(object).spec.?jobTemplate.orValue(dyn(object)).spec.?template.?metadata.?labels[?'kubesup.dev/inject']
           .orValue(object.metadata.?labels[?'kubesup.dev/inject'].orValue('false')) != 'false'
+      # `kubesup inject` has already changed such a template, and has printed its own warnings.
+      - name: not-injected
+        expression: >-
+          !dyn(object).spec.?template.?spec.?containers.orValue([])
+          .exists(c, '--injected=/kubesup-inject' in c.?command.orValue([]))
     variables: *variables
     validations:
       # Another injector can add a second container after the mutation.

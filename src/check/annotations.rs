@@ -10,10 +10,6 @@ use crate::finding::Finding;
 use crate::manifests::{Manifests, SourceObject};
 use crate::rule::Rule;
 
-/// The label by which `manifests/components/older-cluster-patch` selects a workload. Its name resembles the setting
-/// `watch`.
-const PATCH_LABEL: &str = "kubesup.dev/patch";
-
 /// Returns the JSON pointer to the object's Pod template, or `None` if the object is not a Pod or workload.
 pub(crate) fn template(object: &SourceObject) -> Option<&'static str> {
     match object.kind() {
@@ -82,9 +78,6 @@ fn check_workload(object: &SourceObject, template: &str) -> Vec<Finding> {
         }));
         let labels = format!("{metadata}/labels");
         found.extend(entries(object, &labels).filter_map(|(name, value)| {
-            if name == PATCH_LABEL {
-                return None;
-            }
             let (_, setting) = setting(name)?;
             let text = format!("label {name}: this setting must be an annotation");
             Some(misplaced(text, &expected_field, setting, value).with_key(name))
@@ -209,7 +202,7 @@ mod tests {
         );
         let fine = json!({
             "annotations": {"example.com/config": "x", "kubesup.example.com/team": "x", "kubesup.dev/config": "x", "note": "kubesup"},
-            "labels": {"kubesup.dev/patch": "true", "kubesup.dev/role": "leader", "kubesup.dev/supervised": "true", "app.kubernetes.io/name": "x"},
+            "labels": {"kubesup.dev/role": "leader", "kubesup.dev/supervised": "true", "app.kubernetes.io/name": "x"},
         });
         assert_eq!(pod(fine), []);
     }

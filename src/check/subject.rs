@@ -179,7 +179,7 @@ pub fn subjects(
 fn not_injected(pod: &Pod, workload: Option<&SourceObject>) -> Option<NotInjected> {
     let reason = inject::inject(&mut pod.clone()).err()?;
     let is_relevant = match reason {
-        NotInjected::InvalidPatch(_) => true,
+        NotInjected::InvalidDescription(_) => true,
         _ if runs_kubesup(pod) => false,
         NotInjected::Unlabeled => {
             let labels = workload.and_then(|object| object.value.pointer("/metadata/labels"));

@@ -6,6 +6,7 @@ mod container;
 mod failure;
 mod group_target;
 mod habitat;
+pub mod inject;
 mod inspect;
 mod install;
 pub mod leader;
@@ -30,6 +31,12 @@ use kubesup_settings::{keys, private};
 
 use crate::{ProcessEnv, StartError, inputs};
 
+/// The image that `kubesup inject` and the gate use by default. `make release` sets the variable to its image.
+const DEFAULT_IMAGE: &str = match option_env!("KUBESUP_RELEASE_IMAGE") {
+    Some(image) => image,
+    None => concat!("kubesup:", env!("CARGO_PKG_VERSION")),
+};
+
 /// A parsed command line.
 #[derive(Debug)]
 pub enum Invocation {
@@ -50,6 +57,8 @@ pub enum Command {
     Config(Box<config::arguments::Arguments>),
     /// Print the required RBAC manifests.
     Rbac(Box<rbac::arguments::Arguments>),
+    /// Add kubesup to the labeled workloads in manifests.
+    Inject(inject::Arguments),
     /// Validate the manifests.
     Check(Box<check::arguments::Arguments>),
     /// Show the leader or transfer leadership.
@@ -71,6 +80,7 @@ impl Command {
             Command::Config(arguments) => config::config(&arguments, &env).map(|()| 0),
             Command::Render(arguments) => render::render(&arguments, &env).map(|()| 0),
             Command::Check(arguments) => check::check(&arguments, &env),
+            Command::Inject(arguments) => inject::inject(&arguments).map(|()| 0),
             Command::Rbac(arguments) => block_on(rbac::rbac(*arguments, env)),
             Command::Leader(arguments) => block_on(leader::leader(*arguments, env)),
             Command::Rollout(arguments) => block_on(rollout::rollout(*arguments, env)),
@@ -107,6 +117,8 @@ enum Cli {
     Config(config::arguments::ConfigFlags),
     /// Copy the kubesup binary into a directory
     Install(install::InstallFlags),
+    /// Add kubesup to the labeled workloads in manifests, and print the result
+    Inject(inject::Arguments),
     /// Check manifests for errors
     Check(check::arguments::CheckFlags),
     /// Print the minimal RBAC manifests that each Pod needs
@@ -145,6 +157,7 @@ impl Cli {
                 Invocation::Client(Command::Render(Box::new(flags.into_arguments(matches)?)))
             }
             Cli::Config(flags) => Invocation::Client(flags.into_command(matches)),
+            Cli::Inject(arguments) => Invocation::Client(Command::Inject(arguments)),
             Cli::Install(flags) => Invocation::Install(flags.directory),
             Cli::Check(flags) => {
                 Invocation::Client(Command::Check(Box::new(flags.into_arguments(matches))))

@@ -60,10 +60,7 @@ impl Piped {
         }
         Ok(piped)
     }
-}
 
-#[cfg(any(test, feature = "test-support"))]
-impl Piped {
     /// Creates a value with the given content.
     pub fn of(name: &str, bytes: &[u8]) -> Piped {
         Piped([(PathBuf::from(name), Arc::from(bytes))].into())

@@ -1,11 +1,13 @@
-//! Predicts what the admission policies in `manifests/install/inject-policy.yaml` do to a labeled Pod.
+//! Applies the rules of the admission policies in `manifests/install/inject-policy.yaml` to a labeled Pod.
 //!
-//! The prediction covers the command, the description of the container and the annotations, which determine kubesup's
-//! settings. It omits the volumes, the capability and the Pod's address, which only a kubelet needs.
+//! [`inject`] changes only the command and the description of the container, which determine kubesup's settings.
+//! [`filter`] also adds what a kubelet needs, for `kubesup inject`.
 
 mod annotations;
 mod checksum;
+pub mod filter;
 mod mounts;
+mod template;
 
 pub use annotations::{Reload, annotation, has_confirmation, setting};
 pub use checksum::{ConfigMapUse, Irreplaceable, TOKEN_PATH, check_replaceable, uses_secret};
@@ -49,25 +51,23 @@ pub enum NotInjected {
     /// The entrypoint cannot be split into words.
     #[error("invalid annotation {ENTRYPOINT}: {0}")]
     InvalidEntrypoint(kubesup_settings::command::CommandError),
-    /// The injection needs this volume name or path.
-    #[error(
-        "the Pod already uses the volume name or path {0}; rename it, or remove the label {LABEL}"
-    )]
+    /// The injection needs this name or path.
+    #[error("the Pod already uses the name or path {0}; rename it, or remove the label {LABEL}")]
     Conflict(String),
     /// The Pod requests another operating system.
     #[error("kubesup runs only on Linux; remove the label {LABEL}")]
     NotLinux,
-    /// A patch added the command, but its description of the container is invalid.
+    /// The container already runs kubesup, but its description is invalid.
     #[error("{0}")]
-    InvalidPatch(String),
+    InvalidDescription(String),
 }
 
 /// Injects kubesup, and returns the description of the original container.
 ///
-/// The Pod stays unchanged after an error, or if the policy or a patch has already injected kubesup.
+/// The Pod stays unchanged after an error, or if kubesup is already injected.
 pub fn inject(pod: &mut Pod) -> Result<Injection, NotInjected> {
     if let Some(description) = injected_container(pod).and_then(kubesup_state::pod::injection) {
-        return description.map_err(|error| NotInjected::InvalidPatch(error.to_string()));
+        return description.map_err(|error| NotInjected::InvalidDescription(error.to_string()));
     }
     let label = label(&pod.metadata).ok_or(NotInjected::Unlabeled)?;
     let spec = pod.spec.clone().unwrap_or_default();
@@ -107,7 +107,12 @@ pub fn inject(pod: &mut Pod) -> Result<Injection, NotInjected> {
         container.command = Some(command);
         container.env.get_or_insert_default().push(EnvVar {
             name: VARIABLE.to_owned(),
-            value: Some(serde_json::json!(injection).to_string()),
+            // The kubelet does not expand the escape for `$`.
+            value: Some(
+                serde_json::json!(injection)
+                    .to_string()
+                    .replace('$', r"\u0024"),
+            ),
             value_from: None,
         });
     }

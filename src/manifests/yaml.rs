@@ -4,7 +4,7 @@
 //! `tests/library/kubectl.rs` compares the results with those of kubectl.
 
 use std::borrow::Cow;
-use std::mem;
+use std::{mem, slice};
 
 use serde_json::{Map, Value};
 use serde_saphyr::{MergeKeyPolicy, MessageFormatter as _, Options, UserMessageFormatter};
@@ -51,6 +51,27 @@ impl SyntaxError {
             SyntaxError::Ambiguous { line, .. } => Some(*line),
             SyntaxError::Yaml(error) => error.location()?.line().try_into().ok(),
         }
+    }
+
+    /// Returns whether kubectl can read the input that kubesup rejects.
+    pub(super) fn is_tolerated_by_kubectl(&self) -> bool {
+        match self {
+            SyntaxError::Ambiguous { .. } => true,
+            SyntaxError::Yaml(error) => {
+                matches!(**error, serde_saphyr::Error::DuplicateMappingKey { .. })
+            }
+            SyntaxError::Encoding | SyntaxError::Merge => false,
+        }
+    }
+}
+
+/// Formats a value as a YAML document that kubectl reads as the same value.
+pub fn write(value: &Value) -> String {
+    let options = serde_saphyr::ser_options! { prefer_block_scalars: false };
+    match serde_saphyr::to_string_with_options(value, options) {
+        Ok(text) if read(text.as_bytes()).is_ok_and(|read| read == slice::from_ref(value)) => text,
+        // The library leaves a few strings unquoted that YAML 1.1 converts. JSON is YAML with every string in quotes.
+        _ => format!("{value:#}\n"),
     }
 }
 

@@ -89,7 +89,7 @@ fn number<const N: u32>() -> u32 {
 /// The reason why [`VARIABLE`] is invalid.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "invalid variable {VARIABLE}: {0}; correct the patch, or install the policy of this kubesup version"
+    "invalid variable {VARIABLE}: {0}; inject the original manifest again, or install the policy of this kubesup version"
 )]
 pub struct InvalidInjection(#[from] serde_yaml::Error);
 

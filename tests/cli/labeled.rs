@@ -1,6 +1,7 @@
 //! Tests the commands with a chart that has the injection label.
 
 mod check;
+mod inject;
 mod live;
 mod rbac;
 
@@ -27,8 +28,8 @@ fn canary() -> String {
     annotate(CHART, "kubesup.dev/rollout: canary")
 }
 
-/// Returns the chart as a patch for older clusters leaves it, except for the volumes.
-fn patched() -> String {
+/// Returns a chart whose container runs an injected kubesup without the label.
+fn unlabeled() -> String {
     let chart = edit(&canary(), ", kubesup.dev/inject: app", "");
     let container = "server:1
           command: [/bin/kubesup, run, --injected=/in, --, server]

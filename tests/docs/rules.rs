@@ -44,7 +44,8 @@ const NEEDS_PORT_FORWARD: &str = "port forwarding requires a kubelet; the group 
 const NEEDS_RELEASE: &str = "requires a release build; `make test-node` runs the command";
 
 /// The reason for skipping the commands that use `examples/chart`.
-const NEEDS_NODE: &str = "requires a kubelet; tests/node/readme.sh runs the command from its page";
+const NEEDS_NODE: &str =
+    "requires a kubelet; `make test-node-short` runs the command from its page";
 
 /// The command prefixes and their modes. The first matching row applies.
 const COMMANDS: &[(&str, Mode)] = &[
@@ -63,21 +64,15 @@ const COMMANDS: &[(&str, Mode)] = &[
     ("helm install web ", Mode::Skip(NEEDS_NODE)),
     ("helm upgrade web ", Mode::Skip(NEEDS_NODE)),
     ("helm upgrade --install web ", Mode::Skip(NEEDS_NODE)),
+    ("helm plugin install ", Mode::Skip(NEEDS_NODE)),
     (
-        "kubectl rollout undo deployment/web",
+        "kubectl delete \"$(kubectl get pods ",
         Mode::Skip(NEEDS_NODE),
     ),
-    (
-        "kubectl scale deployment/web --replicas=4",
-        Mode::Skip(NEEDS_NODE),
-    ),
-    (
-        "kubectl rollout status deployment/web",
-        Mode::Skip(NEEDS_NODE),
-    ),
+    ("kubectl wait deployment/web ", Mode::Skip(NEEDS_NODE)),
     ("kubectl exec deployment/web ", Mode::Skip(NEEDS_NODE)),
     (
-        "kubesup rollout status deployment/web ",
+        "kubesup rollout status deployment/web",
         Mode::Skip(NEEDS_NODE),
     ),
     ("kubesup rbac ", Mode::Cluster),
@@ -96,7 +91,7 @@ const COMMANDS: &[(&str, Mode)] = &[
         Mode::ClusterDry,
     ),
     ("kubectl apply -f examples/", Mode::Cluster),
-    ("kubectl apply -k examples/patched", Mode::Cluster),
+    ("kubectl patch configmap ", Mode::Cluster),
     ("kubectl apply -f app.yaml", Mode::Cluster),
     ("kubectl create serviceaccount ", Mode::Cluster),
     ("kubectl create configmap ", Mode::Cluster),
@@ -130,6 +125,13 @@ const COMMANDS: &[(&str, Mode)] = &[
         Mode::Skip("runs as part of the test suite"),
     ),
     ("cargo test", Mode::Skip("runs this test")),
+    ("docker tag ", Mode::Skip("requires Docker")),
+    ("docker push ", Mode::Skip("requires a registry")),
+    (
+        "kubectl apply -f manifests/install/inject-policy.yaml",
+        Mode::Skip("requires Kubernetes 1.36"),
+    ),
+    ("sed 's/kubesup-rollout/", Mode::ClusterDry),
     ("kind load ", Mode::Skip("requires kind")),
     ("skopeo copy ", Mode::Skip("requires a registry")),
     ("cosign ", Mode::Skip("requires a published release")),
@@ -180,6 +182,8 @@ const FILES: &[(&str, &str, BlockKind)] = &[
     ("text", "", BlockKind::Message),
     ("yaml", "podLabels:\n", BlockKind::OtherTool),
     ("yaml", "podAnnotations:\n  kubesup", BlockKind::OtherTool),
+    ("yaml", "  kubesup.dev/check: ", BlockKind::OtherTool),
+    ("yaml", "replacements:", BlockKind::OtherTool),
     ("yaml", "ignoreDifferences:", BlockKind::OtherTool),
     ("dockerfile", "", BlockKind::OtherTool),
 ];

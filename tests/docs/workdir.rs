@@ -27,7 +27,7 @@ mkdir examples manifests bin home
 cp -r "$1/examples/demo" examples/demo
 cp -r "$1"/examples/demo/{default.toml,hooks,config} "$1"/examples/injected/{nginx.conf,check} .
 ln -s "$1"/{Makefile,Cargo.toml,release,src} .
-cp -r "$1"/examples/{injected,patched,nginx,haproxy,redis,etcd,grafana} examples
+cp -r "$1"/examples/{injected,nginx,haproxy,redis,etcd,grafana} examples
 # The reader's manifests are the demo's, without the Service whose port there is once in a cluster.
 ln -s "$1"/manifests/* manifests
 cp "$1"/examples/demo/{config-map,rbac,rollout-state,stateful-set}.yaml manifests

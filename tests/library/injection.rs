@@ -1,8 +1,8 @@
 //! Tests `manifests/install/inject-policy.yaml` with server-side dry runs, and runs the command line that the policy
 //! produces.
 
+mod filter;
 mod mutation;
-mod patch;
 mod removal;
 mod warnings;
 
@@ -10,14 +10,13 @@ use std::process::Command;
 
 use k8s_openapi::api::core::v1::Pod;
 use kubesup_settings::injection::Injection;
-use serde::Deserialize as _;
 use serde_json::{Value, json};
 
 use crate::support::api_server::{ApiServer, minor_version};
 use crate::support::kubectl::{dry_run_create, in_namespace};
 use crate::support::namespace::Namespace;
 use crate::support::package::TestDir;
-use crate::support::{repository, wait_until};
+use crate::support::{repository, tools, wait_until};
 
 const POLICY: &str = "manifests/install/inject-policy.yaml";
 
@@ -33,6 +32,7 @@ impl Admission<'_> {
             warnings.contains("too large") || warnings.contains("control character");
         if object["kind"] == "Pod" && !exceeds_limit {
             assert_predicted(object, &admitted);
+            filter::assert_same_pod(self, object, &admitted);
         }
         if object["kind"] == "Deployment" {
             let template = object["spec"]["template"].clone();
@@ -160,11 +160,6 @@ fn canary(changes: &[(&str, Value)]) -> Value {
     pod(&[&[(ROLLOUT, json!("canary"))], changes].concat())
 }
 
-fn documents(text: &str) -> Vec<Value> {
-    let documents = serde_yaml::Deserializer::from_str(text).map(Value::deserialize);
-    documents.map(|object| object.expect("YAML")).collect()
-}
-
 const WORKLOADS: [&str; 3] = ["Deployment", "StatefulSet", "DaemonSet"];
 
 const LABEL: &str = "/metadata/labels kubesup.dev/inject";
@@ -196,7 +191,7 @@ fn injection(pod: &Value) -> Option<Injection> {
 
 /// Starts an API server that has `MutatingAdmissionPolicy`, and returns it with the policy for its version.
 ///
-/// `make test` uses the beta API. `make test-versions` applies the unchanged file.
+/// `make test` uses the beta API of Kubernetes 1.34. `make test-versions` applies the unchanged file.
 #[expect(clippy::disallowed_methods, reason = "no kubesup runs in this process")]
 fn server_and_policy() -> (ApiServer, String) {
     let path = repository().join(POLICY);
@@ -204,10 +199,18 @@ fn server_and_policy() -> (ApiServer, String) {
         let policy = std::fs::read_to_string(path).expect("the policy");
         return (ApiServer::start(), policy);
     }
-    let server = ApiServer::with_flags(&[
-        "--feature-gates=MutatingAdmissionPolicy=true,ImageVolume=true,ContainerRestartRules=true",
-        "--runtime-config=admissionregistration.k8s.io/v1beta1=true",
-    ]);
+    let executable = tools::install(if minor_version() < 34 {
+        "kube-apiserver@1.34"
+    } else {
+        "kube-apiserver"
+    });
+    let server = ApiServer::with_executable(
+        executable,
+        &[
+            "--feature-gates=MutatingAdmissionPolicy=true,ImageVolume=true,ContainerRestartRules=true",
+            "--runtime-config=admissionregistration.k8s.io/v1beta1=true",
+        ],
+    );
     let script = repository().join("tests/tools/kubernetes/beta-policy.sed");
     let adapted = Command::new("sed").arg("-f").args([script, path]).output();
     let policy = String::from_utf8(adapted.expect("sed").stdout).expect("text");
@@ -237,5 +240,5 @@ fn policy_injects_and_warns() {
     mutation::assert_all(&admission);
     warnings::assert_all(&admission);
     removal::assert_all(&admission);
-    patch::assert_all(&admission);
+    filter::assert_all(&admission);
 }

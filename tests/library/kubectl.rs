@@ -220,7 +220,7 @@ fn key(kind: &str, object: &Value) -> String {
 }
 
 /// The files for which kubesup intentionally differs from kubectl, with the error that kubectl reports.
-const EXCEPTIONS: [(&str, &str); 3] = [
+const EXCEPTIONS: [(&str, &str); 4] = [
     (
         "calico.yaml",
         "no matches for kind \"NetworkPolicy\" in version \"projectcalico.org/v3\"",
@@ -231,6 +231,8 @@ const EXCEPTIONS: [(&str, &str); 3] = [
     ),
     // kubectl silently uses the last duplicate key, but the API server rejects the same YAML.
     ("dup-data.yaml", ""),
+    // kubectl 1.32 rejects separators between JSON documents, and newer versions accept them.
+    ("json-stream-dashes.json", "invalid character '-'"),
 ];
 
 #[test]

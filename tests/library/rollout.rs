@@ -122,6 +122,7 @@ impl Group {
         let rule = |name: &str, verbs: &[&str]| json!({"apiGroups": [""], "resources": ["configmaps"], "resourceNames": [name], "verbs": verbs});
         self.namespace.role(minimal_rules(&[
             rule(CONFIG, &["list", "watch"]),
+            rule("demo-config-2", &["list", "watch"]),
             rule(STATE, verbs),
             json!({"apiGroups": ["apps"], "resources": ["deployments"], "resourceNames": ["demo"], "verbs": ["list", "watch"]}),
         ]));

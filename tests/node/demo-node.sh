@@ -1,15 +1,13 @@
 #!/usr/bin/env bash
-# Runs the README's example under load until it is interrupted. `make demo-node` calls this script on a node.
+# Runs the README's chart under load until it is interrupted. `make demo-node` calls this script on a node.
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/readme/example.sh"
 
 echo "The node is ready. Installing examples/chart with the README's values."
 prepare_node
 enter_directory "$NODE_WORK/demo" README.md
-for command in "${commands[@]:0:2}"; do
-  output=$(eval "$command" 2>&1) || fail "$command: $output"
-done
-block README.md yaml 2 >reload.yaml
+output=$(eval "${commands[0]}" 2>&1) || fail "${commands[0]}: $output"
+{ echo podAnnotations: && block README.md yaml 2; } >reload.yaml
 start_load default
 
 # readme.sh runs the indented lines.
@@ -22,19 +20,18 @@ Three nginx Pods are running. In another terminal, become root and connect to th
 
 Release a typo. The rolling update stalls, and Helm fails:
 
-  ${commands[2]%%  *}
+  ${commands[1]}
 
-Undo the update, and add a Pod. It starts, although the ConfigMap still contains the typo:
+Delete a Pod. Its replacement starts, although the ConfigMap still contains the typo:
 
-  ${commands[3]%%  *}
-  ${commands[4]%%  *}
-  ${commands[5]%%  *}
+  ${commands[2]}
+  ${commands[3]}
 
 Turn on reloads, and make a good edit. One Pod returns the new greeting first, and the others follow after 30 seconds:
 
-  helm upgrade web examples/chart -f values.yaml -f reload.yaml --wait
-  helm upgrade web examples/chart -f values.yaml -f reload.yaml --set greeting=Bonjour
-  kubesup rollout status deployment/web
+  ${reload_commands[0]} -f reload.yaml
+  ${reload_commands[0]} -f reload.yaml --set greeting=Bonjour
+  ${reload_commands[2]}
 
 Press Ctrl-C here to delete the cluster.
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Adds kubesup to the charts in tests/node/charts by changing only their values, and edits their configuration under load.
-# Covers what tests/node/compare does not: the label without a canary, file modes, certificates, the patch and exits.
+# Covers what tests/node/compare does not: the label without a canary, file modes, certificates and exits.
 # Each scenario has its own namespace, which enforces the restricted Pod Security Standard. Called by tests/node/run.sh.
 #
 #   tests/node/injection.sh [SCENARIO-PROGRAM...]
@@ -10,7 +10,7 @@
 #   tests/node/run.sh BINARIES tests/node/injection.sh label-httpd
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
-: "${KUBECTL:?}" "${HELM:?}" "${KUBECONFIG:?}" "${NODE_WORK:?}" "${NODE_KUBESUP:?}" "${NODE_RELEASE:?}"
+: "${KUBECTL:?}" "${HELM:?}" "${KUBECONFIG:?}" "${NODE_WORK:?}" "${NODE_KUBESUP:?}" "${NODE_POLICY:?set TEST_KUBERNETES to 1.34 or newest}"
 . "$here/injection/release.sh"
 
 # Prints the path, mode and digest of each file that the container's ConfigMap and Secret volumes provide.
@@ -99,18 +99,6 @@ test_label() {
   pass "removing the label and the annotations restores the original workload"
 }
 
-# Replaces a Pod while the ConfigMap contains a failed edit.
-replace_pod() { # POD
-  local new
-  k delete "$1" --timeout=120s >/dev/null
-  await_pods
-  await_serving good
-  ! grep -v ' 0$' <<<"$recorded" || fail "a container restarted"
-  new=$(k get pods --sort-by=.metadata.creationTimestamp -o name | tail -n 1)
-  [ "$(k logs "$new" | grep -c 'main process started')" = 1 ] || fail "$new did not start its program exactly once"
-  pass "a Pod that is created afterward starts with the stable files"
-}
-
 # With the canary, kubesup reads the ConfigMaps from the API server instead of the kubelet's volume.
 test_canary() {
   local files
@@ -139,37 +127,6 @@ test_canary() {
   await_rollout 1 check
   renew_certificate good "while an edit has failed"
   assert_same_containers
-}
-
-# Writes examples/patched to $dir with an edit, and with the names, the port and the image that these tests use.
-edit_example() { # EDIT [SED_COMMAND]
-  (cd "$root" && cp -r --parents examples/patched manifests/components/older-cluster-patch "$dir")
-  sed -i -E "s/\blb\b/app/; s/name: http, port: 80,/name: main, port: 8080,/; s/(image: haproxy):.*/\1:node/
-    s|^( *)kubesup.dev/rollout: .*|&\n\1kubesup.dev/stability-window: 5s|
-    s|(checksum/config: )[0-9a-f]+$|\1$1|; s/hello/edit-$1/; ${2:-}" "$dir"/examples/patched/{chart,kubesup/kustomization}.yaml
-}
-# Follows docs/how-to/patch-an-older-cluster.md. The Pods have no label, so the policy ignores them.
-test_patch() {
-  local example=$dir/examples/patched
-  edit_example first
-  PATH=${KUBECTL%/*}:$PATH "$NODE_KUBESUP" rbac -n "$namespace" -k "$example" | k apply -f - >/dev/null
-  k apply -k "$example" >/dev/null
-  start_load
-  await_rollout 0
-
-  edit_example good
-  k apply -k "$example" >/dev/null
-  await_rollout 0
-  await_serving good
-  edit_example typo s/maxconn/maxcon/
-  k apply -k "$example" >/dev/null
-  await_rollout 1 check
-  await_serving good
-  assert_same_containers
-  assert_no_failures
-  pass "the kustomize patch rolls out a good edit in place, and stops a typo"
-
-  replace_pod "pod/${pods[0]}"
 }
 
 # Starts a labeled Pod that runs a shell script.
@@ -252,6 +209,9 @@ failed=
 if [ $# -gt 0 ]; then
   run_concurrently "$@"
 else
-  run_concurrently label-{haproxy,httpd,pgbouncer,prometheus} canary-{haproxy,prometheus} {patch,exit}-haproxy
+  "$here/readme/guide.sh" &
+  guide=$!
+  run_concurrently label-{haproxy,httpd,pgbouncer,prometheus} canary-{haproxy,prometheus} exit-haproxy
+  wait $guide || failed+=" guide"
 fi
 [ -z "$failed" ] || { echo "FAILED:$failed" >&2; exit 1; }

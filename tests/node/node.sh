@@ -105,14 +105,16 @@ await() { # DESCRIPTION SECONDS COMMAND...
   exit 1
 }
 
-# Before Kubernetes 1.36, the label needs beta features. NODE_POLICY is the release's policy for this node's version.
+# Before Kubernetes 1.36, the policy needs beta features. NODE_POLICY is the release's policy for this node's version. It
+# is unset before 1.34.
+minor=$("$NODE_ASSETS/kube-apiserver" --version | cut -d. -f2)
 gates=() apis=() adapt=(cat)
-if [ "$("$NODE_ASSETS/kube-apiserver" --version | cut -d. -f2)" -lt 36 ]; then
+if [ "$minor" -ge 34 ] && [ "$minor" -lt 36 ]; then
   gates=(--feature-gates=MutatingAdmissionPolicy=true,ImageVolume=true)
   apis=(--runtime-config=admissionregistration.k8s.io/v1beta1=true)
   adapt=(sed -f "$here/../tools/kubernetes/beta-policy.sed")
 fi
-if [ -n "${NODE_RELEASE:-}" ]; then
+if [ -n "${NODE_RELEASE:-}" ] && [ "$minor" -ge 34 ]; then
   export NODE_POLICY=$work/conf/install.yaml
   "${adapt[@]}" "$NODE_RELEASE/install.yaml" >"$NODE_POLICY"
 fi

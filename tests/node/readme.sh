@@ -1,97 +1,113 @@
 #!/usr/bin/env bash
 # Starts the demo cluster, and uses it from outside the node, as a reader does. Runs the commands that the demo prints,
-# the README's example and the guide for charts, and then presses Ctrl-C. Called by tests/node/run.sh.
+# the README and the pages for `kubesup inject` and the gate, and then presses Ctrl-C. The node has no injection policy.
+# Called by tests/node/run.sh.
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/readme/example.sh"
-
-expect() { # EXIT_STATUS COMMAND [PATTERN]
-  local status=0
-  timeout 180 bash -o pipefail -c "$2" >output 2>&1 || status=$?
-  [ $status = "$1" ] && grep -qE "${3:-}" output ||
-    fail "$2: expected status $1 and \"${3:-}\", but got status $status: $(cat output)"
-  ! grep -i warning: output | grep -vE "${3:-^$}" || fail "$2 printed an unexpected warning"
-}
 nginx_error='invalid return code "oops"'
-# Changes to a new directory and a new namespace, which enforces the restricted Pod Security Standard.
-enter_page() { # NAMESPACE PAGE
-  enter_directory "$work/$1" "$2"
-  cp "$KUBECONFIG" kubeconfig
-  KUBECONFIG=$PWD/kubeconfig
-  kubectl create namespace "$1"
-  kubectl label namespace "$1" pod-security.kubernetes.io/enforce=restricted
-  kubectl config set-context --current --namespace="$1"
-} >/dev/null
 
 assert_only_successes() {
-  [ "$(sort -u requests)" = "ok Hello" ] && [ "$(wc -l <requests)" -gt 20 ] ||
+  ! grep -q ^failed requests && [ "$(wc -l <requests)" -gt 20 ] ||
     fail "expected continuous, successful requests: $(uniq -c requests)"
 }
-
-test_step_1() {
+web_containers() { containers --selector=app=web; }
+assert_serving() { # GREETING
   local address addresses
-  enter_page step-1 README.md
-  start_load step-1
-  trap 'kill $load' EXIT
+  addresses=$(each_pod '{.status.podIP}' --selector=app=web)
+  [ "$(wc -w <<<"$addresses")" = 3 ] || fail "expected three Pods: $addresses"
+  for address in $addresses; do expect 0 "on-node curl -fsS $address:8080" "^$1$"; done
+}
+
+test_example() {
+  local command steps pids
+  enter_page example README.md node
+  # The demo does not claim to be restricted.
+  kubectl label namespace example pod-security.kubernetes.io/enforce- >/dev/null
+  mapfile -t steps < <(commands_of README.md 3)
+  expect 0 "${steps[0]}"
+  expect 0 "${steps[1]}"
+  bash -c "exec ${steps[3]}" >forwarding 2>&1 &
+  trap "kill $!" EXIT
+  command="on-node $(commands_of README.md 4)"
+  await "/services has the first greeting" 30 "$command | grep 'Hello from a ConfigMap'"
+  pids=$($command 2>/dev/null | grep -oE '"pid":[0-9]+')
+  expect 0 "${steps[2]}"
+  await "/services has the new greeting" 90 "$command | grep '\"greeting\":\"Bonjour\"'"
+  [ "$($command 2>/dev/null | grep -oE '"pid":[0-9]+')" = "$pids" ] || fail "the program restarted"
+  pass "the README's example serves the edit at /services, without a restart"
+}
+
+# Runs both steps of the README, and then lets Helm roll a typo back.
+check_helm() { # NAMESPACE ROLLBACK_FLAG
+  local before gate
+  start_load "$1"
+  trap 'kill $load 2>/dev/null || true' EXIT
   expect 0 "${commands[0]}"
-  expect 0 "${commands[1]}"
-  expect 1 "${commands[2]}" 'UPGRADE FAILED'
+  expect 1 "${commands[1]}" 'UPGRADE FAILED'
+  expect 0 "${commands[2]}"
   expect 0 "${commands[3]}"
-  expect 0 "${commands[4]}"
   expect 0 "kubectl get configmap web -o yaml" 'return oops'
-  expect 0 "${commands[5]}"
-  await "only four Pods without restarts exist" 60 '[ "$(each_pod "{..restartCount}" | xargs)" = "0 0 0 0" ]'
-  addresses=$(each_pod '{.status.podIP}')
-  for address in $addresses; do expect 0 "on-node curl -fsS $address:8080" '^Hello$'; done
+  [ "$(each_pod '{.status.containerStatuses[0].ready}' | grep -c true)" = 3 ] || fail "the new Pod is not ready"
   assert_only_successes
-  pass "the README's typo fails the upgrade, and a new Pod starts. $(count_requests)"
-}
+  pass "$1: the README's typo fails the upgrade, and a new Pod starts. $(count_requests)"
 
-test_step_2() {
-  local before
-  enter_page step-2 README.md
-  start_load step-2
-  trap 'kill $load' EXIT
-  expect 0 "${commands[0]}"
-  expect 0 "${commands[1]}"
-  add_reload_annotations README.md
+  block README.md yaml 2 >>values.yaml
   expect 0 "${reload_commands[0]}"
-  await "the old Pods are deleted" 60 '[ "$(containers | wc -l)" = 3 ]'
-  before=$(containers)
-  expect 0 "${reload_commands[1]}"
+  await "the old Pods are deleted" 60 '[ "$(web_containers | wc -l)" = 3 ]'
+  before=$(web_containers)
+  expect 1 "${reload_commands[1]}" 'hooks failed'
   expect 1 "${reload_commands[2]}" "$nginx_error"
-  [ "$(containers)" = "$before" ] || fail "the edit replaced a Pod or restarted a container"
+  pass "$1: with a reload, the gate fails the README's typo"
+
+  expect 1 "${reload_commands[0]} --set status=typo $2" 'has been rolled back'
+  expect 0 "kubectl get configmap web -o yaml" 'return 200'
+  expect 0 "kubectl logs job/web-kubesup" 'The edit to ConfigMap web failed'
+  gate=$(each_pod '{.metadata.name}' --selector=job-name)
+  expect 0 "${reload_commands[0]} --set greeting=Bonjour $2" &
+  await "the next gate runs" 90 'each_pod "{.metadata.name} {.status.phase}" --selector=job-name | grep -v "$gate" | grep Running'
+  kubectl delete pods --selector=job-name >/dev/null
+  wait $! || exit 1
+  assert_serving Bonjour
+  [ "$(web_containers)" = "$before" ] || fail "an edit replaced a Pod or restarted a container"
   assert_only_successes
-  pass "with a reload, the README's typo fails with nginx's error. $(count_requests)"
+  pass "$1: Helm rolls a typo back, and the next edit is served although the gate's Pod is deleted. $(count_requests)"
+
+  kill $load
+  expect 0 "${reload_commands[0]} --set replicaCount=0 $2"
+  expect 0 "helm uninstall web"
+  await "only the namespace's own objects exist" 90 \
+    '[ "$(kubectl get all,configmaps,roles,rolebindings -o name | xargs)" = "configmap/kube-root-ca.crt rolebinding.rbac.authorization.k8s.io/owner" ]'
+  pass "$1: a release without replicas succeeds, and helm uninstall leaves nothing"
 }
 
-# Runs the guide's sh blocks in order, and adds the second yaml block to the values at its position on the page.
-test_guide() {
-  local page=docs/how-to/add-kubesup-to-a-chart.md languages language step steps
-  local -A seen=([sh]=0 [yaml]=0)
-  enter_page guide $page
-  mapfile -t languages < <(sed -n -E 's/^ *```(sh|yaml)$/\1/p' "$root/$page")
-  for language in "${languages[@]}"; do
-    seen[$language]=$((${seen[$language]} + 1))
-    if [ "$language" = sh ]; then
-      mapfile -t steps < <(block $page sh "${seen[sh]}")
-      for step in "${steps[@]}"; do
-        expect 0 "$step"
-        [[ $step != "kubectl exec "*" status" ]] || { grep -q '^ *rollout' output && ! grep -q 'canary is off' output; } ||
-          fail "the status does not show the canary: $(cat output)"
-      done
-    elif [ "${seen[yaml]}" = 2 ]; then
-      add_reload_annotations $page
-    fi
-  done
-  [ "${seen[yaml]}" = 2 ] || fail "expected two yaml blocks in $page: the values of step 1, and the annotations of step 2"
-  expect 0 "kubectl exec deployment/web -- cat /proc/1/comm" '^kubesup$'
-  ! kubectl get deployment web -o 'jsonpath={.spec.template.metadata.annotations}' | grep -q '"checksum/config":' ||
-    fail "the guide does not remove the checksum"
-  pass "the guide adds the label and then the reload"
+test_helm_3() {
+  enter_page helm-3 README.md
+  check_helm helm-3 --atomic
+}
+
+test_helm_4() {
+  enter_page helm-4 README.md
+  mkdir bin
+  printf '#!/usr/bin/env bash\nexec on-node %q "$@"\n' "$NODE_HELM_4" >bin/helm
+  chmod +x bin/helm
+  PATH=$PWD/bin:$PATH
+  expect 0 "$(grep -o 'helm plugin install [^`]*' "$root/README.md")"
+  check_helm helm-4 --rollback-on-failure
+}
+
+test_pipe() {
+  local step steps
+  enter_page pipe README.md
+  mapfile -t steps < <(commands_of docs/how-to/inject-without-the-policy.md 1; commands_of docs/how-to/add-the-gate.md 1)
+  for step in "${steps[@]}"; do expect 0 "$step"; done
+  grep -q '^kind: Job' output || fail "the command prints no Job: $(cat output)"
+  assert_serving Hello
+  kubectl delete deployment web --wait=false >/dev/null
+  pass "kubesup inject works in a pipe"
 }
 
 test_demo() {
-  [ ${#printed[@]} = 9 ] || fail "expected nine commands: $(cat "$work/demo.log")"
+  [ ${#printed[@]} = 8 ] || fail "expected eight commands: $(cat "$work/demo.log")"
   expect 1 "${printed[2]}" 'UPGRADE FAILED'
   for command in "${printed[@]:3}"; do expect 0 "$command"; done
   await_success "the demo shows both greetings" grep 'Now: Bonjour/Hello$' "$work/demo.log"
@@ -114,7 +130,7 @@ eval "${printed[0]}; ${printed[1]}"
 pass "the demo starts"
 
 tests=()
-for name in step_1 step_2 guide demo; do
+for name in example helm_3 helm_4 pipe demo; do
   "test_$name" &
   tests+=($!)
 done

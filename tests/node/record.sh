@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the README's example on a real node, and draws the terminal session. Called by `make recording`.
+# Runs the README's first step on a real node, and draws the terminal session. Called by `make recording`.
 #
 #   tests/node/record.sh OUT.svg
 set -euo pipefail
@@ -7,20 +7,18 @@ set -euo pipefail
 out=$(realpath "$1")
 
 show() { # COMMAND
-  echo "\$ ${1%%  *}"
+  echo "\$ $1"
   eval "$1" 2>&1
 }
 prepare_node
 enter_directory "$NODE_WORK/recording" README.md
-for command in "${commands[@]:0:2}"; do eval "$command"; done
+eval "${commands[0]}"
 start_load default
 await_success "a request succeeds" grep ^ok requests
 {
-  ! show "${commands[2]}" || fail "the upgrade succeeded"
-  show "${commands[3]}"
-  show "${commands[4]}"
-  eval "${commands[5]}" >&2
-  await "the Pod with the typo is deleted" 60 '[ "$(containers | wc -l)" = 4 ]'
+  ! show "${commands[1]}" || fail "the upgrade succeeded"
+  show "${commands[2]}"
+  eval "${commands[3]}" >&2
   show "kubectl get pods --sort-by=.metadata.creationTimestamp"
   count_requests
 } | tee session

@@ -76,20 +76,20 @@ for applet in awk cat chmod chown grep id ln mkdir mv rm sleep start-stop-daemon
 export NODE_IMAGES="$images/kubesup.tar $images/kubesup-demo.tar $images/next.tar $images/orphans.tar"
 # Builds Helm and the images for tests/node/charts. A node cannot download them.
 prepare_charts() {
-  HELM=$("$root/tests/tools/install.py" helm)
-  export HELM
+  prepare_example
   # This image takes about as long to compress as the others together.
   "$here/rootfs.sh" prometheus SIGTERM /usr/bin/prometheus prometheus >"$images/prometheus" &
   haproxy=$("$here/rootfs.sh" haproxy SIGTERM /usr/sbin/haproxy haproxy)
   pgbouncer=$("$here/rootfs.sh" pgbouncer SIGTERM /usr/sbin/pgbouncer pgbouncer postgresql-client)
   httpd=$("$here/rootfs.sh" httpd SIGWINCH /usr/sbin/apache2 apache2-bin)
   wait $!
-  chart_images="$images/kubesup.tar $haproxy $pgbouncer $httpd $(cat "$images/prometheus")"
+  chart_images="$example_images $haproxy $pgbouncer $httpd $(cat "$images/prometheus")"
 }
 # Builds Helm and the image for examples/chart.
 prepare_example() {
   HELM=$("$root/tests/tools/install.py" helm)
-  export HELM
+  NODE_HELM_4=$("$root/tests/tools/install.py" helm@4)
+  export HELM NODE_HELM_4
   example_images="$images/kubesup.tar $("$here/rootfs.sh" nginx SIGQUIT /usr/sbin/nginx nginx)"
 }
 # Builds Helm and the images for tests/node/compare/programs.
@@ -113,7 +113,7 @@ if [ $# -gt 1 ]; then
     NODE_IMAGES=$comparison_images
   elif [[ $1 -ef $here/demo-node.sh || $1 -ef $here/record.sh || $1 -ef $here/readme.sh ]]; then
     prepare_example
-    NODE_IMAGES=$example_images
+    NODE_IMAGES="$example_images $images/kubesup-demo.tar"
   fi
   # readme.sh starts its own node.
   if [ "$1" -ef "$here/readme.sh" ]; then "$@"; else "$here/node.sh" "$@"; fi
@@ -146,7 +146,7 @@ assert_no_leaks "the unmodified image tests"
 
 echo "# the README's example and the demo cluster"
 prepare_example
-NODE_IMAGES=$example_images "$here/readme.sh"
+NODE_IMAGES="$example_images $images/kubesup-demo.tar" "$here/readme.sh"
 assert_no_leaks "the demo cluster"
 
 echo "# injection by label"

@@ -532,7 +532,7 @@ fn both_injection_components_set_kubesup_command() {
         );
         std::fs::write(component_dir.join("kustomization.yaml"), kustomization).expect("a file");
         let workloads = kinds.map(|kind| {
-            let workload = json!({
+            let mut workload = json!({
                 "apiVersion": "apps/v1", "kind": kind, "metadata": {"name": "web"},
                 "spec": {
                     "selector": {"matchLabels": {"a": "b"}},
@@ -545,6 +545,10 @@ fn both_injection_components_set_kubesup_command() {
                     },
                 },
             });
+            // Kubernetes 1.32 requires this field.
+            if kind == "StatefulSet" {
+                workload["spec"]["serviceName"] = json!("web");
+            }
             format!("---\n{workload}\n")
         });
         std::fs::write(component_dir.join("workloads.yaml"), workloads.concat()).expect("a file");

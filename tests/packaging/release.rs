@@ -35,7 +35,7 @@ fn document(dir: &TestDir, script: &str) -> Value {
 
 fn release() -> TestDir {
     let dir = TestDir::new();
-    dir.write("bin/kubesup", "#!/bin/sh\n")
+    dir.write("bin/kubesup", "#!/bin/sh\nprintf linux\n")
         .write("bin/examples/manual", "#!/bin/sh\nmkdir \"$1/man\"\n");
     shell(
         &dir,
@@ -44,15 +44,24 @@ fn release() -> TestDir {
     dir
 }
 
+fn release_with_macos() -> TestDir {
+    let dir = release();
+    // The file is not executable, like an artifact that the release workflow downloads.
+    dir.write("macos", "#!/bin/sh\nprintf darwin\n");
+    shell(&dir, "\"$1/release/darwin.sh\" macos out");
+    dir
+}
+
 #[test]
 #[ignore = "needs bash, tar and helm: run make test"]
 fn files_are_reproducible_and_name_configured_image() {
-    let dir = release();
+    let dir = release_with_macos();
     let checksums = shell(
         &dir,
         "cd out; sha256sum --quiet -c SHA256SUMS; cat SHA256SUMS",
     );
-    assert_eq!(checksums, shell(&release(), "cat out/SHA256SUMS"));
+    let repeated = release_with_macos();
+    assert_eq!(checksums, shell(&repeated, "cat out/SHA256SUMS"));
     for file in shell(&dir, "ls out | grep -v SHA256SUMS").lines() {
         assert!(checksums.contains(file), "{file}: {checksums}");
     }
@@ -81,15 +90,24 @@ fn files_are_reproducible_and_name_configured_image() {
     assert!(policy.contains(state_policy), "{policy}");
 
     let krew = document(&dir, "cat out/krew.yaml");
-    let text = |pointer: &str| {
-        let value = krew["spec"]["platforms"][0].pointer(pointer);
-        value.and_then(Value::as_str).expect(pointer)
-    };
-    let url = format!("https://code.example/kubesup/releases/download/v{VERSION}/");
-    let archive = text("/uri").strip_prefix(&url).expect("the release URL");
-    assert!(checksums.contains(&format!("{}  {archive}\n", text("/sha256"))));
-    let binary = text("/files/0/from");
-    shell(&dir, &format!("tar -xf out/{archive}; {binary}"));
+    let platforms = krew["spec"]["platforms"].as_array().expect("a list");
+    assert_eq!(platforms.len(), 2, "{krew}");
+    for (platform, os) in platforms.iter().zip(["darwin", "linux"]) {
+        let text = |pointer: &str| {
+            let value = platform.pointer(pointer);
+            value.and_then(Value::as_str).expect(pointer)
+        };
+        assert_eq!(text("/selector/matchLabels/os"), os);
+        assert_eq!(config["architecture"], text("/selector/matchLabels/arch"));
+        let url = format!("https://code.example/kubesup/releases/download/v{VERSION}/");
+        let archive = text("/uri").strip_prefix(&url).expect("the release URL");
+        assert!(checksums.contains(&format!("{}  {archive}\n", text("/sha256"))));
+        let binary = text("/files/0/from");
+        assert_eq!(shell(&dir, &format!("tar -xf out/{archive}; {binary}")), os);
+        let licenses = shell(&dir, &format!("ls {}", text("/files/2/from")));
+        assert!(licenses.contains("tokio-"), "{licenses}");
+        assert_eq!(licenses.contains("glibc"), os == "linux", "{licenses}");
+    }
 }
 
 #[test]

@@ -315,6 +315,17 @@ fn page_and_status_report_failed_canary_once() {
         }
         let page = browser.text("body");
         assert_eq!(page.matches("failed on").count(), 1, "{page}");
+        let banner = browser.text("#banner");
+        assert!(
+            banner.starts_with("READY") && !banner.contains('✗'),
+            "{banner}"
+        );
+        let green = "return [...document.querySelectorAll('#changes tr:has(.badge.is-good)')].map(row => row.innerText)";
+        let green = browser.run(green).to_string();
+        assert!(
+            green.contains("applied") && !green.contains("status 1"),
+            "{green}"
+        );
         assert_eq!(
             browser.run("return document.getElementById('banner').className"),
             "degraded"

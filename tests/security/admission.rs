@@ -17,7 +17,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use crate::support::account::token_of;
-use crate::support::api_server::{ApiServer, client_of};
+use crate::support::api_server::{ApiServer, client_of, minor_version};
 use crate::support::kubectl::in_namespace;
 use crate::support::namespace::Namespace;
 use crate::support::{block_on, wait_for};
@@ -211,12 +211,13 @@ fn pod_may_change_only_own_healthy_condition() {
         r#"{"status": {"podIP": "10.0.0.9", "podIPs": [{"ip": "10.0.0.9"}]}}"#,
         r#"{"status": {"phase": "Failed"}}"#,
         r#"{"status": {"message": "x"}}"#,
-        // A policy that listed the forbidden fields would miss newer fields.
-        r#"{"status": {"observedGeneration": 9}}"#,
     ];
-    // Kubernetes 1.34 has no `status.resources`, and drops the field before admission.
-    let version = block_on(shop.web.apiserver_version()).expect("the version");
-    if !version.git_version.starts_with("v1.34.") {
+    // A policy that listed the forbidden fields would miss newer fields. An older API server drops them before
+    // admission.
+    if minor_version() >= 34 {
+        patches.push(r#"{"status": {"observedGeneration": 9}}"#);
+    }
+    if minor_version() > 34 {
         patches.push(r#"{"status": {"resources": {"limits": {"memory": "1Gi"}}}}"#);
     }
     for patch in patches {

@@ -58,6 +58,7 @@ pub struct ApiServer {
     dir: PathBuf,
     /// Removes the directory on drop, if this process created it.
     _temp_dir: Option<TempDir>,
+    executable: PathBuf,
     /// Additional arguments of the API server.
     flags: Vec<String>,
     /// The ports stay reserved so that both servers can restart at the same addresses.
@@ -163,6 +164,7 @@ impl ApiServer {
         ApiServer {
             dir,
             _temp_dir: None,
+            executable: KUBE_APISERVER.clone(),
             flags: Vec::new(),
             port,
             etcd_port: Port::reserve(),
@@ -179,6 +181,11 @@ impl ApiServer {
 
     /// Starts a dedicated API server with additional arguments.
     pub fn with_flags(flags: &[&str]) -> ApiServer {
+        ApiServer::with_executable(KUBE_APISERVER.clone(), flags)
+    }
+
+    /// Starts a dedicated API server of another version.
+    pub fn with_executable(executable: PathBuf, flags: &[&str]) -> ApiServer {
         let temp_dir = tempfile::tempdir().expect("a directory");
         let dir = temp_dir.path().to_owned();
         let line = |user: User, group: &str| {
@@ -196,6 +203,7 @@ impl ApiServer {
         let server = ApiServer {
             dir,
             _temp_dir: Some(temp_dir),
+            executable,
             flags: flags.iter().map(ToString::to_string).collect(),
             port: Port::reserve(),
             etcd_port: Port::reserve(),
@@ -328,7 +336,7 @@ impl ApiServer {
         ];
         let log = dir.join("kube-apiserver.log");
         let arguments = [arguments.as_slice(), &self.flags].concat();
-        let started = Guarded::start(&KUBE_APISERVER, &arguments, &log);
+        let started = Guarded::start(&self.executable, &arguments, &log);
         *self.program.lock().expect("the lock is not poisoned") = Some(started);
         wait_for("the API server is ready", Duration::from_secs(60), || {
             let tail = || {

@@ -1,6 +1,6 @@
 {{- if .Values.injectPolicy }}
 {{- if semverCompare "< 1.36.0-0" .Capabilities.KubeVersion.Version }}
-{{- fail "injectPolicy: MutatingAdmissionPolicy requires Kubernetes 1.36: on an older cluster, use manifests/components/older-cluster-patch" }}
+{{- fail "injectPolicy: MutatingAdmissionPolicy requires Kubernetes 1.36: on an older cluster, use kubesup inject" }}
 {{- end }}
 {{- $policy := .Files.Get "files/install/inject-policy.yaml" }}
 {{- $selector := printf "namespaceSelector: %s" (toJson .Values.injectNamespaceSelector) }}

@@ -2,7 +2,7 @@
 
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
-use kubesup_check::{CheckInput, EffectiveSetting, Subject};
+use kubesup_check::{CheckInput, ResolvedPod, Subject};
 use kubesup_cluster::port_forward::{self, ClusterTarget, KubeconfigOptions};
 use kubesup_cluster::workload::{WorkloadObject, Workloads};
 use kubesup_cluster::{client, timeouts::Timeouts};
@@ -80,8 +80,8 @@ pub(super) fn template_pod(object: &WorkloadObject) -> Pod {
     pod
 }
 
-/// The unparsed settings in a Pod's manifest. Ignores the image and the caller's environment.
-pub(super) struct PodSettings(Vec<EffectiveSetting>);
+/// The settings in a Pod's manifest. Ignores the image and the caller's environment.
+pub(super) struct PodSettings(ResolvedPod);
 
 impl PodSettings {
     pub(super) fn of(pod: Pod) -> PodSettings {
@@ -96,11 +96,20 @@ impl PodSettings {
             layers: &layers,
             unknown_variables: &[],
         });
-        PodSettings(resolved.effective)
+        PodSettings(resolved)
+    }
+
+    /// Returns the settings, unless they are invalid.
+    pub(super) fn parsed(self) -> Option<Settings> {
+        self.0.settings
     }
 
     pub(super) fn get(&self, key: Key) -> Option<&str> {
-        let setting = self.0.iter().find(|setting| setting.key == key.name())?;
+        let setting = self
+            .0
+            .effective
+            .iter()
+            .find(|setting| setting.key == key.name())?;
         Some(&setting.value)
     }
 }

@@ -17,7 +17,7 @@ use serde_json::Value;
 
 use self::replicas::stateful_set_rule;
 use super::failure::print_error;
-use super::inspect::{Inspected, in_cluster, load_manifests, print};
+use super::inspect::{Inspected, LoadedManifests, in_cluster, load_manifests, print};
 use crate::commands::rbac::arguments::Arguments;
 use crate::{ProcessEnv, StartError};
 
@@ -26,9 +26,9 @@ const DEFAULT: &str = "default";
 
 /// The containers that use kubesup, and their related objects.
 #[derive(Default)]
-struct Input {
-    users: Vec<Inspected>,
-    objects: Objects,
+pub(super) struct Input {
+    pub(super) users: Vec<Inspected>,
+    pub(super) objects: Objects,
     /// The manifest of each user's workload, by the name of the user's object.
     workloads: BTreeMap<String, Value>,
     /// Whether the cluster or the caller determines the namespace of a manifest that has none.
@@ -40,8 +40,29 @@ pub async fn rbac(arguments: Arguments, process_env: ProcessEnv) -> Result<i32, 
     let input = if arguments.run.manifests.is_empty() {
         Box::pin(from_cluster(&arguments, &process_env)).await?
     } else {
-        from_manifests(&arguments, &process_env)?
+        let has_namespace = arguments.run.namespace.is_some()
+            || process_env.environment.contains_key("POD_NAMESPACE");
+        Input::of(load_manifests(&arguments.run, &process_env)?, has_namespace)?
     };
+    let documents = documents(&input, arguments.force, arguments.gate.as_deref())?;
+    for user in &input.users {
+        if !documents.is_empty() && injected::omits_namespace(user, &input) {
+            print_error(&format!(
+                "the manifest of {} has no namespace; apply the output in the namespace of the release",
+                injected::workload_name(user)
+            ));
+        }
+    }
+    print(&documents.join("---\n"))?;
+    Ok(0)
+}
+
+/// Returns the YAML documents, and prints warnings. `gate` is the image of the Jobs, if they are requested.
+pub(super) fn documents(
+    input: &Input,
+    force: bool,
+    gate: Option<&str>,
+) -> Result<Vec<String>, StartError> {
     let has_valid_user = input
         .users
         .iter()
@@ -59,7 +80,7 @@ pub async fn rbac(arguments: Arguments, process_env: ProcessEnv) -> Result<i32, 
             }
             None => problems.extend(user.problems()),
             Some(settings) if settings.injection.is_some() => {
-                match injected::documents(user, settings, &input, arguments.force) {
+                match injected::documents(user, settings, input, force) {
                     Ok(mut documents) => {
                         // Workloads that share a Service also share the rollout state.
                         documents.retain(|document| !additions.contains(document));
@@ -68,13 +89,23 @@ pub async fn rbac(arguments: Arguments, process_env: ProcessEnv) -> Result<i32, 
                     Err(line) => problems.extend([line]),
                 }
             }
-            Some(settings) => {
-                match rules(user, settings, &input.objects.config_maps, arguments.force) {
-                    Ok((subject, rules)) => grant(&mut granted, subject, rules),
-                    Err(line) => problems.extend([line]),
-                }
-            }
+            Some(settings) => match rules(user, settings, &input.objects.config_maps, force) {
+                Ok((subject, rules)) => grant(&mut granted, subject, rules),
+                Err(line) => problems.extend([line]),
+            },
         }
+    }
+    if let Some(image) = gate {
+        let jobs: Vec<_> = input
+            .users
+            .iter()
+            .filter_map(|user| gate_of(user, input, image))
+            .collect();
+        if jobs.is_empty() && problems.is_empty() {
+            problems.extend(["cannot generate the gate: no Deployment, StatefulSet or DaemonSet has a canary; set the \
+                              annotation kubesup.dev/rollout to canary"]);
+        }
+        additions.extend(jobs);
     }
     if !problems.is_empty() {
         return Err(StartError::Problems(problems.into_lines()));
@@ -82,33 +113,53 @@ pub async fn rbac(arguments: Arguments, process_env: ProcessEnv) -> Result<i32, 
     let manifests = granted
         .iter()
         .map(|(subject, rules)| rbac::manifest(rules, subject));
-    print(&manifests.chain(additions).collect::<Vec<_>>().join("---\n"))?;
-    Ok(0)
+    Ok(manifests.chain(additions).collect())
 }
 
-fn warn(text: &str) {
+/// Returns the Job that waits for the user's rollout, if the user is a workload with a canary.
+fn gate_of(user: &Inspected, input: &Input, image: &str) -> Option<String> {
+    user.resolved.settings.as_ref()?.rollout_state_name()?;
+    let owner = user.resolved.features.owner.as_ref()?;
+    let subject = Subject {
+        namespace: if injected::omits_namespace(user, input) {
+            String::new()
+        } else {
+            user.namespace.clone()
+        },
+        service_account: user.resolved.service_account.clone(),
+        service: owner.name.clone(),
+    };
+    let (kind, pod) = (format!("{:?}", owner.kind), user.subject.pod.spec.as_ref()?);
+    Some(rbac::gate(&kind, &owner.name, pod, &subject, image))
+}
+
+pub(super) fn warn(text: &str) {
     print_error(&format!("warning: {text}"));
 }
 
-fn from_manifests(arguments: &Arguments, process_env: &ProcessEnv) -> Result<Input, StartError> {
-    let loaded = load_manifests(&arguments.run, process_env)?;
-    if !loaded.errors.is_empty() {
-        let problems = Problems::of(loaded.errors);
-        return Err(StartError::Problems(problems.into_lines()));
+impl Input {
+    /// Returns the input from manifests, or their errors.
+    pub(super) fn of(
+        loaded: LoadedManifests,
+        has_default_namespace: bool,
+    ) -> Result<Input, StartError> {
+        if !loaded.errors.is_empty() {
+            let problems = Problems::of(loaded.errors);
+            return Err(StartError::Problems(problems.into_lines()));
+        }
+        let no_subject = |no_subject: Finding| StartError::Problems(vec![no_subject.summary()]);
+        let users = loaded.users.map_err(no_subject)?;
+        let workload = |user: &Inspected| {
+            let name = &user.subject.object;
+            Some((name.clone(), loaded.manifests.find(name)?.value.clone()))
+        };
+        Ok(Input {
+            workloads: users.iter().filter_map(workload).collect(),
+            users,
+            objects: loaded.objects,
+            has_default_namespace,
+        })
     }
-    let no_subject = |no_subject: Finding| StartError::Problems(vec![no_subject.summary()]);
-    let users = loaded.users.map_err(no_subject)?;
-    let workload = |user: &Inspected| {
-        let name = &user.subject.object;
-        Some((name.clone(), loaded.manifests.find(name)?.value.clone()))
-    };
-    Ok(Input {
-        workloads: users.iter().filter_map(workload).collect(),
-        users,
-        objects: loaded.objects,
-        has_default_namespace: arguments.run.namespace.is_some()
-            || process_env.environment.contains_key("POD_NAMESPACE"),
-    })
 }
 
 async fn from_cluster(

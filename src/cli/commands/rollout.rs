@@ -13,6 +13,7 @@ use std::time::Duration;
 use arguments::{Action, Arguments};
 use kubesup_cluster::rollout::ErrorKind;
 use kubesup_rollout::{CommandError, Patch, Phase, State};
+use kubesup_settings::printable;
 use progress::{POLL_INTERVAL, print_new};
 use report::{Owner, Report};
 use selected::SelectedGroup;
@@ -119,6 +120,7 @@ async fn poll(
     printed: &mut Vec<String>,
 ) -> Result<Report, Failure> {
     let mut silent: Option<(String, Instant)> = None;
+    let (started, mut has_progressed) = (Instant::now(), false);
     loop {
         let is_early = Instant::now() < earliest;
         match group.report().await {
@@ -131,6 +133,19 @@ async fn poll(
                 print_new(report.lines(), printed)?;
                 if let Some(problem) = report.fatal_problem() {
                     return Err(Failure::Query(problem.to_string()));
+                }
+                match report.exceeded_deadline() {
+                    // The condition can be left from an earlier release, because an edit does not restart the
+                    // deadline as a new checksum would. In that case, the deadline starts with this command.
+                    Some((deadline, message))
+                        if has_progressed || started.elapsed() >= deadline =>
+                    {
+                        return Err(Failure::Unsuccessful(
+                            printable::line(&message).into_owned(),
+                        ));
+                    }
+                    Some(_) => {}
+                    None => has_progressed = true,
                 }
                 let previous = silent.take();
                 if let Some(pod) = report.silent_pod() {

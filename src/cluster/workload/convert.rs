@@ -22,6 +22,8 @@ pub struct WorkloadObject {
     pub selector: String,
     /// An unnamed Pod with the current template.
     pub pod: Pod,
+    /// The progress deadline of a Deployment whose rolling update has exceeded it.
+    pub exceeded_deadline: Option<Duration>,
     /// The label selector of the Pods with another template, if the status does not prove that such a Pod exists.
     pub(super) outdated_pods: Option<String>,
 }
@@ -80,6 +82,7 @@ impl From<Fields> for WorkloadObject {
             workload,
             selector: selector.to_string(),
             pod,
+            exceeded_deadline: None,
             outdated_pods: None,
         }
     }
@@ -89,7 +92,11 @@ impl From<Deployment> for WorkloadObject {
     fn from(deployment: Deployment) -> WorkloadObject {
         let spec = deployment.spec.unwrap_or_default();
         let status = deployment.status.unwrap_or_default();
-        WorkloadObject::from(Fields {
+        let mut conditions = status.conditions.iter().flatten();
+        let is_exceeded = status.observed_generation >= deployment.metadata.generation
+            && conditions.any(|it| it.reason.as_deref() == Some("ProgressDeadlineExceeded"));
+        let deadline = u64::try_from(spec.progress_deadline_seconds.unwrap_or_default());
+        let object = WorkloadObject::from(Fields {
             kind: WorkloadKind::Deployment,
             metadata: deployment.metadata,
             selector: spec.selector,
@@ -105,7 +112,12 @@ impl From<Deployment> for WorkloadObject {
             } else {
                 Update::Progressing
             },
-        })
+        });
+        WorkloadObject {
+            exceeded_deadline: is_exceeded
+                .then(|| Duration::from_secs(deadline.unwrap_or_default())),
+            ..object
+        }
     }
 }
 

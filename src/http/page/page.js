@@ -254,15 +254,19 @@ function reasonsSection([checks, rejections, phase, pid, startedAt, health, rest
   const failed = checks.map(check => ({...check, reasons: check.reasons.filter(reason => !rejections.includes(reason))}))
     .filter(check => check.reasons.length > 0);
   failed.sort((a, b) => b.required - a.required);
+  // A cross means that the Pod is not ready, so a failed informational check gets none.
+  const listed = checks.filter(check => check.ok || check.required);
+  const explainedAbove = checks.some(check => !listed.includes(check) && failed.every(({name}) => name !== check.name));
   return [
     el('p', null, PHASES[phase] ?? phase,
       pid && [' (', code(`pid ${pid}`), startedAt && [', started ', age(startedAt, ' ago')], ')'],
       `. Health is ${health}.`, restarts > 0 && ` Restarts: ${restarts}.`),
+    explainedAbove && el('p', {class: 'muted'}, 'The failure above does not affect readiness.'),
     failed.map(check => el('div', {class: 'problem'},
       el('p', {class: check.required ? 'is-bad' : 'is-warn'}, el('strong', null, CHECK_FAILURES[check.name] ?? check.name), !check.required && ' (does not affect readiness)'),
       el('div', null, lineList(`reasons-${check.name}`, check.reasons)))),
-    el('ul', {class: 'checks', 'aria-label': 'Readiness checks'}, checks.map(check =>
-      el('li', {class: check.ok ? 'is-good' : check.required ? 'is-bad' : 'is-warn'}, `${check.ok ? '✓' : '✗'} ${check.name}`))),
+    el('ul', {class: 'checks', 'aria-label': 'Readiness checks'}, listed.map(check =>
+      el('li', {class: check.ok ? 'is-good' : 'is-bad'}, `${check.ok ? '✓' : '✗'} ${check.name}`))),
   ];
 }
 
@@ -298,9 +302,18 @@ function changesSection([history, hasFailure]) {
     objects(change), change.revision && el('div', {class: 'muted'}, 'Revision ', code(change.revision)), changedFiles(change),
     change.result.errors.length > 0 && errors(change)],
     [change.hooks.every(run => run.hook !== change.action) && el('div', null, ACTIONS[change.action] ?? change.action), change.hooks.map((run, index) => hookRun(`hook-${change.id}-${index}`, run))],
-    change.health ? badge(HEALTH_STYLES[change.health] ?? 'warn', change.health)
-      : badge(RESULT_STYLES[change.result.state] ?? 'muted', change.result.state),
+    resultBadge(change),
   ]));
+}
+
+/** Shows the outcome of an entry. The API's state describes only the action, which can succeed after a failure. */
+function resultBadge({health, action, hooks, changed, result: {state}}) {
+  if (health) return badge(HEALTH_STYLES[health] ?? 'warn', health);
+  if (action === 'roll_back') return badge('bad', 'rolled back');
+  // The entry for an exit begins with the run that exited.
+  const followsFailure = !changed.length && hooks[0]?.hook === 'run' && hooks[0].exit_code;
+  if (followsFailure && state === 'applied') return badge('warn', action === 'restart' ? 'restarted' : 'exited');
+  return badge(RESULT_STYLES[state] ?? 'muted', state);
 }
 
 function leadershipChange({event, pod, term, reason}) {

@@ -19,7 +19,7 @@ pub(super) fn conflict<'a>(spec: &'a PodSpec, container: &'a Container) -> Optio
         .or_else(|| paths.find(|path| is_reserved_path(path)))
 }
 
-fn is_reserved_name(name: &str) -> bool {
+pub(super) fn is_reserved_name(name: &str) -> bool {
     ["kubesup", "kubesup-image", "kubesup-pod"].contains(&name)
         || name.starts_with("kubesup-source-")
 }

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::{CHART, annotate, assert_outcome, canary, edit, patched, run};
+use super::{CHART, annotate, assert_outcome, canary, edit, run, unlabeled};
 
 /// Returns the severity and the rule of each error and warning.
 fn problems(manifests: &str) -> Vec<String> {
@@ -56,7 +56,7 @@ fn correct_chart_has_no_findings() {
             "secret: {secretName: web}",
             "emptyDir: {}",
         ),
-        patched(),
+        unlabeled(),
     ] {
         let outcome = run(&["check", "--strict"], &with_rbac(&chart));
         assert_outcome(
@@ -130,7 +130,7 @@ fn each_mistake_has_one_finding() {
             "error configuration",
         ),
         (
-            edit(&patched(), "workload: web", "owner: web"),
+            edit(&unlabeled(), "workload: web", "owner: web"),
             "error not-injected",
         ),
         (

@@ -3,7 +3,7 @@
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 
-use super::{CHART, annotate, apply, assert_outcome, canary, cluster_flags, edit, patched, run};
+use super::{CHART, annotate, apply, assert_outcome, canary, cluster_flags, edit, run, unlabeled};
 use crate::support::api_server::ApiServer;
 use crate::support::kubectl::in_namespace;
 use crate::support::kubesup::{Outcome, command};
@@ -48,7 +48,7 @@ fn output_has_only_objects_that_chart_lacks() {
         OBJECTS
     );
     assert_eq!(with(&run(&["rbac"], &canary()).stdout), OBJECTS);
-    assert_eq!(printed_names(&patched()), OBJECTS);
+    assert_eq!(printed_names(&unlabeled()), OBJECTS);
     assert_eq!(
         with("{apiVersion: v1, kind: Service, metadata: {name: web-kubesup}}"),
         [OBJECTS[0], OBJECTS[1], STATE]
@@ -71,7 +71,7 @@ fn service_selects_only_stable_labels() {
             json!({"app": "web", "kubesup.dev/inject": "app"})
         );
     }
-    assert_eq!(selector(&patched()), json!({"app": "web"}));
+    assert_eq!(selector(&unlabeled()), json!({"app": "web"}));
 }
 
 #[test]

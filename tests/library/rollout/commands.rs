@@ -352,6 +352,86 @@ fn wait_needs_desired_pods_and_finished_update() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
+fn wait_succeeds_without_replicas() {
+    let group = Group::new();
+    group.deploy(0, json!({}));
+    group.serving([]);
+    let wait = || {
+        group.run_as(
+            User::Kubesup,
+            &[
+                "rollout",
+                "status",
+                "deploy/demo",
+                "--wait",
+                "--timeout=60s",
+            ],
+        )
+    };
+    assert_outcome(&wait(), 0, "the workload has no replicas");
+    group.store(record("old", "old", &[OLD; 3]));
+    group.edit("new");
+    assert_outcome(&wait(), 0, "the workload has no replicas");
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn wait_names_missing_permission_for_renamed_config_map() {
+    let group = Group::new();
+    group.store(record("old", "old", &[OLD; 3]));
+    group.deploy(3, json!({"kubesup.dev/config": "demo-config-3"}));
+    group.updated(1, 4);
+    let outcome = group.run(&["status", "--wait", "--timeout=60s"]);
+    assert_outcome(&outcome, 2, "resourceNames: [demo-config-3]");
+    // The release has replaced the name in the Role, but the previous Pods still use the previous name.
+    group.store(Record {
+        config_maps: vec!["demo-config-0".to_owned()],
+        ..record("old", "old", &[OLD; 3])
+    });
+    group.deploy(3, json!({"kubesup.dev/config": CONFIG}));
+    group.updated(1, 4);
+    assert_outcome(
+        &group.run(&["status"]),
+        0,
+        "waiting for the workload's rolling update",
+    );
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn wait_fails_after_progress_deadline() {
+    let group = Group::new();
+    group.store(record("old", "old", &[OLD; 3]));
+    let api = group.namespace.api::<Deployment>();
+    let exceed = |seconds: u32| {
+        let spec = kube::api::Patch::Merge(json!({"spec": {"progressDeadlineSeconds": seconds}}));
+        block_on(api.patch("demo", &PatchParams::default(), &spec)).expect("patched");
+        group.updated(1, 4);
+        let condition =
+            json!({"type": "Progressing", "status": "False", "reason": "ProgressDeadlineExceeded"});
+        let status = kube::api::Patch::Merge(json!({"status": {"conditions": [condition]}}));
+        block_on(api.patch_status("demo", &PatchParams::default(), &status)).expect("patched");
+    };
+    // The release may have fixed the ConfigMap, which leaves the condition as it is.
+    exceed(600);
+    let outcome = group.run(&["status", "--wait", "--timeout=4s"]);
+    assert_outcome(&outcome, 1, "did not finish");
+    assert_outcome(
+        &outcome,
+        1,
+        "warning: Deployment demo exceeded its progress deadline",
+    );
+    exceed(2);
+    let outcome = group.run(&["status", "--wait", "--timeout=60s"]);
+    assert_outcome(
+        &outcome,
+        1,
+        "kubesup: Deployment demo exceeded its progress deadline of 2s",
+    );
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
 fn status_does_not_claim_that_signal_was_confirmed() {
     let group = Group::new();
     group.deploy(3, json!({}));

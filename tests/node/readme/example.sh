@@ -1,4 +1,4 @@
-# Runs the README's example under load. Sourced by demo-node.sh, readme.sh and record.sh.
+# Runs the README's chart under load. Sourced by demo-node.sh, readme.sh, guide.sh and record.sh.
 # The functions use the current directory for their files, and the namespace of the current context.
 . "$(dirname "${BASH_SOURCE[0]}")/../lib.sh"
 
@@ -15,26 +15,46 @@ block() { # PAGE LANGUAGE NUMBER
     column { print substr($0, column) }
     $1 == fence && ++seen == number { column = index($0, fence) }' "$root/$1"
 }
-# The commands of step 1 create the Role, install the chart, release a typo, undo it, scale up and wait for the new Pod.
-mapfile -t commands < <(block README.md sh 1)
-# The commands of step 2 release the new annotations, release a typo and wait for the rollout.
-mapfile -t reload_commands < <(block README.md sh 2)
-[ ${#commands[@]} = 6 ] && [ ${#reload_commands[@]} = 3 ] ||
-  { echo "invalid example in README.md: expected six commands in the first sh block, and three in the second" >&2; exit 1; }
+# Prints one of a page's sh blocks with one command on each line, and without comments.
+commands_of() { block "$1" sh "$2" | sed -E ':join; /\\$/ { N; s/ *\\\n */ /; b join }; s/  +#.*//'; } # PAGE NUMBER
+# The commands of step 1 install the chart, release a typo, delete a Pod and wait for its replacement.
+mapfile -t commands < <(commands_of README.md 5)
+# The commands of step 2 release the new values, release a typo and show the error.
+mapfile -t reload_commands < <(commands_of README.md 6)
+[ ${#commands[@]} = 4 ] && [ ${#reload_commands[@]} = 3 ] ||
+  { echo "invalid example in README.md: expected four commands in the fifth sh block, and three in the sixth" >&2; exit 1; }
 
 # Changes to a new directory that has the examples and the page's values.yaml.
 enter_directory() { # DIRECTORY PAGE
   mkdir "$1"
   cd "$1"
-  ln -s "$root/examples" examples
+  ln -s "$root/examples" "$root/manifests" .
   block "$2" yaml 1 >values.yaml
 }
-# Appends the annotations in the page's second yaml block to values.yaml, which must end with its annotations.
-add_reload_annotations() { # PAGE
-  block "$1" yaml 2 | sed -n 's/^ *kubesup\.dev/  kubesup.dev/p' | grep . >>values.yaml || fail "$1 has no second block with annotations"
+# Changes to a new directory and a new namespace, which enforces the restricted Pod Security Standard. By default, the
+# user is only the administrator of that namespace.
+enter_page() { # NAMESPACE PAGE [USER]
+  enter_directory "$work/$1" "$2"
+  cp "$KUBECONFIG" kubeconfig
+  export KUBECONFIG=$PWD/kubeconfig HELM_DATA_HOME=$PWD/helm HELM_CACHE_HOME=$PWD/helm HELM_CONFIG_HOME=$PWD/helm
+  kubectl create namespace "$1"
+  kubectl label namespace "$1" pod-security.kubernetes.io/enforce=restricted
+  kubectl create serviceaccount "$1" --namespace=default
+  kubectl create rolebinding owner --namespace="$1" --clusterrole=admin --serviceaccount="default:$1"
+  kubectl config set-credentials owner --token="$(kubectl create token "$1" --namespace=default)"
+  kubectl config set-context --current --namespace="$1" --user="${3:-owner}"
+} >/dev/null
+
+# Runs a command, and writes its output to the file "output".
+expect() { # EXIT_STATUS COMMAND [PATTERN]
+  local status=0
+  timeout 330 bash -o pipefail -c "$2" >output 2>&1 || status=$?
+  [ $status = "$1" ] && grep -qE "${3:-}" output ||
+    fail "$2: expected status $1 and \"${3:-}\", but got status $status: $(cat output)"
+  ! grep -i warning: output | grep -vE "${3:-^$}" || fail "$2 printed an unexpected warning"
 }
 
-# Puts the clients in PATH, and installs the policy. Must run on the node.
+# Puts the clients in PATH, and provides the image of examples/chart. Must run on the node.
 prepare_node() {
   local bin=$NODE_WORK/bin client
   mkdir "$bin"
@@ -59,11 +79,6 @@ SCRIPT
   local -x CONTAINERD_SUPPRESS_DEPRECATION_WARNINGS=true
   image=$(ctr --namespace k8s.io images list --quiet | grep '/nginx:node$')
   ctr --namespace k8s.io images tag "$image" "${image%/*}/$(sed -n 's/^image: //p' "$root/examples/chart/values.yaml")" >/dev/null
-  kubectl apply -f "$NODE_POLICY" >/dev/null
-  await_success "the policy is active" policy_is_active
-}
-policy_is_active() {
-  kubectl run probe --image=probe --labels=kubesup.dev/inject=true --dry-run=server -o yaml --command -- true | grep -- --injected
 }
 
 has_endpoint() { on-node iptables-save -t nat | grep -- "\"$1/web:http\" .*-j DNAT"; } # NAMESPACE

@@ -49,7 +49,8 @@ pub(super) fn report(loaded: LoadedManifests) -> Report {
     Report::new(users.iter().map(checked).collect(), findings)
 }
 
-fn check_container(user: &Inspected, objects: &Objects) -> Vec<Finding> {
+/// Returns the findings for one container.
+pub(in crate::commands) fn check_container(user: &Inspected, objects: &Objects) -> Vec<Finding> {
     let mut findings = user.resolved.findings.clone();
     let (Some(settings), Some(pod_layer)) = (&user.resolved.settings, &user.resolved.pod_layer)
     else {

@@ -2,6 +2,7 @@
 
 use clap::{ArgMatches, Args};
 
+use crate::commands::DEFAULT_IMAGE;
 use crate::commands::run::InspectFlags;
 use crate::inputs;
 
@@ -12,6 +13,8 @@ pub struct Arguments {
     pub run: inputs::Arguments,
     /// `--force`: whether to grant permissions to the `default` service account.
     pub force: bool,
+    /// `--gate` and `--image`: the image of the Jobs that wait for the rollouts, or `None` for no Jobs.
+    pub gate: Option<String>,
 }
 
 const HELP: &str = "\
@@ -32,6 +35,12 @@ pub(in crate::commands) struct RbacFlags {
     /// rejects those Pods, or warns if they are labeled and need only the canary
     #[arg(long)]
     force: bool,
+    /// Also print a hook Job for each canary, which fails a Helm, Argo CD or Flux release if its edit fails
+    #[arg(long)]
+    gate: bool,
+    /// kubesup image for the Job
+    #[arg(long, requires = "gate", default_value = DEFAULT_IMAGE)]
+    image: String,
     #[command(flatten)]
     inspect: InspectFlags,
 }
@@ -41,6 +50,7 @@ impl RbacFlags {
         Arguments {
             run: self.inspect.into_arguments(matches),
             force: self.force,
+            gate: self.gate.then_some(self.image),
         }
     }
 }

@@ -38,22 +38,14 @@ pub(super) fn documents(
     let (mut subject, rules) = rules(user, settings, &input.objects.config_maps, allows_default)?;
     warn_about_account(user, input, &rules, force);
     let workload = input.workloads.get(object).unwrap_or_default();
-    let field = |pointer| workload.pointer(pointer).and_then(Value::as_str);
     // The default name would be the container's, which all releases of a chart share.
-    subject.service = match &user.resolved.features.owner {
-        Some(owner) => owner.name.clone(),
-        None => user.subject.pod.name_any(),
-    };
-    if !input.has_default_namespace && field("/metadata/namespace").is_none_or(str::is_empty) {
+    subject.service = workload_name(user);
+    if omits_namespace(user, input) {
         if rules.iter().any(|rule| rule.namespace.is_some()) {
             return Err(format!(
                 "cannot grant {object} access to another namespace: its own namespace is unknown; pass --namespace"
             ));
         }
-        print_error(&format!(
-            "the manifest of {} has no namespace; apply the output in the namespace of the release",
-            subject.service
-        ));
         subject.namespace.clear();
     }
     let mut documents = rbac::roles(&rules, &subject);
@@ -71,6 +63,29 @@ pub(super) fn documents(
         documents.push(rbac::rollout_state(&name, &subject.namespace));
     }
     Ok(documents)
+}
+
+/// Returns the name of the workload, or of a Pod without one.
+pub(super) fn workload_name(user: &Inspected) -> String {
+    match &user.resolved.features.owner {
+        Some(owner) => owner.name.clone(),
+        None => user.subject.pod.name_any(),
+    }
+}
+
+/// Returns whether the objects for an injected workload have no namespace, because the release determines it.
+pub(super) fn omits_namespace(user: &Inspected, input: &Input) -> bool {
+    let settings = user.resolved.settings.as_ref();
+    let workload = input
+        .workloads
+        .get(&user.subject.object)
+        .unwrap_or_default();
+    let namespace = workload
+        .pointer("/metadata/namespace")
+        .and_then(Value::as_str);
+    settings.is_some_and(|settings| settings.injection.is_some() && settings.uses_api_server())
+        && !input.has_default_namespace
+        && namespace.is_none_or(str::is_empty)
 }
 
 /// Returns the name of the peer Service, unless the Pod needs none or names its own.

@@ -1,9 +1,11 @@
 //! Formats the progress of a rollout. Other Pods write the state, so all text from it is escaped.
 
+use std::time::Duration;
+
 use kubesup_cluster::workload::WorkloadObject;
 use kubesup_rollout::{
     ConfigMapSnapshot, Group, MemberSummary, Outcome, Phase, Problem, RolloutError, Slot, Stage,
-    Summary, Wait,
+    Summary, Update, Wait,
 };
 use kubesup_settings::printable;
 use serde_json::{Value, json};
@@ -54,7 +56,31 @@ const NO_WORKLOAD: &str = "the members cannot read a Deployment, StatefulSet or 
 impl Report {
     /// Returns the phase of the latest revision.
     pub(super) fn phase(&self) -> Phase {
-        self.summary.phase_of(self.latest.revision())
+        match self.summary.phase_of(self.latest.revision()) {
+            Phase::Progressing if self.is_scaled_to_zero() => Phase::Complete,
+            phase => phase,
+        }
+    }
+
+    /// Returns whether the workload wants no Pods, so that there is nothing to wait for.
+    fn is_scaled_to_zero(&self) -> bool {
+        // The desired number of a DaemonSet is unknown until its controller has observed it.
+        self.owner
+            .object()
+            .is_some_and(|WorkloadObject { workload, .. }| {
+                workload.replicas == 0 && workload.update != Some(Update::Progressing)
+            })
+    }
+
+    /// Returns the progress deadline that the Deployment has exceeded, and the message about it.
+    pub(super) fn exceeded_deadline(&self) -> Option<(Duration, String)> {
+        let object = self.owner.object()?;
+        let deadline = object.exceeded_deadline?;
+        let message = format!(
+            "{} exceeded its progress deadline of {deadline:?}; check the log of its new Pods",
+            object.workload.reference
+        );
+        Some((deadline, message))
     }
 
     /// Returns the warnings and the progress, for `--wait`.
@@ -97,6 +123,9 @@ impl Report {
 
     /// Returns one line with the result of the latest revision, or with the next step.
     fn progress(&self) -> String {
+        if self.is_scaled_to_zero() && self.phase() == Phase::Complete {
+            return "the workload has no replicas, so no Pod can test an edit".to_owned();
+        }
         let Some(group) = &self.summary.group else {
             return Wait::Join.to_string();
         };
@@ -152,6 +181,7 @@ impl Report {
             }
             Owner::Known(_) | Owner::Unknown => {}
         }
+        warnings.extend(self.exceeded_deadline().map(|(_, message)| message));
         let group = self.summary.group.as_ref();
         if group.is_some_and(|group| group.workload.is_none()) {
             warnings.push(NO_WORKLOAD.to_owned());

@@ -7,9 +7,9 @@ use kubesup_cluster::port_forward::{self, Cluster};
 use kubesup_cluster::rollout::{ErrorKind, GroupRollout, RolloutError};
 use kubesup_cluster::workload::{self, Workloads};
 use kubesup_manifests::inject::injected_container;
-use kubesup_rollout::{Phase, Problem, SnapshotId, State, Summary, WorkloadRef};
+use kubesup_rollout::{ConfigMapSnapshot, Phase, Problem, SnapshotId, State, Summary, WorkloadRef};
 use kubesup_service::status_body::StatusBody;
-use kubesup_settings::{Settings, printable};
+use kubesup_settings::{ObjectKind, Settings, printable};
 use kubesup_state::rbac::{self, PodFeatures, ROLLOUT_WRITES};
 use serde::de::IgnoredAny;
 use tokio::time::{Instant, sleep, timeout};
@@ -20,7 +20,7 @@ use super::progress::{POLL_INTERVAL, print_new};
 use super::report::{Details, Owner, Report};
 use crate::ProcessEnv;
 use crate::commands::failure::Failure;
-use crate::commands::group_target::{self, GroupName, GroupTarget};
+use crate::commands::group_target::{self, GroupName, GroupTarget, PodSettings};
 use crate::commands::live;
 
 /// The time that a report waits for the response of a Pod.
@@ -126,9 +126,6 @@ impl<'a> SelectedGroup<'a> {
         let (state, _) = self.read().await?;
         let group = state.group.as_ref();
         let peers = self.rollout.read_peers().await?;
-        let names = group.map(|group| group.config_maps.as_slice());
-        let latest = self.rollout.read_config_maps(names.unwrap_or_default());
-        let latest = latest.await?;
         let recorded = group.and_then(|group| group.workload.as_ref());
         let owner = match recorded.or(self.arguments.workload.as_ref()) {
             None => Owner::Unknown,
@@ -139,6 +136,8 @@ impl<'a> SelectedGroup<'a> {
                 Err(error) => return Err(error),
             },
         };
+        let names = group.map(|group| group.config_maps.as_slice());
+        let latest = self.read_latest(names.unwrap_or_default(), &owner).await?;
         let workload = owner.object().map(|object| &object.workload);
         let mut summary = Summary::new(&state, &peers, workload);
         summary.problems.extend_from_slice(&self.problems);
@@ -151,6 +150,33 @@ impl<'a> SelectedGroup<'a> {
             canary: canary.map(|peer| peer.name.clone()),
             details: Details::default(),
         })
+    }
+
+    /// Reads the group's ConfigMaps. Fails if the Pod template names another ConfigMap that the caller cannot read.
+    ///
+    /// In the gate, the caller has the Pods' permissions, so the new Pods cannot read that ConfigMap either.
+    async fn read_latest(
+        &self,
+        names: &[String],
+        owner: &Owner,
+    ) -> Result<ConfigMapSnapshot, RolloutError> {
+        let settings = owner
+            .object()
+            .and_then(|object| PodSettings::of(group_target::template_pod(object)).parsed());
+        let of_template = settings.map(|settings| rbac::names(&settings, ObjectKind::ConfigMap));
+        let of_template = of_template.unwrap_or_default();
+        let latest = self.rollout.read_config_maps(names).await;
+        let is_forbidden = latest
+            .as_ref()
+            .is_err_and(|error| error.kind == ErrorKind::Rejected);
+        let is_same =
+            names.len() == of_template.len() && names.iter().all(|name| of_template.contains(name));
+        if is_same || of_template.is_empty() {
+            return latest;
+        }
+        let next = self.rollout.read_config_maps(&of_template).await?;
+        // A release can remove a ConfigMap from the Role while the previous Pods still name it.
+        if is_forbidden { Ok(next) } else { latest }
     }
 
     /// Adds the facts that are too expensive for each poll. Omits a fact that the caller cannot read.

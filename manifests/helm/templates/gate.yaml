@@ -1,0 +1,42 @@
+{{- if and .Values.gate (not .Values.injectPolicy) }}
+{{- if not .Values.components.rollout }}{{ fail "gate: the Job waits for a canary rollout: set components.rollout to true" }}{{ end }}
+{{- $workload := printf "%s-%s" .Release.Name .Values.workload.name }}
+# The Job that `kubesup rbac --gate` prints. It fails the release if the rollout of an edit fails.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ trunc 55 $workload | trimSuffix "-" }}-kubesup
+  annotations:
+    helm.sh/hook: post-install,post-upgrade
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+    kustomize.toolkit.fluxcd.io/force: enabled
+spec:
+  podFailurePolicy:
+    rules:
+      - {action: FailJob, onExitCodes: {operator: In, values: [1, 2, 3]}}
+  ttlSecondsAfterFinished: 86400
+  template:
+    spec:
+      restartPolicy: Never
+      terminationGracePeriodSeconds: 1
+      serviceAccountName: {{ default (printf "%s-kubesup" .Release.Name) (get (default dict .Values.workload.pod) "serviceAccountName") }}
+      automountServiceAccountToken: true
+      {{- with pick (default dict .Values.workload.pod) "imagePullSecrets" "nodeSelector" "tolerations" }}
+      {{- toYaml . | nindent 6 }}
+      {{- end }}
+      containers:
+        - name: gate
+          image: {{ .Values.kubesup.image }}
+          imagePullPolicy: IfNotPresent
+          args: [rollout, status, "{{ lower .Values.workload.kind }}/{{ $workload }}", --wait, --timeout=15m]
+          terminationMessagePolicy: FallbackToLogsOnError
+          resources:
+            requests: {cpu: 50m, memory: 64Mi}
+            limits: {cpu: 200m, memory: 128Mi}
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities: {drop: [ALL]}
+            readOnlyRootFilesystem: true
+            runAsNonRoot: true
+            seccompProfile: {type: RuntimeDefault}
+{{- end }}

@@ -1,0 +1,76 @@
+//! Generates the gate: a Job that fails a release if its ConfigMap edit fails.
+
+use k8s_openapi::api::core::v1::PodSpec;
+use kubesup_manifests::yaml;
+use kubesup_settings::injection::peer_service;
+use serde_json::{Value, json};
+
+use super::Subject;
+
+/// Returns the Job that waits for the rollout of a workload, as a YAML document.
+///
+/// `kind` and `name` identify the workload, and `pod` is the spec of its Pod template.
+pub fn gate(kind: &str, name: &str, pod: &PodSpec, subject: &Subject, image: &str) -> String {
+    let workload = format!("{}/{name}", kind.to_lowercase());
+    let mut job = json!({
+        "apiVersion": "batch/v1",
+        "kind": "Job",
+        "metadata": {
+            "name": peer_service(name),
+            "namespace": (!subject.namespace.is_empty()).then_some(&subject.namespace),
+            "annotations": {
+                // Argo CD treats a Helm hook as its own. An Argo CD annotation would disable the chart's other hooks.
+                "helm.sh/hook": "post-install,post-upgrade",
+                "helm.sh/hook-delete-policy": "before-hook-creation,hook-succeeded",
+                "kustomize.toolkit.fluxcd.io/force": "enabled",
+            },
+        },
+        "spec": {
+            // These statuses are results. After any other end, such as an eviction, a new Pod continues to wait.
+            "podFailurePolicy": {
+                "rules": [{"action": "FailJob", "onExitCodes": {"operator": "In", "values": [1, 2, 3]}}],
+            },
+            // Helm keeps a failed hook, even after an uninstallation. Its log explains the failure.
+            "ttlSecondsAfterFinished": 86400,
+            "template": {
+                "spec": {
+                    "restartPolicy": "Never",
+                    // As PID 1, the command ignores SIGTERM.
+                    "terminationGracePeriodSeconds": 1,
+                    "serviceAccountName": subject.service_account,
+                    "automountServiceAccountToken": true,
+                    "imagePullSecrets": pod.image_pull_secrets,
+                    "nodeSelector": pod.node_selector,
+                    "tolerations": pod.tolerations,
+                    "containers": [{
+                        "name": "gate",
+                        "image": image,
+                        "imagePullPolicy": "IfNotPresent",
+                        "args": ["rollout", "status", workload, "--wait", "--timeout=15m"],
+                        "terminationMessagePolicy": "FallbackToLogsOnError",
+                        "resources": {
+                            "requests": {"cpu": "50m", "memory": "64Mi"},
+                            "limits": {"cpu": "200m", "memory": "128Mi"},
+                        },
+                        "securityContext": {
+                            "allowPrivilegeEscalation": false,
+                            "capabilities": {"drop": ["ALL"]},
+                            "readOnlyRootFilesystem": true,
+                            "runAsNonRoot": true,
+                            "seccompProfile": {"type": "RuntimeDefault"},
+                        },
+                    }],
+                },
+            },
+        },
+    });
+    for pointer in ["/metadata", "/spec/template/spec"] {
+        if let Some(Value::Object(fields)) = job.pointer_mut(pointer) {
+            fields.retain(|_, value| !value.is_null());
+        }
+    }
+    format!(
+        "# Fails the release if the rollout of {workload} fails.\n{}",
+        yaml::write(&job)
+    )
+}

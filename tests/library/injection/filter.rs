@@ -1,0 +1,80 @@
+//! Compares the filter of `kubesup inject` with the policy.
+
+use kubesup_manifests::inject::filter::filter;
+use kubesup_manifests::{Files, Piped, yaml};
+use kubesup_settings::injection::VARIABLE;
+use serde_json::{Value, json};
+
+use super::{
+    Admission, CHECKSUM, CONFIRM, MOUNTS, REMOVE, WORKLOADS, assert_warns, canary, injection,
+    workload,
+};
+
+/// Asserts that the policies neither change nor warn about the filter's workloads.
+pub fn assert_all(admission: &Admission) {
+    let pod = canary(&[
+        (CHECKSUM, json!("1")),
+        (REMOVE, json!("checksum/config")),
+        (CONFIRM, json!("workers")),
+        (MOUNTS, json!([{"name": "config", "mountPath": "/etc/web"}])),
+    ]);
+    for kind in WORKLOADS {
+        let filtered = filtered(&workload(kind, &pod)).expect("a workload");
+        let metadata = &filtered["spec"]["template"]["metadata"];
+        assert_eq!(metadata["annotations"].get("checksum/config"), None);
+        let admitted = assert_warns(admission, &filtered, &[]);
+        for key in ["labels", "annotations"] {
+            assert_eq!(admitted["spec"]["template"]["metadata"][key], metadata[key]);
+        }
+    }
+}
+
+/// Asserts that the filter produces the Pod that the policy admitted, and that the policy then leaves it alone.
+pub fn assert_same_pod(admission: &Admission, original: &Value, admitted: &Value) {
+    // A Pod that is already injected has nothing to compare.
+    if injection(admitted).is_none() || injection(original).is_some() {
+        return;
+    }
+    let filtered = filtered(original).unwrap_or_else(|| panic!("the filter rejects {original}"));
+    let (filtered, _) = admission.admit_in(&admission.0.name, &filtered);
+    assert_eq!(injection(&filtered), injection(admitted), "{original}");
+    assert_eq!(
+        without_binary(&filtered["spec"]),
+        without_binary(&admitted["spec"]),
+        "{original}"
+    );
+}
+
+fn filtered(object: &Value) -> Option<Value> {
+    let files = Files {
+        paths: vec!["-".into()],
+        piped: Piped::of("-", object.to_string().as_bytes()),
+        ..Files::default()
+    };
+    let text = filter(&files, "kubesup").ok()?.text;
+    yaml::read(text.as_bytes()).expect("YAML").pop()
+}
+
+/// Removes the delivery of the binary, the text of the description and the token, whose name is random.
+fn without_binary(value: &Value) -> Value {
+    match value {
+        Value::Object(fields) => fields
+            .iter()
+            .map(|(name, field)| (name.clone(), without_binary(field)))
+            .filter(|(_, field)| *field != json!([]))
+            .collect(),
+        Value::Array(items) => {
+            let is_compared = |item: &&Value| {
+                let name = item["name"].as_str().unwrap_or_default();
+                !["kubesup-image", "kubesup-install", VARIABLE].contains(&name)
+                    && !name.starts_with("kube-api-access-")
+            };
+            items
+                .iter()
+                .filter(is_compared)
+                .map(without_binary)
+                .collect()
+        }
+        other => other.clone(),
+    }
+}
