@@ -128,6 +128,9 @@ pub fn subjects(
         if let Some(container) = injected_container(&pod) {
             return vec![subject(Some(container.name.clone()))];
         }
+        if !is_single && is_client(&pod) {
+            return Vec::new();
+        }
         // A chart's Jobs and test Pods often inherit the labels and annotations of its server.
         let is_inherited = has_server && is_task(&pod);
         if (is_inherited || has_opted_out(&pod))
@@ -195,6 +198,14 @@ fn not_injected(pod: &Pod, workload: Option<&SourceObject>) -> Option<NotInjecte
 /// Returns whether a container's command line starts kubesup, regardless of the Pod's metadata.
 fn runs_kubesup(pod: &Pod) -> bool {
     containers(pod).any(|container| Entrypoint::from_container(container, false).is_supervisor())
+}
+
+/// Returns whether the Pod runs only kubesup commands other than `run`, as the gate does.
+fn is_client(pod: &Pod) -> bool {
+    containers(pod).all(|container| {
+        let entrypoint = Entrypoint::from_container(container, false);
+        matches!(entrypoint, Entrypoint::Kubesup(_)) && !entrypoint.is_supervisor()
+    })
 }
 
 fn is_labeled_server(pod: &Pod) -> bool {

@@ -220,7 +220,7 @@ fn key(kind: &str, object: &Value) -> String {
 }
 
 /// The files for which kubesup intentionally differs from kubectl, with the error that kubectl reports.
-const EXCEPTIONS: [(&str, &str); 4] = [
+const EXCEPTIONS: [(&str, &str); 3] = [
     (
         "calico.yaml",
         "no matches for kind \"NetworkPolicy\" in version \"projectcalico.org/v3\"",
@@ -231,8 +231,6 @@ const EXCEPTIONS: [(&str, &str); 4] = [
     ),
     // kubectl silently uses the last duplicate key, but the API server rejects the same YAML.
     ("dup-data.yaml", ""),
-    // kubectl 1.32 rejects separators between JSON documents, and newer versions accept them.
-    ("json-stream-dashes.json", "invalid character '-'"),
 ];
 
 #[test]
@@ -271,6 +269,10 @@ fn each_file_matches_api_server_result() {
                     }
                 }
             }
+            // kubectl 1.32 rejects separators between JSON documents, and newer versions accept them.
+            Ok(_)
+                if name == "json-stream-dashes.json"
+                    && kubectl_error.contains("invalid character '-'") => {}
             // The server parsed the file, and only validation failed.
             Ok(_) if kubectl_error.contains(" is invalid: ") => {}
             read => {

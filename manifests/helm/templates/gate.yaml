@@ -31,8 +31,8 @@ spec:
           args: [rollout, status, "{{ lower .Values.workload.kind }}/{{ $workload }}", --wait, --timeout=15m]
           terminationMessagePolicy: FallbackToLogsOnError
           resources:
-            requests: {cpu: 50m, memory: 64Mi}
-            limits: {cpu: 200m, memory: 128Mi}
+            requests: {cpu: 50m, memory: 32Mi}
+            limits: {cpu: 200m, memory: 64Mi}
           securityContext:
             allowPrivilegeEscalation: false
             capabilities: {drop: [ALL]}

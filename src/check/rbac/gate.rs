@@ -49,8 +49,8 @@ pub fn gate(kind: &str, name: &str, pod: &PodSpec, subject: &Subject, image: &st
                         "args": ["rollout", "status", workload, "--wait", "--timeout=15m"],
                         "terminationMessagePolicy": "FallbackToLogsOnError",
                         "resources": {
-                            "requests": {"cpu": "50m", "memory": "64Mi"},
-                            "limits": {"cpu": "200m", "memory": "128Mi"},
+                            "requests": {"cpu": "50m", "memory": "32Mi"},
+                            "limits": {"cpu": "200m", "memory": "64Mi"},
                         },
                         "securityContext": {
                             "allowPrivilegeEscalation": false,

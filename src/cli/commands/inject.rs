@@ -80,13 +80,14 @@ pub fn inject(arguments: &Arguments) -> Result<(), StartError> {
         ));
         return print(&filtered.text);
     }
-    let mut output = String::new();
-    for document in additions(&filtered, arguments)? {
+    // The additions come last, because kubectl applies objects in order, and the input can define their namespace.
+    let additions = additions(&filtered, arguments)?;
+    let mut output = filtered.text;
+    for document in additions {
         // Writing to a String cannot fail.
         let _ = write!(output, "---\n{document}");
     }
-    // kubectl applies the objects in order, and the Pods should find theirs when they start.
-    print(&(output + &filtered.text))
+    print(&output)
 }
 
 /// Returns the documents of `kubesup rbac` that the input lacks, and prints the warnings of `kubesup check`.
@@ -121,15 +122,19 @@ fn additions(filtered: &Filtered, arguments: &Arguments) -> Result<Vec<String>, 
         .flat_map(super::inspect::Inspected::problems)
         .collect();
     if !problems.is_empty() {
-        return Err(StartError::Problems(problems));
+        let fix = "cannot inject kubesup, because the Pods would ignore these settings; fix or remove them";
+        return Err(StartError::Problems(
+            [problems, vec![fix.to_owned()]].concat(),
+        ));
     }
     let mut documents = rbac::documents(&input, arguments.force, None)?;
-    documents.retain(|document| !is_in(document, &filtered.others));
+    documents.retain(|document| !is_in(document, &filtered.others, arguments.namespace.as_deref()));
     for user in &input.users {
         for finding in check::manifests::check_container(user, &input.objects) {
-            // The check does not see the objects that are added, or those that the cluster already has.
-            let is_relevant =
-                finding.severity != Severity::Note && finding.rule != Rule::Dependency;
+            // The check does not see the objects that are added, or those that the cluster already has. `rbac` has
+            // already warned about the token.
+            let is_relevant = finding.severity != Severity::Note
+                && !matches!(finding.rule, Rule::Dependency | Rule::NoToken);
             if is_relevant || finding.key.as_deref() == Some(REMOVE_ANNOTATIONS) {
                 let parts = [vec![finding.summary()], finding.suggestion].concat();
                 warn(&parts.join("; "));
@@ -140,16 +145,16 @@ fn additions(filtered: &Filtered, arguments: &Arguments) -> Result<Vec<String>, 
 }
 
 /// Returns whether one of the objects has the kind, the name and the namespace of the document.
-fn is_in(document: &str, objects: &[Value]) -> bool {
-    let added = yaml::read(document.as_bytes()).unwrap_or_default();
-    let is_same = |added: &Value, object: &Value| {
-        let has_same = |pointer| added.pointer(pointer) == object.pointer(pointer);
-        let namespaces = [added, object].map(|it| it.pointer("/metadata/namespace"));
-        has_same("/kind")
-            && has_same("/metadata/name")
-            && (has_same("/metadata/namespace") || namespaces.contains(&None))
+fn is_in(document: &str, objects: &[Value], default_namespace: Option<&str>) -> bool {
+    let identity = |object: &Value| {
+        let text = |pointer| object.pointer(pointer).and_then(Value::as_str);
+        let namespace = text("/metadata/namespace").or(default_namespace);
+        [text("/kind"), text("/metadata/name"), namespace].map(|part| part.map(str::to_owned))
     };
-    added
-        .iter()
-        .any(|added| objects.iter().any(|object| is_same(added, object)))
+    let added = yaml::read(document.as_bytes()).unwrap_or_default();
+    added.iter().any(|added| {
+        objects
+            .iter()
+            .any(|object| identity(object) == identity(added))
+    })
 }

@@ -120,7 +120,7 @@ async fn poll(
     printed: &mut Vec<String>,
 ) -> Result<Report, Failure> {
     let mut silent: Option<(String, Instant)> = None;
-    let (started, mut has_progressed) = (Instant::now(), false);
+    let started = Instant::now();
     loop {
         let is_early = Instant::now() < earliest;
         match group.report().await {
@@ -134,18 +134,14 @@ async fn poll(
                 if let Some(problem) = report.fatal_problem() {
                     return Err(Failure::Query(problem.to_string()));
                 }
-                match report.exceeded_deadline() {
-                    // The condition can be left from an earlier release, because an edit does not restart the
-                    // deadline as a new checksum would. In that case, the deadline starts with this command.
-                    Some((deadline, message))
-                        if has_progressed || started.elapsed() >= deadline =>
-                    {
-                        return Err(Failure::Unsuccessful(
-                            printable::line(&message).into_owned(),
-                        ));
-                    }
-                    Some(_) => {}
-                    None => has_progressed = true,
+                // The condition can be left from an earlier release, because an edit does not restart the deadline
+                // as a new checksum would.
+                if let Some((deadline, message)) = report.exceeded_deadline()
+                    && started.elapsed() >= deadline
+                {
+                    return Err(Failure::Unsuccessful(
+                        printable::line(&message).into_owned(),
+                    ));
                 }
                 let previous = silent.take();
                 if let Some(pod) = report.silent_pod() {

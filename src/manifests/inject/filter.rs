@@ -35,6 +35,11 @@ pub enum Warning {
     /// This object runs to completion. A chart's Jobs often inherit the label of its server.
     #[error("{0} is unchanged, because it runs to completion")]
     Task(String),
+    /// This object passes the label to other objects, as the custom resource of an operator does.
+    #[error(
+        "{0} is unchanged, because it has no Pod template with containers; an operator's Pods need the injection policy"
+    )]
+    NoTemplate(String),
     /// The program of this object may be unable to open its port.
     #[error(
         "{0}: with kubesup and without allowPrivilegeEscalation, a non-root program cannot use a file capability to \
@@ -182,7 +187,8 @@ impl Filter<'_> {
 
     fn object(&mut self, object: &mut Value) {
         self.has_objects = true;
-        if let Some(Value::Array(items)) = object.get_mut("items") {
+        let is_list = text(object, "kind").is_some_and(|kind| kind.ends_with("List"));
+        if is_list && let Some(Value::Array(items)) = object.get_mut("items") {
             for item in items {
                 self.object(item);
             }
@@ -211,6 +217,9 @@ impl Filter<'_> {
         };
         let has_containers = |template: &&Value| template.pointer("/spec/containers").is_some();
         let Some(template) = object.pointer(pointer).filter(has_containers) else {
+            if object.get("spec").is_some_and(has_nested_label) {
+                self.result.warnings.push(Warning::NoTemplate(name));
+            }
             self.result.others.push(object.clone());
             return Ok(());
         };
@@ -296,6 +305,18 @@ fn label(object: &Value) -> Option<&Value> {
 
 fn is_labeled(object: &Value) -> bool {
     label(object).is_some_and(|value| !value.is_null() && value != "false")
+}
+
+/// Returns whether the label is in a map named `labels` or `podLabels`. A selector has another name.
+fn has_nested_label(value: &Value) -> bool {
+    match value {
+        Value::Array(items) => items.iter().any(has_nested_label),
+        Value::Object(fields) => fields.iter().any(|(name, value)| {
+            let is_labels = name == "labels" || name == "podLabels";
+            is_labels && value.get(LABEL).is_some_and(|it| it != "false") || has_nested_label(value)
+        }),
+        _ => false,
+    }
 }
 
 /// Returns a Pod that the workload creates from its template.

@@ -65,9 +65,14 @@ fn adds_objects_and_preserves_other_documents() {
         find(&output, "Role")["metadata"],
         json!({"name": "kubesup:web:web"})
     );
-    assert_eq!(find(&output, "Service")["metadata"]["name"], "web-kubesup");
+    let objects = objects(&output);
+    // The input may define the namespace of the additions, so they come last.
+    let names: Vec<_> = objects.iter().map(|it| &it["metadata"]["name"]).collect();
     let state = "kubesup.web-kubesup.default.rollout";
-    assert_eq!(find(&output, "ConfigMap")["metadata"]["name"], state);
+    assert_eq!(
+        names[names.len() - 4..],
+        ["kubesup:web:web", "kubesup:web:web", "web-kubesup", state]
+    );
     let pod = &find(&output, "Deployment")["spec"]["template"]["spec"];
     assert_eq!(
         pod["initContainers"][0]["image"],
@@ -122,6 +127,32 @@ fn checksum_stays_with_warning_if_reload_cannot_replace_it() {
         0,
         &["checksum/config: a", "stay, because the canary is off"],
     );
+}
+
+#[test]
+fn unrelated_objects_neither_fail_nor_replace_additions() {
+    let others = "---
+{apiVersion: v1, kind: Service, metadata: {name: web-kubesup, namespace: other}}
+---
+{apiVersion: example.com/v1, kind: Menu, metadata: {name: a}, items: [a]}
+---
+{apiVersion: example.com/v1, kind: Server, metadata: {name: a}, spec: {podMetadata: {labels: {kubesup.dev/inject: a}}}}
+";
+    let outcome = inject(&(canary() + others));
+    assert_outcome(
+        &outcome,
+        0,
+        &["clusterIP: None", "Server a is unchanged", others],
+    );
+}
+
+#[test]
+fn commands_do_not_treat_gate_as_supervisor() {
+    let chart = edit(&canary(), "      serviceAccountName: web\n", "");
+    let job = find(&run(&["rbac", "--gate"], &chart).stdout, "Job");
+    let outcome = run(&["rbac"], &format!("{chart}---\n{job}\n"));
+    assert_outcome(&outcome, 0, &[]);
+    assert_eq!(outcome.stdout, run(&["rbac"], &chart).stdout);
 }
 
 #[test]
@@ -190,8 +221,11 @@ fn init_container_fits_quota_and_root_pod() {
 
 #[test]
 fn invalid_input_names_object_and_prints_no_manifests() {
+    let workload = find(&canary(), "Deployment").to_string();
+    let namesakes = workload.clone() + &workload.replace("Deployment", "StatefulSet");
     let job = CHART.rsplit("---\n").next().expect("the test Pod");
     for (input, message) in [
+        (namesakes, "would have the same names; rename one workload"),
         (String::new(), "the input has no objects"),
         (
             "Error: no such chart\n".to_owned(),
@@ -270,10 +304,7 @@ fn charts_render_same_gate_as_command() {
         &["manifests/helm", own],
     ] {
         let rendered = helm(&[&["template", "web"], values].concat()).expect("the chart renders");
-        let outcome = run(
-            &["rbac", "--gate", "--pod", find_workload(&rendered)],
-            &rendered,
-        );
+        let outcome = run(&["rbac", "--gate"], &rendered);
         assert_outcome(&outcome, 0, &[]);
         let mut printed = find(&outcome.stdout, "Job");
         printed["metadata"]
@@ -326,14 +357,6 @@ fn flux_recipe_changes_job_with_each_edit() {
             find(&built.expect("the kustomization builds"), "Job")["spec"]["template"].take()
         });
         assert_ne!(templates[0], templates[1], "{source}");
-    }
-}
-
-fn find_workload(rendered: &str) -> &'static str {
-    if rendered.contains("name: web-main") {
-        "web-main"
-    } else {
-        "web"
     }
 }
 

@@ -33,6 +33,22 @@ pub(super) fn documents(
         ));
         return Ok(Vec::new());
     }
+    let is_namesake = |other: &&Inspected| {
+        other.subject.object != *object
+            && other.namespace == user.namespace
+            && workload_name(other) == workload_name(user)
+            && other
+                .resolved
+                .settings
+                .as_ref()
+                .is_some_and(Settings::uses_api_server)
+    };
+    if let Some(other) = input.users.iter().find(is_namesake) {
+        return Err(format!(
+            "cannot generate the objects for {object}: those for {} would have the same names; rename one workload",
+            other.subject.object
+        ));
+    }
     // Many charts cannot set a service account. The canary alone needs no access to Secrets.
     let allows_default = force || settings.needs_api_server().is_empty();
     let (mut subject, rules) = rules(user, settings, &input.objects.config_maps, allows_default)?;
