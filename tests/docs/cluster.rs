@@ -249,7 +249,8 @@ fn cluster_commands_succeed_in_documented_order() {
         [Cluster, ClusterDry, InPod, TargetExists, Entrypoint, Watch].contains(mode)
     };
     let mut known = known_commands();
-    known.retain(|(_, mode)| needs_cluster(mode));
+    // tests/node/readme.sh runs the README's example, whose node port the tutorial also uses.
+    known.retain(|(command, mode)| needs_cluster(mode) && command.file != "README.md");
     let files: BTreeSet<&str> = known.iter().map(|(command, _)| &*command.file).collect();
     let failed: Vec<String> = std::thread::scope(|threads| {
         let running = files.iter().map(|file| {

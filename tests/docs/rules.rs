@@ -43,7 +43,7 @@ const NEEDS_PORT_FORWARD: &str = "port forwarding requires a kubelet; the group 
 /// The reason for skipping the commands that install a release.
 const NEEDS_RELEASE: &str = "requires a release build; `make test-node` runs the command";
 
-/// The reason for skipping the commands that use `examples/chart`.
+/// The reason for skipping the commands of the README and those that use `examples/chart`.
 const NEEDS_NODE: &str =
     "requires a kubelet; `make test-node-short` runs the command from its page";
 
@@ -91,7 +91,7 @@ const COMMANDS: &[(&str, Mode)] = &[
         Mode::ClusterDry,
     ),
     ("kubectl apply -f examples/", Mode::Cluster),
-    ("kubectl patch configmap ", Mode::Cluster),
+    ("kubectl patch configmap ", Mode::Skip(NEEDS_NODE)),
     ("kubectl apply -f app.yaml", Mode::Cluster),
     ("kubectl create serviceaccount ", Mode::Cluster),
     ("kubectl create configmap ", Mode::Cluster),

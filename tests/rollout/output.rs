@@ -323,7 +323,7 @@ fn page_and_status_report_failed_canary_once() {
         let green = "return [...document.querySelectorAll('#changes tr:has(.badge.is-good)')].map(row => row.innerText)";
         let green = browser.run(green).to_string();
         assert!(
-            green.contains("applied") && !green.contains("status 1"),
+            green.contains("applied") && !green.contains("failed to start"),
             "{green}"
         );
         assert_eq!(
