@@ -35,7 +35,8 @@ pub fn assert_same_pod(admission: &Admission, original: &Value, admitted: &Value
     if injection(admitted).is_none() || injection(original).is_some() {
         return;
     }
-    let filtered = filtered(original).unwrap_or_else(|| panic!("the filter rejects {original}"));
+    let message = format!("the filter accepts {original}");
+    let filtered = filtered(original).expect(&message);
     let (filtered, _) = admission.admit_in(&admission.0.name, &filtered);
     assert_eq!(injection(&filtered), injection(admitted), "{original}");
     assert_eq!(
