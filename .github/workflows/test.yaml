@@ -51,4 +51,4 @@ jobs:
           path: ~/.cache/kubesup
           key: tools-${{ hashFiles('tests/tools/install.py') }}
       - run: rustup update stable
-      - run: make lint-release audit docs
+      - run: make lint-macos lint-release audit docs
