@@ -19,6 +19,7 @@ use kubesup_os::log;
 use kubesup_os::metrics::Metrics;
 use kubesup_os::process::{self, Processes, Signals};
 use kubesup_service::{DrainMode, ElectionMode, ServiceParams};
+use kubesup_settings::injection::POD_IP_VARIABLE;
 use kubesup_settings::{Settings, resolve};
 use kubesup_state::Store;
 use kubesup_supervisor::cache_dir::Cache;
@@ -97,7 +98,7 @@ async fn supervise(
 
     let mut tasks = Tasks::new(CancellationToken::new());
     let address_in = |name| variables.get(name).and_then(|ip| ip.parse().ok());
-    let injected_ip = address_in(source::POD_IP_VARIABLE);
+    let injected_ip = address_in(POD_IP_VARIABLE);
     let pod_ip = injected_ip.or(address_in("POD_IP"));
     let store = Store::new(source.identity(), layers).with_address(injected_ip);
     let metrics = Metrics::new();

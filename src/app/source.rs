@@ -8,7 +8,6 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use injected::Injected;
-pub(crate) use injected::POD_IP_VARIABLE;
 use kubesup_cli::inputs::{
     PackageSource, in_cluster, load_options, local_identity, merge_environment,
 };

@@ -200,7 +200,7 @@ fn select<'a>(
 fn command(container: &Container, metadata: &ObjectMeta) -> Result<Vec<String>, NotInjected> {
     let original = container.command.clone().unwrap_or_default();
     let mut command = vec![
-        "/kubesup-image/bin/kubesup".to_owned(),
+        format!("{}/kubesup", template::BINARY_DIRECTORY),
         "run".to_owned(),
         format!("{FLAG}=/kubesup-inject"),
         "--root=/kubesup".to_owned(),

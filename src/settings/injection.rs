@@ -15,6 +15,9 @@ use crate::{ObjectRef, ObjectSelector};
 /// Unlike an annotation, a variable is immutable, and `kubectl debug --copy-to` copies it.
 pub const VARIABLE: &str = "KUBESUP_INJECTION";
 
+/// The variable with the Pod's address, which a Downward API volume cannot provide.
+pub const POD_IP_VARIABLE: &str = "KUBESUP_POD_IP";
+
 /// The flag of `kubesup run` that the injection adds.
 pub const FLAG: &str = "--injected";
 

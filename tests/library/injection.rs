@@ -34,6 +34,11 @@ impl Admission<'_> {
             assert_predicted(object, &admitted);
             filter::assert_same_pod(self, object, &admitted);
         }
+        assert_eq!(
+            filter::warns_about_low_port(object),
+            warnings.contains("below 1024"),
+            "{object}"
+        );
         if object["kind"] == "Deployment" {
             let template = object["spec"]["template"].clone();
             let mut predicted = serde_json::from_value(template).expect("a template");

@@ -27,7 +27,6 @@ use tracing::{info, warn};
 
 use self::volumes::{Edits, Volumes};
 use super::{StartError, Tasks, serve_requests};
-pub(crate) use metadata::POD_IP_VARIABLE;
 
 /// The interval between attempts to join the rollout while the program waits for its first start.
 ///

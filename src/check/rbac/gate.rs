@@ -9,8 +9,9 @@ use super::Subject;
 
 /// Returns the Job that waits for the rollout of a workload, as a YAML document.
 ///
-/// `kind` and `name` identify the workload, and `pod` is the spec of its Pod template.
-pub fn gate(kind: &str, name: &str, pod: &PodSpec, subject: &Subject, image: &str) -> String {
+/// `subject.service` is the name of the workload, and `pod` is the spec of its Pod template.
+pub fn gate(kind: &str, pod: &PodSpec, subject: &Subject, image: &str) -> String {
+    let name = &subject.service;
     let workload = format!("{}/{name}", kind.to_lowercase());
     let mut job = json!({
         "apiVersion": "batch/v1",

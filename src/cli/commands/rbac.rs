@@ -130,7 +130,7 @@ fn gate_of(user: &Inspected, input: &Input, image: &str) -> Option<String> {
         service: owner.name.clone(),
     };
     let (kind, pod) = (format!("{:?}", owner.kind), user.subject.pod.spec.as_ref()?);
-    Some(rbac::gate(&kind, &owner.name, pod, &subject, image))
+    Some(rbac::gate(&kind, pod, &subject, image))
 }
 
 pub(super) fn warn(text: &str) {

@@ -1,14 +1,14 @@
 //! Edits an untyped Pod template, so that the fields of newer Kubernetes versions are preserved.
 
 use k8s_openapi::api::core::v1::{Container, PodSpec};
-use kubesup_settings::injection::Injection;
+use kubesup_settings::injection::{Injection, POD_IP_VARIABLE};
 use serde_json::{Map, Value, json};
 
 /// The name of the init container that supplies the binary.
 pub(super) const INIT_CONTAINER: &str = "kubesup-install";
 
 /// The directory of the binary, which is the same as with the policy's image volume.
-const BINARY_DIRECTORY: &str = "/kubesup-image/bin";
+pub(super) const BINARY_DIRECTORY: &str = "/kubesup-image/bin";
 
 /// The annotation that lists the volumes on disk that do not keep the cluster autoscaler from removing a node.
 const SAFE_TO_EVICT: &str = "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes";
@@ -79,7 +79,7 @@ fn edit_container(container: &mut Value, injected: &Container, injection: &Injec
     *field(container, "command") = json!(injected.command);
     list(container, "env").extend([
         json!(injected.env.iter().flatten().last()),
-        json!({"name": "KUBESUP_POD_IP", "valueFrom": {"fieldRef": {"fieldPath": "status.podIP"}}}),
+        json!({"name": POD_IP_VARIABLE, "valueFrom": {"fieldRef": {"fieldPath": "status.podIP"}}}),
     ]);
     let mounts = list(container, "volumeMounts");
     mounts.extend([

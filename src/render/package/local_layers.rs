@@ -29,7 +29,7 @@ pub struct LocalLayers {
 }
 
 impl LocalLayers {
-    /// Converts the result of reading `user.toml` at `path`. A missing file has no text.
+    /// Converts the result of reading `user.toml` at `path`. `Ok(None)` means that the file does not exist.
     pub fn user_toml(path: &Path, read: Result<Option<String>, impl Display>) -> UserToml {
         let origin = Location::File(path.display().to_string());
         match read {

@@ -1,6 +1,6 @@
 //! Compares the filter of `kubesup inject` with the policy.
 
-use kubesup_manifests::inject::filter::filter;
+use kubesup_manifests::inject::filter::{Filtered, Warning, filter};
 use kubesup_manifests::{Files, Piped, yaml};
 use kubesup_settings::injection::VARIABLE;
 use serde_json::{Value, json};
@@ -46,13 +46,23 @@ pub fn assert_same_pod(admission: &Admission, original: &Value, admitted: &Value
     );
 }
 
-fn filtered(object: &Value) -> Option<Value> {
+/// Returns whether the filter warns that the program may be unable to bind its port.
+pub fn warns_about_low_port(object: &Value) -> bool {
+    let warnings = run_filter(object).unwrap_or_default().warnings;
+    warnings.iter().any(|it| matches!(it, Warning::LowPort(_)))
+}
+
+fn run_filter(object: &Value) -> Option<Filtered> {
     let files = Files {
         paths: vec!["-".into()],
         piped: Piped::of("-", object.to_string().as_bytes()),
         ..Files::default()
     };
-    let text = filter(&files, "kubesup").ok()?.text;
+    filter(&files, "kubesup").ok()
+}
+
+fn filtered(object: &Value) -> Option<Value> {
+    let text = run_filter(object)?.text;
     yaml::read(text.as_bytes()).expect("YAML").pop()
 }
 

@@ -6,13 +6,11 @@ use std::{fs, io};
 
 use k8s_openapi::api::core::v1::{Container, EnvVar, Pod, PodSpec, PodStatus};
 use kube::core::ObjectMeta;
+use kubesup_settings::injection::POD_IP_VARIABLE;
 use kubesup_settings::injection::{FLAG, Injection, InvalidInjection, VARIABLE};
 use kubesup_state::PodIdentity;
 
 use crate::app::source::no_cluster;
-
-/// The variable with the Pod's address, which a Downward API volume cannot provide.
-pub(crate) const POD_IP_VARIABLE: &str = "KUBESUP_POD_IP";
 
 /// The reason why the Pod's metadata is unavailable.
 #[derive(Debug, thiserror::Error)]
