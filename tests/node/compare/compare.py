@@ -1,10 +1,12 @@
 #!/usr/bin/env python3
 """Runs each scenario of scenarios.py on the test node in three ways: plain, step 1 and step 2.
+Runs each scenario of bind_scenarios.py once, with requests to a Service and through two proxies that bind it.
 
     tests/node/run.sh BINARIES tests/node/compare/compare.py [OPTION...] [SCENARIO[:WAY]...]
 """
 
 import argparse
+import fnmatch
 import os
 import shlex
 import shutil
@@ -18,15 +20,21 @@ from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-import scenarios  # noqa: F401 (the import registers the scenarios)
+import bind_scenarios  # noqa: F401 (the import registers the scenarios)
+import scenarios  # noqa: F401
+from base_trial import TIMEOUT
+from bind_trial import BindTrial, Route
 from load import SOURCE_NETWORK
 from node import ApiServer
-from trial import SCENARIOS, TIMEOUT, Gate, Result, Trial, Way
+from trial import SCENARIOS, Gate, Result, Trial, Way
 
-Key = tuple[str, Way]
+# A trial to run. A bind scenario has no way, because its only trial measures every route.
+Selection = tuple[str, Way | None]
+# A row of the table.
+Key = tuple[str, Way | Route]
 
 
-def parse_arguments() -> tuple[list[Key], argparse.Namespace]:
+def parse_arguments() -> tuple[list[Selection], argparse.Namespace]:
     """Returns the selected trials and the options."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--jobs", type=int, default=10, metavar="N", help="trials to run at a time (default: 10)")
@@ -36,7 +44,7 @@ def parse_arguments() -> tuple[list[Key], argparse.Namespace]:
         "selectors",
         nargs="*",
         metavar="SCENARIO[:WAY]",
-        help="a scenario, and optionally plain, step-1 or step-2; omit the scenario to select all (default: all)",
+        help="a scenario or a pattern such as bind-*, and optionally plain, step-1 or step-2 (default: all)",
     )
     options = parser.parse_args()
     if options.jobs < 1:
@@ -47,11 +55,18 @@ def parse_arguments() -> tuple[list[Key], argparse.Namespace]:
     selected = []
     for selector in options.selectors or [""]:
         name, _, way = selector.partition(":")
-        if name and name not in SCENARIOS:
+        matches = [name] if name in SCENARIOS else fnmatch.filter(names, name or "*")
+        if not matches:
             parser.error(f"unknown scenario {name}; choose from: {', '.join(SCENARIOS)}")
         if way and way not in ways:
             parser.error(f"unknown way {way}; choose from: {', '.join(ways)}")
-        selected += [(each, Way(value)) for each in ([name] if name else names) for value in ([way] if way else ways)]
+        for match in matches:
+            if not SCENARIOS[match].is_bind:
+                selected += [(match, Way(value)) for value in ([way] if way else ways)]
+            elif not way:
+                selected.append((match, None))
+            elif name:
+                parser.error(f"cannot select a way of the bind scenario {match}; omit :{way}")
     if "NODE_POLICY" not in os.environ:
         parser.error("cannot find a test node; run make compare-node")
     return list(dict.fromkeys(selected)), options
@@ -80,30 +95,41 @@ def prepare_node() -> None:
         time.sleep(0.5)
 
 
-def run_trial(api: ApiServer, key: Key, log_directory: Path, keep: bool) -> Result:
-    """Runs a scenario in one way. An exception ends only this trial."""
-    name, way = key
+def run_trial(api: ApiServer, selection: Selection, log_directory: Path, keep: bool) -> dict[Key, Result]:
+    """Runs a trial, and returns its rows of the table. An exception ends only this trial."""
+    name, way = selection
     started = time.monotonic()
-    trial = Trial(api, name, way, log_directory / name / way.value)
+    if way:
+        trial = Trial(api, name, way, log_directory / name / way.value)
+        title, results = f"{name}:{way.value}", {(name, way): trial.result}
+    else:
+        trial = BindTrial(api, name, log_directory / name)
+        title, results = name, {(name, route): result for route, result in trial.results.items()}
     try:
         trial.run(SCENARIOS[name].steps, keep)
     except Exception as error:
         trial.log(traceback.format_exc())
-        trial.result.violations.append(f"the trial was aborted: {error!r}")
-    outcome = "; ".join(trial.result.violations) or "finished"
-    sys.stderr.write(f"{name}:{way.value} after {time.monotonic() - started:.0f} s: {outcome}\n")
-    return trial.result
+        for result in results.values():
+            result.violations.append(f"the trial was aborted: {error!r}")
+    outcome = "; ".join(dict.fromkeys(message for result in results.values() for message in result.violations))
+    sys.stderr.write(f"{title} after {time.monotonic() - started:.0f} s: {outcome or 'finished'}\n")
+    return results
 
 
-def find_violations(way: Way, result: Result, plain: Result | None) -> list[str]:
+def control_of(way: Way | Route) -> Way | Route:
+    """Returns the way or the route without kubesup."""
+    return Way.PLAIN if isinstance(way, Way) else Route.SERVICE
+
+
+def find_violations(way: Way | Route, result: Result, plain: Result | None) -> list[str]:
     """Returns the trial's own violations, and those of the conditions for all scenarios.
 
-    If plain was not selected, it is assumed to have no errors.
+    `plain` is the result of the control. If it was not selected, it is assumed to have no errors.
     """
     violations = list(result.violations)
     if result.program_restarts:
         violations.append("the program restarted inside its container")
-    if way is Way.PLAIN:
+    if way is control_of(way):
         return violations
 
     limit = (plain.failed_requests if plain else 0) + result.allowed_failures()
@@ -122,6 +148,7 @@ def describe(result: Result) -> dict[str, str]:
     if result.failed_during_outage:
         failures += f" (+{result.failed_during_outage})"
     served = Counter(response.edit or "error" for response in result.served)
+    has_times = result.release_seconds or result.gate_seconds
     return {
         "Failed requests": failures,
         "Pods serve": ", ".join(f"{count} {edit}" for edit, count in sorted(served.items())),
@@ -129,7 +156,7 @@ def describe(result: Result) -> dict[str, str]:
         "Restarts": f"{result.container_restarts} / {result.program_restarts}",
         "Helm": ", ".join("ok" if succeeded else "fails" for succeeded in result.helm_succeeded),
         "Gate": ", ".join("waits" if gate is Gate.WAITING else str(gate.value) for gate in result.gates),
-        "Helm + gate": f"{sum(result.release_seconds):.0f} + {result.gate_seconds:.0f} s",
+        "Helm + gate": f"{sum(result.release_seconds):.0f} + {result.gate_seconds:.0f} s" if has_times else "",
     }
 
 
@@ -148,14 +175,14 @@ def print_table(results: dict[Key, Result], violations: dict[Key, list[str]]) ->
         for subject, allowance in (("of errors", result.error_allowance), ("for Helm", result.time_allowance)):
             if allowance:
                 amount = f"{allowance.seconds:.0f} s more {subject}"
-                print(f"{name}:{way.value} allows {amount} than plain, because {allowance.reason}.")
+                print(f"{name}:{way.value} allows {amount} than {control_of(way).value}, because {allowance.reason}.")
 
 
 def report_failures(violations: dict[Key, list[str]], log_directory: Path) -> None:
     """Names the logs of each failed trial, and removes the logs of the scenarios that passed."""
     failed = {key: messages for key, messages in violations.items() if messages}
     for (name, way), messages in failed.items():
-        directory = log_directory / name / way.value
+        directory = log_directory / name / way.value if isinstance(way, Way) else log_directory / name
         print(f"\nFAILED: {name}:{way.value}: {'; '.join(messages)}\n  The timeline and the logs are in {directory}")
         # CI discards the directory.
         if os.environ.get("CI"):
@@ -165,7 +192,7 @@ def report_failures(violations: dict[Key, list[str]], log_directory: Path) -> No
         shutil.rmtree(log_directory / name)
     if not failed:
         log_directory.rmdir()
-    print(f"\n{len(violations) - len(failed)} of {len(violations)} trials pass", flush=True)
+    print(f"\n{len(violations) - len(failed)} of {len(violations)} results pass", flush=True)
 
 
 def keep_node() -> None:
@@ -186,19 +213,20 @@ def keep_node() -> None:
 
 
 def main() -> int:
-    keys, options = parse_arguments()
+    selections, options = parse_arguments()
     # The node deletes everything when this process exits, so Ctrl-C does not need to wait for the trials.
     signal.signal(signal.SIGINT, signal.SIG_DFL)
     prepare_node()
     api = ApiServer()
     log_directory = Path(tempfile.mkdtemp(prefix="kubesup-comparison-"))
-    print(f"Running {len(keys)} trials. Their timelines are in {log_directory}", file=sys.stderr)
+    print(f"Running {len(selections)} trials. Their timelines are in {log_directory}", file=sys.stderr)
     # The ways of a scenario are adjacent, so they see a similar load on the machine.
     with ThreadPoolExecutor(max_workers=options.jobs) as executor:
-        results = dict(zip(keys, executor.map(lambda key: run_trial(api, key, log_directory, options.keep), keys)))
+        trials = executor.map(lambda selection: run_trial(api, selection, log_directory, options.keep), selections)
+        results = {key: result for rows in trials for key, result in rows.items()}
 
     violations = {
-        (name, way): find_violations(way, result, results.get((name, Way.PLAIN)))
+        (name, way): find_violations(way, result, results.get((name, control_of(way))))
         for (name, way), result in results.items()
     }
     print_table(results, violations)

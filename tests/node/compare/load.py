@@ -40,15 +40,17 @@ class Response:
 
 
 class Client:
-    def __init__(self, request: Request) -> None:
+    def __init__(self, request: Request, port: int = PORT) -> None:
         self._request = request
+        self._server_port = port
         self._source = str(_source_addresses.pop())
         # An unanswered SYN stays in conntrack for two minutes. If the kernel chose its source port again, that request
         # would follow the old entry and fail, although every endpoint of the Service works.
         self._ports = itertools.cycle(range(20000, 65536))
 
     def connect(self, address: str, timeout: float = TIMEOUT) -> socket.socket:
-        return socket.create_connection((address, PORT), timeout, source_address=(self._source, next(self._ports)))
+        source = (self._source, next(self._ports))
+        return socket.create_connection((address, self._server_port), timeout, source)
 
     def request(self, address: str | None, timeout: float = TIMEOUT, request: Request | None = None) -> Response:
         """Sends the program's usual request, or another one."""

@@ -6,25 +6,20 @@ import itertools
 import json
 import os
 import re
-import signal
-import subprocess
 import time
 from collections import defaultdict
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TypeVar
 
+from base_trial import TIMEOUT, BaseTrial, Violation
 from load import REQUESTS_PER_SECOND, Client, Load, Response
-from node import ApiServer, Pod, PodWatch, Process
+from node import ApiServer, Pod, Process
 from programs import NGINX, Program, Request
 
 HERE = Path(__file__).resolve().parent
 CHART = str(HERE / "chart")
-T = TypeVar("T")
 
-# The seconds to wait for something that must happen. Only a failing trial waits that long.
-TIMEOUT = 150
 # The seconds to wait for something that must not happen, such as the success of a stalled update.
 STALL_TIMEOUT = 15
 # These settings only shorten the scenarios. The timeouts must allow for a busy machine.
@@ -56,15 +51,16 @@ class Gate(enum.Enum):
     WAITING = None
 
 
-class Violation(Exception):
-    """A condition does not hold. The trial ends."""
-
-
 @dataclass(frozen=True)
 class Scenario:
     name: str
-    steps: Callable[["Trial"], None]
+    steps: Callable
     is_short: bool
+
+    @property
+    def is_bind(self) -> bool:
+        """Whether the steps take a `BindTrial` instead of a `Trial`."""
+        return self.name.startswith("bind-")
 
 
 SCENARIOS: dict[str, Scenario] = {}
@@ -73,7 +69,7 @@ SCENARIOS: dict[str, Scenario] = {}
 def scenario(short: bool = False) -> Callable[[Callable], Callable]:
     """Registers a function as a scenario. `short` adds it to the subset that CI runs."""
 
-    def register(steps: Callable[["Trial"], None]) -> Callable:
+    def register(steps: Callable) -> Callable:
         name = steps.__name__.replace("_", "-")
         SCENARIOS[name] = Scenario(name, steps, short)
         return steps
@@ -110,29 +106,33 @@ class Result:
     time_allowance: Allowance | None = None
     violations: list[str] = field(default_factory=list)
 
+    def stop_and_count(self, load: Load) -> None:
+        if not load.is_running():
+            self.violations.append("the load generator stopped early")
+        load.stop()
+        self.requests = len(load.responses)
+        self.failed_requests = sum(not response.edit for response in load.responses)
+        self.failed_during_outage = sum(not response.edit for response in load.outage_responses)
+
     def allowed_failures(self) -> float:
         return self.error_allowance.seconds * REQUESTS_PER_SECOND if self.error_allowance else 0
 
 
-class Trial:
+class Trial(BaseTrial):
     def __init__(self, api: ApiServer, name: str, way: Way, directory: Path) -> None:
+        super().__init__(api, f"{name}-{way.value}", directory)
         self.way = way
-        self.namespace = f"{name}-{way.value}"
         self.result = Result()
         self.warnings = ""
         """The warnings of the latest Helm command."""
         self.original_pods: list[Pod] = []
         """The Pods of the first release."""
-        self._api = api
-        self._directory = directory
-        self._started = time.monotonic()
         self._file_numbers = itertools.count(1)
         self._program = NGINX
         self._values: dict = {}
         self._value_flags: list[str] = []
         self._edit = "first"
         self._checks: list[Request] = []
-        self._seen: dict[str, Pod] = {}
         self._once_ready: set[str] = set()
         self._main_processes: dict[str, set[Process]] = defaultdict(set)
         self._load: Load | None = None
@@ -141,11 +141,7 @@ class Trial:
 
     def run(self, steps: Callable[["Trial"], None], keep: bool) -> Result:
         """Runs the steps, and saves the state of the namespace. Unless `keep` is set, deletes the workload."""
-        self._directory.mkdir(parents=True)
-        self._delete_namespace()
-        labels = {"pod-security.kubernetes.io/enforce": "restricted"}
-        self._api.request("POST", "/api/v1/namespaces", {"metadata": {"name": self.namespace, "labels": labels}})
-        self._watch = PodWatch(self._api, self.namespace, self._record)
+        self._create_namespace(pod_security="restricted")
         with contextlib.closing(self._watch):
             try:
                 steps(self)
@@ -156,25 +152,15 @@ class Trial:
                 self._finish()
             # The comparison with plain comes later, so any failed request can turn out to be a violation.
             if self.result.violations or self.result.failed_requests or self.result.time_allowance:
-                self._save_state()
+                self._save_state(f"--container={self._program.container}")
         if not keep:
             # Deleting the namespace would cost the API server much more CPU time.
             self._api.request("DELETE", f"/api/v1/namespaces/{self.namespace}/services/app")
             self._api.request("DELETE", f"/apis/apps/v1/namespaces/{self.namespace}/{self.workload.replace('/', 's/')}")
         return self.result
 
-    def _delete_namespace(self) -> None:
-        """Removes the namespace of an earlier comparison on the same node."""
-        path = f"/api/v1/namespaces/{self.namespace}"
-        if self._api.request("DELETE", path):
-            self.wait_until("the previous namespace is deleted", lambda: not self._api.request("GET", path))
-
     def _record(self, pod: Pod) -> None:
-        previous = self._seen.get(pod.uid)
-        self._seen[pod.uid] = pod
-        state = (pod.is_ready, pod.restarts, pod.is_deleted)
-        if not previous or state != (previous.is_ready, previous.restarts, previous.is_deleted):
-            self.log(f"{pod.name}: ready={pod.is_ready} restarts={pod.restarts} deleted={pod.is_deleted}")
+        super()._record(pod)
         if pod.is_ready:
             self._once_ready.add(pod.uid)
         self._record_main_process(pod)
@@ -186,57 +172,14 @@ class Trial:
     def _finish(self) -> None:
         result = self.result
         if self._load:
-            if not self._load.is_running():
-                result.violations.append("the load generator stopped early")
-            self._load.stop()
-            result.requests = len(self._load.responses)
-            result.failed_requests = sum(not response.edit for response in self._load.responses)
-            result.failed_during_outage = sum(not response.edit for response in self._load.outage_responses)
+            result.stop_and_count(self._load)
             result.served = [self.request(pod) for pod in self.pods()]
         for pod in self.pods():
             self._record_main_process(pod)
         result.container_restarts = sum(self._seen[uid].restarts for uid in self._once_ready.copy())
         result.program_restarts = sum(max(len(main) - 1, 0) for main in self._main_processes.copy().values())
 
-    def _save_state(self) -> None:
-        commands = {
-            "pods.yaml": ["get", "pods", "--output=yaml"],
-            "config-maps.yaml": ["get", "configmaps", "--output=yaml"],
-            "events": ["get", "events", "--sort-by=.lastTimestamp"],
-        }
-        for pod in self._watch.pods():
-            commands[f"{pod.name}.log"] = ["logs", pod.name, "--timestamps", f"--container={self._program.container}"]
-            if pod.restarts:
-                commands[f"{pod.name}.previous.log"] = [*commands[f"{pod.name}.log"], "--previous"]
-        for name, arguments in commands.items():
-            with open(self._directory / name, "w") as file:
-                command = [os.environ["KUBECTL"], f"--namespace={self.namespace}", *arguments]
-                subprocess.run(command, stdout=file, stderr=subprocess.STDOUT)
-
-    def log(self, message: str) -> None:
-        with open(self._directory / "timeline", "a") as timeline:
-            timeline.write(f"{time.strftime('%T')} {time.monotonic() - self._started:6.1f} {message.rstrip()}\n")
-
     # Conditions
-
-    def expect(self, condition: object, description: str) -> None:
-        if not condition:
-            raise Violation(f"expected that {description}")
-
-    def wait_until(self, description: str, condition: Callable[[], T], seconds: float = TIMEOUT) -> T:
-        """Returns the first true value of the condition."""
-        self.log(f"waiting until {description}")
-        deadline = time.monotonic() + seconds
-        while not (value := condition()):
-            if time.monotonic() > deadline:
-                raise Violation(f"timed out after {seconds} s waiting until {description}")
-            time.sleep(0.5)
-        return value
-
-    def observe(self, seconds: float) -> None:
-        """Keeps measuring, to show that something does not happen."""
-        self.log(f"observing for {seconds} s")
-        time.sleep(seconds)
 
     def allow_errors(self, seconds: float, because: str) -> None:
         """Allows more failed requests than plain, in seconds of a complete outage."""
@@ -252,29 +195,6 @@ class Trial:
         self._load.is_outage = True
 
     # Commands
-
-    def _execute(self, command: list[str], timeout: float, stdin: str = "") -> tuple[int | None, str, str]:
-        """Returns the exit status, the output and the error output. The status is None after the timeout."""
-        self.log(f"$ {Path(command[0]).name} {' '.join(command[1:])}")
-        pipe = subprocess.PIPE
-        with subprocess.Popen(command, stdin=pipe, stdout=pipe, stderr=pipe, text=True, errors="replace") as process:
-            try:
-                output, errors = process.communicate(stdin, timeout)
-                return process.returncode, output, errors
-            except subprocess.TimeoutExpired:
-                process.kill()
-                return None, *process.communicate()
-
-    def _output_of(self, variable: str, *arguments: str, stdin: str = "") -> str:
-        """Runs the client that an environment variable names. The command must succeed."""
-        command = [os.environ[variable], *arguments, f"--namespace={self.namespace}"]
-        status, output, errors = self._execute(command, TIMEOUT, stdin)
-        if status != 0:
-            raise Violation(f"{Path(command[0]).name} {arguments[0]} failed: {errors}")
-        return output
-
-    def kubectl(self, *arguments: str, stdin: str = "") -> str:
-        return self._output_of("KUBECTL", *arguments, stdin=stdin)
 
     def helm(self, *arguments: str) -> bool:
         """Returns whether the command succeeds."""
@@ -433,10 +353,6 @@ class Trial:
         """Returns the Pods that have the template of the first release."""
         return [pod for pod in self.pods() if pod.template == self.original_pods[0].template]
 
-    def current(self, pod: Pod) -> Pod:
-        """Returns the latest state of a Pod."""
-        return self._seen[pod.uid]
-
     def was_ready(self, pod: Pod) -> bool:
         return pod.uid in self._once_ready
 
@@ -504,13 +420,6 @@ class Trial:
             return [new for new in self.pods() if new.uid not in known and new.template == pod.template]
 
         return self.wait_until(f"{pod.name} has a replacement", replacements)[0]
-
-    def kill_container(self, pod: Pod) -> None:
-        """Kills the main container, and waits until the kubelet has started another."""
-        pod = self.current(pod)
-        self.log(f"killing the container of {pod.name}")
-        os.kill(pod.processes()[0].pid, signal.SIGKILL)
-        self.wait_until(f"{pod.name} restarts", lambda: self.current(pod).restarts > pod.restarts)
 
     def expect_start(self, pod: Pod, edit: str | None, restarts: int = 0) -> None:
         """Expects that the Pod's new container serves an edit from its start, or fails if the edit is None."""
