@@ -4,6 +4,9 @@ updates:
     directory: /
     schedule:
       interval: weekly
+    ignore:
+      # Its version selects a backend. See Cargo.toml.
+      - dependency-name: idna_adapter
     groups:
       # These crates compile only with matching versions.
       kubernetes:

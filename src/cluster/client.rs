@@ -11,15 +11,19 @@ use std::path::{Path, PathBuf};
 use http::uri::Scheme;
 use http::{Request, Response, Uri};
 use hyper::body::Bytes;
+use hyper_util::client::legacy::{self, connect::HttpConnector};
+use hyper_util::rt::TokioExecutor;
 use kube::client::Body;
 use kube::client::ConfigExt as _;
 use kube::client::middleware::{AuthLayer, ExtraHeadersLayer};
+use kube::client::retry::RetryPolicy;
 use kube::config::{Kubeconfig, KubeconfigError};
 use kube::{Client, Config};
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 use tower::{BoxError, ServiceBuilder, service_fn};
 
+use super::resolver::Resolver;
 use super::small_file;
 use super::timeouts::Timeouts;
 use super::transport::Transport;
@@ -138,18 +142,33 @@ impl Access {
         &self.config.default_namespace
     }
 
-    /// Builds a standard kube client. Unlike a [`Connection`], this client uses HTTP/1.1 and supports protocol
-    /// upgrades.
+    /// Builds a client for commands. Unlike a [`Connection`], this client uses HTTP/1.1, supports protocol upgrades
+    /// and retries throttled requests. `Client::try_from` is similar, but resolves names with the C library.
     pub(super) fn plain(self) -> Result<Client, ClientError> {
-        let server = authority(&self.config);
+        let Access { config, origin } = self;
         // Fails only if a provider is already installed, and ring is the only provider in the binary.
         let _already_installed = rustls::crypto::ring::default_provider().install_default();
-        Client::try_from(self.config).map_err(|error| ClientError::Tls {
-            server,
-            origin: self.origin,
+        let failed = |error: kube::Error| ClientError::Tls {
+            server: authority(&config),
+            origin: origin.clone(),
             problem: error.to_string(),
             hint: "",
-        })
+        };
+        let mut tcp = HttpConnector::new_with_resolver(Resolver);
+        tcp.enforce_http(false);
+        tcp.set_connect_timeout(config.connect_timeout);
+        let auth = config.auth_layer().map_err(failed)?;
+        let https = config
+            .rustls_https_connector_with_connector(tcp)
+            .map_err(failed)?;
+        let service = ServiceBuilder::new()
+            .layer(config.base_uri_layer())
+            .retry(RetryPolicy::server_retry())
+            .option_layer(auth)
+            .layer(config.extra_headers_layer().map_err(failed)?)
+            .map_err(BoxError::from)
+            .service(legacy::Client::builder(TokioExecutor::new()).build::<_, Body>(https));
+        Ok(Client::new(service, config.default_namespace))
     }
 }
 

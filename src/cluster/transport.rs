@@ -67,7 +67,7 @@ impl Transport {
         server_name: Option<ServerName<'static>>,
         response_timeout: Duration,
     ) -> Transport {
-        let mut tcp = HttpConnector::new_with_resolver(Resolver::new());
+        let mut tcp = HttpConnector::new_with_resolver(Resolver);
         tcp.enforce_http(false);
         tcp.set_nodelay(true);
         tcp.set_connect_timeout(Some(CONNECT));

@@ -129,6 +129,9 @@ echo "# the demo, restricted"
 DEMO_RESTRICTED=yes "$here/node.sh" "$here/demo.sh"
 assert_no_leaks "the restricted demo tests"
 
+echo "# name resolution in an image with another C library"
+"$here/resolver.sh" "$binaries/kubesup"
+
 echo "# frozen volume"
 [ -e /dev/loop-control ] || { echo "cannot test a frozen volume: /dev/loop-control does not exist; run modprobe loop" >&2; exit 1; }
 unshare --mount "$here/frozen-volume.sh" "$binaries/kubesup"

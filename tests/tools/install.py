@@ -40,6 +40,8 @@ PACKAGES = {
     "helm@4": ("kubernetes-helm", "4.2.0"),
     # A compiler with the standard library for macOS.
     "rustc@macos": ("rust", "1.96.0", "rust-std-aarch64-apple-darwin"),
+    # A root file system with an older C library than any that can build kubesup.
+    "sysroot": (f"sysroot_linux-{os.uname().machine.removeprefix('x86_')}", "2.28"),
     "actionlint": ("actionlint", "1.7.12"),
     "cargo-deny": ("cargo-deny", "0.19.0"),
     "lychee": ("lychee", "0.23.0"),
@@ -127,7 +129,8 @@ def from_conda(program: str) -> Path | None:
         run([python, "-B", HERE / "conda.py", directory, cache() / "repodata", *specifications], NETWORK_FIX)
 
     try:
-        return cached(f"{package}-{version}-{machine}", create) / "bin" / program.partition("@")[0]
+        parent = f"{machine}-conda-linux-gnu" if program == "sysroot" else "bin"
+        return cached(f"{package}-{version}-{machine}", create) / parent / program.partition("@")[0]
     except InstallError as error:
         if error.status != NO_PACKAGE:
             raise
@@ -138,7 +141,7 @@ def from_conda(program: str) -> Path | None:
 def from_source(program: str) -> Path:
     """Compiles a program, and returns its path."""
     version = PACKAGES[program][1]
-    if program in ("helm@4", "rustc@macos"):
+    if program in ("helm@4", "rustc@macos", "sysroot"):
         raise InstallError("conda-forge has no package for this platform; use amd64 or arm64")
     if program == "actionlint":
 
