@@ -15,6 +15,7 @@
 
 mod budgets {
     pub mod baseline;
+    pub mod binds;
     pub mod comparison;
     pub mod edits;
     pub mod endpoints;
@@ -27,7 +28,9 @@ mod budgets {
 }
 
 use budgets::measure::Row;
-use budgets::{baseline, comparison, edits, endpoints, footprint, http, init, rollout, start};
+use budgets::{
+    baseline, binds, comparison, edits, endpoints, footprint, http, init, rollout, start,
+};
 use kubesup_e2e as support;
 
 /// A section of the table: its command-line name and the function that measures it.
@@ -39,15 +42,17 @@ fn main() {
     match args.as_slice() {
         // The baselines run as child processes of this program.
         ["bare-axum", body] => return baseline::axum(body),
-        ["bare-watch", rest @ ..] => return baseline::watch(rest),
+        ["bare-watch", rest @ ..] => return baseline::watch_config_map(rest),
+        ["bare-watch-slice", rest @ ..] => return baseline::watch_slice(rest),
         _ => {}
     }
     // `cargo bench -- NAME` measures only the named section.
     let filter = args.iter().find(|word| !word.starts_with('-'));
-    let parts: [Part; 8] = [
+    let parts: [Part; 9] = [
         ("footprint", footprint::measure),
         ("start", start::measure),
         ("edits", edits::measure),
+        ("binds", binds::measure),
         ("http", http::measure),
         ("endpoints", endpoints::measure),
         ("init", init::measure),

@@ -8,8 +8,10 @@ use std::process::{Child, Command, Stdio};
 use futures::StreamExt as _;
 use handlebars::Handlebars;
 use k8s_openapi::api::core::v1::ConfigMap;
+use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube::runtime::{WatchStreamExt as _, watcher};
 use kube::{Api, Client, Config, config::KubeConfigOptions, config::Kubeconfig};
+use serde_json::{Value, json};
 
 /// A running baseline process. Dropping the value kills the process.
 pub struct BaselineProcess(Child);
@@ -69,8 +71,34 @@ pub fn axum(body: &str) {
     });
 }
 
-/// Watches one ConfigMap, renders it and writes the file. The arguments are `KUBECONFIG NAMESPACE NAME FILE FIFO`.
-pub fn watch(arguments: &[&str]) {
+/// Renders one key of a ConfigMap after each change.
+pub fn watch_config_map(arguments: &[&str]) {
+    watch(
+        arguments,
+        "{{{cfg.number}}}",
+        |object: ConfigMap| json!({"cfg": object.data}),
+    );
+}
+
+/// Renders the addresses in an EndpointSlice after each change.
+pub fn watch_slice(arguments: &[&str]) {
+    let template = "{{#each ips}}server {{this}}:{{../ports.[0].port}};\n{{/each}}";
+    watch(arguments, template, |slice: EndpointSlice| {
+        let ips: Vec<_> = slice
+            .endpoints
+            .iter()
+            .map(|endpoint| &endpoint.addresses[0])
+            .collect();
+        json!({"ips": ips, "ports": slice.ports})
+    });
+}
+
+/// Watches one object, renders it and writes the file. The arguments are `KUBECONFIG NAMESPACE NAME FILE FIFO`.
+fn watch<K>(arguments: &[&str], template: &str, context: fn(K) -> Value)
+where
+    K: kube::Resource<Scope = k8s_openapi::NamespaceResourceScope, DynamicType = ()>,
+    K: Clone + std::fmt::Debug + serde::de::DeserializeOwned + Send + 'static,
+{
     let [kubeconfig, namespace, name, file, fifo] = arguments else {
         panic!("expected five arguments");
     };
@@ -80,7 +108,7 @@ pub fn watch(arguments: &[&str]) {
             Config::from_custom_kubeconfig(kubeconfig, &KubeConfigOptions::default()).await;
         let client = Client::try_from(config.expect("a configuration")).expect("a client");
         let selected = watcher::Config::default().fields(&format!("metadata.name={name}"));
-        let stream = watcher(Api::<ConfigMap>::namespaced(client, namespace), selected);
+        let stream = watcher(Api::<K>::namespaced(client, namespace), selected);
         let mut objects = Box::pin(stream.applied_objects());
         let handlebars = Handlebars::new();
         let mut fifo = fs::OpenOptions::new()
@@ -91,8 +119,7 @@ pub fn watch(arguments: &[&str]) {
         std::io::stdout().flush().expect("stdout");
         while let Some(object) = objects.next().await {
             let object = object.expect("an object");
-            let context = serde_json::json!({"cfg": object.data});
-            let text = handlebars.render_template("{{{cfg.number}}}", &context);
+            let text = handlebars.render_template(template, &context(object));
             let temp_file = format!("{file}.part");
             fs::write(&temp_file, text.expect("a string")).expect("a file");
             fs::rename(&temp_file, file).expect("a file");

@@ -122,6 +122,16 @@ fn wait_idle(kubesup: &Kubesup) {
 
 /// Creates or updates an EndpointSlice. `first_ready` sets the readiness of its first endpoint.
 fn put_slice(namespace: &Namespace<'_>, slice: usize, first_ready: bool) {
+    namespace.put::<EndpointSlice>(endpoint_slice(namespace, SERVICE, slice, first_ready));
+}
+
+/// Returns a full EndpointSlice with the name `SERVICE-SLICE`.
+pub fn endpoint_slice(
+    namespace: &Namespace<'_>,
+    service: &str,
+    slice: usize,
+    first_ready: bool,
+) -> Value {
     let endpoints: Vec<Value> = (0..ENDPOINTS_PER_SLICE)
         .map(|index| {
             let number = slice * ENDPOINTS_PER_SLICE + index;
@@ -134,8 +144,8 @@ fn put_slice(namespace: &Namespace<'_>, slice: usize, first_ready: bool) {
             })
         })
         .collect();
-    namespace.put::<EndpointSlice>(json!({
-        "metadata": {"name": format!("demo-{slice}"), "labels": {"kubernetes.io/service-name": SERVICE}},
+    json!({
+        "metadata": {"name": format!("{service}-{slice}"), "labels": {"kubernetes.io/service-name": service}},
         "addressType": "IPv4", "endpoints": endpoints, "ports": [{"name": "http", "port": 8080, "protocol": "TCP"}],
-    }));
+    })
 }
