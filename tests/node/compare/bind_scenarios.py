@@ -49,7 +49,7 @@ def stall_backend(trial: BindTrial) -> Pod:
 
 
 def allow_return_from_outage(trial: BindTrial) -> None:
-    trial.allow_errors(Route.NGINX, 3, because="it uses a returning backend only after a check and a reload")
+    trial.allow_errors(Route.NGINX, 2, because="it uses a returning backend only after a check and a reload")
     trial.allow_errors(
         Route.HAPROXY,
         10,
@@ -242,7 +242,7 @@ def bind_good_edit(trial: BindTrial) -> None:
 @scenario()
 def bind_refused_edit(trial: BindTrial) -> None:
     """The check hooks accept the edit, but the proxies cannot listen on kubesup's port."""
-    trial.allow_errors(Route.HAPROXY, 2, because="HAProxy pauses its listeners for 2 s while it tries to bind the port")
+    trial.allow_errors(Route.HAPROXY, 2, because="HAProxy pauses its listeners for 2 s while it tries to use the port")
     edits = {Route.NGINX: {"port": "9631"}, Route.HAPROXY: {"config.yaml": "rules: bind :9631"}}
     update_backend_during_edit(trial, edits, rendered="9631")
     trial.expect_gates(Gate.FAILED)
