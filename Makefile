@@ -100,8 +100,8 @@ test-node: export TEST_KUBERNETES ?= newest
 test-node: node-programs ## Run the tests on a real node with the newest supported Kubernetes (needs root and Go; installs missing packages with apt-get)
 	@$(node); $(call summary,$(other_tiers))
 
-test-node-short: node-programs ## Run the README's commands and the tests of the label on a real node with prebuilt Kubernetes, as CI does
-	@$(node) tests/node/readme.sh && $(policy_node) tests/node/injection.sh; $(call summary,$(rest_of_node))
+test-node-short: node-programs ## Run the README's commands and the tests of the resolver and the label on a real node with prebuilt Kubernetes, as CI does
+	@tests/node/resolver.sh target/$(host)/node/kubesup && $(node) tests/node/readme.sh && $(policy_node) tests/node/injection.sh; $(call summary,$(rest_of_node))
 
 test-node-rollout: node-programs ## Run ten rolling updates under load on a real node, to verify a change to draining
 	@ROLLOUT_ALONE=1 $(node) tests/node/rollout.sh 10; $(call summary,$(rest_of_node))
@@ -116,7 +116,7 @@ compare-short: ## Run four scenarios of the comparison with the debug binary, as
 	cargo test --locked --workspace --no-run
 	KUBESUP=target/debug/kubesup tests/compare/compare.py good-edit unhealthy-edit env-secret-with-edit signal-refused-edit
 
-compare-node: node-programs ## Compare labeled charts with plain charts on a real node, with real programs: [SCENARIOS="typo good-edit:step-2"] [JOBS=10] [KEEP=yes]
+compare-node: node-programs ## Compare labeled charts with plain charts, and binds with Service addresses, on a real node: [SCENARIOS="typo:step-2 bind-*"] [JOBS=10] [KEEP=yes]
 	$(policy_node) tests/node/compare/compare.py $(if $(JOBS),--jobs $(JOBS)) $(if $(KEEP),--keep) $(SCENARIOS)
 
 compare-node-short: node-programs ## Run a subset of that comparison, as CI does
