@@ -3,6 +3,7 @@
 mod cluster_domain;
 mod directory;
 mod gateway;
+mod hosts;
 mod install;
 mod source;
 mod tasks;
@@ -98,9 +99,8 @@ async fn supervise(
 
     let mut tasks = Tasks::new(CancellationToken::new());
     let address_in = |name| variables.get(name).and_then(|ip| ip.parse().ok());
-    let injected_ip = address_in(POD_IP_VARIABLE);
-    let pod_ip = injected_ip.or(address_in("POD_IP"));
-    let store = Store::new(source.identity(), layers).with_address(injected_ip);
+    let pod_ip = address_in(POD_IP_VARIABLE).or(address_in("POD_IP"));
+    let store = Store::new(source.identity(), layers).with_addresses(hosts::pod_ips(pod_ip));
     let metrics = Metrics::new();
     let (supervisor, channels) = Handle::new(store.watches().clone(), metrics.clone());
     let http = listen(&settings)?;

@@ -39,8 +39,8 @@ use super::{
 pub struct Store {
     identity: PodIdentity,
     layers: Layers,
-    /// See [`Store::with_address`].
-    address: Option<IpAddr>,
+    /// See [`Store::with_addresses`].
+    addresses: Vec<IpAddr>,
     pod: PodState,
     /// Whether the Pod has the kubesup readiness gate, even if the Pod is invalid.
     gated: bool,
@@ -110,7 +110,7 @@ impl Store {
         let mut store = Store {
             identity,
             layers,
-            address: None,
+            addresses: Vec::new(),
             pod: PodState::Unknown,
             gated: false,
             slices: BTreeMap::new(),
@@ -138,11 +138,11 @@ impl Store {
         store
     }
 
-    /// Sets the address to use until the Pod's status has one. A busy kubelet reports it seconds after the container has
-    /// started, and never before a `postStart` hook has ended, which can wait for the program.
+    /// Sets the addresses to use until the Pod's status has them. A busy kubelet reports them seconds after the container
+    /// has started, and never before a `postStart` hook has ended, which can wait for the program.
     #[must_use]
-    pub fn with_address(self, address: Option<IpAddr>) -> Self {
-        Store { address, ..self }
+    pub fn with_addresses(self, addresses: Vec<IpAddr>) -> Self {
+        Store { addresses, ..self }
     }
 
     /// Returns this Pod's UID, if known.

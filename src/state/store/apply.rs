@@ -114,10 +114,10 @@ impl Store {
         self.pod = match LocalPod::from_api(pod, &self.identity) {
             Ok(mut own) => {
                 if own.ip.is_empty()
-                    && let Some(address) = self.address
+                    && let Some(address) = self.addresses.first()
                 {
                     own.ip = address.to_string();
-                    own.ips = vec![own.ip.clone()];
+                    own.ips = self.addresses.iter().map(ToString::to_string).collect();
                 }
                 let (layer, ignored) = pod::layer(pod, &own, &self.layers.below_pod);
                 let labels = pod.metadata.labels.as_ref();
