@@ -72,8 +72,9 @@ topology: standalone
 # to have a ready endpoint.
 binding-mode: strict
 
-# Services that the program depends on, as a comma-separated list of NAME:[NAMESPACE/]SERVICE[.GROUP]. Templates read
-# the endpoints of each Service from bind.NAME.
+# Services that the program depends on, as a comma-separated list of NAME:[NAMESPACE/]SERVICE[.GROUP][:address].
+# Templates read the endpoints of each Service from bind.NAME. With the suffix :address, they read the Service's own
+# address instead, which suits a program that cannot reload.
 # bind: db:postgres
 
 # Kubernetes Service whose endpoints are the members of the group [default: the Pod's spec.subdomain]. Without a
@@ -285,8 +286,9 @@ on-health-failure: ignore
 # restart. The delay gives kube-proxy and load balancers time to stop sending traffic.
 drain-delay: 3s
 
-# Maximum time that a drain waits for endpoint removal, including the drain delay. 0s disables draining.
-drain-timeout: 10s
+# Maximum time that a drain waits for endpoint removal, including the drain delay. 0s disables draining [default: 10s,
+# or longer if a planned restart must wait for the readiness probe].
+# drain-timeout: 10s
 
 # Time without an observed renewal after which the Lease expires. Must be greater than renew-deadline + demotion-timeout
 # + lease-safety-margin. Use the same Lease timing settings for all members of a group.

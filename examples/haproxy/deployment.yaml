@@ -21,6 +21,8 @@ spec:
         # On SIGUSR2, the HAProxy master starts a new worker and passes the listening sockets to it.
         kubesup.dev/reconfigure: signal:USR2
         kubesup.dev/reconfigure-confirm: output:Loading success
+        # Endpoint changes wait for this long if HAProxy refuses an edit. Raise the value if a reload takes longer.
+        kubesup.dev/reconfigure-timeout: 5s
         # Send a request through the proxy, so that the check fails if an edit breaks the routing.
         kubesup.dev/health-check: http://:8080/
         kubesup.dev/health-check-interval: 5s

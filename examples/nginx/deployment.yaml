@@ -20,6 +20,8 @@ spec:
         # If nginx refuses a reload, it only logs the error. A new worker confirms the reload.
         kubesup.dev/reconfigure: signal:HUP
         kubesup.dev/reconfigure-confirm: workers
+        # Endpoint changes wait for this long if nginx refuses an edit. Raise the value if a reload takes longer.
+        kubesup.dev/reconfigure-timeout: 5s
     spec:
       serviceAccountName: nginx
       enableServiceLinks: false

@@ -108,8 +108,10 @@ fn unsatisfied_binds(state: &ClusterState, base: &Package) -> Vec<Finding> {
     let statuses = binds::statuses(state, &base.metadata);
     for (status, group) in statuses.into_iter().zip(state.binds.values()) {
         // Only a cluster creates the endpoints of a Service.
-        let awaits_endpoints =
-            group.exists && group.external_name.is_none() && group.members.is_empty();
+        let awaits_endpoints = group.exists
+            && !group.is_address
+            && group.external_name.is_none()
+            && group.members.is_empty();
         if let Some(message) = status.unsatisfied
             && !awaits_endpoints
         {

@@ -313,6 +313,7 @@ impl Lifecycle {
                 self.on_ended(job, end, now, &mut commands);
             }
             Event::Confirmed { since } => self.on_confirmed(since, now, &mut commands),
+            Event::HandlerFound => self.on_handler_found(now),
             Event::Drained(drained) => self.on_drained(drained, now, &mut commands),
             Event::Remaining(remaining) => self.on_remaining(remaining, now, &mut commands),
             Event::CleanedUp => self.on_cleaned_up(now, &mut commands),
@@ -423,7 +424,7 @@ impl Lifecycle {
         if ended.abandoned {
             // A change or the cleanup may have been waiting for this exit.
             match self.stage {
-                Stage::Running => self.reconcile(now, commands),
+                Stage::Running | Stage::Draining { .. } => self.reconcile(now, commands),
                 Stage::CleaningUp(then, sweep) => self.request_cleanup(sweep, then, commands),
                 _ => {}
             }

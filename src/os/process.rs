@@ -26,7 +26,9 @@ pub mod users;
 use std::io;
 
 pub use arg_max::size_error as no_room;
-pub use descendants::{CleanupSpec, CleanupStep, NextScan, ProcessCleanup, new_worker};
+pub use descendants::{
+    CleanupSpec, CleanupStep, NextScan, ProcessCleanup, new_worker, signal_handler,
+};
 pub use format::{Format, Labels, StderrTo};
 pub use launch::launch;
 pub use log_file::LogAccess;

@@ -51,6 +51,8 @@ pub enum ConfigErrorKind {
     Schema,
     /// A template.
     Template,
+    /// A bound Service, or the Service of the peers.
+    Service,
     /// The name of a service file.
     ServiceFile,
     /// An environment variable.

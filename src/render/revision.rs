@@ -16,7 +16,7 @@ use crate::package::redaction::SecretPaths;
 use crate::package::schema::Schema;
 use crate::package::values::Values;
 use crate::package::{
-    Environment, Hook, Package, Source, environment, layers, links, overlay, service_files,
+    Environment, Hook, Package, Source, binds, environment, layers, links, overlay, service_files,
 };
 use crate::template::undefined::{self, UndefinedRef, UndefinedValue};
 use crate::template::{self, Bound, Limits, Rendered, Strictness, Templates, context};
@@ -116,6 +116,13 @@ impl Renderer {
                     package.metadata.name
                 )],
             ));
+        }
+        let groups = state.binds.iter();
+        let headless: Vec<_> = groups
+            .filter_map(|(name, group)| binds::headless(name, group))
+            .collect();
+        if !headless.is_empty() {
+            return Err(ConfigErrors::of(Kind::Service, headless));
         }
         let limits = self.limits.clone();
         let (layers, environment, parsed) = self.load(state, package, settings)?;
@@ -368,8 +375,16 @@ impl Parsed {
         secret_paths: &SecretPaths,
         limits: &Limits,
     ) -> Result<(Arc<Files>, Vec<UndefinedRef>), ConfigErrors> {
-        let tree = context::build(input, self.templates.reach());
-        let rendered = self.templates.render(tree, secret_paths, limits);
+        let build = || context::build(input, self.templates.reach());
+        let render = |tree| self.templates.render(tree, secret_paths, limits);
+        let rendered = render(build());
+        if !rendered.as_ref().is_ok_and(|it| it.absent.is_empty()) {
+            let problems = |tree| render(tree).map(|it| it.absent);
+            let ports = context::ambiguous_port::needed(input, build, problems);
+            if !ports.is_empty() {
+                return Err(ConfigErrors::of(Kind::Service, ports));
+            }
+        }
         let install = if self.install.is_empty() {
             Ok(Rendered::default())
         } else {

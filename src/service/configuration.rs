@@ -322,11 +322,20 @@ impl Configuration {
             self.render_demotion(term, facts);
             return None;
         }
-        if self.is_frozen(facts) {
+        if self
+            .applier
+            .checking()
+            .is_some_and(|update| self.is_frozen_for(update, facts))
+        {
             self.interrupt(now);
-            return None;
         }
         if facts.leadership.is_demoting() {
+            return None;
+        }
+        if self.follows_only_binds(facts) {
+            return self.render_binds(facts);
+        }
+        if self.is_frozen(facts) {
             return None;
         }
         let state = Arc::clone(self.intake.state()?);

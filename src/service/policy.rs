@@ -9,6 +9,11 @@ use kubesup_settings::signal;
 use kubesup_settings::{Reconfigure, Settings, SignalTarget};
 use kubesup_state::{DEFAULT_GRACE_SECONDS, LocalPod};
 
+/// The timeout of a drain if `drain-timeout` is not set.
+///
+/// The endpoints of a deleted Pod usually change within a second, and the program needs the rest of the grace period.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
+
 /// Returns the lifecycle policy.
 pub(super) fn policy(
     settings: &Arc<Settings>,
@@ -48,12 +53,20 @@ pub(super) fn policy(
             CheckKind::Hook
         },
         // The kubelet stops and restarts a labeled program.
-        drain: settings.injection.is_none().then(|| Drain {
-            linger: settings.drain_delay,
-            max: settings.drain_timeout,
-            probe_delay: pod.map_or(Duration::ZERO, |pod| probe_delay(settings, pod)),
-        }),
+        drain: settings.injection.is_none().then(|| drain(settings, pod)),
         seed: pod.map_or(1, |pod| seed(&pod.uid)),
+    }
+}
+
+/// Returns the timing of a drain. A slow readiness probe extends only the default timeout.
+fn drain(settings: &Settings, pod: Option<&LocalPod>) -> Drain {
+    Drain {
+        linger: settings.drain_delay,
+        max: settings.drain_timeout.unwrap_or(DRAIN_TIMEOUT),
+        probe_delay: match (settings.drain_timeout, pod) {
+            (None, Some(pod)) => probe_delay(settings, pod),
+            _ => Duration::ZERO,
+        },
     }
 }
 

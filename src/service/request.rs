@@ -42,6 +42,8 @@ pub struct RenderResult {
 pub enum Purpose {
     /// The inputs or the cluster state changed.
     Change,
+    /// A change to the binds of a terminating Pod.
+    Binds,
     /// The program must be demoted in this term.
     Demotion(u64),
     /// The program failed, and returns to an earlier revision that already passed its check.
@@ -91,7 +93,9 @@ impl Request {
             revision: (!waits).then(|| {
                 let revision = renderer.make(cluster_state, base, settings, paths)?;
                 match purpose {
-                    Purpose::Change => renderer.stage(revision, cluster_state, settings, paths),
+                    Purpose::Change | Purpose::Binds => {
+                        renderer.stage(revision, cluster_state, settings, paths)
+                    }
                     Purpose::Demotion(_) | Purpose::Rollback => Ok(revision),
                 }
             }),

@@ -1,9 +1,12 @@
-//! Parses binds in the format `NAME:[NAMESPACE/]SERVICE[.GROUP][@ORG]`.
+//! Parses binds in the format `NAME:[NAMESPACE/]SERVICE[.GROUP][@ORG][:address]`.
 
 use std::fmt;
 
 use super::lease_name;
 use crate::names::is_label;
+
+/// The suffix of a bind that names the Service's address. A Habitat service group cannot contain a colon.
+const ADDRESS_SUFFIX: &str = ":address";
 
 /// A dependency on another service, under a name that the package defines.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -18,6 +21,8 @@ pub struct Bind {
     pub group: String,
     /// The Habitat organization.
     pub org: Option<String>,
+    /// Whether the bind names the Service's own address instead of its endpoints.
+    pub is_address: bool,
 }
 
 impl Bind {
@@ -25,10 +30,15 @@ impl Bind {
     pub fn parse(text: &str) -> Result<Bind, String> {
         let syntax_error = || {
             format!(
-                "invalid bind {text:?}: expected NAME:SERVICE, NAME:NAMESPACE/SERVICE or NAME:SERVICE.GROUP"
+                "invalid bind {text:?}: expected NAME:SERVICE, NAME:NAMESPACE/SERVICE, NAME:SERVICE.GROUP or \
+                 NAME:SERVICE{ADDRESS_SUFFIX}"
             )
         };
         let (name, target) = text.split_once(':').ok_or_else(syntax_error)?;
+        let (target, is_address) = match target.strip_suffix(ADDRESS_SUFFIX) {
+            Some(target) => (target, true),
+            None => (target, false),
+        };
         if target.contains(':') {
             return Err(syntax_error());
         }
@@ -65,6 +75,7 @@ impl Bind {
             service: service.to_owned(),
             group: group.to_owned(),
             org: org.map(str::to_owned),
+            is_address,
         })
     }
 
@@ -73,14 +84,20 @@ impl Bind {
         lease_name(&self.service, &self.group)
     }
 
-    /// Returns the Habitat name of the bound group, `service.group[@org]`.
+    /// Returns the name of the bound group, `service.group[@org][:address]`.
     pub fn service_group(&self) -> String {
         let org = self.org.as_deref().map(|org| format!("@{org}"));
-        format!("{}.{}{}", self.service, self.group, org.unwrap_or_default())
+        let suffix = if self.is_address { ADDRESS_SUFFIX } else { "" };
+        format!(
+            "{}.{}{}{suffix}",
+            self.service,
+            self.group,
+            org.unwrap_or_default()
+        )
     }
 }
 
-/// `NAME:[NAMESPACE/]SERVICE.GROUP[@ORG]`.
+/// `NAME:[NAMESPACE/]SERVICE.GROUP[@ORG][:address]`.
 impl fmt::Display for Bind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}:", self.name)?;
@@ -105,6 +122,12 @@ mod tests {
     fn parses_bind_with_optional_parts() {
         for (text, formatted, namespace, org) in [
             ("db:postgres", "db:postgres.default", None, None),
+            (
+                "db:postgres:address",
+                "db:postgres.default:address",
+                None,
+                None,
+            ),
             ("db:postgres.blue", "db:postgres.blue", None, None),
             (
                 "db:data/postgres",

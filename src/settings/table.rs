@@ -84,8 +84,10 @@ macro_rules! table {
                 { binding_mode: BindingMode =
                     one_of(&[("strict", BindingMode::Strict), ("relaxed", BindingMode::Relaxed)]).unwrap_or(BindingMode::Strict) };
             Bind ["bind" "BINDS" Pod Unset("db:postgres")]
-                "Services that the program depends on, as a comma-separated list of NAME:[NAMESPACE/]SERVICE[.GROUP]"
-                + "Templates read the endpoints of each Service from bind.NAME."
+                "Services that the program depends on, as a comma-separated list of \
+                 NAME:[NAMESPACE/]SERVICE[.GROUP][:address]"
+                + "Templates read the endpoints of each Service from bind.NAME. With the suffix :address, they read \
+                   the Service's own address instead, which suits a program that cannot reload."
                 { binds: Vec<Bind> = binds() };
             Service ["service" "SERVICE" Pod Unset("web")]
                 "Kubernetes Service whose endpoints are the members of the group [default: the Pod's spec.subdomain]"
@@ -316,10 +318,10 @@ macro_rules! table {
                  shutdown or a planned restart"
                 + "The delay gives kube-proxy and load balancers time to stop sending traffic."
                 { drain_delay: Duration = duration_or_zero() };
-            DrainTimeout ["drain-timeout" "DURATION" Pod Is("10s")]
+            DrainTimeout ["drain-timeout" "DURATION" Pod Unset("10s")]
                 "Maximum time that a drain waits for endpoint removal, including the drain delay. 0s disables \
-                 draining"
-                { drain_timeout: Duration = duration_or_zero() };
+                 draining [default: 10s, or longer if a planned restart must wait for the readiness probe]"
+                { drain_timeout: Option<Duration> = duration() };
             LeaseDuration ["lease-duration" "DURATION" Pod Is("15s")]
                 "Time without an observed renewal after which the Lease expires"
                 + "Must be greater than renew-deadline + demotion-timeout + lease-safety-margin. Use the same \

@@ -4,6 +4,7 @@
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Service;
@@ -21,7 +22,7 @@ use super::{Delta, LocalPod, Problem, WatchError, WatchKey};
 /// The service group that a bind refers to.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BoundGroup {
-    /// `service.group[@org]`, prefixed with `namespace/` if the Service is in another namespace.
+    /// `service.group[@org][:address]`, prefixed with `namespace/` if the Service is in another namespace.
     pub service_group: String,
     /// The Service's namespace.
     pub namespace: String,
@@ -31,6 +32,10 @@ pub struct BoundGroup {
     pub group: String,
     /// The organization.
     pub org: Option<String>,
+    /// Whether the only member is the Service's own address. A headless Service then has no member.
+    pub is_address: bool,
+    /// The names of the Service's ports, in the Service's order. EndpointSlices have an arbitrary order.
+    pub port_names: Vec<String>,
     /// The reason why the group has not been read yet, or `None` after it has been read.
     pub unread: Option<String>,
     /// Whether the Service or any of its EndpointSlices exist.
@@ -63,6 +68,31 @@ pub enum BoundLeader {
 }
 
 impl BoundGroup {
+    /// Returns the members that should receive requests.
+    ///
+    /// kube-proxy uses the ready endpoints, and otherwise the terminating endpoints that still serve. With
+    /// `publishNotReadyAddresses`, every endpoint is ready, so this function first prefers those that can serve.
+    pub fn alive(&self) -> impl Iterator<Item = &Member> {
+        let preferences: [fn(&Member) -> bool; 3] = [
+            |member| member.ready && member.serving && !member.terminating,
+            |member| member.ready,
+            |member| member.serving && member.terminating,
+        ];
+        let members = || self.members.values().map(AsRef::as_ref);
+        let best = preferences
+            .into_iter()
+            .find(|matches| members().any(matches));
+        members().filter(move |member| best.is_some_and(|matches| matches(member)))
+    }
+
+    /// Returns the leader, or otherwise the member that is most likely to serve a request.
+    pub fn first(&self) -> Option<&Member> {
+        let members = self.members.values().map(AsRef::as_ref);
+        self.leader()
+            .or_else(|| self.alive().min_by_key(|member| !member.serving))
+            .or_else(|| members.min_by_key(|member| member.terminating))
+    }
+
     /// Returns the member that is the leader.
     pub fn leader(&self) -> Option<&Member> {
         let BoundLeader::Member(id) = &self.leader else {
@@ -75,9 +105,30 @@ impl BoundGroup {
 /// The relevant fields of a bound Service.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 struct ServiceInfo {
+    /// `None` for a headless Service. Empty for an `ExternalName`, or a manifest that no API server has completed.
+    cluster_ips: Option<Vec<String>>,
+    ports: Vec<(String, i32)>,
     external_name: Option<String>,
     exports: BTreeMap<String, String>,
     invalid_values: InvalidValues,
+}
+
+impl ServiceInfo {
+    /// Returns the Service's own address as a member, or `None` if the Service is headless.
+    fn address(&self, dns_name: &str, own: &LocalPod) -> Option<Member> {
+        let hostname = self.external_name.as_deref().unwrap_or(dns_name);
+        let mut addresses: Vec<_> = self
+            .cluster_ips
+            .as_ref()?
+            .iter()
+            .map(String::as_str)
+            .collect();
+        if addresses.is_empty() {
+            addresses.push(hostname);
+        }
+        let ports = self.ports.iter().cloned().collect();
+        Some(Member::of_service(hostname, &addresses, ports, own))
+    }
 }
 
 /// The data received for bound Services, by watch.
@@ -92,7 +143,7 @@ impl BindStore {
     /// Returns one EndpointSlice watch for each namespace and one watch for each Service.
     pub(super) fn desired_watches(binds: &[Bind], local_namespace: &str) -> BTreeSet<WatchKey> {
         let mut names: BTreeMap<Option<String>, BTreeSet<String>> = BTreeMap::new();
-        for bind in binds {
+        for bind in binds.iter().filter(|bind| !bind.is_address) {
             let namespace = foreign(bind, local_namespace);
             names
                 .entry(namespace)
@@ -115,7 +166,11 @@ impl BindStore {
     /// Returns the Lease watch of each bound group.
     pub(super) fn leases(binds: &[Bind], local_namespace: &str) -> BTreeSet<WatchKey> {
         let lease = |bind: &Bind| lease_of(bind, local_namespace);
-        binds.iter().map(lease).collect()
+        binds
+            .iter()
+            .filter(|bind| !bind.is_address)
+            .map(lease)
+            .collect()
     }
 
     /// Applies a change to the Lease of a bound group.
@@ -219,6 +274,7 @@ impl BindStore {
             }
             let lease = lease_of(bind, local_namespace);
             let leader = match self.leaders.get(&lease) {
+                _ if bind.is_address => BoundLeader::NoElection,
                 Some(leader) => leader.clone(),
                 None if watch_errors.contains_key(&lease) => BoundLeader::Unknown,
                 None => BoundLeader::NotRead,
@@ -259,19 +315,37 @@ impl BindStore {
             .as_ref()
             .map(|namespace| format!("{namespace}/"))
             .unwrap_or_default();
+        let namespace = namespace.unwrap_or_else(|| local_namespace.to_owned());
+        let ports = service.iter().flat_map(|service| &service.ports);
+        let port_names: Vec<_> = ports.map(|(name, _)| name.clone()).collect();
+        let members = if bind.is_address {
+            let dns_name = format!("{}.{namespace}.svc", bind.service);
+            let address = service.and_then(|service| service.address(&dns_name, own));
+            address
+                .into_iter()
+                .map(|member| (Arc::clone(&member.member_id), Arc::new(member)))
+                .collect()
+        } else {
+            let mut members = members::join_slices(slices.iter().copied(), own);
+            // The selector can match a Pod that has none of the target ports, such as a Job of the same chart.
+            members.retain(|_, member| port_names.is_empty() || !member.ports.is_empty());
+            members
+        };
         BoundGroup {
             service_group: format!("{prefix}{}", bind.service_group()),
-            namespace: namespace.unwrap_or_else(|| local_namespace.to_owned()),
+            namespace,
             service: bind.service.clone(),
             group: bind.group.clone(),
             org: bind.org.clone(),
+            is_address: bind.is_address,
+            port_names,
             unread: (!unread.is_empty()).then(|| unread.join("; ")),
             exists: service.is_some() || !slices.is_empty(),
             external_name: service.and_then(|service_info| service_info.external_name.clone()),
             exports: service
                 .map(|service_info| service_info.exports.clone())
                 .unwrap_or_default(),
-            members: members::join_slices(slices.into_iter(), own),
+            members,
             leader: BoundLeader::default(),
         }
     }
@@ -310,7 +384,10 @@ fn selects(watch: &WatchKey, bind: &Bind, local_namespace: &str) -> bool {
         WatchKey::BoundSlices {
             namespace,
             services,
-        } => (namespace, services.contains(&bind.service)),
+        } => (
+            namespace,
+            !bind.is_address && services.contains(&bind.service),
+        ),
         WatchKey::BoundService { namespace, service } => (namespace, *service == bind.service),
         _ => return false,
     };
@@ -347,7 +424,17 @@ fn service_info(service: &Service) -> ServiceInfo {
             exports.insert(key.to_owned(), text.clone());
         }
     }
+    let ports = spec.iter().flat_map(|spec| spec.ports.iter().flatten());
+    let ports = ports.map(|port| (port.name.as_deref(), port.port));
+    let mut ips = spec
+        .and_then(|spec| spec.cluster_ips.clone())
+        .unwrap_or_default();
+    ips.extend(spec.and_then(|spec| spec.cluster_ip.clone()));
+    let is_headless = ips.iter().any(|ip| ip == "None");
+    ips.retain(|ip| validate::is_address(ip));
     ServiceInfo {
+        cluster_ips: (!is_headless).then_some(ips),
+        ports: members::ports(ports, &mut invalid_values),
         external_name,
         exports,
         invalid_values,

@@ -39,7 +39,7 @@ use k8s_openapi::api::discovery::v1::EndpointSlice;
 pub use kubesup_rollout::Blob;
 use kubesup_rollout::WorkloadRef;
 use kubesup_settings::{Label, Settings};
-pub use members::{Member, Members, Names, peers, stable_id};
+pub use members::{DEFAULT_PORT, Member, Members, Names, peers, stable_id};
 pub use pod::Container;
 pub use pod::{DEFAULT_GRACE_SECONDS, LocalPod};
 pub use problem::{Problem, Warning, WarningKind, WatchError, WatchErrorKind};

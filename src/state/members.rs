@@ -17,6 +17,9 @@ use serde::Deserialize;
 use super::LocalPod;
 use super::validate::{self, InvalidValues};
 
+/// The name of the port that templates read as `cfg.port`.
+pub const DEFAULT_PORT: &str = "port";
+
 /// A member of the group: one endpoint of the group's Service.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 pub struct Member {
@@ -28,9 +31,9 @@ pub struct Member {
     pub ready: bool,
     /// The `serving` condition. Defaults to true.
     pub serving: bool,
-    /// The `terminating` condition. Defaults to false. A terminating member is reported as departed.
+    /// The `terminating` condition. Defaults to false.
     pub terminating: bool,
-    /// The member's exports: the named ports, and the first port as `port`. Members of a slice share the map.
+    /// The ports by name. A port without a name is [`DEFAULT_PORT`]. Members of a slice share the map.
     pub ports: Arc<BTreeMap<String, i32>>,
 }
 
@@ -56,7 +59,9 @@ impl Slice {
     /// Slices with `addressType: FQDN` have no members.
     pub fn from_api(slice: &EndpointSlice, service: &str) -> Slice {
         let mut invalid_values = InvalidValues::default();
-        let ports = Arc::new(ports(slice, &mut invalid_values));
+        let listed = slice.ports.iter().flatten();
+        let listed = listed.filter_map(|port| Some((port.name.as_deref(), port.port?)));
+        let ports = Arc::new(ports(listed, &mut invalid_values).into_iter().collect());
         let endpoints = if slice.address_type == "FQDN" {
             &[]
         } else {
@@ -78,10 +83,13 @@ impl Slice {
     }
 }
 
-fn ports(slice: &EndpointSlice, invalid_values: &mut InvalidValues) -> BTreeMap<String, i32> {
-    let mut ports = BTreeMap::new();
-    for port in slice.ports.as_deref().unwrap_or_default() {
-        let Some(number) = port.port else { continue };
+/// Returns the names and numbers of the valid ports, in the given order.
+pub(super) fn ports<'a>(
+    listed: impl Iterator<Item = (Option<&'a str>, i32)>,
+    invalid_values: &mut InvalidValues,
+) -> Vec<(String, i32)> {
+    let mut ports = Vec::new();
+    for (name, number) in listed {
         let is_port = |_: &str| validate::is_port(number);
         if invalid_values
             .check(is_port, &number.to_string(), "port")
@@ -89,13 +97,9 @@ fn ports(slice: &EndpointSlice, invalid_values: &mut InvalidValues) -> BTreeMap<
         {
             continue;
         }
-        ports.entry("port".to_owned()).or_insert(number);
-        let name = port.name.as_deref().unwrap_or_default();
-        if name.is_empty() {
-            continue;
-        }
+        let name = name.filter(|name| !name.is_empty()).unwrap_or(DEFAULT_PORT);
         if let Some(name) = invalid_values.check(validate::is_label, name, "port name") {
-            ports.insert(name.to_owned(), number);
+            ports.push((name.to_owned(), number));
         }
     }
     ports
@@ -200,16 +204,26 @@ pub fn join<'a>(slices: impl Iterator<Item = &'a Slice>, own: &LocalPod) -> Memb
 pub fn join_slices<'a>(slices: impl Iterator<Item = &'a Slice>, own: &LocalPod) -> Members {
     let mut members = Members::new();
     // Collect additional addresses first, so that each member is repacked only once.
-    let mut more_addresses: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    let mut more_addresses: BTreeMap<Arc<str>, Vec<&str>> = BTreeMap::new();
     for listed in slices.flat_map(|slice| &slice.members) {
+        let mut member = Arc::clone(listed);
+        if members
+            .get(&listed.member_id)
+            .is_some_and(|other| other.is_other_server(listed))
+        {
+            let ports = format!("{:?}", listed.ports);
+            Arc::make_mut(&mut member).member_id = stable_id(&listed.member_id, &ports).into();
+        }
         members
-            .entry(Arc::clone(&listed.member_id))
+            .entry(Arc::clone(&member.member_id))
             .and_modify(|merged| {
                 Arc::make_mut(merged).add(listed);
-                let more = more_addresses.entry(&listed.member_id).or_default();
+                let more = more_addresses
+                    .entry(Arc::clone(&merged.member_id))
+                    .or_default();
                 more.extend(listed.names.addresses());
             })
-            .or_insert_with(|| Arc::clone(listed));
+            .or_insert(member);
     }
     let first = members.values().map(|member| member.names.unpack().ip);
     let family = family(
@@ -217,7 +231,7 @@ pub fn join_slices<'a>(slices: impl Iterator<Item = &'a Slice>, own: &LocalPod) 
         &first.chain(more_addresses.values().flatten().copied()),
     );
     for (id, more) in more_addresses {
-        if let Some(member) = members.get_mut(id) {
+        if let Some(member) = members.get_mut(&id) {
             Arc::make_mut(member).add_addresses(&more, family);
         }
     }
@@ -244,6 +258,36 @@ impl Member {
             serving: self.serving,
             terminating: self.terminating,
         }
+    }
+
+    /// Returns the member that represents a Service's own addresses. An address can be a DNS name.
+    pub(super) fn of_service(
+        hostname: &str,
+        addresses: &[&str],
+        ports: BTreeMap<String, i32>,
+        own: &LocalPod,
+    ) -> Member {
+        let names = Names {
+            hostname,
+            ..Names::default()
+        };
+        let mut member = Member {
+            member_id: stable_id("", hostname).into(),
+            names: names.pack(&[]),
+            ready: true,
+            serving: true,
+            terminating: false,
+            ports: Arc::new(ports),
+        };
+        member.add_addresses(addresses, family(own, &addresses.iter().copied()));
+        member
+    }
+
+    /// Returns whether an endpoint with the same ID is a second server on that host: it has no Pod, and one of the
+    /// ports has another number.
+    fn is_other_server(&self, listed: &Member) -> bool {
+        let differs = |(name, number)| self.ports.get(name).is_some_and(|own| own != number);
+        listed.names.unpack().pod_name.is_none() && listed.ports.iter().any(differs)
     }
 
     /// Merges the conditions and ports from another copy of the same endpoint.
@@ -458,7 +502,7 @@ mod tests {
         ];
         assert_eq!(words, ["10.0.0.3", "", ""]);
         assert_eq!(member.names.unpack().pod_name, None);
-        assert_eq!(*member.ports, BTreeMap::from([("port".to_owned(), 5432)]));
+        assert_eq!(*member.ports, BTreeMap::new());
         let line = slice.invalid_values().line("slices").expect("a line");
         assert_eq!(
             line,

@@ -352,7 +352,9 @@ fn binds(settings: &Settings) -> Vec<Rule> {
         .into_iter()
         .flat_map(|(namespace, binds)| {
             let services = binds.iter().map(|bind| bind.service.clone()).collect();
-            let leases = binds.iter().map(|bind| bind.lease()).collect();
+            let of_endpoints = binds.iter().filter(|bind| !bind.is_address);
+            let leases: Vec<_> = of_endpoints.map(|bind| bind.lease()).collect();
+            let reads_endpoints = !leases.is_empty();
             // In the Pod's namespace, the peer discovery rule already covers these slices.
             let slices = namespace.is_some().then(|| {
                 rule(
@@ -377,7 +379,11 @@ fn binds(settings: &Settings) -> Vec<Rule> {
                     "exposing the leaders of bound Services to templates",
                 )
             };
-            slices.into_iter().chain([exports, leaders])
+            if reads_endpoints {
+                slices.into_iter().chain([exports, leaders]).collect()
+            } else {
+                vec![exports]
+            }
         })
         .collect()
 }

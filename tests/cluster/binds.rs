@@ -1,5 +1,8 @@
 //! Tests binds (dependencies on other Services) with a real API server and with local manifests.
 
+mod delivery;
+mod members;
+
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{ConfigMap, Service};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
@@ -40,6 +43,15 @@ fn endpoints(namespace: &Namespace<'_>, endpoints: &[(&str, Value)]) {
         "metadata": {"name": "pg-1", "labels": {"kubernetes.io/service-name": "pg"}},
         "addressType": "IPv4", "endpoints": endpoints, "ports": [{"name": "sql", "port": 5432, "protocol": "TCP"}],
     }));
+}
+
+/// Waits until a file in the service directory has this content.
+fn wait_file(kubesup: &Kubesup, path: &str, expected: &str) {
+    wait_until(
+        &format!("{path} is {expected:?}"),
+        || kubesup.read(path),
+        |text| text == expected,
+    );
 }
 
 fn pods() -> Value {
@@ -162,7 +174,10 @@ fn relaxed_bind_starts_immediately_and_reconfigures_later() {
     endpoints(
         &namespace,
         &[
-            ("10.2.0.1", json!({"terminating": true})),
+            (
+                "10.2.0.1",
+                json!({"ready": false, "serving": false, "terminating": true}),
+            ),
             ("10.2.0.2", json!({"ready": false})),
         ],
     );

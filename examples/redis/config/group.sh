@@ -4,7 +4,7 @@ data={{pkg.svc_data_path}}
 is_leader={{#if svc.me.leader}}yes{{else}}no{{/if}}
 term={{kube.leader.term}}
 # The leader's host and port. If the group has no leader, this is an unused address.
-leader="{{#if svc.leader}}{{svc.leader.sys.ip}} {{default cfg.port svc.leader.cfg.port}}{{else}}127.0.0.1 1{{/if}}"
+leader="{{#if svc.leader}}{{svc.leader.sys.ip}} {{svc.leader.cfg.port}}{{else}}127.0.0.1 1{{/if}}"
 # The other members that are not terminating, one on each line: Pod name, host and port.
 peers="{{#each kube.endpoints as |member|}}{{#unless (or member.terminating (eq member.name @root.kube.pod.name))}}
 {{member.name}} {{member.addresses.[0]}} {{default @root.cfg.port member.ports.redis}}{{/unless}}{{/each}}"

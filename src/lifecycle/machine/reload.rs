@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::exit::JobExit;
 use super::rendered::READ_WINDOW;
-use super::{Lifecycle, Running};
+use super::{Lifecycle, Running, Stage};
 use crate::action::{self, RELOAD_HOOKS};
 use crate::decision::DecisionState;
 use crate::exit::RESTART_EXIT_CODE;
@@ -32,6 +32,15 @@ const SIGNAL_HOLD_WITHOUT_CHECK: Duration = Duration::from_secs(5);
 pub(super) const SIGNAL_BURST: Duration = Duration::from_secs(5);
 
 impl Lifecycle {
+    /// Returns whether a reload may begin. A terminating Pod serves requests until `pre-stop` or the stop signal.
+    pub fn may_reload(&self) -> bool {
+        match self.stage {
+            Stage::Running => true,
+            Stage::Draining { .. } => self.is_stopping() && !self.runs(Hook::PreStop),
+            _ => false,
+        }
+    }
+
     /// Starts the next reload for the pending decision, unless a reload is running or the signal is held.
     pub(super) fn begin_reload(
         &mut self,
@@ -115,7 +124,7 @@ impl Lifecycle {
     /// Returns the end of the hold, if this hook must not run yet.
     pub(super) fn held_until(&self, hook: Hook, now: Now) -> Option<Duration> {
         let main = self.jobs.get(&Hook::Run)?;
-        let hold = if self.can_observe_startup() {
+        let hold = if self.can_observe_startup() && !self.reconfigure.has_handler {
             MAX_SIGNAL_HOLD
         } else {
             SIGNAL_HOLD_WITHOUT_CHECK
@@ -123,6 +132,22 @@ impl Lifecycle {
         let startup = (!self.reconfigure.was_healthy).then_some(main.since + hold);
         let until = startup.max(self.reconfigure.quiet_until)?;
         (self.can_be_held(hook) && now.mono < until).then_some(until)
+    }
+
+    /// Returns the time from which to look for the program's signal handler, if a signal waits for the first healthy
+    /// check. A proxy without backends cannot pass that check before it has reloaded.
+    pub fn awaited_handler(&self) -> Option<Duration> {
+        let (main, reconfigure) = (self.jobs.get(&Hook::Run)?, &self.reconfigure);
+        let is_held = reconfigure.retry_at == Some(main.since + MAX_SIGNAL_HOLD);
+        (is_held && self.has_check() && self.is_signal(Hook::Reconfigure))
+            .then_some(main.since + SIGNAL_HOLD_WITHOUT_CHECK)
+    }
+
+    pub(super) fn on_handler_found(&mut self, now: Now) {
+        if self.awaited_handler().is_some() {
+            self.reconfigure.has_handler = true;
+            self.reconfigure.retry_at = Some(now.mono);
+        }
     }
 
     /// Returns whether a health check or the kubelet shows when the program has finished starting.
@@ -237,13 +262,15 @@ impl Lifecycle {
         let has_newer_files = self.rendered.as_ref() != Some(&attempt.files);
         self.record_incomplete(attempt);
         let error = ReloadError { hook, failure };
+        // A rollback usually follows a refusal, and must not wait behind another attempt with the same edit.
+        let skips_backoff = has_newer_files && !error.is_unconfirmed();
         let retry = self
             .reconfigure
             .failed(error.clone(), now.mono, &mut self.jitter);
         let failure = Notice::ReconfigureFailed { error, retry };
         self.hook_exited(DecisionState::Failed, Some(failure.to_string()), commands);
         commands.push(Command::Notify(failure));
-        if has_newer_files {
+        if skips_backoff {
             self.reconcile(now, commands);
         }
     }

@@ -72,7 +72,7 @@ impl Lifecycle {
             (_, Stage::Waiting { .. }) => {
                 self.install_or_start(delivery.is_installed, now, commands);
             }
-            (_, Stage::Running) => self.reconcile(now, commands),
+            (_, Stage::Running | Stage::Draining { .. }) => self.reconcile(now, commands),
             _ => {}
         }
         self.defer_until_startup(commands);

@@ -19,11 +19,17 @@ impl Lifecycle {
         let Some(rendered) = self.rendered.clone() else {
             return;
         };
-        if (self.is_terminating() && !self.is_urgent) || self.drains_for_restart() || !self.is_up()
-        {
+        if self.drains_for_restart() || !self.is_up() {
             return;
         }
         let reaction = self.action_for(&rendered);
+        let is_allowed = match reaction {
+            Action::Restart(_) => !self.is_terminating(),
+            Action::None | Action::RenderOnly | Action::Reconfigure => self.may_reload(),
+        };
+        if !is_allowed && !self.is_urgent {
+            return;
+        }
         // A program that watches its own files confirms a change no more than a program that is signaled.
         let is_unconfirmed = self.reconfigures_by() == ReconfigureKind::None
             && !self

@@ -52,12 +52,12 @@ impl Lifecycle {
 
     fn retry_at(&self) -> Option<Duration> {
         let at = self.reconfigure.retry_at?;
-        (self.stage == Stage::Running).then_some(at)
+        self.may_reload().then_some(at)
     }
 
     fn repeat_at(&self) -> Option<Duration> {
         let at = self.reconfigure.repeat_at?;
-        (self.stage == Stage::Running && !self.is_terminating() && !self.is_urgent).then_some(at)
+        (self.may_reload() && !self.is_urgent).then_some(at)
     }
 
     fn drained_at(&self) -> Option<Duration> {

@@ -6,12 +6,14 @@
 //! repeated until a scan finds no new process. Cleanup is complete if the kernel reports no children, or if two
 //! consecutive scans are empty.
 
+mod handler;
 mod scan;
 mod workers;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+pub use handler::signal_handler;
 use kubesup_settings::RemainingProcesses;
 use kubesup_settings::signal::KILL;
 use rustix::io::Errno;

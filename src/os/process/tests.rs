@@ -8,6 +8,7 @@ use super::test_support::{command, run_exclusive, sh, until, with_processes};
 use super::*;
 
 mod descendants;
+mod handler;
 mod workers;
 
 #[test]

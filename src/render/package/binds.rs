@@ -6,7 +6,7 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 
 use kubesup_settings::names::EXPORT_PREFIX;
-use kubesup_state::{BoundGroup, ClusterState, Member, validate};
+use kubesup_state::{BoundGroup, ClusterState, DEFAULT_PORT, Member, validate};
 use serde_json::Value;
 
 use super::PackageMetadata;
@@ -110,38 +110,65 @@ pub fn validate<'a>(
 
 /// The configuration that the members of a group export to consumers.
 #[derive(Debug)]
-pub struct Exports {
+pub struct Exports<'a> {
+    port_names: &'a [String],
     /// The values of the Service's export annotations.
     annotation_exports: BTreeMap<String, Value>,
 }
 
-impl Exports {
+impl Exports<'_> {
     /// Parses the export annotations of a group, which apply to all members.
-    pub fn of(group: &BoundGroup) -> Exports {
+    pub fn of(group: &BoundGroup) -> Exports<'_> {
         Exports {
+            port_names: &group.port_names,
             annotation_exports: annotation_exports(group).0,
         }
     }
 
     /// Returns the member's ports, overridden by the export annotations.
     pub fn of_member(&self, member: &Member) -> BTreeMap<String, Value> {
-        let mut cfg = ports(member);
+        let mut cfg = ports(member, self.port_names);
         cfg.extend(self.annotation_exports.clone());
         cfg
     }
 }
 
-/// Returns the named ports of a member as configuration values.
-pub fn ports(member: &Member) -> BTreeMap<String, Value> {
-    let ports = member.ports.iter();
-    ports
-        .map(|(name, port)| (name.clone(), Value::from(*port)))
+/// Returns the ports of a member as configuration values. `port_names` lists the ports of its Service, if known.
+///
+/// `port` is the port with that name, the only port, or the Service's first port. Otherwise, `port` is absent.
+pub fn ports(member: &Member, port_names: &[String]) -> BTreeMap<String, Value> {
+    let default = if member.ports.len() == 1 && port_names.len() <= 1 {
+        member.ports.values().next()
+    } else {
+        port_names.first().and_then(|name| member.ports.get(name))
+    };
+    let default = default.map(|number| (DEFAULT_PORT, number));
+    let named = member
+        .ports
+        .iter()
+        .map(|(name, number)| (name.as_str(), number));
+    let all = default.into_iter().chain(named);
+    all.map(|(name, number)| (name.to_owned(), Value::from(*number)))
         .collect()
 }
 
-/// Returns whether the endpoint is not terminating. Both ready (alive) and unready (suspect) endpoints are active.
-fn is_active(member: &Member) -> bool {
-    !member.terminating
+/// A bind names the address of a headless Service.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "cannot bind the address of Service {}/{} as {bind}: the Service is headless; remove :address from the bind, or \
+     bind a Service that has a cluster IP",
+    group.namespace,
+    group.service
+)]
+pub(crate) struct HeadlessError<'a> {
+    bind: &'a str,
+    group: &'a BoundGroup,
+}
+
+/// Returns an error if the bind names the address of a Service that has none.
+pub(crate) fn headless<'a>(bind: &'a str, group: &'a BoundGroup) -> Option<HeadlessError<'a>> {
+    let is_headless = group.is_address && group.exists && group.members.is_empty();
+    is_headless.then_some(HeadlessError { bind, group })
 }
 
 fn unsatisfied(bind: &str, group: &BoundGroup, metadata: &PackageMetadata) -> Option<String> {
@@ -158,12 +185,18 @@ fn unsatisfied(bind: &str, group: &BoundGroup, metadata: &PackageMetadata) -> Op
             group.namespace, group.service
         ));
     }
-    let mut members = group.members.values().map(AsRef::as_ref);
-    let Some(first) = members.find(|member| is_active(member)) else {
+    if let Some(error) = headless(bind, group) {
+        return Some(error.to_string());
+    }
+    // An unready endpoint satisfies a bind, so that two programs can bind each other.
+    let members = group.members.values().map(AsRef::as_ref);
+    let mut candidates = group.first().into_iter().chain(members);
+    let active = candidates.find(|member| !member.terminating);
+    let Some(reported) = active.or_else(|| group.alive().next()) else {
         let hint = match &group.external_name {
             Some(host) => format!(
-                " Service {}/{} is an ExternalName ({host}), which has no EndpointSlices; bind a Service that \
-                 has no selector and its own EndpointSlices",
+                " Service {}/{} is an ExternalName ({host}), which has no EndpointSlices; append :address to \
+                 the bind to use that name",
                 group.namespace, group.service
             ),
             None => format!(
@@ -175,10 +208,6 @@ fn unsatisfied(bind: &str, group: &BoundGroup, metadata: &PackageMetadata) -> Op
             "The specified service group '{name}' for binding '{bind}' is present in the census, but currently has no active members.{hint}"
         ));
     };
-    let reported = group
-        .leader()
-        .filter(|member| is_active(member))
-        .unwrap_or(first);
     let exported = Exports::of(group).of_member(reported);
     let mut declared = metadata.binds.iter().chain(&metadata.binds_optional);
     let required = declared
@@ -188,6 +217,8 @@ fn unsatisfied(bind: &str, group: &BoundGroup, metadata: &PackageMetadata) -> Op
     let missing: BTreeSet<&String> = required
         .iter()
         .filter(|export| !exported.contains_key(*export))
+        // An ambiguous port fails the render, which keeps the files. An unsatisfied bind would remove the members.
+        .filter(|export| *export != DEFAULT_PORT || reported.ports.is_empty())
         .collect();
     (!missing.is_empty()).then(|| {
         format!(

@@ -7,6 +7,7 @@
     reason = "docs/reference/templates.md documents the fields that Habitat defines"
 )]
 
+pub(crate) mod ambiguous_port;
 mod bind;
 mod kubernetes;
 
@@ -233,7 +234,9 @@ impl Svc {
                 .filter(|member| !member.terminating)
                 .map(member)
                 .collect(),
-            first: leader.clone().or_else(|| all().next().map(member)),
+            first: leader
+                .clone()
+                .or_else(|| all().min_by_key(|it| it.terminating).map(member)),
             leader,
             update_leader: None,
         }
@@ -335,18 +338,14 @@ impl Member {
     }
 }
 
-/// Returns a member's ports. For this member, also adds the package's exports. The configuration of other members is
-/// unknown.
+/// Returns a member's ports, overridden by the package's exports. Peers run the same package, so this Pod's
+/// configuration provides their values too.
 fn exports(member: &kubesup_state::Member, input: &Input<'_>) -> BTreeMap<String, Value> {
-    let mut cfg = package::binds::ports(member);
-    if !input.package.metadata.exports.is_empty()
-        && *member.member_id == input.state.pod.member_id()
-    {
-        cfg.extend(package::exports::evaluate(
-            &input.package.metadata.exports,
-            input.cfg,
-        ));
-    }
+    let mut cfg = package::binds::ports(member, &[]);
+    cfg.extend(package::exports::evaluate(
+        &input.package.metadata.exports,
+        input.cfg,
+    ));
     cfg
 }
 

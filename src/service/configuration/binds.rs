@@ -66,8 +66,7 @@ impl BindTracker {
             return warnings;
         }
         for (status, group) in statuses.iter_mut().zip(state.binds.values()) {
-            let mut members = group.members.values();
-            if members.any(|member| member.ready && !member.terminating) {
+            if group.alive().next().is_some() {
                 continue;
             }
             if self.ready_wait == ReadyWait::NotStarted {

@@ -142,7 +142,7 @@ pub(crate) enum Output {
     },
     /// The configuration of a task is still incomplete after this time.
     StartTimedOut(Duration),
-    /// The files no longer change.
+    /// The revision no longer changes.
     Frozen,
     Log(LogRecord),
 }

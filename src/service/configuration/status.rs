@@ -19,6 +19,7 @@ use super::start_gate::StartGate;
 use super::verifier::{ProgramState, Report, STARTUP_TIMEOUT};
 use super::{Configuration, Demotion, schedule};
 use crate::error::{ApplyError, RevisionError};
+use crate::request::Purpose;
 use crate::snapshot::{CurrentConfig, RevisionInfo, RevisionStages};
 
 /// The time that a verdict of the kubelet needs to reach the EndpointSlices.
@@ -124,9 +125,37 @@ impl Configuration {
             || (settings.on_exit == OnExit::Exit && pod.is_some_and(|pod| pod.container.is_task))
     }
 
-    /// Returns whether the files no longer change, because kubesup is shutting down or a task has started.
+    /// Returns whether the revision no longer changes, because kubesup is shutting down or a task has started.
     pub(crate) fn is_frozen(&self, facts: &Facts<'_>) -> bool {
         facts.is_ending || (self.startup.is_over() && self.is_task(facts.observed))
+    }
+
+    /// Returns whether the binds still reach a program whose Pod is terminating. Its other inputs are frozen, because no
+    /// rollback could follow an edit.
+    pub(super) fn follows_only_binds(&self, facts: &Facts<'_>) -> bool {
+        facts.is_ending && facts.program.may_reload() && !self.is_task(facts.observed)
+    }
+
+    /// Returns whether the freeze cancels this update.
+    pub(super) fn is_frozen_for(&self, update: &DiskUpdate, facts: &Facts<'_>) -> bool {
+        match update.purpose {
+            Purpose::Demotion(_) => false,
+            Purpose::Binds => !self.follows_only_binds(facts),
+            Purpose::Change | Purpose::Rollback => self.is_frozen(facts),
+        }
+    }
+
+    /// Returns a bind whose endpoints have changed since the program loaded the same revision.
+    pub(crate) fn changed_bind(&self) -> Option<&str> {
+        let (loaded, delivered) = (self.loaded.as_ref()?, self.delivered.as_ref()?);
+        if !loaded.revision.has_same_content(&delivered.revision) {
+            return None;
+        }
+        let before = loaded.cluster_state.binds.values();
+        let mut pairs = delivered.cluster_state.binds.iter().zip(before);
+        let ((name, _), _) =
+            pairs.find(|((_, new), old)| !new.is_address && new.members != old.members)?;
+        Some(name)
     }
 
     /// Returns the revision at each stage.

@@ -86,6 +86,24 @@ impl Configuration {
         self.render(purpose, None, written.revision, &state, facts.now());
     }
 
+    /// Renders the files on disk again if the binds have changed. Returns when a failed update is next due.
+    pub(super) fn render_binds(&mut self, facts: &Facts<'_>) -> Option<Duration> {
+        let (written, binds) = (
+            self.applier.written()?,
+            &facts.observed.state.as_ref()?.binds,
+        );
+        if !self.applier.is_idle() || written.cluster_state.binds == *binds {
+            return None;
+        }
+        let (revision, mut state) = (written.revision.clone(), Arc::clone(&written.cluster_state));
+        Arc::make_mut(&mut state).binds.clone_from(binds);
+        if !self.applier.is_stale(&revision, &state, facts.now()) {
+            return self.applier.retry_at();
+        }
+        self.render(Purpose::Binds, None, revision, &state, facts.now());
+        None
+    }
+
     /// Checks and writes the rendered files, unless the render failed or binds or missing members block the start.
     pub(super) fn on_rendered(&mut self, result: RenderResult, facts: &Facts<'_>) {
         if result.reads_leaders == Some(true) {
@@ -97,7 +115,7 @@ impl Configuration {
         let Some(mut update) = self.applier.rendered() else {
             return;
         };
-        if self.is_frozen(facts) && !matches!(update.purpose, Purpose::Demotion(_)) {
+        if self.is_frozen_for(&update, facts) {
             return;
         }
         update.reads_leaders = result.reads_leaders;
@@ -175,7 +193,7 @@ impl Configuration {
         let is_promotion = update.is_leader() && !written.is_leader();
         let has_changed = self.applier.files() != write.revision.tracked
             || current.environment != write.revision.environment;
-        update.purpose == Purpose::Change && has_changed && !is_promotion
+        matches!(update.purpose, Purpose::Change | Purpose::Binds) && has_changed && !is_promotion
     }
 
     /// Handles the exit of the `check` hook or a staging error.
@@ -192,7 +210,7 @@ impl Configuration {
             .candidate
             .as_ref()
             .is_some_and(|it| !self.revisions.is_pending(it));
-        if is_reverted || self.is_frozen(facts) {
+        if is_reverted || self.is_frozen_for(&update, facts) {
             return self.applier.invalidate();
         }
         if let Some(error) = error {
@@ -414,9 +432,11 @@ impl Configuration {
             Leader::Awaited
         });
         // Rollbacks and edits after the first start do not wait for a leader, because they may be required to elect
-        // one.
+        // one. A terminating Pod no longer follows the election.
         let delivered = self.delivered.as_ref();
-        has_leader || delivered.is_some_and(|it| !it.revision.has_same_content(&update.revision))
+        has_leader
+            || update.purpose == Purpose::Binds
+            || delivered.is_some_and(|it| !it.revision.has_same_content(&update.revision))
     }
 
     /// Passes the files on disk to the program, with the matching environment.

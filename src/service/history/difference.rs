@@ -235,7 +235,14 @@ impl Collector {
                 &annotations(&known.exports),
                 &annotations(&group.exports),
             );
-            let object = format!("EndpointSlices of Service {name_with_namespace}");
+            if known.port_names != group.port_names {
+                self.add(&service, Some("ports"), Kind::Changed);
+            }
+            let object = if group.is_address {
+                service
+            } else {
+                format!("EndpointSlices of {service}")
+            };
             self.members(&object, &known.members, &group.members);
             if known.leader != group.leader {
                 self.add(

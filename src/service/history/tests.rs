@@ -511,6 +511,8 @@ mod differences {
                 unread: None,
                 exists,
                 external_name: None,
+                is_address: false,
+                port_names: Vec::new(),
                 exports: exports
                     .map(|(key, text)| ((*key).to_owned(), (*text).to_owned()))
                     .collect(),

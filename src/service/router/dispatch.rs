@@ -276,6 +276,15 @@ impl Service {
         }
         let ended = self.lifecycle.status().last_end;
         self.log(notice_log::line(notice, ended.as_deref()));
+        if matches!(notice, Notice::RestartDue { .. })
+            && let Some(bind) = self.configuration.changed_bind()
+        {
+            let hint =
+                "append :address to the bind to use the Service's address, or set reconfigure";
+            let line =
+                LogRecord::warn("an endpoint change restarts the program, so requests can fail");
+            self.log(line.with("bind", bind.to_owned()).with("hint", hint));
+        }
     }
 
     /// Starts watching this Pod's endpoints. Returns `Drained` immediately if kubesup cannot watch them.

@@ -146,6 +146,11 @@ impl Service {
         self.lifecycle.awaited_confirmation()
     }
 
+    /// Returns the time from which to look for the program's signal handler, if a reload waits for it.
+    pub fn awaited_handler(&self) -> Option<Duration> {
+        self.lifecycle.awaited_handler()
+    }
+
     /// Returns whether shutdown has begun or is waiting for this member to step down.
     pub fn is_stopping(&self) -> bool {
         self.lifecycle.is_stopping() || self.shutdown != ShutdownState::No

@@ -162,7 +162,7 @@ fn parses_bind_list_and_reports_each_error() {
     assert_eq!(
         problems(&[(Key::Bind, "db:pg,redis,db:other,x:Y")]),
         [
-            "flag --bind: invalid bind \"redis\": expected NAME:SERVICE, NAME:NAMESPACE/SERVICE or NAME:SERVICE.GROUP",
+            "flag --bind: invalid bind \"redis\": expected NAME:SERVICE, NAME:NAMESPACE/SERVICE, NAME:SERVICE.GROUP or NAME:SERVICE:address",
             "flag --bind: \"db:other\": duplicate bind name \"db\"",
             "flag --bind: \"x:Y\": invalid Service name \"Y\"",
         ]

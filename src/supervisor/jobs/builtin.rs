@@ -82,8 +82,7 @@ impl Jobs {
 
 /// Sends the reload signal to the main process or its group.
 ///
-/// `/proc` cannot show whether the program is prepared for the signal. A process that waits in `sigwait` has no
-/// handler, and the JVM has a handler that exits.
+/// A missing handler is not an error, because a process that waits in `sigwait` has none.
 fn send_reload_signal(
     processes: &Processes,
     main: Option<i32>,

@@ -1,37 +1,46 @@
-//! Observes the evidence in `reconfigure-confirm` while the lifecycle waits for it.
-
-use std::time::Duration;
+//! Observes the evidence that a reload waits for: the program's signal handler, or `reconfigure-confirm`.
 
 use futures::FutureExt as _;
 use futures::future::{LocalBoxFuture, pending};
 use kubesup_lifecycle::Event;
-use kubesup_os::process::{TextWatch, new_worker};
+use kubesup_os::process::{TextWatch, new_worker, signal_handler};
 use kubesup_service::Service;
-use kubesup_settings::{Confirmation, Settings};
+use kubesup_settings::{Confirmation, Reconfigure, Settings};
 use tokio::time::Instant;
 
 use super::Jobs;
 
-/// The wait for a confirmation, if any, and the time from which evidence counts.
+/// The current wait, if any, and the event that reports its end.
 #[derive(Default)]
-pub(crate) struct AwaitedConfirmation(Option<(Duration, LocalBoxFuture<'static, ()>)>);
+pub(crate) struct AwaitedConfirmation(Option<(Event, LocalBoxFuture<'static, ()>)>);
 
 impl AwaitedConfirmation {
     /// Begins or ends the wait, as the service requires. The service's times are relative to `start`.
     pub(crate) fn follow(&mut self, service: &Service, jobs: &Jobs, start: Instant) {
-        let wanted = service.awaited_confirmation();
-        if wanted != self.0.as_ref().map(|(since, _)| *since) {
-            self.0 = wanted.map(|since| (since, jobs.evidence(service.settings(), start + since)));
+        let (event, since) = match (service.awaited_confirmation(), service.awaited_handler()) {
+            (Some(since), _) => (Event::Confirmed { since }, start + since),
+            (None, Some(since)) => (Event::HandlerFound, start + since),
+            (None, None) => {
+                self.0 = None;
+                return;
+            }
+        };
+        if self.0.as_ref().is_none_or(|(awaited, _)| *awaited != event) {
+            let evidence = match event {
+                Event::HandlerFound => jobs.handler(service.settings(), since),
+                _ => jobs.evidence(service.settings(), since),
+            };
+            self.0 = Some((event, evidence));
         }
     }
 
     /// Waits for the confirmation. Cancel-safe.
     pub(crate) async fn next(&mut self) -> Event {
-        let Some((since, evidence)) = &mut self.0 else {
+        let Some((event, evidence)) = &mut self.0 else {
             return pending().await;
         };
         evidence.await;
-        let event = Event::Confirmed { since: *since };
+        let event = event.clone();
         self.0 = None;
         event
     }
@@ -46,6 +55,16 @@ impl Jobs {
                 printed_at: self.printed_at.clone(),
             }),
             Confirmation::Workers => None,
+        }
+    }
+
+    /// Returns a future that completes if the program handles its reload signal at this time or later.
+    fn handler(&self, settings: &Settings, since: Instant) -> LocalBoxFuture<'static, ()> {
+        match (&settings.reconfigure, self.main_pid()) {
+            (Some(Reconfigure::Signal(signal)), Some(main)) => {
+                signal_handler(main, *signal, since).boxed_local()
+            }
+            _ => pending().boxed_local(),
         }
     }
 

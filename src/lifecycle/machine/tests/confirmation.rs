@@ -188,8 +188,19 @@ fn confirmation_after_another_write_applies_nothing() {
 fn other_writes_do_not_hide_refusal() {
     let mut life = confirming(ReconfigureKind::Signal);
     life.write(&[CONFIG_3]);
-    assert_eq!(life.next(), RELOAD);
+    life.next();
     assert_eq!(life.results(), [DecisionState::Failed]);
+    assert_eq!(life.next(), RELOAD);
+    assert!(life.now <= 121 * S);
+}
+
+#[test]
+fn rollback_with_new_endpoints_follows_refusal_immediately() {
+    let endpoints = ("config/endpoints", "2");
+    let mut life = confirming(ReconfigureKind::Signal);
+    life.write(&[CONFIG_2, endpoints]);
+    assert_eq!(life.next(), NOTHING);
+    assert_eq!(life.write(&[CONFIG_1, endpoints]), RELOAD);
 }
 
 #[test]

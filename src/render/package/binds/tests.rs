@@ -17,7 +17,7 @@ fn member(id: &str, ready: bool, terminating: bool) -> Member {
         member_id: id.into(),
         names: names.pack(&[ip]),
         ready,
-        serving: true,
+        serving: ready,
         terminating,
         ports: Arc::new([("port".to_owned(), 5432), ("sql".to_owned(), 5432)].into()),
     }
@@ -35,6 +35,8 @@ fn group(exports: &[(&str, &str)], members: Vec<Member>) -> BoundGroup {
         unread: None,
         exists: true,
         external_name: None,
+        is_address: false,
+        port_names: Vec::new(),
         exports: exports
             .map(|(key, text)| ((*key).to_owned(), (*text).to_owned()))
             .collect(),
@@ -101,7 +103,7 @@ fn unsatisfied_bind_reports_habitat_message() {
         external_name: Some("pg.example.com".to_owned()),
         ..group(&[], vec![])
     };
-    let terminating_group = group(&[], vec![member("1", true, true)]);
+    let terminating_group = group(&[], vec![member("1", false, true)]);
     for (group, required, reason) in [
         (
             absent,
@@ -149,7 +151,7 @@ fn active_member_with_exports_satisfies_bind_when_unready() {
 #[test]
 fn exports_come_from_leader_or_first_active_member() {
     let plain = |id: &str, terminating| Member {
-        ports: Arc::new([("sql".to_owned(), 5432)].into()),
+        ports: Arc::new([("port".to_owned(), 5432)].into()),
         ..member(id, true, terminating)
     };
     let with_leader = |leader: &str, members| BoundGroup {
@@ -157,7 +159,7 @@ fn exports_come_from_leader_or_first_active_member() {
         ..group(&[], members)
     };
     let full = |id| member(id, true, false);
-    let needs = &["port"][..];
+    let needs = &["sql"][..];
     assert_eq!(
         unsatisfied_reason(with_leader("2", vec![plain("1", false), full("2")]), needs),
         None

@@ -1,7 +1,7 @@
 //! Builds the Habitat-compatible `bind` tree from the members of bound Services. The tree contains only satisfied
 //! binds.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use kubesup_state::{BoundGroup, BoundLeader};
 use serde::Serialize;
@@ -29,24 +29,35 @@ pub(super) fn tree(input: &Input<'_>) -> BTreeMap<String, BindGroup> {
 /// Returns all members of a bound group, including terminating members, ordered by `member_id`.
 pub fn population(group: &BoundGroup) -> impl Iterator<Item = Member> + use<'_> {
     let exports = Exports::of(group);
+    let alive: BTreeSet<_> = group.alive().map(|member| &member.member_id).collect();
     let members = group.members.values();
-    members.map(move |member| bound_member(member, group, &exports))
+    members
+        .map(move |member| bound_member(member, alive.contains(&member.member_id), group, &exports))
 }
 
 impl BindGroup {
     fn new(group: &BoundGroup) -> BindGroup {
         let all: Vec<Member> = population(group).collect();
-        let leader = all.iter().find(|member| member.leader).cloned();
+        let find = |wanted: &kubesup_state::Member| {
+            all.iter()
+                .find(|member| member.member_id == *wanted.member_id)
+                .cloned()
+        };
         BindGroup {
-            first: leader.clone().or_else(|| all.first().cloned()),
-            leader,
+            first: group.first().and_then(find),
+            leader: group.leader().and_then(find),
             members: all.into_iter().filter(|member| !member.departed).collect(),
         }
     }
 }
 
 /// Builds a member. The package behind a bound Service is unknown, so this uses the Service name and version 0.0.0.
-fn bound_member(member: &kubesup_state::Member, group: &BoundGroup, exports: &Exports) -> Member {
+fn bound_member(
+    member: &kubesup_state::Member,
+    alive: bool,
+    group: &BoundGroup,
+    exports: &Exports<'_>,
+) -> Member {
     let pkg = Ident {
         origin: "kubesup".to_owned(),
         name: group.service.clone(),
@@ -79,11 +90,10 @@ fn bound_member(member: &kubesup_state::Member, group: &BoundGroup, exports: &Ex
         update_election_is_no_quorum: false,
         update_election_is_finished: false,
         sys: MemberSys::of(member, 0),
-        // Unlike in the local group, readiness determines whether a bound member is alive.
-        alive: member.ready && !member.terminating,
-        suspect: !member.ready && !member.terminating,
+        alive,
+        suspect: !alive && !member.terminating,
         confirmed: false,
-        departed: member.terminating,
+        departed: !alive && member.terminating,
         cfg: exports.of_member(member),
     }
 }

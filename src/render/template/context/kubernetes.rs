@@ -20,7 +20,13 @@ pub(super) fn tree(input: &Input<'_>, named: NamedFields) -> Value {
     };
     let binds = state.binds.iter().map(|(name, group)| {
         let domain = domain(&group.service, &group.namespace);
-        (name, endpoints(&group.members, Some(&domain)))
+        let mut endpoints = endpoints(&group.members, Some(&domain));
+        if group.is_address
+            && let Some(address) = endpoints.first_mut()
+        {
+            address.fqdn = Some(domain);
+        }
+        (name, endpoints)
     });
     let binds: BTreeMap<_, _> = binds.collect();
     let service = settings.service.as_deref();

@@ -22,6 +22,8 @@ fn pg(members: Vec<Member>) -> BoundGroup {
         unread: None,
         exists: true,
         external_name: None,
+        is_address: false,
+        port_names: Vec::new(),
         exports: [("user".to_owned(), "\"app\"".to_owned())].into(),
         members: members
             .map(|member| (member.member_id.clone(), Arc::new(member)))
@@ -87,11 +89,7 @@ fn members_are_ordered_and_exclude_terminating_endpoints() {
         })
         .collect();
     assert_eq!(members, [("1", false, true), ("2", true, false)]);
-    assert_eq!(
-        db["first"]["member_id"], "0",
-        "first includes terminating members, as in Habitat"
-    );
-    assert_eq!(db["first"]["departed"], true);
+    assert_eq!(db["first"]["member_id"], "2");
     assert_eq!(db["leader"], Value::Null);
 }
 

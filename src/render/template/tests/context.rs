@@ -183,7 +183,7 @@ fn svc_and_member_have_habitat_keys() {
 }
 
 #[test]
-fn terminating_member_is_unlisted_but_can_be_first() {
+fn terminating_member_is_neither_listed_nor_first() {
     let svc = &context()["svc"];
     let ids: Vec<_> = svc["members"]
         .as_array()
@@ -194,7 +194,7 @@ fn terminating_member_is_unlisted_but_can_be_first() {
     assert_eq!(ids, ["1", "2"]);
     assert_eq!(
         (&svc["first"]["member_id"], &svc["me"]["member_id"]),
-        (&json!("0"), &json!("1"))
+        (&json!("1"), &json!("1"))
     );
     assert_eq!(
         (&svc["leader"], &svc["update_leader"], &svc["org"]),

@@ -158,10 +158,7 @@ fn skips_invalid_endpoints_and_keeps_valid_endpoints() {
         .find(|member| member.names.unpack().ip == "10.0.0.6");
     let six = six.expect("a member");
     assert_eq!(six.member_id.len(), 32, "{six:?}");
-    assert_eq!(
-        *six.ports,
-        BTreeMap::from([("port".to_owned(), 8080), ("http".to_owned(), 8080)])
-    );
+    assert_eq!(*six.ports, BTreeMap::from([("http".to_owned(), 8080)]));
 }
 
 #[test]
