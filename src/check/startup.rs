@@ -98,6 +98,7 @@ fn dependency(target: &Target<'_>, problem: &Problem) -> Option<Finding> {
         // If only the canary needs the Service, the Pod starts without it. `Rule::CanaryObjects` reports that case.
         Problem::NoEndpointSlices { .. } if target.settings.needs_api_server().is_empty() => None,
         Problem::NoEndpointSlices { .. } => Some(finding.with_setting(Key::Service)),
+        Problem::HeadlessService { .. } => Some(finding.with_setting(Key::Bind)),
         Problem::TooManyKeys { object } => Some(finding.with_object(object)),
         _ => Some(finding),
     }
@@ -108,10 +109,8 @@ fn unsatisfied_binds(state: &ClusterState, base: &Package) -> Vec<Finding> {
     let statuses = binds::statuses(state, &base.metadata);
     for (status, group) in statuses.into_iter().zip(state.binds.values()) {
         // Only a cluster creates the endpoints of a Service.
-        let awaits_endpoints = group.exists
-            && !group.is_address
-            && group.external_name.is_none()
-            && group.members.is_empty();
+        let awaits_endpoints =
+            group.exists && group.external_name.is_none() && group.members.is_empty();
         if let Some(message) = status.unsatisfied
             && !awaits_endpoints
         {

@@ -313,7 +313,7 @@ impl Lifecycle {
                 self.on_ended(job, end, now, &mut commands);
             }
             Event::Confirmed { since } => self.on_confirmed(since, now, &mut commands),
-            Event::HandlerFound => self.on_handler_found(now),
+            Event::StartupObserved => self.on_startup_observed(now),
             Event::Drained(drained) => self.on_drained(drained, now, &mut commands),
             Event::Remaining(remaining) => self.on_remaining(remaining, now, &mut commands),
             Event::CleanedUp => self.on_cleaned_up(now, &mut commands),

@@ -77,9 +77,9 @@ pub enum Event {
         /// The time that the lifecycle specified, which identifies the change.
         since: Duration,
     },
-    /// The program handles the reload signal. The response to
-    /// [`Lifecycle::awaited_handler`](crate::Lifecycle::awaited_handler).
-    HandlerFound,
+    /// The program handles the reload signal, or its startup has matched `reconfigure-confirm`. The response to
+    /// [`Lifecycle::awaited_startup`](crate::Lifecycle::awaited_startup).
+    StartupObserved,
     /// This Pod's endpoints no longer serve traffic or do not exist. The response to [`Command::Drain`].
     Drained(Drained),
     /// Processes remain after the program exited. Sent once for each [`Command::Cleanup`] and

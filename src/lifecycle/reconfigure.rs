@@ -42,8 +42,8 @@ pub(super) struct Reconfigure {
     pub(super) retry_at: Option<Duration>,
     /// Whether a health check has succeeded.
     pub(super) was_healthy: bool,
-    /// Whether the program is known to handle the reload signal.
-    pub(super) has_handler: bool,
+    /// Whether the program is known to have finished its startup, although no health check has succeeded.
+    pub(super) has_started: bool,
     /// When the last reload of any kind succeeded.
     pub(super) succeeded_at: Option<Duration>,
     /// When the last reload signal was sent.

@@ -16,7 +16,7 @@ use crate::package::redaction::SecretPaths;
 use crate::package::schema::Schema;
 use crate::package::values::Values;
 use crate::package::{
-    Environment, Hook, Package, Source, binds, environment, layers, links, overlay, service_files,
+    Environment, Hook, Package, Source, environment, layers, links, overlay, service_files,
 };
 use crate::template::undefined::{self, UndefinedRef, UndefinedValue};
 use crate::template::{self, Bound, Limits, Rendered, Strictness, Templates, context};
@@ -116,13 +116,6 @@ impl Renderer {
                     package.metadata.name
                 )],
             ));
-        }
-        let groups = state.binds.iter();
-        let headless: Vec<_> = groups
-            .filter_map(|(name, group)| binds::headless(name, group))
-            .collect();
-        if !headless.is_empty() {
-            return Err(ConfigErrors::of(Kind::Service, headless));
         }
         let limits = self.limits.clone();
         let (layers, environment, parsed) = self.load(state, package, settings)?;

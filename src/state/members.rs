@@ -260,6 +260,18 @@ impl Member {
         }
     }
 
+    /// Returns the port named [`DEFAULT_PORT`], the only port, or the first of the Service's `port_names`. The list is
+    /// empty if the Service is unknown.
+    pub fn default_port(&self, port_names: &[String]) -> Option<i32> {
+        if self.ports.len() == 1 && port_names.len() <= 1 {
+            return self.ports.values().next().copied();
+        }
+        let named = self.ports.get(DEFAULT_PORT);
+        named
+            .or_else(|| self.ports.get(port_names.first()?))
+            .copied()
+    }
+
     /// Returns the member that represents a Service's own addresses. An address can be a DNS name.
     pub(super) fn of_service(
         hostname: &str,

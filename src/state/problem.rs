@@ -54,6 +54,10 @@ pub enum Problem {
     },
     /// A watch that a bind needs has not delivered its first list.
     BindNotRead { bind: String, watch: WatchKey },
+    /// A bind names the address of a headless Service.
+    HeadlessService { bind: String, service: String },
+    /// The Service whose address a bind uses was deleted.
+    ServiceDeleted { bind: String, service: String },
     /// This Pod does not exist, or has another UID.
     PodMissing { pod: String },
     /// This Pod has no IP address.
@@ -93,6 +97,14 @@ impl Problem {
             Problem::BindNotRead { bind, watch } => {
                 format!("bind {bind}: {watch} has not been read yet")
             }
+            Problem::HeadlessService { bind, service } => {
+                format!(
+                    "cannot bind the address of Service {service} as {bind}: the Service is headless"
+                )
+            }
+            Problem::ServiceDeleted { bind, service } => {
+                format!("bind {bind} keeps its last address, because Service {service} was deleted")
+            }
             Problem::PodMissing { pod } => {
                 format!("Pod {pod} does not exist or was replaced by a Pod with the same name")
             }
@@ -124,6 +136,10 @@ impl fmt::Display for Problem {
             return write!(f, ": {error}");
         }
         match self {
+            Problem::HeadlessService { .. } => f.write_str(
+                "; remove :address from the bind, or bind a Service that has a cluster IP",
+            ),
+            Problem::ServiceDeleted { .. } => f.write_str("; create it again"),
             Problem::PodMissing { .. } => f.write_str("; check the namespace"),
             Problem::NoEndpointSlices { .. } => f.write_str(
                 "; create it, or specify another Service with the annotation kubesup.dev/service",

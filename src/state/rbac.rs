@@ -88,7 +88,7 @@ pub const LEASE_WRITES: Permission = permission(
 /// Watch the endpoints of bound Services.
 pub const BOUND_SLICES: Permission =
     permission(Feature::Bind, "discovery.k8s.io", "endpointslices", WATCH);
-/// Read the exports of bound Services.
+/// Read the addresses, ports and exports of bound Services.
 pub const BOUND_SERVICES: Permission = permission(Feature::Bind, "", "services", WATCH);
 /// Watch the leaders of bound Services.
 pub const BOUND_LEASES: Permission =
@@ -368,7 +368,7 @@ fn binds(settings: &Settings) -> Vec<Rule> {
                 BOUND_SERVICES,
                 &namespace,
                 deduplicate(services),
-                "reading the exports of bound Services",
+                "reading the addresses, ports and exports of bound Services",
             );
             let leaders = Rule {
                 need: Need::Optional,

@@ -124,7 +124,7 @@ impl Lifecycle {
     /// Returns the end of the hold, if this hook must not run yet.
     pub(super) fn held_until(&self, hook: Hook, now: Now) -> Option<Duration> {
         let main = self.jobs.get(&Hook::Run)?;
-        let hold = if self.can_observe_startup() && !self.reconfigure.has_handler {
+        let hold = if self.can_observe_startup() && !self.reconfigure.has_started {
             MAX_SIGNAL_HOLD
         } else {
             SIGNAL_HOLD_WITHOUT_CHECK
@@ -134,18 +134,23 @@ impl Lifecycle {
         (self.can_be_held(hook) && now.mono < until).then_some(until)
     }
 
-    /// Returns the time from which to look for the program's signal handler, if a signal waits for the first healthy
-    /// check. A proxy without backends cannot pass that check before it has reloaded.
-    pub fn awaited_handler(&self) -> Option<Duration> {
-        let (main, reconfigure) = (self.jobs.get(&Hook::Run)?, &self.reconfigure);
-        let is_held = reconfigure.retry_at == Some(main.since + MAX_SIGNAL_HOLD);
-        (is_held && self.has_check() && self.is_signal(Hook::Reconfigure))
-            .then_some(main.since + SIGNAL_HOLD_WITHOUT_CHECK)
+    /// Returns the time from which other evidence of the startup counts, if a reload waits for the first healthy check.
+    /// A proxy without backends cannot pass that check before it has reloaded.
+    pub fn awaited_startup(&self) -> Option<Duration> {
+        let since = self.jobs.get(&Hook::Run)?.since;
+        if !self.has_check() || self.reconfigure.retry_at != Some(since + MAX_SIGNAL_HOLD) {
+            None
+        } else if self.is_signal(Hook::Reconfigure) {
+            // Earlier, a wrapper can have its handler but not its child.
+            Some(since + SIGNAL_HOLD_WITHOUT_CHECK)
+        } else {
+            Some(since)
+        }
     }
 
-    pub(super) fn on_handler_found(&mut self, now: Now) {
-        if self.awaited_handler().is_some() {
-            self.reconfigure.has_handler = true;
+    pub(super) fn on_startup_observed(&mut self, now: Now) {
+        if self.awaited_startup().is_some() {
+            self.reconfigure.has_started = true;
             self.reconfigure.retry_at = Some(now.mono);
         }
     }

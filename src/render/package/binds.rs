@@ -134,41 +134,15 @@ impl Exports<'_> {
 }
 
 /// Returns the ports of a member as configuration values. `port_names` lists the ports of its Service, if known.
-///
-/// `port` is the port with that name, the only port, or the Service's first port. Otherwise, `port` is absent.
 pub fn ports(member: &Member, port_names: &[String]) -> BTreeMap<String, Value> {
-    let default = if member.ports.len() == 1 && port_names.len() <= 1 {
-        member.ports.values().next()
-    } else {
-        port_names.first().and_then(|name| member.ports.get(name))
-    };
-    let default = default.map(|number| (DEFAULT_PORT, number));
+    let default = member
+        .default_port(port_names)
+        .map(|number| (DEFAULT_PORT.to_owned(), number.into()));
     let named = member
         .ports
         .iter()
-        .map(|(name, number)| (name.as_str(), number));
-    let all = default.into_iter().chain(named);
-    all.map(|(name, number)| (name.to_owned(), Value::from(*number)))
-        .collect()
-}
-
-/// A bind names the address of a headless Service.
-#[derive(Debug, thiserror::Error)]
-#[error(
-    "cannot bind the address of Service {}/{} as {bind}: the Service is headless; remove :address from the bind, or \
-     bind a Service that has a cluster IP",
-    group.namespace,
-    group.service
-)]
-pub(crate) struct HeadlessError<'a> {
-    bind: &'a str,
-    group: &'a BoundGroup,
-}
-
-/// Returns an error if the bind names the address of a Service that has none.
-pub(crate) fn headless<'a>(bind: &'a str, group: &'a BoundGroup) -> Option<HeadlessError<'a>> {
-    let is_headless = group.is_address && group.exists && group.members.is_empty();
-    is_headless.then_some(HeadlessError { bind, group })
+        .map(|(name, number)| (name.clone(), Value::from(*number)));
+    named.chain(default).collect()
 }
 
 fn unsatisfied(bind: &str, group: &BoundGroup, metadata: &PackageMetadata) -> Option<String> {
@@ -184,9 +158,6 @@ fn unsatisfied(bind: &str, group: &BoundGroup, metadata: &PackageMetadata) -> Op
              Create Service {}/{}, or bind a different Service with the kubesup.dev/bind annotation",
             group.namespace, group.service
         ));
-    }
-    if let Some(error) = headless(bind, group) {
-        return Some(error.to_string());
     }
     // An unready endpoint satisfies a bind, so that two programs can bind each other.
     let members = group.members.values().map(AsRef::as_ref);

@@ -86,16 +86,23 @@ impl Configuration {
         self.render(purpose, None, written.revision, &state, facts.now());
     }
 
-    /// Renders the files on disk again if the binds have changed. Returns when a failed update is next due.
+    /// Renders the changed binds of a terminating Pod. Returns when a failed update is next due.
+    ///
+    /// Uses the revision that the program has loaded. An edit on disk can be refused, or need a restart.
     pub(super) fn render_binds(&mut self, facts: &Facts<'_>) -> Option<Duration> {
         let (written, binds) = (
             self.applier.written()?,
             &facts.observed.state.as_ref()?.binds,
         );
-        if !self.applier.is_idle() || written.cluster_state.binds == *binds {
+        let loaded = self.loaded.as_ref().unwrap_or(written);
+        let has_changed = [written, loaded]
+            .iter()
+            .any(|it| it.cluster_state.binds != *binds);
+        if !self.applier.is_idle() || !has_changed {
             return None;
         }
-        let (revision, mut state) = (written.revision.clone(), Arc::clone(&written.cluster_state));
+        let mut state = Arc::clone(&written.cluster_state);
+        let revision = loaded.revision.clone();
         Arc::make_mut(&mut state).binds.clone_from(binds);
         if !self.applier.is_stale(&revision, &state, facts.now()) {
             return self.applier.retry_at();

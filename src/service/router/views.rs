@@ -146,9 +146,9 @@ impl Service {
         self.lifecycle.awaited_confirmation()
     }
 
-    /// Returns the time from which to look for the program's signal handler, if a reload waits for it.
-    pub fn awaited_handler(&self) -> Option<Duration> {
-        self.lifecycle.awaited_handler()
+    /// Returns the time from which evidence of the program's startup counts, if a reload waits for it.
+    pub fn awaited_startup(&self) -> Option<Duration> {
+        self.lifecycle.awaited_startup()
     }
 
     /// Returns whether shutdown has begun or is waiting for this member to step down.

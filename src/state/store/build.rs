@@ -8,7 +8,8 @@ use kubesup_settings::Settings;
 use super::restored::RestoredState;
 use super::{PodState, Store};
 use crate::{
-    ClusterState, Election, Inputs, LocalPod, Problem, References, Sources, WatchKey, members,
+    BoundGroup, ClusterState, Election, Inputs, LocalPod, Problem, References, Sources, WatchKey,
+    members,
 };
 
 /// The inputs from ConfigMaps and Secrets, with a problem for each missing object.
@@ -54,6 +55,7 @@ impl Store {
             &self.watch_errors,
             others,
         );
+        self.keep_addresses(&mut binds, others);
         let restored = self.restored.as_ref();
         let allows_partial = restored.is_none_or(RestoredState::allows_partial_updates);
         let before = if allows_partial {
@@ -96,6 +98,33 @@ impl Store {
             election: Election::default(),
             watched: Arc::default(),
         })
+    }
+
+    /// Reports each bound Service that has no address, and keeps its last address so that the files do not change.
+    fn keep_addresses(
+        &self,
+        binds: &mut BTreeMap<String, BoundGroup>,
+        problems: &mut Vec<Problem>,
+    ) {
+        for (name, group) in binds {
+            if !group.is_address || !group.members.is_empty() {
+                continue;
+            }
+            let last = self.state.as_ref().and_then(|state| state.binds.get(name));
+            let last = last.filter(|last| !last.members.is_empty() && self.restored.is_none());
+            let (bind, service) = (
+                name.clone(),
+                format!("{}/{}", group.namespace, group.service),
+            );
+            if group.exists {
+                problems.push(Problem::HeadlessService { bind, service });
+            } else if last.is_some() {
+                problems.push(Problem::ServiceDeleted { bind, service });
+            }
+            if let Some(last) = last {
+                group.clone_from(last);
+            }
+        }
     }
 
     /// Returns this Pod, or its last valid version. Adds its errors to `problems`.

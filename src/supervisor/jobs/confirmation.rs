@@ -17,9 +17,9 @@ pub(crate) struct AwaitedConfirmation(Option<(Event, LocalBoxFuture<'static, ()>
 impl AwaitedConfirmation {
     /// Begins or ends the wait, as the service requires. The service's times are relative to `start`.
     pub(crate) fn follow(&mut self, service: &Service, jobs: &Jobs, start: Instant) {
-        let (event, since) = match (service.awaited_confirmation(), service.awaited_handler()) {
+        let (event, since) = match (service.awaited_confirmation(), service.awaited_startup()) {
             (Some(since), _) => (Event::Confirmed { since }, start + since),
-            (None, Some(since)) => (Event::HandlerFound, start + since),
+            (None, Some(since)) => (Event::StartupObserved, start + since),
             (None, None) => {
                 self.0 = None;
                 return;
@@ -27,7 +27,7 @@ impl AwaitedConfirmation {
         };
         if self.0.as_ref().is_none_or(|(awaited, _)| *awaited != event) {
             let evidence = match event {
-                Event::HandlerFound => jobs.handler(service.settings(), since),
+                Event::StartupObserved => jobs.startup(service.settings(), since),
                 _ => jobs.evidence(service.settings(), since),
             };
             self.0 = Some((event, evidence));
@@ -58,13 +58,14 @@ impl Jobs {
         }
     }
 
-    /// Returns a future that completes if the program handles its reload signal at this time or later.
-    fn handler(&self, settings: &Settings, since: Instant) -> LocalBoxFuture<'static, ()> {
+    /// Returns a future that completes if the program handles its reload signal at this time or later. With another
+    /// reload method, the first workers or the output of the startup are the evidence.
+    fn startup(&self, settings: &Settings, since: Instant) -> LocalBoxFuture<'static, ()> {
         match (&settings.reconfigure, self.main_pid()) {
             (Some(Reconfigure::Signal(signal)), Some(main)) => {
                 signal_handler(main, *signal, since).boxed_local()
             }
-            _ => pending().boxed_local(),
+            _ => self.evidence(settings, since),
         }
     }
 

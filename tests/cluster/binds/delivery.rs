@@ -7,6 +7,9 @@ use k8s_openapi::api::core::v1::Pod;
 use super::*;
 use crate::support::wait_for;
 
+/// A `reconfigure` hook that copies the configuration to `var/loaded`.
+const LOAD: &str = "#!/bin/sh\ncp {{pkg.svc_config_path}}/app.conf {{pkg.svc_var_path}}/loaded\n";
+
 /// Returns a namespace whose bind has the endpoint 10.2.0.1, and a package that renders that address.
 fn setup() -> (Namespace<'static>, TestDir) {
     let namespace = namespace(ApiServer::shared(), json!({"kubesup.dev/bind": "db:pg"}));
@@ -36,13 +39,23 @@ fn list_as_ready(namespace: &Namespace<'_>) {
     }));
 }
 
+fn wait_early_reload(kubesup: &Kubesup) {
+    wait_for(
+        "the reload precedes the end of the 60 s hold",
+        Duration::from_secs(40),
+        || {
+            let loaded = kubesup.read("var/loaded");
+            (loaded == "hello 10.2.0.2").then_some(()).ok_or(loaded)
+        },
+    );
+}
+
 fn wait_logged(kubesup: &Kubesup, text: &str) {
     wait_until(text, || kubesup.log(), |log| log.contains(text));
 }
 
-#[test]
-#[ignore = "needs an API server: run make test"]
-fn terminating_pod_reloads_binds_but_no_edit() {
+/// Starts a ready member whose program loads the ConfigMap `values`. The key `argument` needs a restart.
+fn start_member() -> (Namespace<'static>, TestDir, Kubesup) {
     let (namespace, package) = setup();
     let config_maps =
         json!({"apiGroups": [""], "resources": ["configmaps"], "verbs": ["list", "watch"]});
@@ -50,13 +63,34 @@ fn terminating_pod_reloads_binds_but_no_edit() {
     namespace.config_map("values", json!({"greeting": "old"}));
     namespace.pod(json!({"kubesup.dev/bind": "db:pg", "kubesup.dev/config": "values"}));
     list_as_ready(&namespace);
-    package.write("hooks/check", "#!/bin/sh\n").write(
-        "hooks/reconfigure",
-        "#!/bin/sh\ncp {{pkg.svc_config_path}}/app.conf {{pkg.svc_var_path}}/loaded\n",
+    package.write(
+        "hooks/run",
+        "#!/bin/sh\nexec sleep {{default 1000 cfg.argument}}\n",
     );
+    package
+        .write("hooks/check", "#!/bin/sh\n")
+        .write("hooks/reconfigure", LOAD);
     let kubesup = namespace.kubesup().package(package.path());
     let kubesup = kubesup.flag("--drain-timeout", "5m").start();
     kubesup.wait_ready();
+    (namespace, package, kubesup)
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn deletion_during_restart_drain_keeps_following_binds() {
+    let (namespace, _package, kubesup) = start_member();
+    namespace.config_map("values", json!({"greeting": "new", "argument": "2000"}));
+    wait_logged(&kubesup, "draining");
+    namespace.delete_gracefully::<Pod>("demo-0", 600);
+    move_backend(&namespace, "10.2.0.2");
+    wait_file(&kubesup, "var/loaded", "old 10.2.0.2");
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn terminating_pod_reloads_binds_but_no_edit() {
+    let (namespace, _package, kubesup) = start_member();
     namespace.delete_gracefully::<Pod>("demo-0", 600);
     wait_logged(&kubesup, "this Pod is terminating");
     namespace.config_map("values", json!({"greeting": "new"}));
@@ -89,14 +123,7 @@ fn unhealthy_program_is_signaled_once_it_has_handler() {
     kubesup.wait_printed("started\n");
     let pid = kubesup.main_pid();
     move_backend(&namespace, "10.2.0.2");
-    wait_for(
-        "the reload precedes the end of the 60 s hold",
-        Duration::from_secs(40),
-        || {
-            let loaded = kubesup.read("var/loaded");
-            (loaded == "hello 10.2.0.2").then_some(()).ok_or(loaded)
-        },
-    );
+    wait_early_reload(&kubesup);
     kubesup.wait_ready();
     assert_eq!(kubesup.main_pid(), pid);
 }
@@ -134,4 +161,20 @@ fn drain_timeout_limits_restart_despite_slow_probe() {
         || kubesup.output(),
         |output| output.matches("started").count() == 2,
     );
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn unhealthy_program_reloads_after_confirming_its_startup() {
+    let (namespace, package) = setup();
+    package
+        .write("hooks/reconfigure", LOAD)
+        .write("hooks/health-check", "#!/bin/sh\nexit 2\n");
+    let kubesup = namespace.kubesup().package(package.path());
+    let kubesup = kubesup
+        .flag("--reconfigure-confirm", "output:started")
+        .start();
+    kubesup.wait_printed("started\n");
+    move_backend(&namespace, "10.2.0.2");
+    wait_early_reload(&kubesup);
 }

@@ -109,6 +109,7 @@ fn port_follows_order_of_service() {
     put_service(&namespace, json!({"ports": ports(&[("sql", 80), METRICS])}));
     put_slice(&namespace, "pg-1", &[METRICS, SQL], &[ready(1)]);
     wait_file(&kubesup, CONFIG, "10.2.0.1:5432;");
+    put_slice(&namespace, "pg-exporter", &[METRICS], &[ready(3)]);
     put_slice(&namespace, "pg-job", &[], &[ready(2)]);
     put_slice(&namespace, "pg-1", &[SQL, ("port", 6432)], &[ready(1)]);
     wait_file(&kubesup, CONFIG, "10.2.0.1:6432;");
@@ -204,6 +205,8 @@ fn address_form_follows_service_but_rejects_headless() {
         json!({"type": "ExternalName", "externalName": "pg.test", "ports": ports}),
     );
     wait_file(&kubesup, CONFIG, "pg.test:80;");
+    namespace.delete::<Service>("pg");
+    kubesup.wait_readyz("bind db keeps its last address");
     put_service(
         &namespace,
         json!({"type": "ClusterIP", "clusterIP": "None", "ports": ports}),
@@ -211,4 +214,22 @@ fn address_form_follows_service_but_rejects_headless() {
     let report = kubesup.wait_readyz("/pg as db: the Service is headless; remove :address");
     assert!(!report.contains("Lease"), "{report}");
     assert_eq!(kubesup.read(CONFIG), "pg.test:80;");
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn external_name_without_port_is_reported() {
+    let (namespace, package) = (
+        namespace(
+            ApiServer::shared(),
+            json!({"kubesup.dev/bind": "db:pg:address"}),
+        ),
+        package(),
+    );
+    put_service(
+        &namespace,
+        json!({"type": "ExternalName", "externalName": "pg.test"}),
+    );
+    let kubesup = namespace.kubesup().package(package.path()).start();
+    kubesup.wait_readyz("/pg from its ports (none)");
 }

@@ -10,12 +10,12 @@ use serde_json::Value;
 use super::{Input, exports};
 use crate::package::binds::Exports;
 
-/// A member has ports, but none of them is known to be `cfg.port`.
+/// None of the ports of a member is known to be `cfg.port`.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
     "cannot choose cfg.port for a member of Service {namespace}/{service} from its ports ({}): read cfg.NAME in the \
      template, name a port \"port\", or {}",
-    ports.join(", "),
+    if ports.is_empty() { "none".to_owned() } else { ports.join(", ") },
     if bind.is_some() {
         format!("annotate the Service with {EXPORT_PREFIX}port")
     } else {
@@ -52,7 +52,10 @@ pub(crate) fn needed<'a, P: PartialEq>(
 
 fn find<'a>(input: &Input<'a>) -> Vec<AmbiguousPort<'a>> {
     let (state, mut found) = (input.state, Vec::new());
-    let has_port = |member: &Member| exports(member, input).contains_key(DEFAULT_PORT);
+    // This Pod has no ports until an EndpointSlice lists it.
+    let has_port = |member: &Member| {
+        member.ports.is_empty() || exports(member, input).contains_key(DEFAULT_PORT)
+    };
     if let Some(service) = &input.settings.service
         && let Some(ports) = choices(&state.members, has_port)
     {
@@ -78,11 +81,9 @@ fn find<'a>(input: &Input<'a>) -> Vec<AmbiguousPort<'a>> {
     found
 }
 
-/// Returns the port names of the first member that has ports but no `cfg.port`.
+/// Returns the port names of the first member that has no `cfg.port`.
 fn choices(members: &Members, has_port: impl Fn(&Member) -> bool) -> Option<Vec<&str>> {
-    let member = members
-        .values()
-        .find(|member| !member.ports.is_empty() && !has_port(member))?;
+    let member = members.values().find(|member| !has_port(member))?;
     Some(member.ports.keys().map(String::as_str).collect())
 }
 
