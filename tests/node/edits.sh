@@ -102,7 +102,7 @@ deploy_backend
 (
   proxy=nginx
   copy_example
-  deploy_proxy "kubesup.dev/health-check: 'http://:8080/', kubesup.dev/reconfigure-timeout: 10s"
+  deploy_proxy "kubesup.dev/health-check: 'http://:8080/'"
   start_load "start_client http" "start_client http"
   confirmed_edit
   harmless_failure rejected "no-such-directive;" "check hook"

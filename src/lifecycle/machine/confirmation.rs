@@ -130,13 +130,16 @@ impl Lifecycle {
         }
     }
 
-    /// Due at the timeout, or immediately if newer files must not wait for it.
+    /// Due at the timeout, or as soon as the program can reload newer files that must not wait for it.
     pub(super) fn confirmation_deadline(&self) -> Option<Duration> {
         let (attempt, until) = self.confirming()?;
-        Some(if self.is_superseded(attempt) {
+        Some(if !self.is_superseded(attempt) {
+            until
+        } else if self.is_urgent || self.watches_files() {
             Duration::ZERO
         } else {
-            until
+            // The next reload is held until then, unless the confirmation arrives first.
+            until.min(attempt.since + SIGNAL_BURST)
         })
     }
 

@@ -185,6 +185,15 @@ fn confirmation_after_another_write_applies_nothing() {
 }
 
 #[test]
+fn returning_endpoint_waits_only_for_confirmation() {
+    let mut life = confirming(ReconfigureKind::Signal);
+    assert_eq!(life.write(&[CONFIG_1]), NOTHING);
+    assert_eq!(life.machine.next_deadline(), Some(65 * S));
+    life.after(S);
+    assert_eq!(life.confirm(), RELOAD);
+}
+
+#[test]
 fn other_writes_do_not_hide_refusal() {
     let mut life = confirming(ReconfigureKind::Signal);
     life.write(&[CONFIG_3]);
