@@ -202,7 +202,7 @@ fn terminating_member_is_neither_listed_nor_first() {
     );
     assert_eq!(
         (&svc["first"]["alive"], &svc["first"]["departed"]),
-        (&json!(false), &json!(true))
+        (&json!(true), &json!(false))
     );
 }
 
