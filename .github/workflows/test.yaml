@@ -17,8 +17,10 @@ jobs:
     runs-on: ubuntu-24.04
     # The tests need root and Debian packages, and the test node needs a privileged container.
     container:
-      image: rust:1-bookworm
-      options: --privileged --init
+      # A newer Rust can add warnings, which fail the lints. Update this version with rust-version in Cargo.toml.
+      image: rust:1.95-bookworm
+      # With cgroup v2, the root of a private cgroup namespace has processes, so it cannot delegate controllers.
+      options: --privileged --init --cgroupns=host
     timeout-minutes: 180
     env:
       KUBESUP_CACHE: /var/cache/kubesup
@@ -28,7 +30,8 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v6
         with:
-          go-version-file: tests/tools/kubernetes/go.mod
+          # This module requires the newest Go.
+          go-version-file: tests/node/containerd/go.mod
           cache: false
       - uses: actions/cache@v4
         with:
