@@ -1,8 +1,11 @@
 #!/usr/bin/env bash
-# Starts a single-node cluster (control plane, containerd, kubelet and kube-proxy) and runs a command with KUBECONFIG
-# set. Requires root.
+# Starts a cluster (control plane, containerd, kubelet and kube-proxy) and runs a command with KUBECONFIG set. Requires
+# root.
 #
-#   tests/node/node.sh COMMAND...
+#   [NODE_COUNT=N] tests/node/node.sh COMMAND...
+#
+# By default, a single node shares its namespaces with the control plane and the command. If NODE_COUNT is from 2 to 9,
+# power.sh starts each node in its own namespaces. The command runs with the control plane, and can reach Pods and Services.
 #
 # The cluster runs in separate mount, network and PID namespaces, so the kernel removes its mounts, links, iptables rules
 # and processes on any exit. The script cleans up the rest: cgroups, the kubelet's sysctls and the work directory.
@@ -12,6 +15,8 @@ here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 
 if [ "${1:-}" != --inside ]; then
   [ "$(id -u)" = 0 ] || { echo "cannot start a node: root is required" >&2; exit 1; }
+  export NODE_COUNT=${NODE_COUNT:-1}
+  [[ $NODE_COUNT == [1-9] ]] || { echo "invalid NODE_COUNT \"$NODE_COUNT\": expected a number from 1 to 9" >&2; exit 1; }
   # Allow only a single node at a time. tests/node/run.sh would report the resources of a second node as leaks.
   if [ -z "${NODE_LOCKED:-}" ]; then
     exec 8>"${TMPDIR:-/tmp}/kubesup-node.lock"
@@ -72,45 +77,36 @@ unset HTTP_PROXY HTTPS_PROXY ALL_PROXY http_proxy https_proxy all_proxy
 # Go programs use less CPU time if they collect garbage less often.
 export GOGC=400
 work=$NODE_WORK
-mkdir -p "$work"/{log,etcd,kubelet,conf,ipam,containerd,logs}
-mount --make-rshared /
-mount --bind "$work/log" /var/log
-mount -t tmpfs tmpfs /run
-mount -t tmpfs tmpfs /var/lib/cni
-mount -t tmpfs tmpfs /var/lib/kubelet
-ip link set lo up
-ip link add node0 type veth peer name node1
+. "$here/components.sh"
+prepare_namespaces
+mkdir "$work"/{etcd,containerd,volumes}
+# overlayfs cannot store the writable layer of a container.
+if [ "$(stat -f -c %T "$work")" = overlayfs ]; then mount -t tmpfs tmpfs "$work/containerd"; fi
+if [ "$NODE_COUNT" = 1 ]; then
+  ip link add node0 type veth peer name node1
+  ip link set node1 up
+else
+  # Without a fixed address, the bridge's address can change when a node loses power.
+  ip link add node0 address 02:00:c0:a8:c7:00 type bridge
+  # The bridge is only a switch for the traffic between nodes.
+  echo 0 >/proc/sys/net/bridge/bridge-nf-call-iptables
+  # Other work on the machine must not cause a failover, so avoid the disk and take precedence on the CPUs.
+  for dir in etcd containerd volumes; do mount -t tmpfs tmpfs "$work/$dir"; done
+  create_cgroup "$NODE_CGROUP"
+  set_cpu_weight "$NODE_CGROUP" 8
+  for file in /sys/fs/cgroup/{cpu/,}"$NODE_CGROUP/cgroup.procs"; do [ ! -e "$file" ] || echo $$ >"$file"; done
+fi
 ip address add 192.168.199.1/24 dev node0
 ip link set node0 up
-ip link set node1 up
 ip route add default dev node0
-for setting in net/ipv4/ip_forward net/bridge/bridge-nf-call-iptables; do
-  [ ! -e "/proc/sys/$setting" ] || echo 1 >"/proc/sys/$setting"
-done
-
-start() { # NAME COMMAND...
-  local name=$1
-  shift
-  "$@" >"$work/logs/$name.log" 2>&1 &
-}
-await() { # DESCRIPTION SECONDS COMMAND...
-  local description=$1 seconds=$2
-  shift 2
-  for _ in $(seq $((seconds * 5))); do
-    if "$@" >/dev/null 2>&1; then return; fi
-    sleep 0.2
-  done
-  echo "cannot start the node: timed out after $seconds s waiting until $description" >&2
-  tail -n 15 "$work"/logs/*.log >&2
-  exit 1
-}
 
 # Before Kubernetes 1.36, the policy needs beta features. NODE_POLICY is the release's policy for this node's version. It
 # is unset before 1.34.
 minor=$("$NODE_ASSETS/kube-apiserver" --version | cut -d. -f2)
-gates=() apis=() adapt=(cat)
+export NODE_GATES=
+apis=() adapt=(cat)
 if [ "$minor" -ge 34 ] && [ "$minor" -lt 36 ]; then
-  gates=(--feature-gates=MutatingAdmissionPolicy=true,ImageVolume=true)
+  NODE_GATES=MutatingAdmissionPolicy=true,ImageVolume=true
   apis=(--runtime-config=admissionregistration.k8s.io/v1beta1=true)
   adapt=(sed -f "$here/../tools/kubernetes/beta-policy.sed")
 fi
@@ -127,7 +123,8 @@ key=$work/conf/pki/apiserver.key certificate=$work/conf/pki/apiserver.crt
 start kube-apiserver "$NODE_ASSETS/kube-apiserver" --etcd-servers=http://127.0.0.1:2379 --secure-port=6443 \
   --advertise-address=192.168.199.1 --cert-dir="$work/conf/pki" --authorization-mode=RBAC --token-auth-file="$work/conf/tokens.csv" \
   --service-account-issuer=https://kubernetes.default.svc --service-account-signing-key-file="$key" --service-account-key-file="$key" \
-  --service-cluster-ip-range=10.96.0.0/16 --kubelet-preferred-address-types=InternalIP --allow-privileged=true "${gates[@]}" "${apis[@]}"
+  --service-cluster-ip-range=10.96.0.0/16 --kubelet-preferred-address-types=InternalIP --allow-privileged=true \
+  --feature-gates="$NODE_GATES" "${apis[@]}"
 export KUBECONFIG=$work/conf/kubeconfig
 await "the API server's certificate exists" 60 test -s "$certificate"
 cat >"$KUBECONFIG" <<CONFIG
@@ -144,85 +141,24 @@ start kube-controller-manager "$NODE_ASSETS/kube-controller-manager" --kubeconfi
 start kube-scheduler "$NODE_ASSETS/kube-scheduler" --kubeconfig="$KUBECONFIG" --leader-elect=false --secure-port=0
 
 PATH=$NODE_CONTAINERD:$PATH
-cat >"$work/conf/containerd.toml" <<CONFIG
-version = 3
-root = "$work/containerd"
-state = "/run/containerd"
-[grpc]
-  address = "/run/containerd/containerd.sock"
-[plugins."io.containerd.internal.v1.opt"]
-  path = "$work/opt"
-[plugins."io.containerd.cri.v1.images".pinned_images]
-  sandbox = "docker.io/library/pause:node"
-[plugins."io.containerd.cri.v1.runtime"]
-  disable_apparmor = true
-  restrict_oom_score_adj = true
-  # The default of one second uses much CPU time, and no test reads the statistics.
-  stats_collect_period = "1m"
-  [plugins."io.containerd.cri.v1.runtime".cni]
-    bin_dirs = ["/usr/lib/cni"]
-    conf_dir = "$work/conf/cni"
-  [plugins."io.containerd.cri.v1.runtime".containerd.runtimes.runc]
-    runtime_type = "io.containerd.runc.v2"
-    [plugins."io.containerd.cri.v1.runtime".containerd.runtimes.runc.options]
-      SystemdCgroup = false
-CONFIG
-mkdir -p "$work/conf/cni"
-cat >"$work/conf/cni/10-node.conflist" <<CONFIG
-{"cniVersion": "0.4.0", "name": "node", "plugins": [
-  {"type": "bridge", "bridge": "cni0", "isGateway": true, "ipMasq": true, "hairpinMode": true,
-   "ipam": {"type": "host-local", "dataDir": "$work/ipam", "ranges": [[{"subnet": "10.244.0.0/24", "rangeEnd": "10.244.0.249"}]], "routes": [{"dst": "0.0.0.0/0"}]}}]}
-CONFIG
-start containerd containerd --config "$work/conf/containerd.toml"
-await "containerd responds" 30 ctr --address /run/containerd/containerd.sock version
-
 echo 'int pause(void); int main(void) { for (;;) pause(); }' >"$work/conf/pause.c"
 cc -static -Os -o "$work/conf/pause" "$work/conf/pause.c"
 "$here/../../release/oci-archive.sh" "$work/conf/pause.tar" docker.io/library/pause:node "$(dpkg --print-architecture)" /pause pause="$work/conf/pause":0755 >/dev/null
-for archive in "$work/conf/pause.tar" ${NODE_IMAGES:-}; do
-  ctr --address /run/containerd/containerd.sock --namespace k8s.io images import "$archive" >>"$work/logs/import.log" 2>&1 || { cat "$work/logs/import.log" >&2; exit 1; }
-done
-
-cat >"$work/conf/kubelet.yaml" <<CONFIG
-apiVersion: kubelet.config.k8s.io/v1beta1
-kind: KubeletConfiguration
-authentication: {anonymous: {enabled: true}, webhook: {enabled: false}}
-authorization: {mode: AlwaysAllow}
-cgroupDriver: cgroupfs
-cgroupRoot: /$NODE_CGROUP
-cgroupsPerQOS: true
-enforceNodeAllocatable: []
-failCgroupV1: false
-failSwapOn: false
-containerRuntimeEndpoint: unix:///run/containerd/containerd.sock
-imageGCHighThresholdPercent: 100
-imageGCLowThresholdPercent: 99
-evictionHard: {memory.available: 10Mi, nodefs.available: 0.1%, imagefs.available: 0.1%, nodefs.inodesFree: 0.1%}
-resolvConf: ""
-podLogsDir: $work/logs/pods
-CONFIG
-for controller in /sys/fs/cgroup/*/; do
-  if [ -e "$controller/cgroup.procs" ]; then mkdir -p "$controller/$NODE_CGROUP"; fi
-done
-if [ -e "/sys/fs/cgroup/cpuset/$NODE_CGROUP" ]; then
-  for file in cpuset.cpus cpuset.mems; do
-    cat "/sys/fs/cgroup/cpuset/$file" >"/sys/fs/cgroup/cpuset/$NODE_CGROUP/$file"
+if [ "$NODE_COUNT" = 1 ]; then
+  names=(node)
+  start_containerd node 10.244.0 true
+  start_kubelet node 192.168.199.1
+  start_proxy node 1s
+else
+  names=()
+  for number in $(seq "$NODE_COUNT"); do
+    names+=("node-$number")
+    ip route add "10.244.$number.0/24" via "192.168.199.1$number"
+    "$here/power.sh" on "node-$number"
   done
+  # This kube-proxy serves the command. It needs the name of a node, which matters only for local traffic policies.
+  start_proxy node-1 30s
 fi
-start kubelet "$NODE_ASSETS/kubelet" --config="$work/conf/kubelet.yaml" --kubeconfig="$KUBECONFIG" --root-dir="$work/kubelet" \
-  --hostname-override=node --node-ip=192.168.199.1 --cert-dir="$work/conf/kubelet-pki" "${gates[@]}"
-cat >"$work/conf/proxy.yaml" <<CONFIG
-apiVersion: kubeproxy.config.k8s.io/v1alpha1
-kind: KubeProxyConfiguration
-mode: iptables
-hostnameOverride: node
-clusterCIDR: 10.244.0.0/16
-clientConnection: {kubeconfig: '$KUBECONFIG'}
-conntrack: {maxPerCore: 0, tcpEstablishedTimeout: 0s, tcpCloseWaitTimeout: 0s}
-iptables: {syncPeriod: 1s, minSyncPeriod: 0s}
-CONFIG
-await "the node is registered" 60 "$KUBECTL" get node node
-start kube-proxy "$NODE_ASSETS/kube-proxy" --config="$work/conf/proxy.yaml"
-await "the node is ready" 90 "$KUBECTL" wait --for=condition=Ready node/node --timeout=1s
+await "every node is ready" 90 "$KUBECTL" wait --for=condition=Ready node "${names[@]}" --timeout=1s
 await "the default ServiceAccount exists" 60 "$KUBECTL" get serviceaccount default
 "$@"

@@ -7,8 +7,10 @@ command -v apt-get >/dev/null || command -v runc >/dev/null || unsupported "neit
 unshare --mount --net --pid --fork --kill-child --mount-proc true 2>/dev/null || unsupported "mount, network and PID namespaces are not permitted"
 probe=$(mktemp -d)
 trap 'rm -rf "$probe"' EXIT
-unshare --mount bash -c 'mount -t tmpfs none "$0" && cd "$0" && mkdir l u w m && mount -t overlay none -o lowerdir=l,upperdir=u,workdir=w m' "$probe" 2>/dev/null ||
-  unsupported "overlayfs is not available"
+# Test the file system that node.sh uses for containerd.
+unshare --mount bash -c '[ "$(stat -f -c %T "$0")" != overlayfs ] || mount -t tmpfs none "$0"
+  cd "$0" && mkdir l u w m && mount -t overlay none -o lowerdir=l,upperdir=u,workdir=w m' "$probe" 2>/dev/null ||
+  unsupported "overlayfs is not available in ${TMPDIR:-/tmp}"
 unshare --net bash -c 'ip link add probe0 type veth peer name probe1 && ip link add probe2 type bridge' 2>/dev/null || unsupported "veth or bridge links are not available"
 if command -v iptables >/dev/null; then
   unshare --net iptables -t nat -A POSTROUTING -m comment --comment probe -j MASQUERADE 2>/dev/null || unsupported "iptables does not support NAT"
