@@ -30,10 +30,10 @@ summary = status=$$?; [ $$status = 0 ] && result=ok || result=FAILED; echo "make
 other_tiers := make test, make test-system, make soak
 rest_of_node := $(other_tiers), the rest of make test-node
 
-.PHONY: help demo demo-cluster demo-node node-programs build demo-program manual-program image release docs test test-system test-versions test-node test-node-short test-node-rollout compare compare-short compare-node compare-node-short recording soak attack fuzz lint lint-macos lint-release audit format bench fleet
+.PHONY: help demo demo-cluster demo-node node-programs build demo-program manual-program image release docs test test-system test-versions test-node test-node-short test-node-rollout compare compare-short compare-node compare-node-short compare-failover compare-failover-short recording soak attack fuzz lint lint-macos lint-release audit format bench fleet
 
 help: ## List the targets
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-22s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 demo: ## Run the demo locally, without a cluster
 	cargo run --locked -- run -f examples/demo
@@ -121,6 +121,12 @@ compare-node: node-programs ## Compare labeled charts with plain charts, and bin
 
 compare-node-short: node-programs ## Run a subset of that comparison, as CI does
 	$(policy_node) tests/node/compare/compare.py --short
+
+compare-failover: node-programs ## Compare the Redis example with Redis Sentinel on three real nodes: [SCENARIOS="hang power-loss"] [JOBS=6]
+	$(node) tests/node/compare/failover.py $(if $(JOBS),--jobs $(JOBS)) $(SCENARIOS)
+
+compare-failover-short: node-programs ## Run four scenarios of that comparison, as CI does
+	$(node) tests/node/compare/failover.py hang api-partition lost-volume power-loss
 
 recording: node-programs ## Record the README's first step as a terminal session on a real node (needs root)
 	$(node) tests/node/record.sh $(CURDIR)/docs/images/canary.svg

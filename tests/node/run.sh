@@ -4,7 +4,8 @@
 #   tests/node/run.sh BINARIES [COMMAND...]
 #
 # BINARIES is a directory with the static executables kubesup and examples/demo, and with examples/manual.
-# If you pass COMMAND, the script runs only that command, on a node with the images loaded.
+# If you pass COMMAND, the script runs only that command, on a node with the images loaded. NODE_COUNT sets the
+# number of nodes for that command.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 root=$here/../..
@@ -70,7 +71,7 @@ busybox=$("$root/release/busybox.sh")
   demo/default.toml="$root/examples/demo/default.toml" demo/config="$root/examples/demo/config" demo/hooks="$root/examples/demo/hooks"
 # An image that runs as root, with basic commands.
 mkdir "$images/bin" "$images/none"
-for applet in awk cat chmod chown grep id ln mkdir mv rm sleep start-stop-daemon stat wc; do ln -s sh "$images/bin/$applet"; done
+for applet in awk cat chmod chown grep httpd id ln mkdir mv rm sleep start-stop-daemon stat wc; do ln -s sh "$images/bin/$applet"; done
 "$root/release/oci-archive.sh" "$images/orphans.tar" docker.io/library/orphans:node "$(dpkg --print-architecture)" /bin/kubesup --user 0 \
   bin="$images/bin" none="$images/none" bin/kubesup="$binaries/kubesup":0755 bin/sh="$busybox":0755
 export NODE_IMAGES="$images/kubesup.tar $images/kubesup-demo.tar $images/next.tar $images/orphans.tar"
@@ -111,6 +112,9 @@ if [ $# -gt 1 ]; then
   elif [ "$1" -ef "$here/compare/compare.py" ]; then
     prepare_comparison
     NODE_IMAGES=$comparison_images
+  elif [ "$1" -ef "$here/compare/failover.py" ]; then
+    NODE_IMAGES="$images/orphans.tar $("$here/rootfs.sh" sentinel SIGTERM /usr/bin/redis-server redis-server redis-sentinel grep sed util-linux)"
+    export NODE_COUNT=3
   elif [[ $1 -ef $here/demo-node.sh || $1 -ef $here/record.sh || $1 -ef $here/readme.sh ]]; then
     prepare_example
     NODE_IMAGES="$example_images $images/kubesup-demo.tar"

@@ -160,15 +160,19 @@ def describe(result: Result) -> dict[str, str]:
     }
 
 
+def print_markdown(header: list[str], rows: list[list[str]]) -> None:
+    widths = [max(map(len, column)) for column in zip(header, *rows)]
+    for row in [header, ["-" * width for width in widths], *rows]:
+        print(f"| {' | '.join(cell.ljust(width) for cell, width in zip(row, widths))} |")
+
+
 def print_table(results: dict[Key, Result], violations: dict[Key, list[str]]) -> None:
     header = ["Scenario", "Way", *describe(Result()), "Result"]
     rows = [
         [name, way.value, *describe(result).values(), "FAIL" if violations[name, way] else "pass"]
         for (name, way), result in results.items()
     ]
-    widths = [max(map(len, column)) for column in zip(header, *rows)]
-    for row in [header, ["-" * width for width in widths], *rows]:
-        print(f"| {' | '.join(cell.ljust(width) for cell, width in zip(row, widths))} |")
+    print_markdown(header, rows)
     print("\nFailed requests: those in parentheses fell in an outage that the scenario causes in every way.")
     print("New Pod: also a new container in an old Pod. Restarts: of containers / of the program in a container.\n")
     for (name, way), result in results.items():
@@ -178,16 +182,20 @@ def print_table(results: dict[Key, Result], violations: dict[Key, list[str]]) ->
                 print(f"{name}:{way.value} allows {amount} than {control_of(way).value}, because {allowance.reason}.")
 
 
+def print_logs_in_ci(directory: Path) -> None:
+    # CI discards the directory.
+    if os.environ.get("CI"):
+        for file in [directory / "timeline", *sorted(directory.glob("*.log"))]:
+            print(f"--- {file.name}", *file.read_text(errors="replace").splitlines()[-80:], sep="\n")
+
+
 def report_failures(violations: dict[Key, list[str]], log_directory: Path) -> None:
     """Names the logs of each failed trial, and removes the logs of the scenarios that passed."""
     failed = {key: messages for key, messages in violations.items() if messages}
     for (name, way), messages in failed.items():
         directory = log_directory / name / way.value if isinstance(way, Way) else log_directory / name
         print(f"\nFAILED: {name}:{way.value}: {'; '.join(messages)}\n  The timeline and the logs are in {directory}")
-        # CI discards the directory.
-        if os.environ.get("CI"):
-            for file in [directory / "timeline", *sorted(directory.glob("*.log"))]:
-                print(f"--- {file.name}", *file.read_text(errors="replace").splitlines()[-80:], sep="\n")
+        print_logs_in_ci(directory)
     for name in {name for name, _ in violations} - {name for name, _ in failed}:
         shutil.rmtree(log_directory / name)
     if not failed:

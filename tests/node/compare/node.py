@@ -28,6 +28,10 @@ class Pod:
     name: str
     uid: str
     address: str | None
+    node: str
+    """The name of the node, which is empty until the Pod is scheduled."""
+    role: str | None
+    """The value of kubesup's role label."""
     template: str
     """The hash of the template from which the controller created the Pod."""
     is_ready: bool
@@ -49,6 +53,8 @@ class Pod:
             name=metadata["name"],
             uid=metadata["uid"],
             address=status.get("podIP"),
+            node=manifest["spec"].get("nodeName", ""),
+            role=labels.get("kubesup.dev/role"),
             template=labels.get("pod-template-hash") or labels["controller-revision-hash"],
             is_ready=conditions.get("Ready") == "True",
             is_deleted="deletionTimestamp" in metadata,
@@ -61,7 +67,7 @@ class Pod:
         """Returns the processes of the main container, or those with a name. The oldest is first."""
         # cgroup v1 has a hierarchy for each controller.
         hierarchy = Path("/sys/fs/cgroup/memory" if os.path.isdir("/sys/fs/cgroup/memory") else "/sys/fs/cgroup")
-        pods = hierarchy / os.environ["NODE_CGROUP"] / "kubepods"
+        pods = hierarchy / (os.environ["NODE_CGROUP"] + self.node.removeprefix("node")) / "kubepods"
         pids = []
         for class_of_service in ("besteffort", "burstable", ""):
             # The container can exit at any time.

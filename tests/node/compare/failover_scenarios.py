@@ -1,0 +1,199 @@
+"""The faults of the failover comparison. Afterward, each trial verifies the recovery, the data and the writers."""
+
+import contextlib
+import os
+import signal
+import subprocess
+import time
+from collections.abc import Callable, Iterator
+from http.client import HTTPConnection
+
+from failover_trial import HERE, KubesupTrial, RedisTrial, SentinelTrial
+from node import Pod
+from redis_clients import overlap
+
+# The seconds within which writes must resume with kubesup.
+MAX_OUTAGE = 45
+# The seconds until a hang, a partition or a power loss ends. An outage of this length means that nothing failed over.
+FAULT_SECONDS = 60
+API_OUTAGE_SECONDS = 40
+
+
+def run(*command: object) -> None:
+    subprocess.run(list(map(str, command)), check=True)
+
+
+@contextlib.contextmanager
+def frozen(pid: int) -> Iterator[None]:
+    os.kill(pid, signal.SIGSTOP)
+    try:
+        yield
+    finally:
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(pid, signal.SIGCONT)
+
+
+@contextlib.contextmanager
+def dropping(pod: Pod, outgoing: str, incoming: str) -> Iterator[None]:
+    """Drops the matching TCP packets between a Pod and other machines. The Pod's own node still reaches it."""
+
+    def change(action: str) -> None:
+        for rule in (f"-s {pod.address} -o eth0 -p tcp {outgoing}", f"-d {pod.address} -i eth0 -p tcp {incoming}"):
+            run(*f"nsenter --net=/run/netns/{pod.node} iptables -w -t mangle {action} FORWARD {rule} -j DROP".split())
+
+    change("-A")
+    try:
+        yield
+    finally:
+        change("-D")
+
+
+def passes_readyz(pod: Pod) -> bool:
+    with contextlib.closing(HTTPConnection(pod.address, 9631, timeout=20)) as connection:
+        connection.request("GET", "/readyz")
+        return connection.getresponse().status == 200
+
+
+def observe_failover(trial: RedisTrial) -> None:
+    """Waits until the fault is due to end. With kubesup, writes must have resumed in time."""
+    trial.observe(FAULT_SECONDS)
+    if isinstance(trial, KubesupTrial):
+        for name in ("recorder", "pool"):
+            client = trial.clients[name]
+            outage = client.outage(trial.since)
+            trial.check(outage > 0, f"the fault interrupts the {name}")
+            trial.check(client.works() and outage <= MAX_OUTAGE, f"the {name} resumes within {MAX_OUTAGE} s")
+
+
+# Faults of Pods. Each function runs once for each system, concurrently with other scenarios.
+
+
+def hang(trial: RedisTrial) -> None:
+    with frozen(trial.leader().processes("redis-server")[0].pid):
+        observe_failover(trial)
+
+
+def crash(trial: RedisTrial) -> None:
+    os.kill(trial.leader().processes("redis-server")[0].pid, signal.SIGKILL)
+    trial.wait_until("a write fails", lambda: any(each.failures(trial.since) for each in trial.clients.values()))
+
+
+def api_partition(trial: RedisTrial) -> None:
+    """The leader cannot reach the API server, but its kubelet can."""
+    leader = trial.leader()
+    with dropping(leader, "--dport 6443", "--sport 6443"):
+        observe_failover(trial)
+        if isinstance(trial, KubesupTrial):
+            leader = trial.current(leader)
+            trial.check(not (leader.is_ready and leader.role == "leader"), "the old leader leaves the leader's Service")
+            trial.check(trial.clients["new connections"].works(), "new connections reach the new leader")
+
+
+def peer_partition(trial: RedisTrial) -> None:
+    """The leader reaches only the API server, so its Lease does not expire."""
+    with dropping(trial.leader(), "! --dport 6443", "! --sport 6443"):
+        observe_failover(trial)
+
+
+def rolling_update(trial: RedisTrial) -> None:
+    pods = trial.pods()
+    trial.kubectl("rollout", "restart", "statefulset/redis")
+    for pod in reversed(pods):
+        trial.wait_until(f"{pod.name} is replaced", lambda: pod.uid not in (each.uid for each in trial.pods()))
+
+
+def edit_during_failover(trial: RedisTrial) -> None:
+    """The ConfigMap changes just after the leader's container is killed. The control needs new Pods for the edit."""
+    os.kill(trial.leader().processes()[0].pid, signal.SIGKILL)
+    trial.kubectl("patch", "configmap/redis-config", '--patch={"data": {"maxmemory": "100000000"}}')
+    if isinstance(trial, SentinelTrial):
+        rolling_update(trial)
+    expected = [["maxmemory", "100000000"]] * 3
+    trial.wait_until("every member has the edit", lambda: trial.query("CONFIG", "GET", "maxmemory") == expected)
+
+
+def lost_volume(trial: RedisTrial) -> None:
+    """The group stops, and redis-0 loses its volume. It then runs alone for two lease durations."""
+    trial.kubectl("scale", "statefulset/redis", "--replicas=0")
+    trial.wait_until("the group has stopped", lambda: not trial.pods())
+    trial.erase_volume("redis-0")
+    # A quota delays the other Pods. With one replica, the empty Pod would be the whole group.
+    trial.kubectl("create", "quota", "one-pod", "--hard=pods=1")
+    trial.kubectl("wait", "quota/one-pod", "--for=jsonpath={.status.used.pods}=0")
+    trial.kubectl("scale", "statefulset/redis", "--replicas=3")
+    trial.wait_until("the empty Pod runs", lambda: any(pod.container_id for pod in trial.pods()))
+    trial.observe(30)
+    trial.expect([pod.name for pod in trial.pods()] == ["redis-0"], "only the empty Pod exists")
+    trial.kubectl("delete", "quota/one-pod")
+    # Any change ends the controller's backoff.
+    trial.kubectl("annotate", "statefulset/redis", "quota=deleted")
+
+
+def replace_replica(trial: RedisTrial) -> None:
+    leader = trial.leader()
+    trial.kubectl("delete", "pod", next(pod.name for pod in trial.pods() if pod.name != leader.name))
+    trial.wait_until("the new replica has joined", trial.is_complete)
+    # The leader reloads after it has seen the new endpoint.
+    trial.observe(5)
+    if isinstance(trial, KubesupTrial):
+        roles = {role for name, role in trial.roles.copy() if name == leader.name}
+        trial.check(roles == {"leader"}, "the leader's label never changes")
+        trial.check(not any(each.failures(trial.since) for each in trial.clients.values()), "no write fails")
+
+
+# Faults of the cluster. Each function runs alone, with the leaders of both systems on the same node.
+
+
+def drain(trial: KubesupTrial, control: SentinelTrial) -> None:
+    leaders = {each: each.leader() for each in (trial, control)}
+    node = leaders[trial].node
+    try:
+        trial.kubectl("drain", node, "--delete-emptydir-data")
+        for each, leader in leaders.items():
+            each.wait_until("another member leads", lambda: set(each.writable()) - {leader.name})
+    finally:
+        trial.kubectl("uncordon", node)
+
+
+def power_loss(trial: KubesupTrial, control: SentinelTrial) -> None:
+    node = trial.leader().node
+    run(HERE.parent / "power.sh", "off", node)
+    try:
+        observe_failover(trial)
+    finally:
+        run(HERE.parent / "power.sh", "on", node)
+
+
+def node_partition(trial: KubesupTrial, control: SentinelTrial) -> None:
+    """The leader's node keeps running, but reaches no other machine."""
+    node = trial.leader().node
+    run("ip", "link", "set", node, "nomaster")
+    try:
+        observe_failover(trial)
+        # Nothing demotes Sentinel's isolated master, so the control tests the monitor.
+        control.check(overlap(list(control.monitors.values())), "the monitor detects two writable members")
+    finally:
+        run("ip", "link", "set", node, "master", "node0")
+
+
+def api_outage(trial: KubesupTrial, control: SentinelTrial) -> None:
+    followers = [pod for pod in trial.pods() if pod.role != "leader"]
+    unready = set()
+    with frozen(int(subprocess.check_output(["pgrep", "-x", "kube-apiserver"]))):
+        deadline = time.monotonic() + API_OUTAGE_SECONDS
+        while time.monotonic() < deadline:
+            # The kubelets cannot report the results of their probes.
+            unready |= {pod.name for pod in followers if not passes_readyz(pod)}
+            time.sleep(0.5)
+        trial.check(not trial.writable(), "the leader is demoted")
+    trial.check(not unready, "the followers stay ready")
+
+
+def by_name(*scenarios: Callable) -> dict[str, Callable]:
+    return {scenario.__name__.replace("_", "-"): scenario for scenario in scenarios}
+
+
+POD_FAULTS = by_name(
+    hang, api_partition, peer_partition, lost_volume, edit_during_failover, rolling_update, crash, replace_replica
+)
+CLUSTER_FAULTS = by_name(drain, power_loss, node_partition, api_outage)
