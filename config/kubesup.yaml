@@ -149,12 +149,12 @@ rollback: true
 # container, or a command that runs with once.
 start-timeout: 60s
 
-# Interval between health checks. kubesup repeats a failing check within 5 seconds. After a WARNING from the check, the
-# next check runs within 30 seconds.
-health-check-interval: 30s
+# Interval between health checks [default: 30s for the hook, 10s for the health-check setting]. kubesup repeats a
+# failing check within 5 seconds. After a WARNING from the check, the next check runs within 30 seconds.
+# health-check-interval: 30s
 
-# Timeout for each health check.
-health-check-timeout: 60s
+# Timeout for each health check [default: 60s for the hook, 5s for the health-check setting].
+# health-check-timeout: 60s
 
 # Method for reloading the program, instead of the reconfigure hook: signal:HUP, http[s]://:PORT/PATH (POST),
 # exec:COMMAND, restart or none. A 2xx response indicates success. For exec:, exit status 0 is success and 3 requests a
@@ -183,7 +183,8 @@ reconfigure-timeout: 60s
 file-updated-timeout: 60s
 
 # Minimum time between the waves in which members restart to apply a change. Each wave contains 25% of the members, and
-# at least one. With 0s, all members restart together.
+# at least one. kubesup waits longer if the readiness probe needs more time to reveal a restart. With 0s, all members
+# restart together.
 restart-interval: 15s
 
 # Interval between runs of the suitability hook.
@@ -262,12 +263,12 @@ log-format: plain
 # user: nobody
 
 # Health check to use instead of the health-check hook: http[s]://:PORT/PATH, tcp://:PORT or exec:COMMAND. An HTTP
-# status from 200 to 399 indicates success. For exec:, the exit status has the same meaning as for the hook.
+# status from 200 to 399 indicates success. For exec:, only exit status 0 does.
 # health-check: tcp://:5432
 
-# Number of consecutive failed health checks that triggers the on-health-failure action. With the health-check setting,
-# failures report WARNING until they reach the threshold, and then CRITICAL. With the health-check hook, kubesup reports
-# each result immediately.
+# Number of consecutive failed health checks that ends leadership and triggers the on-health-failure action. With the
+# health-check setting, failures report WARNING until they reach the threshold, and then CRITICAL. With the health-check
+# hook, kubesup reports each result immediately.
 health-check-threshold: 3
 
 # Delay between the start of the program and the first health check.

@@ -10,7 +10,10 @@ use crate::target::Target;
 
 pub(crate) fn findings(target: &Target<'_>) -> Vec<Finding> {
     if target.settings.rollout != Rollout::Canary {
-        return unset(target).into_iter().collect();
+        return no_service(target)
+            .into_iter()
+            .chain(unset(target))
+            .collect();
     }
     let mut findings = Vec::new();
     if applies_edits_in_place(target) {
@@ -19,6 +22,21 @@ pub(crate) fn findings(target: &Target<'_>) -> Vec<Finding> {
     }
     findings.extend(missing_objects(target));
     findings
+}
+
+/// Warns if the replicas cannot see each other, which they need to take turns.
+fn no_service(target: &Target<'_>) -> Option<Finding> {
+    let applies = target.subject.is_replicated
+        && target.settings.service.is_none()
+        && target.settings.injection.is_none()
+        && !target.is_task();
+    applies.then(|| {
+        let text =
+            "service is not set, so all replicas restart together if a change needs a restart";
+        Finding::new(Rule::ServiceUnset, text)
+            .with_setting(Key::Service)
+            .with_suggestion(&["kubesup.dev/service: NAME     # a Service that selects these Pods"])
+    })
 }
 
 /// Warns if several replicas read ConfigMaps and `rollout` has only its default.

@@ -76,6 +76,7 @@ rules! {
     FileModes "file-modes" Warning "A file-modes path matches no file, so the mode is not applied";
     Cache "cache" Warning "The directory in the cache setting is not on a volume, so a container restart deletes the cache";
     Checksum "checksum" Warning "kubesup cannot replace a checksum in remove-annotations, or labeled Pods with a checksum reload without a canary";
+    ServiceUnset "service-unset" Warning "A workload has several replicas but no service setting, so all replicas restart together to apply a change";
     RolloutUnset "rollout-unset" Warning "A workload has several replicas but does not set rollout, so a bad edit reaches all replicas together";
     RolloutNoHealthCheck "rollout-no-health-check" Warning "A canary rollout has no health check, so it detects a bad edit only if the program exits or rejects the edit";
     RolloutUnconfirmedReload "rollout-unconfirmed-reload" Warning "A canary rollout reloads without a confirmation, so an edit becomes stable only after a container has started with it";

@@ -426,8 +426,8 @@ mod tests {
         );
         assert_eq!(record.transfer, None);
         assert_eq!(
-            record.bids.bids,
-            [(1, "a/b/c/d".to_owned())],
+            record.bids.to_string(),
+            "4 1@a/b/c/d",
             "one bid per candidate"
         );
         assert_eq!(acquire_version(&odd), None);

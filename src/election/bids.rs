@@ -13,36 +13,93 @@ use super::HolderIdentity;
 /// Each higher bid delays a candidate by 150 ms, so forged bids can delay an election by at most 5 s.
 const MAX_BIDS: usize = 32;
 
-/// Bids for one term: `7 12@db-0/db/u-1/x 40@db-2/db/u-3/z`.
+/// The health of a bidder.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum Standing {
+    /// The last health check passed.
+    Healthy,
+    /// The last health check failed, or no check has a result.
+    Unready,
+    /// The member stepped down for its health, and has not recovered.
+    SteppedDown,
+}
+
+/// The bid of one candidate: `12`, `12:unready` or `12:stepped-down`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub struct Bid {
+    /// The result of the `suitability` hook.
+    pub suitability: u64,
+    /// The candidate's health.
+    pub standing: Standing,
+}
+
+impl Bid {
+    /// Returns the sort key. The highest key wins.
+    fn key(self) -> impl Ord {
+        (
+            self.suitability > 0,
+            self.standing != Standing::SteppedDown,
+            self.suitability,
+            self.standing == Standing::Healthy,
+        )
+    }
+
+    fn parse(text: &str) -> Option<Bid> {
+        let (number, standing) = match text.split_once(':') {
+            None => (text, Standing::Healthy),
+            Some((number, "unready")) => (number, Standing::Unready),
+            Some((number, "stepped-down")) => (number, Standing::SteppedDown),
+            Some(_) => return None,
+        };
+        Some(Bid {
+            suitability: number.parse().ok()?,
+            standing,
+        })
+    }
+}
+
+impl fmt::Display for Bid {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let suffix = match self.standing {
+            Standing::Healthy => "",
+            Standing::Unready => ":unready",
+            Standing::SteppedDown => ":stepped-down",
+        };
+        write!(f, "{}{suffix}", self.suitability)
+    }
+}
+
+/// Bids for one term: `7 12@db-0/db/u-1/x 40:unready@db-2/db/u-3/z`.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub struct Bids {
     /// The term that the bids are for.
     pub term: u64,
-    /// The suitability and identity of each bidder.
-    pub bids: Vec<(u64, String)>,
+    /// The bid and identity of each bidder.
+    pub bids: Vec<(Bid, String)>,
 }
 
 impl Bids {
-    /// Returns the number of other candidates that rank ahead of this suitability in `term`.
-    pub fn rank(&self, term: u64, suitability: u64, identity: &str) -> u32 {
-        let before = |(value, bidder): &&(u64, String)| *value >= suitability && bidder != identity;
+    /// Returns the number of other candidates that rank ahead of this bid in `term`.
+    pub fn rank(&self, term: u64, bid: Bid, identity: &str) -> u32 {
+        let before =
+            |(value, bidder): &&(Bid, String)| value.key() >= bid.key() && bidder != identity;
         let count = self.for_term(term).iter().filter(before).count();
         u32::try_from(count).unwrap_or(u32::MAX)
     }
 
     /// Returns the bids with this bid added, or `None` if an equal or higher bid exists.
-    pub fn raised(&self, term: u64, suitability: u64, identity: &str) -> Option<Bids> {
+    pub fn raised(&self, term: u64, bid: Bid, identity: &str) -> Option<Bids> {
         let bids = self.for_term(term);
-        if bids.iter().any(|(value, _)| *value >= suitability) {
+        if bids.iter().any(|(value, _)| value.key() >= bid.key()) {
             return None;
         }
         let mut bids = bids.to_vec();
         bids.retain(|(_, bidder)| bidder != identity);
-        bids.push((suitability, identity.to_owned()));
+        bids.push((bid, identity.to_owned()));
         Some(Bids { term, bids })
     }
 
-    fn for_term(&self, term: u64) -> &[(u64, String)] {
+    fn for_term(&self, term: u64) -> &[(Bid, String)] {
         if self.term == term { &self.bids } else { &[] }
     }
 }
@@ -67,12 +124,12 @@ impl FromStr for Bids {
         let bid = |word: &str| {
             let (value, bidder) = word.split_once('@')?;
             HolderIdentity::parse(bidder)?;
-            Some((value.parse().ok()?, bidder.to_owned()))
+            Some((Bid::parse(value)?, bidder.to_owned()))
         };
         let Some(term) = term else {
             return Ok(Bids::default());
         };
-        let mut bids: Vec<(u64, String)> = Vec::new();
+        let mut bids: Vec<(Bid, String)> = Vec::new();
         for (value, bidder) in words.filter_map(bid).take(MAX_BIDS) {
             // Allow one bid for each candidate.
             if bids.iter().all(|(_, other)| *other != bidder) {
@@ -105,9 +162,32 @@ mod tests {
         expand(text).parse().expect("infallible")
     }
 
+    fn healthy(suitability: u64) -> Bid {
+        Bid {
+            suitability,
+            standing: Standing::Healthy,
+        }
+    }
+
+    #[test]
+    fn data_outranks_health_and_health_breaks_ties() {
+        let ascending = [
+            "0:stepped-down",
+            "0:unready",
+            "0",
+            "8:stepped-down",
+            "9:stepped-down",
+            "1:unready",
+            "1",
+            "2:unready",
+        ];
+        let keys = ascending.map(|text| Bid::parse(text).expect("a bid").key());
+        assert!(keys.is_sorted_by(|lower, higher| lower < higher));
+    }
+
     #[test]
     fn bids_round_trip_and_skip_invalid_entries() {
-        for text in ["7", "7 12@a 40@b"] {
+        for text in ["7", "7 12@a 40@b", "7 9:stepped-down@a 4:unready@b"] {
             assert_eq!(bids(text).to_string(), expand(text));
         }
         assert_eq!(bids("nonsense 1@a"), Bids::default());
@@ -122,27 +202,33 @@ mod tests {
     #[test]
     fn limits_number_of_parsed_bids() {
         let many: Vec<String> = (0..1000).map(|pod| format!("9@p{pod}/c/u/n")).collect();
-        let rank = bids(&format!("7 {}", many.join(" "))).rank(7, 1, A);
+        let rank = bids(&format!("7 {}", many.join(" "))).rank(7, healthy(1), A);
         assert_eq!(rank as usize, MAX_BIDS);
     }
 
     #[test]
     fn bids_only_above_existing_bids() {
-        assert_eq!(bids("").raised(7, 0, A), Some(bids("7 0@a")));
-        assert_eq!(bids("7 12@a").raised(7, 12, B), None);
-        assert_eq!(bids("7 12@a").raised(7, 13, B), Some(bids("7 12@a 13@b")));
-        assert_eq!(bids("7 12@a").raised(7, 13, A), Some(bids("7 13@a")));
-        assert_eq!(bids("6 99@a").raised(7, 1, B), Some(bids("7 1@b")));
+        assert_eq!(bids("").raised(7, healthy(0), A), Some(bids("7 0@a")));
+        assert_eq!(bids("7 12@a").raised(7, healthy(12), B), None);
+        assert_eq!(
+            bids("7 12@a").raised(7, healthy(13), B),
+            Some(bids("7 12@a 13@b"))
+        );
+        assert_eq!(
+            bids("7 12@a").raised(7, healthy(13), A),
+            Some(bids("7 13@a"))
+        );
+        assert_eq!(bids("6 99@a").raised(7, healthy(1), B), Some(bids("7 1@b")));
     }
 
     #[test]
     fn rank_counts_equal_and_higher_bids() {
         let bids = bids("7 12@a 40@b");
-        let rank = |suitability, bidder| bids.rank(7, suitability, bidder);
+        let rank = |suitability, bidder| bids.rank(7, healthy(suitability), bidder);
         assert_eq!(
             [rank(40, B), rank(12, A), rank(12, C), rank(0, D)],
             [0, 1, 2, 2]
         );
-        assert_eq!(bids.rank(8, 0, D), 0);
+        assert_eq!(bids.rank(8, healthy(0), D), 0);
     }
 }

@@ -24,7 +24,7 @@
 //! Campaigning -> Following    another member acquired the Lease
 //! Campaigning -> Leading      the acquiring write succeeded
 //! Leading     -> (demotion)   leadership is lost: renew deadline, or another holder
-//!                             the leader steps down: shutdown, failure, critical
+//!                             the leader steps down: shutdown, failure, bad
 //!                             health, stuck promotion, transfer or restart
 //! (demotion)  -> Releasing    the program is demoted and the Lease is still held
 //! (demotion)  -> Following    the program is demoted and the Lease has another holder
@@ -33,6 +33,7 @@
 
 pub mod acquire_version;
 pub mod bids;
+mod health;
 pub mod identity;
 mod leadership;
 mod machine;
@@ -46,6 +47,7 @@ use std::fmt;
 use std::time::Duration;
 
 pub use bids::Bids;
+pub use health::ProgramHealth;
 pub use identity::{HolderIdentity, identity_parts};
 pub use kubesup_settings::{LeaseTimes, OnLost};
 pub use machine::LeaderElector;
@@ -128,8 +130,10 @@ pub enum ObservedBy {
 pub struct Candidate {
     /// Whether the files have been rendered.
     pub rendered: bool,
-    /// Whether the health status is critical.
-    pub critical: bool,
+    /// The result of the health checks.
+    pub health: ProgramHealth,
+    /// Whether the program is the leader, and has passed a health check that began after its promotion.
+    pub has_passed_as_leader: bool,
     /// Whether the main process is waiting to be restarted.
     pub down: bool,
     /// The number of unexpected exits of the main process or `init`.
@@ -276,27 +280,6 @@ pub struct ElectionConfig {
     pub manages_role_label: bool,
 }
 
-/// The election state that is published to the supervisor.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct ElectorOutput {
-    /// The role that the program must have.
-    pub directive: Directive,
-    /// The last known leader and its term. See [`LeaderElector::holder`].
-    pub holder: Option<(String, u64)>,
-    /// The leader's suitability when it acquired the Lease. See [`LeaderElector::suitability`].
-    pub suitability: u64,
-    /// The election status.
-    pub progress: Progress,
-    /// See [`LeaderElector::is_involved`].
-    pub involved: bool,
-    /// The last term of this member that ended or is ending, with the reason.
-    pub ended: Option<(u64, LeadershipEndReason)>,
-    /// The holder's acquire version, if known.
-    pub acquire_version: Option<String>,
-    /// See [`LeaderElector::era`].
-    pub era: u64,
-}
-
 /// The status of the group's election, in Habitat's terms.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default)]
 pub enum Progress {
@@ -324,8 +307,8 @@ pub enum LeadershipEndReason {
     Leaving,
     /// The main process or `init` exited unexpectedly.
     Failed,
-    /// The health status was critical for too long.
-    Critical,
+    /// The health check kept failing.
+    Unhealthy,
     /// The program could not be promoted.
     Stuck,
     /// An operator requested a transfer.
@@ -385,7 +368,7 @@ impl fmt::Display for LeadershipEndReason {
             LeadershipEndReason::Gone => "this Pod was replaced by a Pod with the same name",
             LeadershipEndReason::Leaving => "leaving",
             LeadershipEndReason::Failed => "the main process exited unexpectedly",
-            LeadershipEndReason::Critical => "health has been CRITICAL for too long",
+            LeadershipEndReason::Unhealthy => "the health check keeps failing",
             LeadershipEndReason::Stuck => "the program could not be promoted; see /readyz?verbose",
             LeadershipEndReason::Transfer => "a transfer was requested",
             LeadershipEndReason::Restart => "the program must restart to apply a change",

@@ -13,6 +13,7 @@ use std::time::Duration;
 use candidate::RANK_DELAY;
 use write_tracker::{WriteTracker, version_of};
 
+use super::health::HealthHistory;
 use super::leadership::HeldLease;
 use super::observed::ObservedLease;
 use super::{
@@ -20,8 +21,6 @@ use super::{
 };
 use crate::LeaseTimes;
 
-/// How long a leader's health can stay critical before the leader steps down.
-const CRITICAL_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a leader can fail to promote its program.
 ///
 /// The cause, such as a full disk or an invalid local file, may affect only this member. At the limit, the leader steps
@@ -44,7 +43,7 @@ pub struct LeaderElector {
     observed: ObservedLease,
     watch_failing: bool,
     candidate: Candidate,
-    critical_since: Option<Duration>,
+    health: HealthHistory,
     /// The term in which promotion is stuck, and the time at which it became stuck.
     stuck_since: Option<(u64, Duration)>,
     state: State,
@@ -84,7 +83,7 @@ impl LeaderElector {
             observed: ObservedLease::default(),
             watch_failing: false,
             candidate: Candidate::default(),
-            critical_since: None,
+            health: HealthHistory::default(),
             stuck_since: None,
             state: State::Following,
             writes: WriteTracker::with_interval(times.retry_period.min(times.renew_period) / 2),
@@ -135,7 +134,7 @@ impl LeaderElector {
     /// Deadlines are relative to the last step, not to this call, so a deadline that expired in between is not missed.
     pub fn next_deadline(&self) -> Option<Duration> {
         let write = self.may_write_from();
-        let critical = self.critical_since.map(|since| since + CRITICAL_TIMEOUT);
+        let unhealthy = self.health.deadline(self.candidate.health);
         let mut deadlines = vec![self.available_from(), self.next_read()];
         match &self.state {
             State::Leading(held) => {
@@ -145,7 +144,7 @@ impl LeaderElector {
                 match &held.demotion {
                     None => {
                         let stuck = self.stuck_until(held);
-                        deadlines.extend([critical, stuck, self.next_transfer(held)]);
+                        deadlines.extend([unhealthy, stuck, self.next_transfer(held)]);
                     }
                     Some(demotion) if !demotion.killed => deadlines.push(demotion.kill_at),
                     Some(_) => {}
@@ -162,9 +161,6 @@ impl LeaderElector {
     }
 
     fn on_candidate(&mut self, candidate: Candidate, now: Moment) {
-        self.critical_since = candidate
-            .critical
-            .then(|| self.critical_since.unwrap_or(now.boot));
         self.stuck_since = candidate.stuck.map(|term| {
             let since = self
                 .stuck_since
@@ -252,6 +248,9 @@ impl LeaderElector {
 
     /// Handles all expired deadlines.
     fn on_time(&mut self, now: Moment, outputs: &mut Vec<Output>) {
+        let (is_leader, term) = (self.is_leader(), self.observed.highest_term);
+        self.health
+            .record(&self.candidate, is_leader, term, now.boot);
         if let State::Leading(_) = self.state {
             self.while_leading(now, outputs);
         }

@@ -8,6 +8,11 @@ mod simulation;
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
+const UNHEALTHY: crate::ProgramHealth = crate::ProgramHealth::Failing {
+    is_starting: false,
+    is_at_threshold: true,
+};
+
 /// An injected bug that the model checker must detect, to show that the checks can fail.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum Flaw {

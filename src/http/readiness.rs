@@ -2,10 +2,11 @@
 
 use std::fmt::Write as _;
 
-use kubesup_lifecycle::status::{Health, Phase};
+use kubesup_lifecycle::status::Phase;
 use kubesup_render::package::binds;
 use kubesup_service::snapshot::Snapshot;
 use kubesup_settings::Topology;
+use kubesup_settings::names::ROLE_LABEL;
 use kubesup_settings::printable;
 use kubesup_settings::private::Audience;
 use kubesup_settings::truncate;
@@ -66,6 +67,16 @@ pub fn checks(snapshot: &Snapshot) -> Vec<Check> {
     // Informational, because a failover must not remove all endpoints. `running` covers a program that waits for a
     // leader.
     checks.extend(leader(snapshot).map(|reasons| informational("leader", reasons)));
+    if snapshot.has_stale_leader_label() {
+        // Without the API server, only the readiness probe can remove this Pod from the leader's Service.
+        let reason =
+            format!("this Pod is not the leader, but still has the label {ROLE_LABEL}=leader");
+        checks.push(required("role", vec![reason]));
+    }
+    if let Some(error) = &snapshot.suitability_error {
+        let reason = format!("the suitability hook failed, using 0: {error}");
+        checks.push(informational("suitability", vec![reason]));
+    }
     if let Some(cause) = &snapshot.observed.rollout_unavailable {
         checks.push(informational(
             "rollout",
@@ -221,14 +232,12 @@ fn running(snapshot: &Snapshot) -> Vec<String> {
 }
 
 fn healthy(snapshot: &Snapshot) -> Vec<String> {
-    match snapshot.status.health {
-        Health::Ok | Health::Warning => Vec::new(),
-        Health::Critical | Health::Unknown => {
-            vec![truncate::line(&printable::line(
-                &snapshot.status.health_line(),
-            ))]
-        }
+    if snapshot.status.health.is_passing() {
+        return Vec::new();
     }
+    vec![truncate::line(&printable::line(
+        &snapshot.status.health_line(),
+    ))]
 }
 
 fn config(snapshot: &Snapshot) -> Vec<String> {

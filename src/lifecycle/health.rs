@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use kubesup_election::ProgramHealth;
+
 use super::CheckKind;
 use super::restart::Jitter;
 use super::status::{Condition, Health};
@@ -82,7 +84,7 @@ impl HealthChecks {
         kind: CheckKind,
         threshold: u32,
     ) -> Health {
-        if is_healthy(result) {
+        if result.is_passing() {
             (self.failures, self.is_passing) = (0, Some(true));
             return result;
         }
@@ -134,6 +136,18 @@ impl HealthChecks {
         }
     }
 
+    /// Returns the health for the election. A single failure never ends leadership, whatever the threshold is.
+    pub(super) fn for_election(&self, threshold: u32) -> ProgramHealth {
+        match self.condition() {
+            Condition::Healthy => ProgramHealth::Passing,
+            Condition::Starting if self.failures == 0 => ProgramHealth::Unchecked,
+            condition => ProgramHealth::Failing {
+                is_starting: condition == Condition::Starting,
+                is_at_threshold: self.failures >= threshold.max(2),
+            },
+        }
+    }
+
     /// Brings the next check forward for the stability window, unless the program is still starting.
     pub(super) fn hasten(&mut self, now: Duration) {
         if self.is_passing.is_some() {
@@ -167,15 +181,15 @@ impl HealthChecks {
             self.schedule_now(now);
             return;
         }
-        self.was_healthy |= is_healthy(checked.result);
+        self.was_healthy |= checked.result.is_passing();
         let limit = if checked.is_verifying {
             VERIFICATION_INTERVAL
-        } else if !is_healthy(checked.result) {
+        } else if !checked.result.is_passing() {
             RETRY_INTERVAL
         } else {
             Duration::MAX
         };
-        if now >= self.due || is_healthy(checked.result) {
+        if now >= self.due || checked.result.is_passing() {
             self.due = now
                 + match self.is_passing {
                     Some(_) if limit < Duration::MAX => interval.min(limit),
@@ -214,18 +228,15 @@ impl HealthChecks {
     }
 }
 
-/// Returns whether this health makes a member ready.
-pub(super) fn is_healthy(health: Health) -> bool {
-    matches!(health, Health::Ok | Health::Warning)
-}
-
-/// Maps the exit status of the `health-check` hook to a health, as Habitat does.
-pub(super) fn meaning(code: i32) -> Health {
-    match code {
-        0 => Health::Ok,
-        1 => Health::Warning,
-        2 => Health::Critical,
-        _ => Health::Unknown,
+/// Maps the exit status of a check to a health. `None` is a timeout.
+///
+/// The hook has Habitat's statuses. The setting passes or fails, like a probe.
+pub(super) fn meaning(kind: CheckKind, code: Option<i32>) -> Health {
+    match (kind, code) {
+        (_, Some(0)) => Health::Ok,
+        (CheckKind::Hook, Some(1)) => Health::Warning,
+        (CheckKind::Hook, Some(2)) | (CheckKind::Setting, _) => Health::Critical,
+        (CheckKind::Hook, _) => Health::Unknown,
     }
 }
 
@@ -235,7 +246,7 @@ mod tests {
 
     #[test]
     fn exit_codes_match_habitat() {
-        let meanings: Vec<_> = [0, 1, 2, 3, 4, 127, 137].into_iter().map(meaning).collect();
+        let meanings = [0, 1, 2, 3, 4, 127, 137].map(|code| meaning(CheckKind::Hook, Some(code)));
         assert_eq!(
             meanings,
             [

@@ -96,9 +96,16 @@ pub enum Health {
     Warning,
     /// Exit status 2, or a stopped program without a health check.
     Critical,
-    /// Any other exit status, or no check has run yet.
+    /// Any other exit status, a hook that timed out or cannot run, or no check has run yet.
     #[default]
     Unknown,
+}
+
+impl Health {
+    /// Returns whether the check has passed. Readiness, leadership and rollouts treat any other result as a failure.
+    pub fn is_passing(self) -> bool {
+        matches!(self, Health::Ok | Health::Warning)
+    }
 }
 
 impl fmt::Display for Health {

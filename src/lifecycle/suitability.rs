@@ -7,6 +7,7 @@
 use std::time::Duration;
 
 use kubesup_election::Suitability;
+use kubesup_settings::private;
 
 use super::restart::SPAWN_RETRY_DELAY;
 
@@ -49,7 +50,7 @@ pub enum SuitabilityError {
     #[error("exited with status {0}")]
     Exited(i32),
     /// The last line of the output, which begins with this text, is not a number.
-    #[error("invalid last line of output {0:?}: expected a number from 0 to 2^64-1")]
+    #[error("invalid last line of output {}: expected a number from 0 to 2^64-1", private::mark(&format!("{:?}", .0)))]
     InvalidOutput(String),
 }
 
@@ -64,14 +65,14 @@ pub struct SuitabilityHook {
 }
 
 /// The last result of the hook.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
 enum LastResult {
     /// The hook has not exited yet, and no render has lacked the hook. The member is not a candidate.
     #[default]
     Pending,
     Value(u64),
     /// The hook failed, which counts as 0.
-    NoValue,
+    Failed(SuitabilityError),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -134,17 +135,22 @@ impl SuitabilityHook {
         }
         let read = reading(code, killed, stdout);
         let last_result = read
-            .as_ref()
-            .map_or(LastResult::NoValue, |value| LastResult::Value(*value));
-        let before = std::mem::replace(&mut self.last_result, last_result);
-        if before == last_result {
-            return None;
+            .clone()
+            .map_or_else(LastResult::Failed, LastResult::Value);
+        match (read, std::mem::replace(&mut self.last_result, last_result)) {
+            (Err(_), LastResult::Failed(_)) => None,
+            (Err(error), _) => Some(Finding::Failing(error)),
+            (Ok(value), LastResult::Failed(_)) => Some(Finding::Recovered(value)),
+            (Ok(value), before) => (before != self.last_result).then_some(Finding::Value(value)),
         }
-        Some(match (read, before) {
-            (Err(error), _) => Finding::Failing(error),
-            (Ok(value), LastResult::NoValue) => Finding::Recovered(value),
-            (Ok(value), _) => Finding::Value(value),
-        })
+    }
+
+    /// Returns why the last run of the hook reported no value.
+    pub fn error(&self) -> Option<&SuitabilityError> {
+        match &self.last_result {
+            LastResult::Failed(error) => Some(error),
+            LastResult::Pending | LastResult::Value(_) => None,
+        }
     }
 
     /// Returns the value for the election, or `None` until the hook has exited once.
@@ -153,7 +159,7 @@ impl SuitabilityHook {
             LastResult::Pending => None,
             _ if !self.present => Some(Suitability::NoHook),
             LastResult::Value(value) => Some(Suitability::Value(value)),
-            LastResult::NoValue => Some(Suitability::Value(0)),
+            LastResult::Failed(_) => Some(Suitability::Value(0)),
         }
     }
 }

@@ -30,6 +30,7 @@ mod status;
 mod updates;
 mod verification;
 mod verifier;
+mod warning;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

@@ -2,7 +2,6 @@
 
 use kubesup_lifecycle::control::{ControlOutcome, ControlRequest, ControlResponse, SHUTTING_DOWN};
 use kubesup_lifecycle::decision::{ControlAck, DecisionId, DecisionState, DecisionUpdate};
-use kubesup_lifecycle::status::Health;
 use kubesup_lifecycle::{Command, Event, Lifecycle};
 use kubesup_settings::Hook;
 
@@ -127,9 +126,10 @@ impl PendingRequests {
                 Command::Concluded(concluded) => self.concluded(concluded, lifecycle, outputs),
                 Command::Checked => {
                     let status = lifecycle.status();
-                    let outcome = match status.health {
-                        Health::Ok | Health::Warning => ControlOutcome::Done,
-                        Health::Critical | Health::Unknown => ControlOutcome::Failed,
+                    let outcome = if status.health.is_passing() {
+                        ControlOutcome::Done
+                    } else {
+                        ControlOutcome::Failed
                     };
                     let answer = ControlResponse::new(outcome, status.health_line());
                     self.respond_all(WaitTarget::Check, &answer, outputs);

@@ -17,7 +17,8 @@ use kubesup_election::{
     Candidate, Directive, ElectionConfig, HolderIdentity, LeadershipEndReason, Leaving,
     Suitability, role,
 };
-use kubesup_lifecycle::status::{Health, Phase, Status};
+use kubesup_lifecycle::Lifecycle;
+use kubesup_lifecycle::status::Phase;
 use kubesup_settings::{Settings, Topology};
 use kubesup_state::{LocalPod, WatchError};
 pub use promotion::PromotionProgress;
@@ -68,8 +69,8 @@ pub struct Leadership {
     demoted: u64,
     /// The era that `killed` and `demoted` belong to.
     era: u64,
-    /// The last term in which the program was promoted.
-    promoted: Option<u64>,
+    /// The last term in which the program was promoted, and the time of the promotion on the lifecycle clock.
+    promoted: Option<(u64, Duration)>,
     /// The term in which the promotion is not making progress.
     stuck: Option<u64>,
     /// The term in which this member steps down for a planned restart.
@@ -222,22 +223,25 @@ impl Leadership {
     }
 
     /// Reports the time and the service status to the election.
-    pub fn update(&mut self, status: &Status, clocks: Clocks, outputs: &mut Vec<Output>) {
-        let candidate = self.candidate(status);
+    pub fn update(&mut self, program: &Lifecycle, clocks: Clocks, outputs: &mut Vec<Output>) {
+        let candidate = self.candidate(program);
         if let Participation::Elects(elector) = &mut self.participation {
             elector.update(candidate, clocks, outputs);
         }
         self.sync_era();
     }
 
-    fn candidate(&self, status: &Status) -> Candidate {
+    fn candidate(&self, program: &Lifecycle) -> Candidate {
         Candidate {
             rendered: self.rendered
                 && self.inputs == InputSource::Live
                 && self.suitability.is_some(),
-            critical: status.health == Health::Critical,
+            health: program.election_health(),
+            has_passed_as_leader: self
+                .promoted_at()
+                .is_some_and(|at| program.has_passed_check_since(at)),
             down: matches!(
-                status.phase,
+                program.status().phase,
                 Phase::Draining | Phase::BackingOff | Phase::PostStop | Phase::Finished
             ),
             failures: self.failures,

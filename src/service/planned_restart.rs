@@ -4,12 +4,12 @@
 //! Each member derives the same order from the EndpointSlices, and counts the waves
 //! from the time at which it first needed the restart. A wave begins when `restart-interval` has passed since the
 //! previous wave and less than a full wave of other members is unavailable. A slow start therefore delays all later
-//! waves and does not merge them.
+//! waves and does not merge them. A member that has restarted keeps counting, and begins its next restart only after
+//! the last wave.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use kubesup_lifecycle::status::Health;
 use kubesup_lifecycle::{Lifecycle, RestartPermit};
 use kubesup_state::{ClusterState, Leader, Member, ObservedState};
 
@@ -29,12 +29,19 @@ const WAVE_PERCENT: usize = 25;
 /// At the limit, kubesup logs a warning and restarts the program.
 const MAX_UNAVAILABLE_WAIT: Duration = Duration::from_secs(300);
 
+/// The time that a verdict of the kubelet needs to reach the other members, which also see a change at different times.
+///
+/// Both delays usually take less than two seconds.
+const VISIBILITY_DELAY: Duration = Duration::from_secs(10);
+
 /// The group from this member's point of view.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Group {
     /// This member's wave, starting at 0.
     wave: u32,
-    /// Whether a full wave of other members is unavailable.
+    /// The number of waves.
+    wave_count: u32,
+    /// Whether a full wave of members is unavailable.
     is_degraded: bool,
     /// Whether this member's endpoint is serving.
     is_serving: bool,
@@ -59,7 +66,13 @@ impl Group {
         let earlier = peers().filter(|peer| Some(sort_key(peer, leader)) < own_key);
         Group {
             wave: u32::try_from(earlier.count() / wave_size).unwrap_or(u32::MAX),
-            is_degraded: others().filter(|other| !is_available(other)).count() >= wave_size,
+            wave_count: u32::try_from(peers().count() / wave_size + 1).unwrap_or(u32::MAX),
+            is_degraded: state
+                .members
+                .values()
+                .filter(|it| !is_available(it))
+                .count()
+                >= wave_size,
             is_serving: me.is_some_and(|me| me.serving),
             has_ready_peer: others().any(|other| is_available(&other)),
         }
@@ -140,6 +153,43 @@ pub(super) struct Situation<'a> {
     pub(super) outputs: &'a mut Vec<Output>,
 }
 
+impl Situation<'_> {
+    /// Returns the time between two waves. The endpoints must be able to show one wave before the next begins.
+    fn wave_interval(&self) -> Duration {
+        let settings = self.configuration.settings();
+        let interval = settings.restart_interval;
+        let Some(pod) = self.observed.pod.as_ref().filter(|_| !interval.is_zero()) else {
+            return interval;
+        };
+        let Some(probe) = pod.container.probes.readiness else {
+            return interval;
+        };
+        let mut delay = probe.time_to_fail + VISIBILITY_DELAY;
+        if probe.tests_program(settings.listen_http) {
+            // Such a probe passes until the program has stopped.
+            delay += Duration::from_secs(u64::try_from(pod.grace_seconds).unwrap_or_default());
+        }
+        interval.max(delay)
+    }
+
+    /// Warns if this Pod's workload can have other replicas that kubesup cannot see.
+    fn warn_without_service(&mut self) {
+        let has_owner = self
+            .observed
+            .pod
+            .as_ref()
+            .is_some_and(|pod| pod.owner.is_some());
+        if has_owner
+            && self.drains == DrainMode::Yes
+            && self.configuration.settings().service.is_none()
+        {
+            let line = LogRecord::warn("restarting without waiting for other replicas");
+            let hint = "set the annotation kubesup.dev/service to a Service that selects them";
+            self.outputs.push(Output::Log(line.with("hint", hint)));
+        }
+    }
+}
+
 /// The next step of a planned restart.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum GateAction {
@@ -161,6 +211,8 @@ pub(super) struct RestartGate {
     /// Whether the restart has asked the rollout for a slot.
     wants_slot: bool,
     waves: Option<Waves>,
+    /// The waves of this member's previous restart, until the other members have had their turns.
+    previous_waves: Option<Waves>,
     /// The group, cached with its inputs because its cost depends on the number of members.
     group: Option<(Arc<ClusterState>, Option<Leader>, Group)>,
     /// The last wait that was logged.
@@ -184,7 +236,7 @@ impl RestartGate {
 
     /// Returns the next step of the restart that the program or a held edit needs.
     pub(super) fn advance(&mut self, situation: &mut Situation<'_>) -> GateAction {
-        self.due = None;
+        self.due = self.follow_previous_waves(situation);
         // The waves remain valid while a leader steps down.
         if situation.leadership.is_demoting() {
             return GateAction::Nothing;
@@ -207,8 +259,32 @@ impl RestartGate {
         } else {
             RestartPermit::AfterDrain
         };
-        *self = RestartGate::default();
+        situation.warn_without_service();
+        self.previous_waves = self.previous_waves.or(self.waves);
+        self.reset();
         GateAction::Restart(permit)
+    }
+
+    fn reset(&mut self) {
+        *self = RestartGate {
+            previous_waves: self.previous_waves,
+            due: self.due,
+            ..RestartGate::default()
+        };
+    }
+
+    /// Counts the waves that follow this member's restart. Returns when the next one is due.
+    fn follow_previous_waves(&mut self, situation: &Situation<'_>) -> Option<Duration> {
+        let mut waves = self.previous_waves.take()?;
+        let mut group = self.group(situation).filter(|group| group.wave_count > 1)?;
+        group.wave = group.wave_count;
+        let WaveDecision::Wait(until) =
+            waves.decide(group, situation.wave_interval(), situation.now)
+        else {
+            return None;
+        };
+        self.previous_waves = Some(waves);
+        Some(until)
     }
 
     /// Forgets a restart that is no longer needed, unless a running update may need it again.
@@ -219,7 +295,7 @@ impl RestartGate {
         }
         let wanted_slot = std::mem::take(&mut self.wants_slot);
         if situation.program.has_applied() {
-            *self = RestartGate::default();
+            self.reset();
         }
         if wanted_slot {
             GateAction::Canceled
@@ -260,13 +336,14 @@ impl RestartGate {
 
     /// Returns the group if a restart would take an available member from it.
     fn disrupted_group(&mut self, situation: &Situation<'_>) -> Option<Group> {
-        let is_healthy = matches!(
-            situation.program.status().health,
-            Health::Ok | Health::Warning
-        );
+        let is_healthy = situation.program.status().health.is_passing();
         if !is_healthy || self.leader_changed || situation.drains == DrainMode::No {
             return None;
         }
+        self.group(situation).filter(|group| group.is_serving)
+    }
+
+    fn group(&mut self, situation: &Situation<'_>) -> Option<Group> {
         let rendered = &situation.configuration.current()?.cluster_state;
         let state = situation.observed.state.as_ref().unwrap_or(rendered);
         let leader = &rendered.election.leader;
@@ -282,13 +359,16 @@ impl RestartGate {
                 group
             }
         };
-        group.is_serving.then_some(group)
+        Some(group)
     }
 
     fn has_wave_begun(&mut self, group: Group, situation: &mut Situation<'_>) -> bool {
-        let (now, settings) = (situation.now, situation.configuration.settings());
-        let waves = self.waves.get_or_insert(Waves::new(now));
-        let decision = waves.decide(group, settings.restart_interval, now);
+        let decision = if let Some(until) = self.follow_previous_waves(situation) {
+            WaveDecision::Wait(until)
+        } else {
+            let waves = self.waves.get_or_insert(Waves::new(situation.now));
+            waves.decide(group, situation.wave_interval(), situation.now)
+        };
         let (line, text): (fn(&'static str) -> LogRecord, _) = match decision {
             WaveDecision::Now => return true,
             WaveDecision::Overdue => (

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use kubesup_election::Role;
 use kubesup_lifecycle::status::Status;
+use kubesup_lifecycle::suitability::SuitabilityError;
 use kubesup_render::package::redaction::{SecretPaths, Secrets};
 use kubesup_render::package::values::Values;
 use kubesup_render::package::{Environment, Package, binds};
@@ -36,6 +37,8 @@ pub struct Snapshot {
     pub history: Arc<History>,
     /// The value for this Pod's role label, or `None` if kubesup does not manage the label.
     pub role: Option<Role>,
+    /// Why the last run of the `suitability` hook reported no value.
+    pub suitability_error: Option<SuitabilityError>,
     /// The revision at each stage.
     pub revisions: RevisionStages,
     /// The rollout, or `None` if this Pod applies edits on its own.
@@ -61,6 +64,12 @@ pub struct Snapshot {
 }
 
 impl Snapshot {
+    /// Returns whether this Pod has the `leader` label, although its program is not the leader.
+    pub fn has_stale_leader_label(&self) -> bool {
+        self.role == Some(Role::Follower)
+            && self.observed.role.as_deref() == Some(Role::Leader.as_str())
+    }
+
     /// Returns the revision in each of the states that users see.
     pub fn revision_states(&self) -> RevisionStates<'_> {
         let mut states = RevisionStates {
@@ -112,6 +121,7 @@ impl Snapshot {
             && self.health_output == other.health_output
             && self.status == other.status
             && self.role == other.role
+            && self.suitability_error == other.suitability_error
             && self.rollout.as_ref().map(Arc::as_ptr) == other.rollout.as_ref().map(Arc::as_ptr)
             && self.rejections == other.rejections
             && self.failures == other.failures

@@ -3,6 +3,7 @@
 mod binds;
 mod check_hook;
 mod confirmation;
+mod failover;
 mod jitter;
 mod leadership;
 mod offline;

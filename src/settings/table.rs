@@ -160,14 +160,14 @@ macro_rules! table {
                 "Time that a task waits for its configuration before kubesup exits with an error"
                 + "A task is a Job, an ordinary init container, or a command that runs with once."
                 { start_timeout: Duration = positive() };
-            HealthCheckInterval ["health-check-interval" "DURATION" Pod Is("30s")]
-                "Interval between health checks"
+            HealthCheckInterval ["health-check-interval" "DURATION" Pod Unset("30s")]
+                "Interval between health checks [default: 30s for the hook, 10s for the health-check setting]"
                 + "kubesup repeats a failing check within 5 seconds. After a WARNING from the check, the next check \
                  runs within 30 seconds."
-                { health_check_interval: Duration = positive() };
-            HealthCheckTimeout ["health-check-timeout" "DURATION" Pod Is("60s")]
-                "Timeout for each health check"
-                { health_check_timeout: Duration = positive() };
+                { health_check_interval: Duration = health_check_time(30, 10) };
+            HealthCheckTimeout ["health-check-timeout" "DURATION" Pod Unset("60s")]
+                "Timeout for each health check [default: 60s for the hook, 5s for the health-check setting]"
+                { health_check_timeout: Duration = health_check_time(60, 5) };
             Reconfigure ["reconfigure" "METHOD" Pod Unset("signal:HUP")]
                 "Method for reloading the program, instead of the reconfigure hook: signal:HUP, \
                  http[s]://:PORT/PATH (POST), exec:COMMAND, restart or none"
@@ -201,7 +201,8 @@ macro_rules! table {
                 { file_updated_timeout: Duration = positive() };
             RestartInterval ["restart-interval" "DURATION" Pod Is("15s")]
                 "Minimum time between the waves in which members restart to apply a change"
-                + "Each wave contains 25% of the members, and at least one. With 0s, all members restart together."
+                + "Each wave contains 25% of the members, and at least one. kubesup waits longer if the readiness \
+                 probe needs more time to reveal a restart. With 0s, all members restart together."
                 { restart_interval: Duration = duration_or_zero() };
             SuitabilityInterval ["suitability-interval" "DURATION" Pod Is("10s")]
                 "Interval between runs of the suitability hook"
@@ -292,11 +293,10 @@ macro_rules! table {
             HealthCheck ["health-check" "CHECK" Pod Unset("tcp://:5432")]
                 "Health check to use instead of the health-check hook: http[s]://:PORT/PATH, tcp://:PORT or \
                  exec:COMMAND"
-                + "An HTTP status from 200 to 399 indicates success. For exec:, the exit status has the same \
-                 meaning as for the hook."
+                + "An HTTP status from 200 to 399 indicates success. For exec:, only exit status 0 does."
                 { health_check: Option<HealthCheck> = parsed(HealthCheck::parse) };
             HealthCheckThreshold ["health-check-threshold" "N" Pod Is("3")]
-                "Number of consecutive failed health checks that triggers the on-health-failure action"
+                "Number of consecutive failed health checks that ends leadership and triggers the on-health-failure action"
                 + "With the health-check setting, failures report WARNING until they reach the threshold, and then \
                  CRITICAL. With the health-check hook, kubesup reports each result immediately."
                 { health_check_threshold: u32 = parsed(count).unwrap_or(1) };

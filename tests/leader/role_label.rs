@@ -115,6 +115,35 @@ fn leader_label_is_removed_before_lease_release() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
+fn follower_is_unready_while_it_cannot_remove_leader_label() {
+    let namespace = group(PatchPermission::Missing);
+    let package = package();
+    let first = member(&namespace, &package, 0);
+    wait_for_log_text(&first, "acquired leadership");
+    let second = member(&namespace, &package, 1);
+    for (role, status) in [("follower", 200), ("leader", 503), ("follower", 200)] {
+        let patch = Patch::Merge(json!({"metadata": {"labels": {ROLE: role}}}));
+        block_on(
+            namespace
+                .api::<Pod>()
+                .patch("demo-1", &PatchParams::default(), &patch),
+        )
+        .expect("a Pod");
+        let (_, report) = wait_until(
+            role,
+            || second.get("/readyz?verbose"),
+            |(code, _)| *code == status,
+        );
+        assert_eq!(
+            report.contains("[-]role failed"),
+            role == "leader",
+            "{report}"
+        );
+    }
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
 fn restarted_member_clears_label_before_releasing_old_term() {
     let namespace = group(PatchPermission::Granted);
     let package = package();

@@ -93,6 +93,8 @@ fn failing_hook_yields_zero_and_hanging_hook_times_out() {
     let log = failing.kubesup.log();
     let expected = "suitability hook failed, using 0: exited with status 3";
     assert!(log.contains(expected), "{log}");
+    let (_, status) = failing.kubesup.get("/v1/status");
+    assert!(status.contains(expected), "{status}");
 
     group.pod(1);
     let hangs = group.namespace.kubesup().env("HANGS", "1");

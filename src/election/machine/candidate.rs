@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use super::{LeaderElector, State};
+use crate::bids::{Bid, Standing};
 use crate::{Bids, Moment, Notice, Output, Purpose, Suitability};
 
 /// The delay between ranks. The candidate of rank k acquires after (k + 1) delays, or after a pseudorandom fraction of
@@ -11,6 +12,10 @@ use crate::{Bids, Moment, Notice, Output, Purpose, Suitability};
 ///
 /// Long enough for a write to reach the other candidates, and short enough to elect a leader within half a second.
 pub(super) const RANK_DELAY: Duration = Duration::from_millis(150);
+/// The number of additional ranks for a candidate that should lead only if no other can, such as a member without data.
+///
+/// The bids of the others can take longer than one delay if the API server is slow.
+const LAST_RESORT_RANKS: u32 = 7;
 /// How long other candidates wait for the target Pod of a leadership transfer.
 const TRANSFER_HEAD_START: Duration = Duration::from_secs(2);
 
@@ -63,8 +68,14 @@ impl LeaderElector {
 
     pub(super) fn is_eligible(&self, now: Moment) -> bool {
         let candidate = &self.candidate;
+        // The last leader has the latest data. Without it, an unhealthy group might never get a leader again.
+        let was_last_leader = self
+            .writes
+            .held
+            .is_some_and(|(term, _)| term == self.observed.highest_term);
+        let has_data = was_last_leader || self.bid().is_some_and(|bid| bid.suitability > 0);
         candidate.rendered
-            && !candidate.critical
+            && (has_data || !candidate.health.is_failing())
             && !candidate.down
             && candidate.leaving.is_none()
             && self.eligible_after <= now.boot
@@ -81,16 +92,41 @@ impl LeaderElector {
             .filter(|transfer| {
                 transfer.term.checked_add(1) == Some(term) && !transfer.to.is_empty()
             });
-        let wait = match (requested, self.candidate.suitability) {
-            (Some(requested), _) if requested.to == self.me.pod => Duration::ZERO,
-            (Some(_), _) => TRANSFER_HEAD_START + self.jitter(term),
-            (None, Suitability::NoHook) => self.jitter(term),
-            (None, Suitability::Value(value)) => {
-                let rank = record.map_or(0, |record| record.bids.rank(term, value, &self.name));
-                self.step.saturating_mul(rank.saturating_add(1))
+        let (mut wait, is_last_resort) = match self.bid() {
+            Some(bid) => {
+                let rank = record.map_or(0, |record| record.bids.rank(term, bid, &self.name));
+                (
+                    self.step.saturating_mul(rank.saturating_add(1)),
+                    bid.suitability == 0,
+                )
             }
+            None => (
+                self.jitter(term),
+                self.candidate.health.is_failing() || self.standing() == Standing::SteppedDown,
+            ),
         };
-        since + wait
+        if is_last_resort {
+            wait += self.step * LAST_RESORT_RANKS;
+        }
+        match requested {
+            Some(requested) if requested.to == self.me.pod => since,
+            Some(_) => since + TRANSFER_HEAD_START + wait,
+            None => since + wait,
+        }
+    }
+
+    fn standing(&self) -> Standing {
+        self.health.standing(self.candidate.health)
+    }
+
+    fn bid(&self) -> Option<Bid> {
+        match self.candidate.suitability {
+            Suitability::NoHook => None,
+            Suitability::Value(suitability) => Some(Bid {
+                suitability,
+                standing: self.standing(),
+            }),
+        }
     }
 
     /// Returns a fraction of the rank delay that varies by candidate and term, so that candidates do not write
@@ -105,23 +141,17 @@ impl LeaderElector {
     }
 
     pub(super) fn raised_bids(&self) -> Option<Bids> {
-        let Suitability::Value(value) = self.candidate.suitability else {
-            return None;
-        };
         let record = self.observed.record()?;
         let term = self.observed.next_term()?;
-        record.bids.raised(term, value, &self.name)
+        record.bids.raised(term, self.bid()?, &self.name)
     }
 
     /// Returns the bids to store on acquisition, which contain only the new leader's suitability.
     pub(super) fn own_bid(&self, term: u64) -> Bids {
-        match self.candidate.suitability {
-            Suitability::NoHook => Bids::default(),
-            Suitability::Value(value) => Bids {
-                term,
-                bids: vec![(value, self.name.clone())],
-            },
-        }
+        self.bid().map_or_else(Bids::default, |bid| Bids {
+            term,
+            bids: vec![(bid, self.name.clone())],
+        })
     }
 
     pub(super) fn available_from(&self) -> Option<Duration> {

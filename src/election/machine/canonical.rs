@@ -130,6 +130,12 @@ impl LeaderElector {
         (own && self.observed.is_usurped).hash(state);
         let candidate = &self.candidate;
         (candidate.rendered, candidate.leaving, candidate.failures).hash(state);
+        let health = &self.health;
+        let failing = health.failing_since.map(|since| canonical.time(since));
+        let was_last = health
+            .stepped_down_in
+            .map(|term| term == self.observed.highest_term);
+        (candidate.health, failing, health.step_downs, was_last).hash(state);
         let stuck = self.stuck_since.map(|(term, since)| {
             let age = canonical.now.saturating_sub(since);
             (canonical.term(term), age.min(self.stuck))

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::write_tracker::version_of;
-use super::{CRITICAL_TIMEOUT, LeaderElector, State};
+use super::{LeaderElector, State};
 use crate::leadership::HeldLease;
 use crate::{LeadershipEndReason, Lease, Leaving, Moment, Notice, OnLost, Output, Purpose};
 
@@ -111,16 +111,16 @@ impl LeaderElector {
 
     fn reason_to_step_down(&self, held: &HeldLease, now: Moment) -> Option<LeadershipEndReason> {
         let candidate = &self.candidate;
-        let critical = |since: Duration| since + CRITICAL_TIMEOUT <= now.boot;
+        let is_due = |at: Duration| at <= now.boot;
         if candidate.leaving.is_some() {
             Some(LeadershipEndReason::Leaving)
         } else if candidate.failures > held.failures {
             Some(LeadershipEndReason::Failed)
-        } else if self.critical_since.is_some_and(critical) {
-            Some(LeadershipEndReason::Critical)
-        } else if self.stuck_until(held).is_some_and(|at| at <= now.boot) {
+        } else if self.health.deadline(candidate.health).is_some_and(is_due) {
+            Some(LeadershipEndReason::Unhealthy)
+        } else if self.stuck_until(held).is_some_and(is_due) {
             Some(LeadershipEndReason::Stuck)
-        } else if self.next_transfer(held).is_some_and(|at| at <= now.boot) {
+        } else if self.next_transfer(held).is_some_and(is_due) {
             Some(LeadershipEndReason::Transfer)
         } else if candidate.restarting == Some(held.term) {
             Some(LeadershipEndReason::Restart)
@@ -134,6 +134,9 @@ impl LeaderElector {
             return;
         };
         let term = held.term;
+        if reason == LeadershipEndReason::Unhealthy {
+            self.health.record_step_down(term);
+        }
         held.step_down(reason, now.boot, &self.times);
         outputs.push(Output::Notify(Notice::Demoting { term, reason }));
     }

@@ -109,6 +109,7 @@ impl SimCluster {
                     lags: false,
                     listing: None,
                     promotion_blocked: false,
+                    hangs: false,
                 })
                 .collect(),
             history: vec![Version {
@@ -137,6 +138,11 @@ impl SimCluster {
             .iter()
             .filter(|member| member.leads.is_some())
             .count()
+    }
+
+    pub(super) fn has_working_leader(&self) -> bool {
+        let mut members = self.members.iter();
+        members.any(|member| member.leads.is_some() && !member.hangs)
     }
 
     /// Checks the safety invariants.

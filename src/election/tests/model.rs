@@ -39,7 +39,7 @@ impl Model for ElectionModel {
                 |model: &ElectionModel, cluster: &SimCluster| {
                     let ticks_since_fault = cluster.time - cluster.last_disturbance;
                     ticks_since_fault <= model.bounds.election_deadline()
-                        || cluster.leaders() == 1
+                        || cluster.has_working_leader()
                         || cluster.is_empty()
                 },
             ),
@@ -88,6 +88,7 @@ const NONE: Faults = Faults {
     stalls: 0,
     lags: 0,
     stuck_promotions: 0,
+    hangs: 0,
 };
 
 fn checker(bounds: Bounds) -> CheckerBuilder<ElectionModel> {
@@ -284,6 +285,19 @@ fn single_leader_with_three_candidates() {
         candidates: 3,
         ..bounds(NONE)
     });
+}
+
+const HANG: Faults = Faults { hangs: 1, ..NONE };
+
+#[test]
+#[ignore = "needs seconds of CPU time: run make test"]
+fn unhealthy_follower_with_data_replaces_hung_leader() {
+    assert_holds(Bounds {
+        hooks: true,
+        ..bounds(HANG)
+    });
+    // Without a suitability hook, no unhealthy follower can show that it has data.
+    assert_caught("a leader in time", bounds(HANG));
 }
 
 /// Defines a soak test for each row of candidate count and faults. Each test takes minutes and reports its result

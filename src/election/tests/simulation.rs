@@ -78,6 +78,7 @@ proptest! {
                 stalls: 4,
                 lags: 8,
                 stuck_promotions,
+ hangs: 0,
             },
             flaw: None,
         });

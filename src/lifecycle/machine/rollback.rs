@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use kubesup_election::ProgramHealth;
 use kubesup_settings::Hook;
 
 use super::super::{Command, Now, Verification};
@@ -28,6 +29,16 @@ impl Lifecycle {
             None => Condition::Starting,
             Some(process) if self.has_check() => process.checks.condition(),
             Some(_) => Condition::Healthy,
+        }
+    }
+
+    /// Returns the health of the program, as the election needs it.
+    pub fn election_health(&self) -> ProgramHealth {
+        let threshold = self.policy.settings.health_check_threshold;
+        match &self.process {
+            None => ProgramHealth::Unchecked,
+            Some(process) if self.has_check() => process.checks.for_election(threshold),
+            Some(_) => ProgramHealth::Passing,
         }
     }
 

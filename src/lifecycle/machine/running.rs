@@ -155,11 +155,7 @@ impl Lifecycle {
             return;
         };
         let code = end.code;
-        let result = match (ended.killed, self.policy.check) {
-            (false, _) => health::meaning(code),
-            (true, CheckKind::Setting) => Health::Critical,
-            (true, CheckKind::Hook) => Health::Unknown,
-        };
+        let result = health::meaning(self.policy.check, (!ended.killed).then_some(code));
         let shown = checks.record(
             now.mono,
             result,
@@ -181,7 +177,7 @@ impl Lifecycle {
         }
         let failures = checks.failures();
         let is_requested = checks.take_request();
-        if health::is_healthy(result) {
+        if result.is_passing() {
             checks.passed_since = Some(ended.since);
             self.release_signal(now);
         }

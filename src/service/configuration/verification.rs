@@ -144,6 +144,7 @@ impl Configuration {
             probe_error: self.copies.error(),
             has_applied: has_loaded && is_selected,
             awaits_restart: self.awaits_restart || facts.program.wants_restart(),
+            may_return: self.revisions.may_return(),
             window,
             timeout,
             threshold: self.current.settings().health_check_threshold,

@@ -8,6 +8,7 @@ use std::time::Duration;
 use kubesup_lifecycle::status::Condition;
 use kubesup_lifecycle::{Lifecycle, ReloadError};
 
+use super::warning::NewWarning;
 use crate::error::RevisionError;
 
 /// The number of program exits within the stability window after which the program is failing.
@@ -69,6 +70,10 @@ enum Milestone {
 
 /// The facts that a verification depends on.
 #[derive(Debug, Clone, Copy)]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "the flags are independent facts"
+)]
 pub(crate) struct VerifierInput<'a> {
     pub(crate) program: &'a Lifecycle,
     pub(crate) condition: Condition,
@@ -76,6 +81,8 @@ pub(crate) struct VerifierInput<'a> {
     pub(crate) probe_error: Option<&'a Arc<str>>,
     /// Whether the running program has loaded the selected revision.
     pub(crate) has_applied: bool,
+    /// Whether a rollback can follow a failure of the attempt.
+    pub(crate) may_return: bool,
     /// Whether a planned restart is waiting for other members, which suspends the timeout of a change that is not loaded.
     pub(crate) awaits_restart: bool,
     /// Whether the program passes its own checks, and the kubelet's verdict cannot be read. This suspends the timeout.
@@ -121,6 +128,7 @@ pub(crate) struct Verifier {
     deadline: Option<Duration>,
     /// Why the program is unhealthy or overdue at the moment.
     health_error: Option<RevisionError>,
+    warning: NewWarning,
     exits: u32,
     /// The last exit with the attempt's ConfigMaps, until the program passes the stability window.
     last_exit: Option<RevisionError>,
@@ -135,6 +143,7 @@ impl Verifier {
             // A change to another part neither excuses the attempt nor gives it more time.
             deadline: self.deadline.filter(|_| self.is_applying()),
             last_exit: self.last_exit.take(),
+            warning: self.warning,
             attempt: self.attempt,
             ..Verifier::default()
         };
@@ -147,6 +156,7 @@ impl Verifier {
             self.attempt = attempt.map(|number| (number, Milestone::Permitted));
             self.deadline = None;
             self.health_error = None;
+            self.warning = self.warning.next_attempt();
         }
         if is_written && self.milestone() == Some(Milestone::Permitted) {
             *self = Verifier {
@@ -154,6 +164,7 @@ impl Verifier {
                 is_delivered: self.is_delivered && self.loaded.is_none(),
                 deadline: self.deadline,
                 exits: self.exits,
+                warning: self.warning,
                 attempt: self.attempt,
                 ..Verifier::default()
             };
@@ -231,7 +242,18 @@ impl Verifier {
                 is_checked || !self.is_applying()
             });
         let is_written = self.milestone() != Some(Milestone::Permitted);
-        if has_passed && is_written && input.has_applied {
+        // A result that precedes the change says nothing about it.
+        if is_written && (has_passed || input.program.condition() == Condition::Starting) {
+            self.warning.observe(
+                input.program,
+                input.may_return,
+                input.window,
+                input.timeout,
+                now,
+            );
+        }
+        let warns = self.warning.deadline.is_some();
+        if has_passed && is_written && input.has_applied && !warns {
             self.reach(Milestone::Healthy);
         }
         let is_starting = input.condition == Condition::Starting;
@@ -243,6 +265,12 @@ impl Verifier {
         self.health_error = if is_unhealthy && is_written {
             let probe = input.probe_error.cloned().map(RevisionError::Probe);
             Some(probe.unwrap_or_else(|| RevisionError::unhealthy(&input.program.status())))
+        } else if self
+            .warning
+            .deadline
+            .is_some_and(|at| at <= now || is_overdue)
+        {
+            Some(RevisionError::unhealthy(&input.program.status()))
         } else {
             is_overdue.then_some(RevisionError::Timeout(input.timeout))
         };
@@ -254,11 +282,11 @@ impl Verifier {
         } else {
             ProgramState::Undecided
         };
-        if is_down {
+        if is_down || warns {
             self.window_end = None;
         }
         let is_awaited = is_written && self.is_applying();
-        if !is_healthy || is_awaited || (self.is_verified && self.exits == 0) {
+        if !is_healthy || warns || is_awaited || (self.is_verified && self.exits == 0) {
             return;
         }
         let end = *self.window_end.get_or_insert(now + input.window);
@@ -326,6 +354,7 @@ impl Verifier {
         }
         match milestone {
             Milestone::Permitted | Milestone::Written => Report::Applying,
+            _ if self.warning.deadline.is_some() => Report::Applying,
             Milestone::Healthy => Report::Healthy,
             Milestone::Verified => Report::Verified,
         }
@@ -337,6 +366,10 @@ impl Verifier {
         let is_waiting = self.state == ProgramState::Healthy && !self.awaits_check;
         let window_end = self.window_end.filter(|_| is_waiting);
         let deadline = self.deadline.filter(|_| self.health_error.is_none());
-        [loaded, window_end, deadline].into_iter().flatten().min()
+        let warning = self.warning.deadline.filter(|at| now < *at);
+        [loaded, window_end, deadline, warning]
+            .into_iter()
+            .flatten()
+            .min()
     }
 }

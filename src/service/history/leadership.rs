@@ -71,7 +71,7 @@ pub fn between(
                 | LeadershipEndReason::Gone => LeadershipEvent::Lost,
                 LeadershipEndReason::Leaving
                 | LeadershipEndReason::Failed
-                | LeadershipEndReason::Critical
+                | LeadershipEndReason::Unhealthy
                 | LeadershipEndReason::Stuck
                 | LeadershipEndReason::Restart
                 | LeadershipEndReason::Transfer => LeadershipEvent::SteppedDown,

@@ -1,5 +1,7 @@
 //! Detects a promotion that is not making progress. The election steps down if the condition persists.
 
+use std::time::Duration;
+
 use super::Leadership;
 
 /// The progress of the program's promotion.
@@ -17,14 +19,20 @@ impl Leadership {
     /// Records the progress of the promotion.
     ///
     /// A slow start or hook is not stuck. A promoted program remains promoted for the term, even if later changes fail.
-    pub fn record_promotion(&mut self, progress: PromotionProgress) {
+    pub fn record_promotion(&mut self, progress: PromotionProgress, now: Duration) {
         let held = self.leader_term().map(|(term, _)| term);
-        if held.is_some() && progress.applied == held {
-            self.promoted = held;
+        if self.promoted_at().is_none() && progress.applied == held {
+            self.promoted = held.map(|term| (term, now));
         }
         let is_progressing =
-            self.promoted == held || (progress.accepted == held && !progress.fails);
+            self.promoted_at().is_some() || (progress.accepted == held && !progress.fails);
         self.stuck = held.filter(|_| !is_progressing);
+    }
+
+    /// Returns when the program was promoted, if it is the leader now.
+    pub(super) fn promoted_at(&self) -> Option<Duration> {
+        let (term, at) = self.promoted?;
+        (self.leader_term()?.0 == term).then_some(at)
     }
 }
 
@@ -37,11 +45,14 @@ mod tests {
     fn promotion_is_stuck_if_render_or_hook_fails() {
         let mut member = Member::leading();
         let mut stuck = |accepted, applied, fails| {
-            member.leadership.record_promotion(PromotionProgress {
-                accepted,
-                applied,
-                fails,
-            });
+            member.leadership.record_promotion(
+                PromotionProgress {
+                    accepted,
+                    applied,
+                    fails,
+                },
+                Duration::ZERO,
+            );
             member.leadership.stuck
         };
         assert_eq!(stuck(None, None, false), Some(4), "not rendered");
@@ -57,13 +68,13 @@ mod tests {
         let mut member = Member::new();
         member
             .leadership
-            .record_promotion(PromotionProgress::default());
+            .record_promotion(PromotionProgress::default(), Duration::ZERO);
         assert_eq!(member.leadership.stuck, None);
         let mut member = Member::leading();
         member.leadership.begin_demotion(4);
         member
             .leadership
-            .record_promotion(PromotionProgress::default());
+            .record_promotion(PromotionProgress::default(), Duration::ZERO);
         assert_eq!(member.leadership.stuck, None);
     }
 }

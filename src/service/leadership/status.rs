@@ -70,22 +70,17 @@ impl Leadership {
     }
 
     /// Returns the value for this Pod's role label, or `None` if kubesup does not manage the label.
-    ///
-    /// `applied` is the leader in the configuration that the program has applied.
-    pub fn role(&self, applied: Option<&kubesup_state::Leader>) -> Option<Role> {
+    pub fn role(&self) -> Option<Role> {
         if !self
             .election_config()
             .is_some_and(|config| config.manages_role_label)
         {
             return None;
         }
-        let is_leader = self.leader_term().is_some_and(|(term, _)| {
-            applied.is_some_and(|leader| leader.is_self && leader.term == term)
-        });
         match self.leaving {
             // A different Pod may now have this name.
             Some(Leaving::Gone) => None,
-            None if is_leader => Some(Role::Leader),
+            None if self.promoted_at().is_some() => Some(Role::Leader),
             _ => Some(Role::Follower),
         }
     }

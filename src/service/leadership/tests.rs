@@ -61,9 +61,9 @@ impl Member {
     }
 
     fn update(&mut self) {
-        let status = Status::default();
+        let program = Lifecycle::new(crate::policy::policy(&settings(&[]).into(), None, None));
         self.leadership
-            .update(&status, at(self.now), &mut self.outputs);
+            .update(&program, at(self.now), &mut self.outputs);
     }
 
     /// Returns the member's Lease write.
@@ -95,8 +95,12 @@ impl Member {
         member
     }
 
-    fn role(&self, applied: Option<&kubesup_state::Leader>) -> Option<Role> {
-        self.leadership.role(applied)
+    fn promote(&mut self) {
+        let progress = PromotionProgress {
+            applied: Some(4),
+            ..PromotionProgress::default()
+        };
+        self.leadership.record_promotion(progress, Duration::ZERO);
     }
 }
 
@@ -152,21 +156,21 @@ fn missed_renewal_demotes_then_kills_once_each() {
 #[test]
 fn role_is_leader_from_promotion_until_demotion() {
     let mut member = Member::leading();
-    let leader = member.leadership.election(at(2)).leader.expect("a leader");
-    assert_eq!(member.role(None), Some(Role::Follower));
-    assert_eq!(member.role(Some(&leader)), Some(Role::Leader));
+    assert_eq!(member.leadership.role(), Some(Role::Follower));
+    member.promote();
+    assert_eq!(member.leadership.role(), Some(Role::Leader));
     member.leadership.begin_demotion(4);
-    assert_eq!(member.role(Some(&leader)), Some(Role::Follower));
+    assert_eq!(member.leadership.role(), Some(Role::Follower));
 }
 
 #[test]
 fn leaving_member_is_follower_and_replaced_pod_unlabeled() {
     let mut member = Member::leading();
-    let leader = member.leadership.election(at(2)).leader;
+    member.promote();
     member.leadership.leave(Leaving::Stopping);
-    assert_eq!(member.role(leader.as_ref()), Some(Role::Follower));
+    assert_eq!(member.leadership.role(), Some(Role::Follower));
     member.leadership.leave(Leaving::Gone);
-    assert_eq!(member.role(leader.as_ref()), None);
+    assert_eq!(member.leadership.role(), None);
 }
 
 #[test]

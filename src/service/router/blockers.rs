@@ -1,6 +1,6 @@
 //! Finds the conditions that prevent the service from starting or from applying the latest revision.
 
-use kubesup_lifecycle::status::{Health, Phase};
+use kubesup_lifecycle::status::Phase;
 use kubesup_render::package::binds;
 use kubesup_settings::truncate;
 use kubesup_state::{Problem, WatchKey};
@@ -149,11 +149,11 @@ impl Service {
     /// Returns a blocker if `init` is running or the program is unhealthy.
     fn not_ready(&self) -> Option<Blocker> {
         let status = self.lifecycle.status();
-        let (impact, text) = match (status.phase, status.health) {
-            (Phase::Initializing, _) if !self.lifecycle.is_spawning() => {
+        let (impact, text) = match status.phase {
+            Phase::Initializing if !self.lifecycle.is_spawning() => {
                 (START, "the init hook is still running".to_owned())
             }
-            (Phase::Running, Health::Critical | Health::Unknown) if status.pid.is_some() => {
+            Phase::Running if !status.health.is_passing() && status.pid.is_some() => {
                 ("not ready", status.health_line())
             }
             _ => return None,

@@ -32,9 +32,9 @@ impl Service {
     fn run_next_demotion_action(&mut self) -> bool {
         let status = self.lifecycle.status();
         self.leadership
-            .record_promotion(self.promotion_progress(&status));
+            .record_promotion(self.promotion_progress(&status), self.now());
         self.leadership
-            .update(&status, self.clocks, &mut self.outputs);
+            .update(&self.lifecycle, self.clocks, &mut self.outputs);
         let action = self.leadership.next_action();
         match action {
             DemotionAction::Nothing => {}

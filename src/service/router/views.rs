@@ -97,6 +97,7 @@ impl Service {
             status: self.lifecycle.status(),
             history: self.recorder.published(),
             role: self.role(),
+            suitability_error: self.suitability.error().cloned(),
             rollout: self.rollout.status().cloned(),
             revisions: configuration.stages(),
             binds: configuration.binds().to_vec(),
@@ -123,7 +124,7 @@ impl Service {
 
     /// Returns the value for this Pod's role label, or `None` if kubesup does not manage the label.
     pub fn role(&self) -> Option<Role> {
-        self.leadership.role(self.applied_leader())
+        self.leadership.role()
     }
 
     /// Returns the settings in effect.

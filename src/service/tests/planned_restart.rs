@@ -117,6 +117,60 @@ fn members_restart_in_waves_by_name() {
 }
 
 #[test]
+fn wave_waits_until_probe_can_reveal_previous_wave() {
+    for (port, seconds) in [(9631, 41), (8080, 71)] {
+        let mut shell = standalone(&["a"]);
+        shell.see_config("a");
+        shell.see_pods(&[json!({
+            "metadata": {"name": "db-0", "namespace": "shop", "uid": "u-0", "annotations": {"kubesup.dev/config": "c"}},
+            "spec": {"containers": [{"name": "db", "readinessProbe": {"httpGet": {"port": port}}}]},
+            "status": {"podIP": "10.0.0.1"},
+        })]);
+        shell.advance(60 * S);
+        shell.see_config("b");
+        shell.advance(S);
+        assert_eq!(wait(&mut shell), seconds, "{port}");
+    }
+}
+
+#[test]
+fn second_edit_waits_for_remaining_waves_of_first() {
+    let mut shell = standalone(&["x", "y"]);
+    shell.advance(10 * S);
+    shell.end(Hook::Run, 143);
+    // `x` has begun to drain, which the endpoints do not show yet.
+    shell.advance(9 * S);
+    shell.see_config("c");
+    shell.advance(S);
+    assert_eq!(wait(&mut shell), 25);
+}
+
+#[test]
+fn restart_of_replica_without_service_logs_warning() {
+    let mut shell = Simulator::of(restarting_package(), &[]);
+    shell.service.drains = DrainMode::Yes;
+    let owner = json!({"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "db-abc", "uid": "r", "controller": true});
+    shell.see_pods(&[json!({
+        "metadata": {
+            "name": "db-0", "namespace": "shop", "uid": "u-0", "ownerReferences": [owner],
+            "labels": {"pod-template-hash": "abc"}, "annotations": {"kubesup.dev/config": "c"},
+        },
+        "spec": {"containers": [{"name": "db"}]},
+        "status": {"podIP": "10.0.0.1"},
+    })]);
+    for greeting in ["a", "b"] {
+        shell.see_config(greeting);
+        shell.advance(S);
+    }
+    assert_eq!(
+        shell
+            .logged("restarting without waiting for other replicas")
+            .len(),
+        1
+    );
+}
+
+#[test]
 fn only_member_restarts_without_drain() {
     assert_eq!(phase(&standalone(&[])), Phase::Stopping);
 }

@@ -29,6 +29,8 @@ pub enum Edit {
     Crashing,
     /// The health check fails.
     Unhealthy,
+    /// The health check exits with status 1.
+    Warning,
     /// The `reconfigure` hook fails, and the program cannot start.
     Unloadable,
 }
@@ -38,6 +40,10 @@ pub enum Edit {
 pub enum Outage {
     Exits,
     Unhealthy,
+    /// The health check exits with status 1.
+    Warning,
+    /// The health check never exits.
+    Hangs,
 }
 
 /// The inputs and the cluster state in a set of files.
@@ -342,8 +348,16 @@ impl Pod {
             let code = i32::from(disk.is_none());
             self.reload(disk);
             self.shell.end(Hook::Reconfigure, code);
-        } else if is_running(self, Hook::HealthCheck) {
-            let code = if self.is_healthy() { 0 } else { 2 };
+        } else if is_running(self, Hook::HealthCheck) && self.outage != Some(Outage::Hangs) {
+            let warns =
+                self.outage == Some(Outage::Warning) || self.running().starts_with("Warning");
+            let code = if self.is_healthy() {
+                0
+            } else if warns {
+                1
+            } else {
+                2
+            };
             self.shell.end(Hook::HealthCheck, code);
         }
         self.load_at_start();

@@ -76,6 +76,62 @@ fn unhealthy_reload_rolls_back_within_eight_seconds() {
 }
 
 #[test]
+fn new_warning_fails_edit_after_window_or_startup_timeout() {
+    for (reloads, seconds) in [(true, 30), (false, 300)] {
+        let mut pod = Pod::verified(reloads, &[]);
+        pod.edit(Edit::Warning);
+        pod.run(seconds - 1);
+        assert_eq!(pod.running(), "Warning-1");
+        pod.run(6);
+        assert_eq!(pod.running(), "Good-0");
+        assert!(rejections(&pod).contains("health is WARNING"));
+        pod.run(2000);
+        assert_eq!(pod.running(), "Good-0", "the retries fail too");
+    }
+}
+
+#[test]
+fn second_edit_does_not_excuse_warning_of_first() {
+    let mut pod = Pod::verified(true, &[]);
+    pod.edit(Edit::Warning);
+    pod.run(10);
+    pod.edit(Edit::Warning);
+    pod.run(40);
+    assert_eq!(pod.running(), "Good-0");
+}
+
+#[test]
+fn edit_passes_with_earlier_or_temporary_warning() {
+    let is_stable = |pod: &Pod| {
+        let revisions = pod.shell.service.snapshot().revisions;
+        revisions.last_known_good.map(|it| it.id) == revisions.latest.map(|it| it.id)
+    };
+    let mut pod = Pod::verified(false, &[]);
+    pod.edit(Edit::Good);
+    pod.outage = Some(Outage::Warning);
+    pod.run(120);
+    assert!(!is_stable(&pod), "the program is catching up");
+    pod.outage = None;
+    pod.run(35);
+    assert!(is_stable(&pod));
+
+    pod.outage = Some(Outage::Warning);
+    pod.run(35);
+    pod.edit(Edit::Good);
+    pod.run(35);
+    assert!(is_stable(&pod), "the warning preceded the edit");
+}
+
+#[test]
+fn exec_setting_fails_with_status_1() {
+    let mut pod = Pod::verified(true, &[(Key::HealthCheck, "exec:nslookup db")]);
+    pod.edit(Edit::Warning);
+    pod.run(8);
+    assert_eq!(pod.running(), "Good-0");
+    assert!(rejections(&pod).contains("health is CRITICAL"));
+}
+
+#[test]
 fn history_records_health_changes_and_rollback() {
     let mut pod = Pod::verified(true, &[]);
     pod.edit(Edit::Unhealthy);

@@ -181,6 +181,18 @@ impl Reader<'_> {
         value.unwrap_or_default()
     }
 
+    /// Reads a duration whose default, in seconds, depends on the kind of health check. The hook has Habitat's timing,
+    /// and the setting detects a hang about as quickly as a default probe.
+    pub(super) fn health_check_time(&mut self, key: Key, hook: u64, setting: u64) -> Duration {
+        if self.text(key).is_some() {
+            self.positive(key)
+        } else if self.text(Key::HealthCheck).is_some() {
+            Duration::from_secs(setting)
+        } else {
+            Duration::from_secs(hook)
+        }
+    }
+
     pub(super) fn signal(&mut self, key: Key) -> Option<i32> {
         let text = self.text(key)?.to_owned();
         let signal = signal::number(&text);

@@ -35,6 +35,18 @@ fn replicas_must_choose_rollout_strategy() {
 }
 
 #[test]
+fn replicas_need_service() {
+    let deployment = |replicas| {
+        let manifests = workload(replicas, "kubesup.dev/rollout: parallel");
+        manifests
+            .replace("StatefulSet", "Deployment")
+            .replace("  serviceName: demo\n", "")
+    };
+    assert_findings(&deployment(3), &[("service-unset", "kubesup.dev/service")]);
+    assert_findings(&deployment(1), &[]);
+}
+
+#[test]
 fn canary_needs_state_config_map() {
     let canary = workload(
         3,

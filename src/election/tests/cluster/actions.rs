@@ -47,6 +47,8 @@ pub(in super::super) enum Action {
     Lag(usize),
     /// A candidate's program can no longer be promoted.
     BlockPromotion(usize),
+    /// The leader's program hangs for good.
+    Hang(usize),
 }
 
 impl SimCluster {
@@ -118,6 +120,9 @@ impl SimCluster {
                 if self.may_tick() {
                     actions.push(Action::TickExcept(index));
                 }
+            }
+            if remaining.hangs > 0 && member.leads.is_some() {
+                actions.push(Action::Hang(index));
             }
             if remaining.leaves > 0 && member.leads.is_some() {
                 actions.push(Action::Leave(index));
@@ -302,6 +307,7 @@ impl SimCluster {
                 self.disturbed();
                 self.members[index].lags = true;
             }
+            Action::Hang(index) => self.hang(index),
             Action::BlockPromotion(index) => {
                 self.remaining_faults.stuck_promotions -= 1;
                 self.disturbed();

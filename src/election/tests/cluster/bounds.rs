@@ -8,6 +8,8 @@ use crate::tests::Flaw;
 pub(in super::super) const TICK: Duration = Duration::from_secs(1);
 /// The promotion timeout, in ticks.
 pub(super) const STUCK: u32 = 2;
+/// The time until an unhealthy leader steps down, in ticks.
+const UNHEALTHY: u32 = 15;
 
 /// The maximum number of faults of each kind.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
@@ -42,6 +44,8 @@ pub(in super::super) struct Faults {
     pub(in super::super) lags: u8,
     /// A member's program can no longer be promoted, for example because its disk is full.
     pub(in super::super) stuck_promotions: u8,
+    /// The leader's health check fails from now on. Each other member fails its check until it is the leader.
+    pub(in super::super) hangs: u8,
 }
 
 /// The parameters of a simulated cluster.
@@ -75,6 +79,9 @@ impl Bounds {
         }
         if self.faults.stuck_promotions > 0 {
             election_deadline += STUCK;
+        }
+        if self.faults.hangs > 0 {
+            election_deadline += UNHEALTHY;
         }
         election_deadline
     }

@@ -49,6 +49,7 @@ impl Hash for SimCluster {
                 wakes,
                 member.lags,
                 member.promotion_blocked,
+                member.hangs,
                 member.candidate.stuck.is_some(),
             )
                 .hash(state);

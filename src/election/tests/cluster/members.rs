@@ -8,7 +8,7 @@ use super::{Reply, Request, RequestBody, ResponseBody, SimCluster};
 use crate::tests::Flaw;
 use crate::{
     Candidate, Directive, HolderIdentity, Input, LeaderElector, Lease, Moment, ObservedBy, OnLost,
-    Output, Suitability, WriteOutcome,
+    Output, ProgramHealth, Suitability, WriteOutcome,
 };
 
 /// One Pod: a candidate and its program.
@@ -53,6 +53,7 @@ pub(in super::super) struct Member {
     pub(super) listing: Option<(u32, u32)>,
     /// Whether the program can no longer be promoted.
     pub(super) promotion_blocked: bool,
+    pub(super) hangs: bool,
 }
 
 impl SimCluster {
@@ -144,6 +145,23 @@ impl SimCluster {
         self.observe(index, ObservedBy::Listed);
     }
 
+    pub(super) fn hang(&mut self, leader: usize) {
+        self.remaining_faults.hangs -= 1;
+        self.disturbed();
+        self.members[leader].hangs = true;
+        for index in 0..self.members.len() {
+            self.set_health(index, crate::tests::UNHEALTHY);
+        }
+    }
+
+    fn set_health(&mut self, index: usize, health: ProgramHealth) {
+        self.members[index].candidate.health = health;
+        self.feed(
+            index,
+            Input::Candidate(self.members[index].candidate.clone()),
+        );
+    }
+
     pub(super) fn demoted(&mut self, index: usize) {
         let member = &mut self.members[index];
         let Some(term) = member.demoting.take() else {
@@ -215,6 +233,9 @@ impl SimCluster {
                     return self.feed(index, Input::Candidate(candidate));
                 }
             }
+            Directive::Lead { .. } if !member.hangs && member.candidate.health.is_failing() => {
+                return self.set_health(index, ProgramHealth::Passing);
+            }
             Directive::Lead { term, .. } => member.leads = Some(term),
             Directive::Demote { term } => member.demoting = Some(term),
             Directive::Kill { term } => {
@@ -238,7 +259,7 @@ pub(super) fn candidate(index: usize, bounds: &Bounds) -> Candidate {
     Candidate {
         rendered: true,
         suitability: if bounds.hooks {
-            Suitability::Value(u64::try_from(index).expect("few"))
+            Suitability::Value(u64::try_from(index + 1).expect("few"))
         } else {
             Suitability::NoHook
         },

@@ -90,7 +90,7 @@ fn cleared_or_missing_lease_must_expire() {
 fn ineligible_candidate_does_not_acquire() {
     let ineligible: [fn(&mut Candidate); 4] = [
         |candidate| candidate.rendered = false,
-        |candidate| candidate.critical = true,
+        |candidate| candidate.health = crate::tests::UNHEALTHY,
         |candidate| candidate.down = true,
         |candidate| candidate.leaving = Some(Leaving::Stopping),
     ];

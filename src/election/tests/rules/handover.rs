@@ -61,28 +61,35 @@ fn replaced_pod_demotes_without_writing() {
 }
 
 #[test]
-fn steps_down_on_failure_or_critical_health() {
+fn steps_down_on_failure_or_bad_health() {
     let mut test = Test::leading();
     test.candidate(|candidate| (candidate.failures, candidate.down) = (1, true));
     assert_eq!(test.election.directive(), Directive::Demote { term: 4 });
 
-    let mut test = Test::leading();
-    test.candidate(|candidate| candidate.critical = true);
-    for second in (5..30).step_by(5) {
-        test.advance_to(1000 * S + S * second);
-        let renewal = test.take_write();
-        test.ok(&renewal, &format!("{}", 20 + second));
+    for (is_starting, timeout) in [(false, 15), (true, 90)] {
+        let mut test = Test::leading();
+        test.candidate(|candidate| {
+            candidate.health = crate::ProgramHealth::Failing {
+                is_starting,
+                is_at_threshold: true,
+            }
+        });
+        for second in (5..timeout).step_by(5) {
+            test.advance_to(1000 * S + S * second);
+            let renewal = test.take_write();
+            test.ok(&renewal, &format!("{}", 20 + second));
+        }
+        test.advance_to_just_before((1000 + timeout) * S);
+        assert!(test.election.is_leader());
+        test.advance_to((1000 + timeout) * S);
+        assert_eq!(test.election.directive(), Directive::Demote { term: 4 });
+        test.advance_to((1003 + timeout) * S);
+        assert_eq!(
+            test.election.directive(),
+            Directive::Kill { term: 4 },
+            "the demotion timeout applies to an unhealthy leader"
+        );
     }
-    test.advance_to_just_before(1030 * S);
-    assert!(test.election.is_leader());
-    test.advance_to(1030 * S);
-    assert_eq!(test.election.directive(), Directive::Demote { term: 4 });
-    test.advance_to(1033 * S);
-    assert_eq!(
-        test.election.directive(),
-        Directive::Kill { term: 4 },
-        "the demotion timeout applies to an unhealthy leader"
-    );
 }
 
 #[test]

@@ -108,7 +108,7 @@ fn extra_check_detects_health_within_one_second() {
 fn restart_requires_consecutive_failures_and_setting() {
     let mut life = Harness::new(checked(OnHealthFailure::Restart));
     life.rendered(&[RUN]);
-    for code in [2, 2, 0, 2, 2, 1, 2, 2] {
+    for code in [2, 2, 0, 2, 1, 0, 2, 2] {
         assert_eq!(life.ended(Hook::HealthCheck, code), [""; 0]);
         assert_eq!(life.next(), ["start health-check"]);
     }

@@ -1,0 +1,136 @@
+//! Tests how the program's health and reloads affect leadership.
+
+use kubesup_election::Role;
+use kubesup_lifecycle::ExitCause;
+use kubesup_lifecycle::status::Health;
+use kubesup_render::package::Source;
+
+use super::pod::{Edit, Outage, Pod};
+use super::*;
+
+const SETTING: (Key, &str) = (Key::HealthCheck, "tcp://:5432");
+const LEADER: [(Key, &str); 2] = [(Key::Topology, "leader"), (Key::RoleLabel, "true")];
+
+fn leader(flags: &[(Key, &'static str)]) -> Pod {
+    let mut pod = Pod::verified(true, &[&LEADER, flags].concat());
+    pod.shell.edit_lease(released(9));
+    pod.run(5);
+    assert!(is_leader(&pod));
+    pod
+}
+
+fn is_leader(pod: &Pod) -> bool {
+    pod.shell.service.role() == Some(Role::Leader)
+}
+
+/// Returns the number of seconds until leadership ends, if it ends within ten minutes.
+fn seconds_as_leader(pod: &mut Pod) -> Option<u32> {
+    (1..600).find(|_| {
+        pod.run(1);
+        !is_leader(pod)
+    })
+}
+
+#[test]
+fn hung_leader_steps_down() {
+    let fast = [
+        (Key::HealthCheckInterval, "2s"),
+        (Key::HealthCheckTimeout, "3s"),
+    ];
+    for (flags, limit) in [(&fast[..], 21), (&[SETTING], 36), (&[], 221)] {
+        let mut pod = leader(flags);
+        pod.outage = Some(Outage::Hangs);
+        let seconds = seconds_as_leader(&mut pod);
+        assert!(
+            seconds.is_some_and(|it| it <= limit),
+            "{flags:?}: {seconds:?}"
+        );
+    }
+}
+
+#[test]
+fn one_timeout_does_not_end_leadership() {
+    let mut pod = leader(&[(Key::HealthCheckThreshold, "1")]);
+    pod.outage = Some(Outage::Hangs);
+    while !pod.shell.killed.contains(&Hook::HealthCheck) {
+        pod.tick();
+    }
+    // The next check is slow, but passes.
+    pod.run(50);
+    pod.outage = None;
+    assert_eq!(seconds_as_leader(&mut pod), None);
+    assert_eq!(pod.shell.program.lease.term, 10);
+}
+
+#[test]
+fn setting_detects_hang_within_35_seconds() {
+    let mut pod = Pod::verified(true, &[SETTING]);
+    pod.outage = Some(Outage::Hangs);
+    pod.run(35);
+    assert_eq!(pod.shell.service.snapshot().status.health, Health::Critical);
+}
+
+#[test]
+fn unhealthy_leader_without_successor_returns_and_rarely_steps_down() {
+    let mut pod = leader(&[SETTING]);
+    pod.outage = Some(Outage::Unhealthy);
+    pod.run(900);
+    assert!(is_leader(&pod), "{:#?}", pod.shell.logged(""));
+    assert_eq!(pod.shell.program.lease.term, 12);
+
+    pod.outage = None;
+    pod.run(10);
+    pod.outage = Some(Outage::Unhealthy);
+    assert!(seconds_as_leader(&mut pod).is_some_and(|it| it <= 26));
+}
+
+#[test]
+fn unhealthy_follower_leads_only_with_positive_suitability() {
+    for (stdout, leads) in [("7", true), ("0", false), ("nonsense", false)] {
+        let mut package = simulator::package();
+        for hook in [Hook::HealthCheck, Hook::Suitability] {
+            let source = Source {
+                origin: "a test".into(),
+                text: "#!/bin/sh\n".into(),
+            };
+            package.hooks.insert(hook, source);
+        }
+        let mut shell = Simulator::of(package, &[LEADER[0], (Key::Service, "db")]);
+        shell.see_pod(json!({}));
+        shell.see_config("a");
+        shell.program.lease = held("db-1/db/u-1/x", 4);
+        shell.see_lease(shell.program.lease.clone());
+        shell.advance(S);
+        shell.end(Hook::HealthCheck, 2);
+        let ended = Event::Ended {
+            job: Hook::Suitability,
+            code: 0,
+            output: Vec::new(),
+            cause: ExitCause::default(),
+        };
+        shell.send(Input::SuitabilityResult {
+            ended,
+            stdout: stdout.into(),
+        });
+        shell.edit_lease(released(4));
+        shell.advance(5 * S);
+        assert_eq!(
+            shell.service.leadership.leader_term().is_some(),
+            leads,
+            "{stdout}"
+        );
+    }
+}
+
+#[test]
+fn leader_keeps_label_through_reloads() {
+    for edit in [Edit::Good, Edit::Unloadable] {
+        let mut pod = leader(&[]);
+        pod.edit(edit);
+        for _ in 0..200 {
+            pod.shell.advance(S / 4);
+            assert!(is_leader(&pod), "{edit:?}");
+            pod.tick();
+        }
+    }
+}
