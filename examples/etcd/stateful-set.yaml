@@ -21,6 +21,7 @@ spec:
         # Do not start etcd until enough Pods exist for a quorum.
         kubesup.dev/min-members: majority
         kubesup.dev/health-check-interval: 5s
+        kubesup.dev/health-check-timeout: 5s
     spec:
       serviceAccountName: etcd
       # etcd would read the variables of the Services, such as ETCD_CLIENT_PORT, as settings.

@@ -31,7 +31,7 @@ rules:
     resources: [configmaps]
     resourceNames: [kubesup.redis.default.rollout]
     verbs: [list, watch, patch]
-  # An edit waits for the workload's own rolling update.
+  # An edit waits for the workload's own rolling update, and a promotion needs the number of replicas.
   - apiGroups: [apps]
     resources: [statefulsets]
     resourceNames: [redis]

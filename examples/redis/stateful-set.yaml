@@ -6,7 +6,7 @@ metadata:
 spec:
   serviceName: redis
   replicas: 3
-  # Start all Pods together. Any eligible member can become the first leader.
+  # Start all Pods together, because a promotion needs responses from the other members.
   podManagementPolicy: Parallel
   selector:
     matchLabels: {app.kubernetes.io/name: redis}
@@ -20,6 +20,9 @@ spec:
         kubesup.dev/topology: leader
         # How often kubesup runs hooks/suitability to refresh this member's bid for leadership.
         kubesup.dev/suitability-interval: 2s
+        # Replace a hung leader in about 25 seconds.
+        kubesup.dev/health-check-interval: 2s
+        kubesup.dev/health-check-timeout: 3s
         # Maintains the kubesup.dev/role label, which the redis-leader Service selects.
         kubesup.dev/role-label: "true"
     spec:

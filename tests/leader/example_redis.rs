@@ -229,17 +229,45 @@ fn loading_replica_does_not_become_leader() {
             );
 
             group.kill(killed);
-            group.wait_for_leader(next, FAILOVER);
+            group.wait_for_missing_majority(next, FAILOVER);
 
             assert!(is_loading(&ping()), "the replica must still be loading");
             assert_eq!(
                 Redis::once(loading, &["CONFIG", "SET", "key-load-delay", "0"]).as_deref(),
                 Ok("OK")
             );
+            group.wait_for_leader(next, FAILOVER);
             group.start_member(killed);
             assert_eq!(group.wait_stable(FAILOVER), next);
             let keys: Vec<_> = (0..1000).collect();
             assert_all_have(&group, &keys);
+        },
+    );
+}
+
+#[test]
+#[ignore = "needs an API server, root and Debian programs: run make test-system"]
+fn empty_member_that_starts_first_does_not_replace_data() {
+    run_serially(
+        "leader::example_redis::empty_member_that_starts_first_does_not_replace_data",
+        || {
+            let mut group = Group::start();
+            let empty = group.wait_stable(FAILOVER);
+            let writer = Writer::start(&group);
+            writer.wait_for_more(50, FAILOVER);
+            let written = writer.stop();
+            for number in Group::others(empty).into_iter().chain([empty]) {
+                group.mark_terminating(number);
+                assert_eq!(group.stop(number, || ()), 0);
+            }
+            group.replace_pod(empty);
+            group.start_member(empty);
+            group.wait_for_missing_majority(empty, FAILOVER);
+            for number in Group::others(empty) {
+                group.start_member(number);
+            }
+            assert_ne!(group.wait_stable(FAILOVER), empty);
+            assert_all_have(&group, &written.replicated);
         },
     );
 }

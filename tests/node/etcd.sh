@@ -11,14 +11,14 @@ mkdir -p "$work/logs"
 interval=0.5
 
 lines=$(cat "$example"/hooks/* "$example"/config/*.sh | grep -cvE '^\s*(#|$)')
-[ "$lines" -le 25 ] || fail "the hooks have $lines lines of shell, expected at most 25"
+[ "$lines" -le 26 ] || fail "the hooks have $lines lines of shell, expected at most 26"
 pass "the hooks have $lines lines of shell"
 
 "$here/dns.sh" >"$NODE_WORK/logs/dns.log" 2>&1 &
 # The mounts replace the COPY instructions of the Dockerfile.
 cp "$example"/*.yaml "$work"
 cat >"$work/kustomization.yaml" <<KUSTOMIZATION
-resources: [rbac.yaml, config-map.yaml, rollout-state.yaml, services.yaml, stateful-set.yaml]
+resources: [rbac.yaml, config-map.yaml, rollout-state.yaml, services.yaml, stateful-set.yaml, disruption-budget.yaml]
 patches:
   - patch: |-
       apiVersion: apps/v1
@@ -160,6 +160,27 @@ for ordinal in 2 3 4; do create_volume $ordinal; done
 await "three members form one cluster" 90 'has_members 3'
 assert_no_lost_keys
 pass "Pods that start 30 s apart form one cluster"
+
+set_quota() { k patch configmap etcd-config --type=merge -p "{\"data\": {\"quota_backend_bytes\": $1}}" >/dev/null; }
+rollout_status() { "$NODE_KUBESUP" rollout status statefulset/etcd --wait --timeout 3m >"$work/rollout" 2>&1; }
+rollout_status || fail "the first revision did not become stable: $(cat "$work/rollout")"
+set_quota '"4096"'
+! rollout_status || fail "a quota below the database's size was rolled out"
+grep -q 'check hook' "$work/rollout" || fail "the check hook did not reject the quota: $(cat "$work/rollout")"
+await_write
+set_quota null
+rollout_status || fail "the revert did not complete: $(cat "$work/rollout")"
+pass "a quota below the database's size is rejected, and writes continue"
+
+alarm() { call "$service" maintenance/alarm "{\"action\": \"$1\", \"alarm\": \"NOSPACE\", \"memberID\": $(member_ids | sed -n 1p)}" >/dev/null; }
+health() { curl -sS --max-time 5 "http://$(addresses | cut -d' ' -f1):9631/services/etcd/default/health" | values status; }
+alarm ACTIVATE
+await "the health check reports the alarm" 30 '[ "$(health)" = WARNING ]'
+alarm DEACTIVATE
+await "the member is healthy again" 30 '[ "$(health)" = OK ]'
+await_write
+await "the budget allows one disruption" 30 '[ "$(k get pdb etcd -o jsonpath={.status.disruptionsAllowed})" = 1 ]'
+pass "an alarm is a WARNING, and the budget allows one disruption"
 
 original=$(member_ids)
 first=$(wc -l <"$work/writes")

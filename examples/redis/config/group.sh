@@ -3,6 +3,7 @@
 data={{pkg.svc_data_path}}
 is_leader={{#if svc.me.leader}}yes{{else}}no{{/if}}
 term={{kube.leader.term}}
+replicas={{default 3 kube.replicas}}
 # The leader's host and port. If the group has no leader, this is an unused address.
 leader="{{#if svc.leader}}{{svc.leader.sys.ip}} {{svc.leader.cfg.port}}{{else}}127.0.0.1 1{{/if}}"
 # The other members that are not terminating, one on each line: Pod name, host and port.
@@ -34,15 +35,19 @@ position_of() { # host port
   [ -z "$offset" ] || position "${data_term:-0}" "$offset"
 }
 
-# Prints the other members that have reached the given position, one on each line. Queries all members in parallel.
-peers_at_position() { # position
+# Prints the position of each other member that responds, one on each line. Queries them in parallel.
+peer_positions() {
   echo "$peers" | {
     while read -r pod host port; do
-      [ -z "$pod" ] || {
-        peer_position=$(position_of "$host" "$port")
-        [ "${peer_position:-0}" -lt "$1" ] || echo "$pod"
-      } &
+      [ -z "$pod" ] || position_of "$host" "$port" &
     done
     wait
   }
+}
+
+# Reads positions, and prints how many members have reached the given position.
+count_at() { # position
+  count=0
+  while read -r reached; do [ "${reached:--1}" -lt "$1" ] || count=$((count + 1)); done
+  echo "$count"
 }

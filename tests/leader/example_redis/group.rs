@@ -346,6 +346,23 @@ impl Group {
         });
     }
 
+    /// Waits until the member has won the election, but refuses the promotion.
+    pub fn wait_for_missing_majority(&self, number: u8, time: Duration) {
+        let count = || {
+            let kubesup = self.kubesup(number);
+            (kubesup.log() + &kubesup.output())
+                .matches("waiting for a majority")
+                .count()
+        };
+        let before = count();
+        wait_for("the member waits for a majority", time, || {
+            assert!(!is_master(number), "{:?}", self.logs("promoted"));
+            (count() > before)
+                .then_some(())
+                .ok_or_else(|| self.logs("no refusal"))
+        });
+    }
+
     pub fn wait_for_new_leader(&self, previous: u8, time: Duration) {
         wait_for("another member is the leader", time, || {
             match self.leader() {
