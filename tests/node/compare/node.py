@@ -144,7 +144,8 @@ class PodWatch:
 
     def close(self) -> None:
         with contextlib.suppress(OSError):
-            self._connection.sock.shutdown(socket.SHUT_RDWR)
+            # The method of the TLS socket would stop decrypting while the thread still reads.
+            socket.socket.shutdown(self._connection.sock, socket.SHUT_RDWR)
         self._thread.join()
         self._connection.close()
 
