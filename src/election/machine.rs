@@ -21,6 +21,10 @@ use super::{
 };
 use crate::LeaseTimes;
 
+/// How long candidates with a `suitability` hook only bid, before the delays of their ranks begin.
+///
+/// The hook runs again when an election begins. At the limit, a member with a slower hook uses its previous value.
+const BIDDING_PERIOD: Duration = Duration::from_secs(1);
 /// How long a leader can fail to promote its program.
 ///
 /// The cause, such as a full disk or an invalid local file, may affect only this member. At the limit, the leader steps
@@ -36,6 +40,7 @@ pub struct LeaderElector {
     times: LeaseTimes,
     on_lost: OnLost,
     step: Duration,
+    bidding_period: Duration,
     /// The timeout for a stuck promotion.
     stuck: Duration,
     /// The time of the last step, which handled all deadlines up to that time.
@@ -78,6 +83,7 @@ impl LeaderElector {
             times,
             on_lost,
             step: RANK_DELAY,
+            bidding_period: BIDDING_PERIOD,
             stuck: PROMOTION_TIMEOUT,
             stepped_at: Duration::ZERO,
             observed: ObservedLease::default(),
@@ -96,10 +102,10 @@ impl LeaderElector {
         }
     }
 
-    /// Overrides the delay between ranks, for a model with a coarse clock.
+    /// Overrides the delay between ranks and removes the bidding period, for a model with a coarse clock.
     #[cfg(test)]
     pub(super) fn with_step(mut self, step: Duration) -> LeaderElector {
-        self.step = step;
+        (self.step, self.bidding_period) = (step, Duration::ZERO);
         self
     }
 

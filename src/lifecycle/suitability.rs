@@ -1,7 +1,7 @@
 //! Schedules the `suitability` hook and interprets its result.
 //!
-//! The hook runs periodically from the first render, regardless of the program's state, because an election has no time
-//! to wait for it. A member is not a candidate until the hook has exited once, so a new group elects the member with
+//! The hook runs periodically from the first render, regardless of the program's state, and again when an election
+//! begins. A member is not a candidate until the hook has exited once, so a new group elects the member with
 //! the most recent data.
 
 use std::time::Duration;
@@ -59,6 +59,7 @@ pub enum SuitabilityError {
 pub struct SuitabilityHook {
     present: bool,
     stopped: bool,
+    is_electing: bool,
     running: Option<Running>,
     next: Duration,
     last_result: LastResult,
@@ -88,6 +89,15 @@ impl SuitabilityHook {
         if !present {
             self.last_result = LastResult::Value(0);
         }
+    }
+
+    /// Records whether an election is in progress. Its start makes the hook due, because the last value can precede the
+    /// previous leader's last writes.
+    pub fn set_electing(&mut self, is_electing: bool) {
+        if is_electing && !self.is_electing {
+            self.next = Duration::ZERO;
+        }
+        self.is_electing = is_electing;
     }
 
     /// Stops the hook for good, because the member is no longer a candidate.

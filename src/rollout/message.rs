@@ -220,7 +220,8 @@ pub struct Permission {
 /// The progress of the permitted revision on this member.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Progress {
-    /// The service is validating or applying the revision, or is waiting for a health check.
+    /// The service is validating or applying the revision, or is waiting for a health check. The progress returns to
+    /// this value while the check reports a new warning.
     Applying,
     /// The program has passed a health check that began after it loaded the revision. If the reload reports no result,
     /// the check must begin late enough for the program to have reloaded.

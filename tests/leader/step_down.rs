@@ -83,11 +83,11 @@ fn exit_with_program_releases_lease() {
 }
 
 /// How long health must be CRITICAL before the leader steps down. This time is not configurable.
-const CRITICAL: Duration = Duration::from_secs(30);
+const CRITICAL: Duration = Duration::from_secs(15);
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn critical_health_for_30s_causes_step_down() {
+fn critical_health_for_15s_causes_step_down() {
     let group = Group::with(
         Timing::Short,
         &json!({"kubesup.dev/health-check-interval": "1s"}),

@@ -108,6 +108,9 @@ impl LeaderElector {
         if is_last_resort {
             wait += self.step * LAST_RESORT_RANKS;
         }
+        if self.bid().is_some() {
+            wait += self.bidding_period;
+        }
         match requested {
             Some(requested) if requested.to == self.me.pod => since,
             Some(_) => since + TRANSFER_HEAD_START + wait,

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{Baseline, Condition, ContainerHistory, Member, MemberState, Milestone};
+use super::{Attempt, Baseline, Condition, ContainerHistory, Member, MemberState, Milestone};
 use crate::{Cause, Control, Failure, Group, Health, Progress, SnapshotId, Stage};
 
 /// The maximum number of characters in the reason for a failure.
@@ -182,9 +182,12 @@ impl Member {
         cause == Cause::Health && self.roster.has_restart()
     }
 
-    /// Returns whether a health failure is ignored only because another member is restarting.
+    /// Returns whether this member may yet fail the target: its program has begun to report a warning, or its health
+    /// failure is ignored only because another member is restarting.
     pub(super) fn is_suspect(&self) -> bool {
-        self.can_fail_target() && self.cause().is_some_and(|it| self.may_lack_quorum(it))
+        let has_worked = self.state.attempt().is_some_and(Attempt::has_worked);
+        let warns = has_worked && self.progress() == Some(&Progress::Applying);
+        self.can_fail_target() && (warns || self.cause().is_some_and(|it| self.may_lack_quorum(it)))
     }
 
     /// Returns the failure that retries refer to: that of the group's target, or that of a member that is alone.

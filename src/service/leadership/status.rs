@@ -55,7 +55,8 @@ impl Leadership {
         }
     }
 
-    fn progress(&self, clocks: Clocks) -> kubesup_state::Progress {
+    /// Returns the status of the election.
+    pub fn progress(&self, clocks: Clocks) -> kubesup_state::Progress {
         let progress = match &self.participation {
             Participation::None => Progress::None,
             Participation::Alone(_) => Progress::Finished,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use kubesup_lifecycle::{Command, Drained, Event, Notice, Scope};
 use kubesup_rollout::Grant;
 use kubesup_settings::Hook;
-use kubesup_state::Part;
+use kubesup_state::{Part, Progress};
 
 use super::Service;
 use crate::configuration::{self, Conclusion, EX_CONFIG};
@@ -301,6 +301,9 @@ impl Service {
 
     /// Starts or kills the `suitability` hook if that is due.
     pub(super) fn run_suitability_hook(&mut self) {
+        let progress = self.leadership.progress(self.clocks);
+        self.suitability
+            .set_electing(progress == Progress::InProgress);
         let (now, settings) = (self.now(), self.configuration.settings());
         let Some(command) = suitability::next_command(&mut self.suitability, settings, now) else {
             return;

@@ -84,35 +84,46 @@ fn unhealthy_leader_without_successor_returns_and_rarely_steps_down() {
     assert!(seconds_as_leader(&mut pod).is_some_and(|it| it <= 26));
 }
 
-#[test]
-fn unhealthy_follower_leads_only_with_positive_suitability() {
-    for (stdout, leads) in [("7", true), ("0", false), ("nonsense", false)] {
-        let mut package = simulator::package();
-        for hook in [Hook::HealthCheck, Hook::Suitability] {
-            let source = Source {
-                origin: "a test".into(),
-                text: "#!/bin/sh\n".into(),
-            };
-            package.hooks.insert(hook, source);
-        }
-        let mut shell = Simulator::of(package, &[LEADER[0], (Key::Service, "db")]);
-        shell.see_pod(json!({}));
-        shell.see_config("a");
-        shell.program.lease = held("db-1/db/u-1/x", 4);
-        shell.see_lease(shell.program.lease.clone());
-        shell.advance(S);
-        shell.end(Hook::HealthCheck, 2);
-        let ended = Event::Ended {
-            job: Hook::Suitability,
-            code: 0,
-            output: Vec::new(),
-            cause: ExitCause::default(),
+fn end_suitability_hook(shell: &mut Simulator, stdout: &str) {
+    let ended = Event::Ended {
+        job: Hook::Suitability,
+        code: 0,
+        output: Vec::new(),
+        cause: ExitCause::default(),
+    };
+    shell.send(Input::SuitabilityResult {
+        ended,
+        stdout: stdout.into(),
+    });
+}
+
+/// Returns an unhealthy follower whose leader has just released the Lease.
+fn candidate(suitability: &str) -> Simulator {
+    let mut package = simulator::package();
+    for hook in [Hook::HealthCheck, Hook::Suitability] {
+        let source = Source {
+            origin: "a test".into(),
+            text: "#!/bin/sh\n".into(),
         };
-        shell.send(Input::SuitabilityResult {
-            ended,
-            stdout: stdout.into(),
-        });
-        shell.edit_lease(released(4));
+        package.hooks.insert(hook, source);
+    }
+    let mut shell = Simulator::of(package, &[LEADER[0], (Key::Service, "db")]);
+    shell.see_pod(json!({}));
+    shell.see_config("a");
+    shell.program.lease = held("db-1/db/u-1/x", 4);
+    shell.see_lease(shell.program.lease.clone());
+    shell.advance(S);
+    shell.end(Hook::HealthCheck, 2);
+    end_suitability_hook(&mut shell, suitability);
+    shell.started.clear();
+    shell.edit_lease(released(4));
+    shell
+}
+
+#[test]
+fn unhealthy_follower_is_candidate_with_positive_suitability() {
+    for (stdout, leads) in [("7", true), ("0", false), ("nonsense", false)] {
+        let mut shell = candidate(stdout);
         shell.advance(5 * S);
         assert_eq!(
             shell.service.leadership.leader_term().is_some(),
@@ -120,6 +131,23 @@ fn unhealthy_follower_leads_only_with_positive_suitability() {
             "{stdout}"
         );
     }
+}
+
+#[test]
+fn election_waits_for_new_bids() {
+    let mut shell = candidate("7");
+    assert_eq!(shell.started, [Hook::Suitability]);
+    shell.advance(S * 9 / 10);
+    end_suitability_hook(&mut shell, "9");
+    assert!(shell.program.lease.is_released());
+    assert!(
+        shell
+            .program
+            .lease
+            .bids
+            .to_string()
+            .starts_with("5 9:unready@")
+    );
 }
 
 #[test]

@@ -44,6 +44,25 @@ fn failed_edit_is_not_cached_during_rollback() {
 }
 
 #[test]
+fn warning_stops_edit_at_canary() {
+    let mut group = Group::new(3, true);
+    let bad = group.edit(Edit::Warning, 1);
+    group.settle(Failed, OLD);
+    assert_eq!(group.reached(&bad), ["db-2"]);
+}
+
+#[test]
+fn warning_in_last_window_fails_edit() {
+    let mut group = Group::new(3, true);
+    let new = group.edit(Edit::Good, 1);
+    group.until(|group| group.running() == [&new; 3]);
+    group.run(5);
+    group.pods[2].outage = Some(Outage::Warning);
+    group.run(15);
+    assert_eq!(group.state().map(|it| it.phase()), Some(Failed));
+}
+
+#[test]
 fn good_edit_reaches_one_member_at_a_time() {
     for reloads in [true, false] {
         let mut group = Group::new(3, reloads);

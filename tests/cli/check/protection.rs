@@ -42,7 +42,10 @@ fn replicas_need_service() {
             .replace("StatefulSet", "Deployment")
             .replace("  serviceName: demo\n", "")
     };
-    assert_findings(&deployment(3), &[("service-unset", "kubesup.dev/service")]);
+    assert_eq!(
+        findings(&deployment(3)),
+        ["service-unset: all.yaml, Deployment default/demo, kubesup.dev/service"]
+    );
     assert_findings(&deployment(1), &[]);
 }
 
