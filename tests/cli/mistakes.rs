@@ -359,7 +359,7 @@ const PROGRAMS: &[Mistake] = &[
             flags: &[("--health-check-timeout", "1s")],
             ..Setup::GOOD
         }),
-        cause: "the check timed out after",
+        cause: "the health check timed out after",
         suggestion: "make the check faster or raise health-check-timeout",
         channels: &[Log, Event("HealthUnknown"), Readyz("healthy")],
         code: None,

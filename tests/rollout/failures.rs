@@ -98,7 +98,7 @@ fn edit_that_hangs_health_check_stops_at_canary() {
     let canary = group.hold("health-check new *", "new");
     group.expect_journal(canary, &["old", "new", "old"]);
     group.settle("Failed", "old");
-    assert_outcome(&group.command(&["status"]), 1, "the check timed out");
+    assert_outcome(&group.command(&["status"]), 1, "the health check timed out");
     assert_eq!(group.journal(1 - canary), ["old"]);
 }
 

@@ -47,7 +47,7 @@ impl JobExit {
         let first_line = lines.find(|line| !line.is_empty());
         let end = match (ended.killed, ended.pid, self.cause) {
             (true, ..) => format!(
-                "the check timed out after {ran:.1?} and was killed; make the check faster or raise \
+                "the health check timed out after {ran:.1?} and was killed; make the check faster or raise \
                  health-check-timeout"
             ),
             // If no process ran, the output is the error message.
@@ -55,10 +55,13 @@ impl JobExit {
                 return first_line.unwrap_or_default().to_owned();
             }
             (_, _, cause) if cause != ExitCause::default() => {
-                format!("the check {} after {ran:.1?}", cause.describe(self.code))
+                format!(
+                    "the health check {} after {ran:.1?}",
+                    cause.describe(self.code)
+                )
             }
             _ => format!(
-                "the check exited with status {} after {ran:.1?}",
+                "the health check exited with status {} after {ran:.1?}",
                 Code(self.code)
             ),
         };

@@ -152,11 +152,11 @@ fn health_message_includes_first_line_and_exit() {
     let none = ExitCause::default();
     assert_eq!(
         health_message(policy(), 2, &["", "no master", "more"], none),
-        "health is CRITICAL: no master (the check exited with status 2 after 2.0s)"
+        "health is CRITICAL: no master (the health check exited with status 2 after 2.0s)"
     );
     assert_eq!(
         health_message(policy(), 1, &[], none),
-        "health is WARNING: the check exited with status 1 after 2.0s"
+        "health is WARNING: the health check exited with status 1 after 2.0s"
     );
     let killed = ExitCause {
         signal: Some(9),
@@ -177,7 +177,7 @@ fn health_message_includes_first_line_and_exit() {
     );
     assert_eq!(
         life,
-        "health is CRITICAL: the check was killed by an external SIGKILL: out of memory (limit \
+        "health is CRITICAL: the health check was killed by an external SIGKILL: out of memory (limit \
          64Mi) after 2.0s"
     );
 }
