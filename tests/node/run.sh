@@ -54,6 +54,21 @@ assert_no_leaks() { # DESCRIPTION of the previous step
 NODE_KUBESUP_TAG=$(sed -n 's/^version = "\(.*\)"/\1/p' "$root/Cargo.toml" | head -1)
 export NODE_KUBESUP_TAG
 started=$SECONDS
+busybox=$("$root/release/busybox.sh")
+# An image that runs as root, with basic commands.
+mkdir "$images/bin" "$images/none"
+for applet in awk cat chmod chown grep httpd id ln mkdir mv rm sleep start-stop-daemon stat wc; do ln -s sh "$images/bin/$applet"; done
+"$root/release/oci-archive.sh" "$images/orphans.tar" docker.io/library/orphans:node "$(dpkg --print-architecture)" /bin/kubesup --user 0 \
+  bin="$images/bin" none="$images/none" bin/kubesup="$binaries/kubesup":0755 bin/sh="$busybox":0755
+# This comparison needs neither the release nor the other images, which are slow to compress.
+if [ "${2:-}" -ef "$here/compare/failover.py" ]; then
+  sentinel=$("$here/rootfs.sh" sentinel SIGTERM /usr/bin/redis-server redis-server redis-sentinel grep sed util-linux)
+  install "$binaries/kubesup" "$images"
+  machine_state >"$images/before"
+  NODE_COUNT=3 NODE_KUBESUP=$images/kubesup NODE_IMAGES="$images/orphans.tar $sentinel" "$here/node.sh" "${@:2}"
+  assert_no_leaks "$2"
+  exit 0
+fi
 "$root/release/images.sh" "$binaries" "$images"
 # Install kubesup from the files of a release, as in docs/how-to/install.md. The tests expect the default image name.
 export NODE_RELEASE=$images/target/artifacts
@@ -65,15 +80,9 @@ sed -n -E "s/amd64/$(dpkg --print-architecture)/g; s/^ +((tar|install|ln) -.*)/\
 export NODE_KUBESUP=$images/.local/bin/kubesup
 "$images/.local/bin/kubectl-kubesup" --version
 # The target image of the rollout differs only by an environment variable.
-busybox=$("$root/release/busybox.sh")
 "$root/release/oci-archive.sh" "$images/next.tar" docker.io/library/kubesup-demo:next "$(dpkg --print-architecture)" /bin/kubesup --env DEMO=next \
   bin/kubesup="$binaries/kubesup":0755 bin/demo="$binaries/examples/demo":0755 bin/sh="$busybox":0755 \
   demo/default.toml="$root/examples/demo/default.toml" demo/config="$root/examples/demo/config" demo/hooks="$root/examples/demo/hooks"
-# An image that runs as root, with basic commands.
-mkdir "$images/bin" "$images/none"
-for applet in awk cat chmod chown grep httpd id ln mkdir mv rm sleep start-stop-daemon stat wc; do ln -s sh "$images/bin/$applet"; done
-"$root/release/oci-archive.sh" "$images/orphans.tar" docker.io/library/orphans:node "$(dpkg --print-architecture)" /bin/kubesup --user 0 \
-  bin="$images/bin" none="$images/none" bin/kubesup="$binaries/kubesup":0755 bin/sh="$busybox":0755
 export NODE_IMAGES="$images/kubesup.tar $images/kubesup-demo.tar $images/next.tar $images/orphans.tar"
 # Builds Helm and the images for tests/node/charts. A node cannot download them.
 prepare_charts() {
@@ -112,9 +121,6 @@ if [ $# -gt 1 ]; then
   elif [ "$1" -ef "$here/compare/compare.py" ]; then
     prepare_comparison
     NODE_IMAGES=$comparison_images
-  elif [ "$1" -ef "$here/compare/failover.py" ]; then
-    NODE_IMAGES="$images/orphans.tar $("$here/rootfs.sh" sentinel SIGTERM /usr/bin/redis-server redis-server redis-sentinel grep sed util-linux)"
-    export NODE_COUNT=3
   elif [[ $1 -ef $here/demo-node.sh || $1 -ef $here/record.sh || $1 -ef $here/readme.sh ]]; then
     prepare_example
     NODE_IMAGES="$example_images $images/kubesup-demo.tar"
