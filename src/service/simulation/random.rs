@@ -248,18 +248,3 @@ fn guarantees_hold_in_random_schedules() {
 fn soak_guarantees_hold_in_many_random_schedules() {
     assert_schedules(0..100_000);
 }
-
-/// These schedules have each found a bug.
-#[test]
-fn guarantees_hold_in_regression_schedules() {
-    for seed in [
-        209, 5407, 8719, 9761, 11_521, 12_466, 12_856, 13_629, 15_157, 37_279, 40_137, 62_451,
-    ] {
-        let outcome = outcome(seed);
-        assert_eq!(outcome.violation, None, "seed {seed}");
-        assert!(
-            !outcome.excuses.contains(&Excuse::OverdueRestart),
-            "seed {seed}"
-        );
-    }
-}

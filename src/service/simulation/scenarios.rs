@@ -2,6 +2,7 @@
 
 mod faults;
 mod labeled;
+mod regressions;
 mod rules;
 
 use kubesup_rollout::Phase::{Complete, Failed};

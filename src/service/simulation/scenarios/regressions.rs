@@ -1,0 +1,268 @@
+//! Runs the random schedules that have each found a bug. They do not depend on the generator.
+
+use std::time::Duration;
+
+use kubesup_rollout::MaxUnavailable::Count;
+
+use crate::secs;
+use crate::world::Edit::{
+    NeedsV2, New, Newer, Old, OutOfMemory, Rejected, StartOnly, Typo, Unhealthy,
+};
+use crate::world::{Access, Change, Channel, Excuse, Image, Reload, SETUP, Setup, Strategy, World};
+
+const BASE: Setup = Setup {
+    budget: Count(1),
+    window: secs(15),
+    timeout: secs(60),
+    has_secret_variable: false,
+    latency: Duration::ZERO,
+    ..SETUP
+};
+
+/// Makes each change, waits for its number of milliseconds, and asserts the guarantees. `order` is the seed for the
+/// order of simultaneous tasks.
+#[track_caller]
+fn assert_schedule(setup: Setup, order: u64, changes: &[(Change, u64)]) {
+    let mut world = World::new(setup);
+    world.shuffle = Some(fastrand::Rng::with_seed(order));
+    for (change, delay) in changes {
+        world.change(*change);
+        world.advance(Duration::from_millis(*delay), |_| false);
+    }
+    world.settle();
+    assert!(!world.excuses().contains(&Excuse::OverdueRestart));
+}
+
+#[test]
+fn terminating_endpoint_causes_no_write_loop() {
+    let setup = Setup {
+        replicas: 2,
+        budget: Count(2),
+        reload: Reload::None,
+        is_labeled: true,
+        strategy: Strategy::Recreate,
+        ..BASE
+    };
+    let changes = [
+        (Change::Edit(New), 8_125),
+        (Change::Edit(New), 34_695),
+        (Change::Outage(45), 1_253),
+        (Change::Release(Rejected, Image::Missing), 946),
+        (Change::Stall(0, Channel::Pod), 34_175),
+    ];
+    assert_schedule(setup, 0x3fdc_65a0_a063_80f5, &changes);
+}
+
+#[test]
+fn unready_canary_rolls_back_typo() {
+    let setup = Setup {
+        replicas: 4,
+        reload: Reload::Restart,
+        strategy: Strategy::Replace,
+        has_secret_variable: true,
+        probe: secs(5),
+        latency: Duration::from_millis(5),
+        ..BASE
+    };
+    let changes = [
+        (Change::Image(Image::V2), 41_933),
+        (Change::LoseCall(4), 1_047),
+        (Change::Edit(Typo), 7_304),
+        (Change::Scale(5), 4_414),
+    ];
+    assert_schedule(setup, 0x1969_ac58_fb39_7a32, &changes);
+}
+
+#[test]
+fn secret_restarts_keep_floor_after_node_loss() {
+    let setup = Setup {
+        replicas: 5,
+        budget: Count(2),
+        reload: Reload::Restart,
+        min_ready_seconds: 10,
+        has_tcp_probe: true,
+        has_cache: false,
+        probe: secs(5),
+        latency: Duration::from_millis(50),
+        ..BASE
+    };
+    let changes = [
+        (Change::Edit(Rejected), 1_658),
+        (Change::LoseNode(4), 80_803),
+        (Change::Secret, 14_869),
+    ];
+    assert_schedule(setup, 0x49ad_8196_c905_fc5b, &changes);
+}
+
+#[test]
+fn fix_is_retried_after_outage() {
+    let setup = Setup {
+        replicas: 2,
+        reload: Reload::Signal,
+        is_labeled: true,
+        strategy: Strategy::Replace,
+        probe: secs(5),
+        latency: Duration::from_millis(50),
+        ..BASE
+    };
+    let changes = [
+        (Change::Access(Access::Unreachable, 60), 43_899),
+        (Change::Outage(150), 2_730),
+        (Change::Edit(Newer), 2_520),
+        (Change::Obsolete(Old), 41_908),
+        (Change::LoseCall(1), 18_130),
+    ];
+    assert_schedule(setup, 0x346_b512_2e21_4815, &changes);
+}
+
+#[test]
+fn never_healthy_revision_is_no_rollback_target() {
+    let setup = Setup {
+        replicas: 1,
+        budget: Count(2),
+        reload: Reload::Signal,
+        has_canary: false,
+        ..BASE
+    };
+    let changes = [
+        (Change::Edit(Unhealthy), 27_723),
+        (Change::Scale(3), 104_255),
+        (Change::Edit(Newer), 9_331),
+        (Change::Edit(OutOfMemory), 16_746),
+    ];
+    assert_schedule(setup, 0x4f2e_ab0d_dac7_3172, &changes);
+}
+
+#[test]
+fn fix_without_api_server_survives_outage() {
+    let setup = Setup {
+        reload: Reload::Signal,
+        ..BASE
+    };
+    let changes = [
+        (Change::Edit(StartOnly), 1_902),
+        (Change::Outage(45), 8_693),
+        (Change::Outage(45), 12_329),
+        (Change::Edit(New), 1_348),
+        (Change::Access(Access::Unreachable, 150), 18_843),
+        (Change::Access(Access::Missing, 60), 6_536),
+        (Change::Access(Access::ReadOnly, 60), 165_183),
+    ];
+    assert_schedule(setup, 0x7ed9_91f8_79ff_3f31, &changes);
+}
+
+#[test]
+fn crash_loop_after_ignored_typo_settles() {
+    let setup = Setup {
+        replicas: 1,
+        reload: Reload::Signal,
+        is_labeled: true,
+        has_tcp_probe: true,
+        probe: secs(5),
+        ..BASE
+    };
+    let changes = [
+        (Change::Edit(Old), 71_794),
+        (Change::Edit(Typo), 1_168),
+        (Change::Stall(0, Channel::State), 1_360),
+        (Change::Crash(0), 151_573),
+        (Change::CrashLoop(0), 13),
+    ];
+    assert_schedule(setup, 0x4416_b18c_758f_d0e0, &changes);
+}
+
+#[test]
+fn stale_readiness_does_not_roll_back_fix() {
+    let setup = Setup {
+        replicas: 4,
+        reload: Reload::Signal,
+        is_labeled: true,
+        strategy: Strategy::Replace,
+        min_ready_seconds: 10,
+        probe: secs(5),
+        latency: Duration::from_millis(50),
+        ..BASE
+    };
+    let changes = [
+        (Change::LoseNode(0), 741),
+        (Change::Obsolete(Old), 183_826),
+        (Change::Edit(New), 657),
+        (Change::Access(Access::Unreachable, 60), 174_764),
+        (Change::Reset, 47_655),
+        (Change::Scale(1), 15_948),
+    ];
+    assert_schedule(setup, 0xc738_e4db_f2ab_fa5c, &changes);
+}
+
+#[test]
+fn new_pod_rolls_back_refused_edit() {
+    let setup = Setup {
+        replicas: 2,
+        has_canary: false,
+        has_secret_variable: true,
+        has_tcp_probe: true,
+        ..BASE
+    };
+    let changes = [
+        (Change::Edit(NeedsV2), 100_418),
+        (Change::Image(Image::V2), 1_894),
+        (Change::Scale(1), 1_081),
+        (Change::Edit(StartOnly), 1_804),
+    ];
+    assert_schedule(setup, 0xe09c_1682_dda6_42bc, &changes);
+}
+
+#[test]
+fn edit_reloaded_while_becoming_ready_rolls_back() {
+    let setup = Setup {
+        replicas: 1,
+        is_labeled: true,
+        strategy: Strategy::Replace,
+        probe: secs(5),
+        latency: Duration::from_millis(5),
+        ..BASE
+    };
+    let changes = [
+        (Change::Delete(0), 8_682),
+        (Change::Exit(1), 2_343),
+        (Change::Secret, 7_957),
+        (Change::Edit(NeedsV2), 19_984),
+    ];
+    assert_schedule(setup, 0xd5fc_1d65_2d74_2f55, &changes);
+}
+
+#[test]
+fn withdrawn_rollback_restarts_no_working_pod() {
+    let setup = Setup {
+        reload: Reload::Restart,
+        strategy: Strategy::Recreate,
+        has_secret_variable: true,
+        latency: Duration::from_millis(300),
+        ..BASE
+    };
+    let changes = [
+        (Change::Edit(New), 4_210),
+        (Change::Scale(3), 36_607),
+        (Change::CrashLoop(1), 23_285),
+    ];
+    assert_schedule(setup, 0xab8a_4ca0_aa96_7f5b, &changes);
+}
+
+#[test]
+fn secret_waits_for_slot_after_missing_state() {
+    let setup = Setup {
+        reload: Reload::Signal,
+        probe: secs(5),
+        ..BASE
+    };
+    let changes = [
+        (Change::Edit(NeedsV2), 1_749),
+        (Change::Outage(45), 4_948),
+        (Change::Stall(2, Channel::State), 24_423),
+        (Change::Access(Access::Missing, 60), 8_452),
+        (Change::Exit(2), 2_467),
+        (Change::Edit(New), 22_790),
+        (Change::Secret, 89_317),
+    ];
+    assert_schedule(setup, 0xdc37_6ef7_31e7_6049, &changes);
+}
