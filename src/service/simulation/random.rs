@@ -14,8 +14,8 @@ use crate::world::Edit::{
     Unready,
 };
 use crate::world::{
-    Access, CHANNELS, Change, Excuse, Guarantee, INTERRUPTIONS, Image, Reload, Setup, Strategy,
-    World,
+    Access, CHANNELS, Change, Excuse, Guarantee, INTERRUPTIONS, Image, Needs, Reload, Setup,
+    Strategy, World,
 };
 use crate::{map_in_parallel, secs};
 
@@ -42,10 +42,32 @@ fn random_setup(rng: &mut fastrand::Rng) -> Setup {
         has_secret_variable: rng.bool() && !is_labeled,
         has_tcp_probe: rng.u8(..5) == 0,
         has_cache: is_labeled || rng.u8(..4) != 0,
-        has_quorum: false,
-        leader: None,
+        needs: Needs::Nothing,
+        has_leader: false,
         probe: secs(rng.choice([1, 1, 5]).unwrap()),
         latency: Duration::from_millis(rng.choice([0, 5, 50, 300]).unwrap()),
+    }
+}
+
+/// Returns the setup of a seed. Of twelve consecutive seeds, two have a leader and one has a quorum.
+fn setup_of(seed: u64, rng: &mut fastrand::Rng) -> Setup {
+    let setup = random_setup(rng);
+    let (has_leader, needs, replicas) = match seed % 12 {
+        1 => (true, Needs::Nothing, rng.usize(1..=4)),
+        2 => (true, Needs::Leader, rng.usize(2..=4)),
+        3 => (false, Needs::Majority, rng.choice([3, 3, 5]).unwrap()),
+        _ => return setup,
+    };
+    let reloads = [Reload::Confirming, Reload::Signal, Reload::Restart];
+    Setup {
+        has_leader,
+        needs,
+        replicas,
+        is_labeled: false,
+        // With a round trip of more than 600 ms, a member can miss an election.
+        latency: setup.latency.min(Duration::from_millis(100)),
+        reload: rng.choice(reloads).unwrap(),
+        ..setup
     }
 }
 
@@ -99,9 +121,32 @@ fn random_change(rng: &mut fastrand::Rng, world: &World) -> Change {
         }
         _ => *rng.choice(INTERRUPTIONS).unwrap(),
     };
+    // A program that silently ignores its files also ignores its promotion, which kubesup cannot detect.
+    if let Change::Edit(edit) | Change::Release(edit, _) | Change::Rename(edit) = &mut change
+        && world.setup.has_leader
+        && world.is_ignored(*edit)
+    {
+        *edit = Unhealthy;
+    }
+    if world.setup.has_leader && rng.u8(..3) == 0 {
+        let faults = [
+            Change::Hang,
+            Change::Isolate,
+            Change::Break,
+            Change::Crash,
+            Change::Delete,
+            Change::ForceDelete,
+        ];
+        change = rng.choice(faults).unwrap()(0);
+    } else if world.setup.needs == Needs::Majority && rng.u8(..8) == 0 {
+        change = rng.choice([Change::Hang(0), Change::Secret]).unwrap();
+    }
     if let Some(pod) = change.pod() {
         let active: Vec<_> = world.active().map(|(index, _)| index).collect();
-        *pod = rng.choice(active).unwrap_or(0);
+        *pod = match world.leader() {
+            Some(leader) if rng.bool() => leader,
+            _ => rng.choice(active).unwrap_or(0),
+        };
     }
     change
 }
@@ -109,7 +154,7 @@ fn random_change(rng: &mut fastrand::Rng, world: &World) -> Change {
 /// Runs the schedule of a seed, which has up to seven changes. Returns the world and the number of changes.
 fn simulate(seed: u64, has_timeline: bool) -> (World, usize) {
     let mut rng = fastrand::Rng::with_seed(seed);
-    let mut world = World::warm(random_setup(&mut rng));
+    let mut world = World::warm(setup_of(seed, &mut rng));
     if has_timeline {
         world.log.enable();
     }

@@ -1,6 +1,7 @@
 //! Runs fixed schedules with the default timeouts.
 
 mod faults;
+mod groups;
 mod labeled;
 mod regressions;
 mod rules;

@@ -6,8 +6,10 @@ mod change;
 mod container;
 mod controller;
 mod excuses;
+mod group;
 mod guarantees;
 mod history;
+mod lease;
 mod log;
 pub mod objects;
 mod pod;
@@ -21,6 +23,7 @@ pub use api::{Access, CHANNELS, Channel};
 pub use change::{Change, INTERRUPTIONS};
 pub use controller::Strategy;
 pub use excuses::Excuse;
+pub use group::Needs;
 pub use guarantees::Guarantee;
 pub use pod::pod_name;
 pub use program::{Edit, Image, Reload};
@@ -31,6 +34,7 @@ use self::log::Log;
 use self::pod::{Pod, Status};
 use self::program::{NAMES, Template};
 use crate::secs;
+use kubesup_lifecycle::Event;
 use kubesup_render::revision::Renderer;
 use kubesup_rollout::{Group, MaxUnavailable, Patch, Peer, Phase, State, Summary};
 use kubesup_service::{Input, Signal};
@@ -49,8 +53,8 @@ pub struct Setup {
     pub is_labeled: bool,
     pub strategy: Strategy,
     pub min_ready_seconds: u64,
-    /// The Pod that is the leader. The other Pods take no part in the election.
-    pub leader: Option<usize>,
+    /// Whether `topology` is `leader`. This requires an own image.
+    pub has_leader: bool,
     /// Whether `rollout` is `canary`.
     pub has_canary: bool,
     /// The `stability-window`.
@@ -63,8 +67,7 @@ pub struct Setup {
     pub has_tcp_probe: bool,
     /// Whether the cache survives a container restart.
     pub has_cache: bool,
-    /// Whether all programs are unhealthy while one program starts.
-    pub has_quorum: bool,
+    pub needs: Needs,
     /// The delay of the readiness probe.
     pub probe: Duration,
     /// The shortest delay of a message to or from the API server.
@@ -90,14 +93,14 @@ pub const SETUP: Setup = Setup {
     is_labeled: false,
     strategy: Strategy::Surge,
     min_ready_seconds: 0,
-    leader: None,
+    has_leader: false,
     has_canary: true,
     window: secs(30),
     timeout: secs(300),
     has_secret_variable: true,
     has_tcp_probe: false,
     has_cache: true,
-    has_quorum: false,
+    needs: Needs::Nothing,
     probe: secs(1),
     latency: Duration::from_millis(5),
 };
@@ -106,11 +109,15 @@ pub const SETUP: Setup = Setup {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Task {
     Deliver(usize, Channel),
+    /// The next message about the Lease arrives.
+    Lease(usize),
     Tick(usize),
     /// A labeled Pod tries to join the rollout.
     Join(usize),
     /// The program finishes its startup.
     Up(usize),
+    /// kubesup finds the signal handler of a program that is not healthy yet.
+    FindHandler(usize),
     Reload(usize),
     /// The program exits after a stop signal.
     Exit(usize),
@@ -138,6 +145,7 @@ pub struct World {
     /// The number of writes, which is also the `resourceVersion`.
     pub version: u32,
     pub snapshots: BTreeMap<String, Vec<u8>>,
+    lease: kubesup_election::Record,
     access: Access,
     late_writes: Vec<(Duration, Patch)>,
     scheduled: Vec<(Duration, Change)>,
@@ -184,6 +192,7 @@ impl World {
             state: Arc::default(),
             version: 0,
             snapshots: BTreeMap::new(),
+            lease: lease::empty(),
             access: Access::Full,
             late_writes: Vec::new(),
             scheduled: Vec::new(),
@@ -207,7 +216,9 @@ impl World {
     /// Returns a world in which all members have long worked with [`Edit::Old`].
     pub fn warm(setup: Setup) -> World {
         let mut world = World::cold(setup);
-        world.run(setup.long().as_secs() + 15);
+        // A new group waits for its Lease to expire.
+        let startup = if setup.has_leader { 40 } else { 15 };
+        world.run(setup.long().as_secs() + startup);
         assert!(world.all_run(Edit::Old), "{setup:?}");
         world.log = Log::default();
         world
@@ -265,6 +276,11 @@ impl World {
 
     /// Returns whether the Pod's program can serve requests now.
     fn works(&self, pod: &Pod) -> bool {
+        self.is_intact(pod) && self.has_needed_peers(pod)
+    }
+
+    /// Returns whether the Pod's program works if it has the peers that it needs.
+    fn is_intact(&self, pod: &Pod) -> bool {
         let Some(program) = pod.program().filter(|it| it.up_at.is_none()) else {
             return false;
         };
@@ -272,13 +288,9 @@ impl World {
         let is_harmed =
             edit == Edit::SlowlyHarmful && program.loaded_at + self.setup.slow_harm() <= self.now;
         let has_bad_secret = self.bad_secrets[program.content.secret];
-        let is_restarting =
-            |(_, other): (_, &Pod)| self.is_disrupted(other) && other.loaded().is_none();
-        let has_quorum = !self.setup.has_quorum || !self.active().any(is_restarting);
         pod.template.image.accepts(edit)
             && !self.obsolete.contains(&edit)
-            && !(pod.is_broken || is_harmed || self.has_outage || has_bad_secret)
-            && has_quorum
+            && !(pod.is_faulty() || is_harmed || self.has_outage || has_bad_secret)
     }
 
     /// Returns the Pods that are available and can serve requests.
@@ -328,8 +340,22 @@ impl World {
             };
             add(self.harm_at(pod), Task::Harm(index));
             add(container.joins_at, Task::Join(index));
-            if let Some(program) = &container.program {
+            add(
+                container.lease_messages.front().map(|it| it.0),
+                Task::Lease(index),
+            );
+            if let Some(program) = &container.program
+                && !pod.is_hung()
+            {
                 add(program.up_at, Task::Up(index));
+                // Other programs offer no such evidence, so their signals wait for a health check.
+                if self.setup.has_leader && program.up_at.is_none() {
+                    let since = container.service.awaited_startup();
+                    add(
+                        since.map(|it| container.started_at + it),
+                        Task::FindHandler(index),
+                    );
+                }
                 add(program.reloads_at, Task::Reload(index));
                 add(program.stops_at, Task::Exit(index));
             }
@@ -373,15 +399,19 @@ impl World {
         }
         match task {
             Task::Deliver(index, channel) => self.deliver(index, channel),
+            Task::Lease(index) => self.deliver_lease_message(index),
             Task::Tick(index) => self.step(index, Input::Tick),
             Task::Join(index) => self.join(index),
             Task::Up(index) => self.finish_startup(index),
+            Task::FindHandler(index) => self.step(index, Input::Lifecycle(Event::StartupObserved)),
             Task::Reload(index) => self.reload(index),
             Task::Exit(index) => {
                 self.end_program(index, 0);
                 self.run_service(index);
             }
-            Task::Harm(index) if self.pods[index].loaded() == Some(Edit::SlowlyHarmful) => {}
+            Task::Harm(index) if self.pods[index].loaded() == Some(Edit::SlowlyHarmful) => {
+                self.pods[index].history.crashed_at = at;
+            }
             Task::Harm(index) => self.crash(index, 137, "OOMKilled"),
             Task::Probe(index) => self.flip_readiness(index),
             Task::Start(index) => self.start_container(index),
@@ -457,6 +487,7 @@ impl World {
         let can_act = self.access != Access::Unreachable && self.controller_step().is_some();
         let at = self.controller_at;
         self.controller_at = can_act.then(|| at.unwrap_or(now + Duration::from_millis(100)));
+        self.track_group();
         self.track_programs();
     }
 

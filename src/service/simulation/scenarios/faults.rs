@@ -1,7 +1,7 @@
 //! Runs the operations in which the first design did worse than a rolling update.
 
 use crate::world::Edit::{Forged, NeedsV2, New, Newer, Old, SlowlyHarmful, Typo, Unhealthy};
-use crate::world::{Change, Image, Reload, SETUP, Setup, World};
+use crate::world::{Change, Image, Needs, Reload, SETUP, Setup, World};
 use kubesup_rollout::Phase::{Complete, Failed, Progressing, Unconfirmed};
 use kubesup_rollout::{Phase, Wait};
 
@@ -139,7 +139,7 @@ fn quorum_loss_causes_no_restart_without_slot() {
     for change in [Change::Secret, Change::Edit(New)] {
         let mut world = World::new(Setup {
             reload: Reload::Restart,
-            has_quorum: true,
+            needs: Needs::NoRestart,
             ..SETUP
         });
         world.change(change);

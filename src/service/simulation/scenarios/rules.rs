@@ -197,7 +197,7 @@ fn unreadable_workload_is_reported_and_blocks_nothing() {
 fn canary_goes_first_and_leader_last() {
     let mut world = World::new(Setup {
         replicas: 10,
-        leader: Some(9),
+        has_leader: true,
         ..SETUP
     });
     world.change(Change::Edit(New));

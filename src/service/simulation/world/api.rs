@@ -1,6 +1,7 @@
 //! Models the API server: its watches, its consistent reads and its compare-and-swap.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use k8s_openapi::ByteString;
 use kubesup_rollout::{
@@ -71,15 +72,22 @@ fn error(kind: ErrorKind) -> RolloutError {
 impl World {
     pub(super) fn set_access(&mut self, access: Access) {
         self.access = access;
+        for index in 0..self.pods.len() {
+            self.list_lease(index);
+        }
         for channel in CHANNELS.into_iter().filter(|it| *it != Channel::Call) {
             self.notify_all(channel);
         }
     }
 
+    /// Returns the delay of a message, which differs between Pods.
+    pub(super) fn latency(&self, index: usize) -> Duration {
+        self.setup.latency * [2, 1, 3][index % 3]
+    }
+
     /// Schedules a delivery on the channel.
     pub(super) fn notify(&mut self, index: usize, channel: Channel) {
-        // Each Pod has a different latency.
-        let latency = self.setup.latency * [2, 1, 3][index % 3];
+        let latency = self.latency(index);
         if let Some(container) = &mut self.pods[index].container {
             container.due[channel as usize].get_or_insert(self.now + latency);
         }

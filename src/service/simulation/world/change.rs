@@ -54,6 +54,11 @@ pub enum Change {
     LoseCall(usize),
     /// The channel delivers nothing for 10 s.
     Stall(usize, Channel),
+    /// The program responds only to SIGKILL, so its hooks time out.
+    Hang(usize),
+    /// The Pod cannot reach the Lease for 30 s.
+    Isolate(usize),
+    EndIsolation(usize),
 }
 
 /// The faults and operations that can interrupt a rollout. The index of the Pod is a placeholder.
@@ -99,6 +104,8 @@ impl Change {
             | Change::Break(index)
             | Change::CrashLoop(index)
             | Change::LoseCall(index)
+            | Change::Hang(index)
+            | Change::Isolate(index)
             | Change::Stall(index, _) => Some(index),
             _ => None,
         }
@@ -115,6 +122,7 @@ impl World {
             Change::Delete(_) => pod.is_some_and(|pod| pod.status == Status::Active),
             Change::ForceDelete(_) => pod.is_some_and(|pod| pod.status != Status::Gone),
             Change::LoseCall(_) => container.is_some_and(|it| it.call.is_some()),
+            Change::Hang(_) => pod.is_some_and(|pod| pod.loaded().is_some() && !pod.is_hung()),
             Change::Retry => is_writable && self.state.retry().is_ok(),
             Change::Promote | Change::Forge => is_writable && self.state.group.is_some(),
             Change::Reset | Change::Access(..) => is_writable,
@@ -177,6 +185,15 @@ impl World {
                 (pod.is_broken, pod.is_crashing) = (true, true);
                 self.crash(index, 137, "Error");
             }
+            Change::Hang(index) => {
+                self.container(index).program.as_mut().unwrap().hung_since = Some(now);
+            }
+            Change::Isolate(index) => {
+                self.set_isolated(index, true);
+                self.scheduled
+                    .push((now + secs(30), Change::EndIsolation(index)));
+            }
+            Change::EndIsolation(index) => self.set_isolated(index, false),
             Change::LoseCall(index) => self.lose_call(index),
             Change::Stall(index, channel) => {
                 self.pods[index].stalled_until[channel as usize] = now + secs(10);
@@ -195,6 +212,11 @@ impl World {
         self.track_edit(edit);
         self.edits[self.spec.template.name] = edit;
         self.notify_all(Channel::ConfigMaps);
+    }
+
+    fn set_isolated(&mut self, index: usize, is_isolated: bool) {
+        self.pods[index].is_isolated = is_isolated;
+        self.list_lease(index);
     }
 
     fn renew_secret(&mut self, is_bad: bool) {

@@ -4,20 +4,21 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kubesup_election::{Lease, Moment, ObservedBy, Record, WriteOutcome};
+use kubesup_election::Moment;
 use kubesup_lifecycle::{Command, Drained, Event, ExitCause, Now};
 use kubesup_rollout::Request;
 use kubesup_service::announce::EventTracker;
 use kubesup_service::{
-    CacheUpdate, Clocks, Input, LeaseEvent, LeaseRequest, LeaseSnapshot, Level, LoadedCache,
-    Output, RolloutRequest, Service, UnverifiedRevision, Write, WriteReport,
+    CacheUpdate, Clocks, Input, Level, LoadedCache, Output, RolloutRequest, Service,
+    UnverifiedRevision, Write, WriteReport,
 };
 use kubesup_settings::Hook;
 use kubesup_state::{CachedState, Part};
 
 use super::api::{Call, Source};
 use super::guarantees::Disruption;
-use super::program::{Content, Program};
+use super::lease::Message;
+use super::program::{Content, Program, Role};
 use super::{CHANNELS, Channel, Edit, Guarantee, Reload, World};
 use crate::secs;
 
@@ -88,6 +89,8 @@ pub struct Container {
     pub call: Option<(u64, Call)>,
     /// When each channel next delivers.
     pub due: [Option<Duration>; CHANNELS.len()],
+    /// The messages about the Lease, and when they arrive.
+    pub lease_messages: VecDeque<(Duration, Message)>,
     pub disk: Option<Content>,
     /// The version of the Secret in the volume of a labeled Pod.
     mounted_secret: usize,
@@ -112,6 +115,7 @@ impl Container {
             has_state_error: false,
             call: None,
             due: Default::default(),
+            lease_messages: VecDeque::new(),
             disk: None,
             mounted_secret,
             watches_files: false,
@@ -141,6 +145,7 @@ impl Container {
                 edit: Edit::parse(&mount["a.toml"].content),
                 secret: self.mounted_secret,
                 members: None,
+                role: Role::None,
             };
         }
         let files = &write.revision.files;
@@ -151,6 +156,9 @@ impl Container {
                 .parse()
                 .unwrap(),
             members: files.get("config/members").map(|it| it.parse().unwrap()),
+            role: files
+                .get("config/role")
+                .map_or(Role::None, |it| Role::parse(it)),
         }
     }
 
@@ -284,22 +292,8 @@ impl World {
                 }
                 return self.notify(index, Channel::Call);
             }
-            // The leader is the only candidate, so each of its writes succeeds.
-            Output::Lease(LeaseRequest::Watch { .. }) => {
-                Input::Lease(LeaseEvent::Seen(LeaseSnapshot {
-                    lease: Lease::Present(Record {
-                        version: "1".into(),
-                        term: 1,
-                        released: Some(1),
-                        ..Record::default()
-                    }),
-                    fencing_token: None,
-                    observed_by: ObservedBy::Listed,
-                }))
-            }
-            Output::Lease(LeaseRequest::Write { write, .. }) => {
-                let version = self.now.as_micros().to_string();
-                Input::Lease(LeaseEvent::Written(write.id, WriteOutcome::Ok(version)))
+            Output::Lease(request) => {
+                return self.send_lease_message(index, Message::Request(request));
             }
             Output::Log(line) if line.level != Level::Debug => {
                 // The service logs each Event.
@@ -324,7 +318,9 @@ impl World {
                 match job {
                     Hook::Run => self.start_program(index),
                     Hook::Reconfigure => self.begin_reload(index),
+                    Hook::HealthCheck | Hook::Suitability if self.pods[index].is_hung() => {}
                     Hook::HealthCheck => self.check_health(index),
+                    Hook::Suitability => self.end_suitability(index, 0),
                     _ => panic!("the package has no hook {job:?}"),
                 }
             }
@@ -340,6 +336,12 @@ impl World {
                 job: Hook::Reconfigure,
                 ..
             } => self.container(index).end_reload(137),
+            Command::Kill(Hook::HealthCheck)
+            | Command::Signal {
+                job: Hook::HealthCheck,
+                ..
+            } => self.end_health_check(index, 137),
+            Command::Kill(Hook::Suitability) => self.end_suitability(index, 137),
             Command::Cleanup { .. } => self.container(index).report(Event::CleanedUp),
             _ => {}
         }
@@ -347,11 +349,27 @@ impl World {
 
     fn check_health(&mut self, index: usize) {
         let works = self.works(&self.pods[index]);
+        self.end_health_check(index, if works { 0 } else { 2 });
+    }
+
+    fn end_health_check(&mut self, index: usize, code: i32) {
         let container = self.container(index);
         if let Some(program) = &mut container.program {
-            program.has_passed_last_check = works;
+            program.has_passed_last_check = code == 0;
+            if code == 0 {
+                program.passed_as = program.content.role;
+            }
         }
-        container.report(ended(Hook::HealthCheck, if works { 0 } else { 2 }));
+        container.report(ended(Hook::HealthCheck, code));
+    }
+
+    fn end_suitability(&mut self, index: usize, code: i32) {
+        let pod = &mut self.pods[index];
+        pod.history.reported_position = if code == 0 { pod.position } else { 0 };
+        let (ended, stdout) = (ended(Hook::Suitability, code), pod.position.to_string());
+        self.container(index)
+            .inputs
+            .push_back(Input::SuitabilityResult { ended, stdout });
     }
 
     fn start_program(&mut self, index: usize) {
@@ -370,6 +388,8 @@ impl World {
             stops_at: None,
             is_leaving: false,
             has_passed_last_check: false,
+            passed_as: Role::None,
+            hung_since: None,
         });
     }
 
@@ -445,6 +465,9 @@ impl World {
             container.end_reload(1);
             self.log
                 .record(self.now, index, format_args!("exits with status {code}"));
+            if code == 1 {
+                self.pods[index].history.crashed_at = self.now;
+            }
             if code != 0 {
                 self.end_disruption(index);
             }

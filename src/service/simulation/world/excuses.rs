@@ -11,7 +11,7 @@ use super::Guarantee::{
     RollsBack, ServesGoodEdit, StableWorks, UpToDate,
 };
 use super::pod::Pod;
-use super::{Access, Change, Edit, Reload, World};
+use super::{Access, Change, Edit, Needs, Reload, World};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Excuse {
@@ -129,7 +129,10 @@ impl World {
     fn applies(&self, excuse: Excuse, guarantee: Guarantee, pod: Option<&Pod>) -> bool {
         let (history, setup, latest) = (&self.history, self.setup, self.latest());
         let targets = match pod {
-            Some(pod) if !setup.has_canary => &pod.history.targets,
+            // A member of a quorum also depends on the rollbacks of the others.
+            Some(pod) if !setup.has_canary && setup.needs != Needs::Majority => {
+                &pod.history.targets
+            }
             _ => &history.targets,
         };
         match excuse {

@@ -39,6 +39,18 @@ pub enum Guarantee {
     BoundedRetries,
     /// A labeled program never restarts in its container.
     NoLabeledRestart,
+    /// At most one program is promoted.
+    OneLeader,
+    /// Only a promoted program gets the `leader` label, and it keeps the label until its demotion begins.
+    RoleLabel,
+    /// A healthy leader that hangs is demoted or killed in time, if another member can lead.
+    ReplacesHungLeader,
+    /// After the last change, the group gets an intact leader in time, if a member can lead.
+    GetsLeader,
+    /// An empty member does not acquire the Lease while a member with data can lead.
+    KeepsData,
+    /// Edits and renewed Secrets do not cost a healthy group its majority.
+    KeepsQuorum,
     /// Time passes.
     NoBusyLoop,
     /// In the end, the gate succeeds only if every available Pod has loaded the latest edit.
@@ -55,6 +67,8 @@ pub enum Guarantee {
     Converges,
     /// In the end, a working group sends no requests.
     Idle,
+    /// In the end, the leader does not change.
+    StableLeader,
 }
 
 /// An action that can disturb a running program.
@@ -170,6 +184,14 @@ impl World {
         if disruption == Disruption::Reload && previous == Some(content) {
             return;
         }
+        // A change of leadership cannot wait for a slot.
+        let role = content.role;
+        let is_changing_role =
+            previous.is_some_and(|it| it.role != role && Content { role, ..it } == content);
+        self.pods[index].history.is_changing_role = is_changing_role;
+        if is_changing_role {
+            return;
+        }
         let is_edit = previous.is_none_or(|it| it.edit != edit);
         let pod = &self.pods[index];
         if !pod.is_available() || !self.works(pod) || pod.loaded() == Some(Edit::Unready) {
@@ -216,7 +238,10 @@ impl World {
         self.require(Guarantee::Budget, Some(index), disrupted <= budget);
         if disruption == Disruption::Restart {
             let is_serving = |(_, pod): &(_, &Pod)| {
-                pod.is_available() && !pod.program().is_some_and(|it| it.is_leaving)
+                // A restart for a role has no slot, so the others learn of it from the probe, as they do of an exit.
+                pod.is_available()
+                    && (pod.history.is_changing_role
+                        || !pod.program().is_some_and(|it| it.is_leaving))
             };
             let serving = self.active().filter(is_serving).count();
             self.require(
@@ -228,7 +253,7 @@ impl World {
     }
 
     /// Returns whether the programs ignore the edit without reporting that. It then reaches them all, and harms none.
-    pub(super) fn is_ignored(&self, edit: Edit) -> bool {
+    pub fn is_ignored(&self, edit: Edit) -> bool {
         matches!(edit, Edit::Typo | Edit::StartOnly) && self.setup.reload == Reload::Signal
     }
 
@@ -295,7 +320,7 @@ impl World {
         let is_whole = !self.is_updating() && self.active().all(|it| is_well(it.1));
         let current = || {
             self.active()
-                .filter(|(_, pod)| !pod.is_broken && pod.template == self.spec.template)
+                .filter(|(_, pod)| !pod.is_faulty() && pod.template == self.spec.template)
         };
         let has_good_past =
             |pod: &Pod| pod.history.targets.iter().any(|it| self.can_return_to(*it));
@@ -304,6 +329,14 @@ impl World {
             if gate == Phase::Complete && pod.is_available() && pod.loaded() != Some(latest) {
                 unmet.push((Guarantee::TrueSuccess, Some(index)));
             }
+        }
+        unmet.extend(
+            self.is_leader_changing()
+                .then_some((Guarantee::StableLeader, None)),
+        );
+        unmet.extend(self.lacks_leader().then_some((Guarantee::GetsLeader, None)));
+        if self.is_beyond_repair() {
+            return unmet;
         }
         for (index, pod) in current() {
             let mut require =

@@ -16,6 +16,13 @@ pub struct History {
     /// When the content of the ConfigMap last changed.
     pub edited_at: Duration,
     pub requested_at: Duration,
+    /// When a member last acquired the Lease, and the last time at which the group had an intact leader.
+    pub elected_at: Duration,
+    pub led_at: Duration,
+    /// The highest number of members that were unable to lead since then.
+    pub most_failing: usize,
+    /// Whether an election has taken place while no member was able to lead.
+    pub has_lacked_candidates: bool,
     /// Each previous Pod template, and when it was replaced.
     pub templates: Vec<(Duration, Template)>,
     pub updating_since: Option<Duration>,
@@ -91,6 +98,16 @@ pub struct PodHistory {
     pub disrupted_until: Duration,
     /// How often a bad edit has replaced a working one since the last change.
     pub setbacks: u32,
+    /// Whether the last reload or restart only changed the role.
+    pub is_changing_role: bool,
+    /// When the program or its container last crashed, or [`Edit::SlowlyHarmful`] took effect.
+    pub crashed_at: Duration,
+    /// Since when the program has been intact, and the Pod has been able to acquire the Lease.
+    pub eligible_since: Option<Duration>,
+    /// The last result of the suitability hook.
+    pub reported_position: u64,
+    /// The term for which the Pod has received the `leader` label.
+    pub labeled_term: Option<u64>,
 }
 
 impl World {
@@ -152,6 +169,7 @@ impl World {
     }
 
     pub(super) fn track_exit(&mut self, index: usize) {
+        self.pods[index].history.crashed_at = self.now;
         if self.pods[index].status == Status::Active {
             self.track_failure(index);
         }

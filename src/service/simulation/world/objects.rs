@@ -14,7 +14,7 @@ use serde_json::json;
 
 use super::pod::{Pod, Status, pod_name, pod_uid};
 use super::program::{NAMES, Template};
-use super::{Edit, Reload, Setup};
+use super::{Edit, Needs, Reload, Setup};
 
 const PEER_SERVICE: &str = "web-kubesup";
 
@@ -41,13 +41,20 @@ fn package(setup: Setup) -> Package {
             .config
             .insert("members".into(), source("{{len svc.members}}"));
     }
+    if setup.has_leader {
+        let role = "{{#if kube.leader}}{{svc.me.leader}} {{kube.leader.term}}{{/if}}";
+        package.config.insert("role".into(), source(role));
+        package
+            .hooks
+            .insert(Hook::Suitability, source("#!/bin/sh\n"));
+    }
     for hook in [Hook::Check, Hook::HealthCheck] {
         package.hooks.insert(hook, source("#!/bin/sh\n"));
     }
     package
 }
 
-pub fn service(setup: Setup, index: usize, pod: &core::Pod) -> Service {
+pub fn service(setup: Setup, index: usize, pod: &core::Pod, restarts: u32) -> Service {
     let layers = Layers {
         below_pod: vec![load::defaults()],
         above_pod: vec![Layer::new(Origin::Flag).with(Key::Name, "web")],
@@ -72,7 +79,7 @@ pub fn service(setup: Setup, index: usize, pod: &core::Pod) -> Service {
         http: None,
         drains: DrainMode::Yes,
         election_mode: ElectionMode::Group {
-            nonce: "nonce".into(),
+            nonce: restarts.to_string(),
         },
     })
 }
@@ -86,6 +93,14 @@ fn annotations(setup: Setup, template: Template) -> BTreeMap<String, String> {
         set("rollout", "canary");
         set("rollout-timeout", &format!("{:?}", setup.timeout));
         set("rollout-max-unavailable", &setup.budget.to_string());
+    }
+    if setup.has_leader {
+        set("topology", "leader");
+        set("role-label", "true");
+    }
+    if setup.has_leader || setup.needs == Needs::Majority {
+        set("health-check-interval", "5s");
+        set("health-check-timeout", "5s");
     }
     match setup.reload {
         Reload::Confirming => set("reconfigure", "exec:reload"),
@@ -131,17 +146,13 @@ pub fn pod(setup: Setup, index: usize, template: Template) -> core::Pod {
         container["command"] = json!(["kubesup", "run", "--injected=/pod"]);
         container["env"] = json!([{"name": "KUBESUP_INJECTION", "value": injection.to_string()}]);
     }
-    let mut annotations = annotations(setup, template);
-    if setup.leader == Some(index) {
-        annotations.insert("kubesup.dev/topology".into(), "leader".into());
-    }
     let hash = template.hash();
     let owner = json!({"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": format!("web-{hash}"), "controller": true});
     let pod = json!({
         "metadata": {
             "name": pod_name(index), "namespace": "shop", "uid": pod_uid(index), "resourceVersion": "1",
             "labels": {"pod-template-hash": hash}, "ownerReferences": [owner],
-            "annotations": annotations,
+            "annotations": annotations(setup, template),
         },
         "spec": {"containers": [container]},
         "status": {"podIP": address(index)},

@@ -20,6 +20,10 @@ pub enum Status {
     Gone,
 }
 
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "the flags are independent facts"
+)]
 pub struct Pod {
     pub template: Template,
     pub object: Box<k8s_openapi::api::core::v1::Pod>,
@@ -39,6 +43,10 @@ pub struct Pod {
     /// Whether the program exits at startup with any edit.
     pub is_crashing: bool,
     pub is_lost: bool,
+    /// Whether the Pod cannot reach the Lease.
+    pub is_isolated: bool,
+    /// The term of the last leader whose data is in the Pod's `emptyDir`, or 0 without data.
+    pub position: u64,
     /// The time before which each channel delivers nothing.
     pub stalled_until: [Duration; CHANNELS.len()],
     pub cache: Cache,
@@ -71,6 +79,15 @@ impl Pod {
         self.container.as_ref()?.program.as_ref()
     }
 
+    pub fn is_hung(&self) -> bool {
+        self.program().is_some_and(|it| it.hung_since.is_some())
+    }
+
+    /// Returns whether the program fails with any edit.
+    pub fn is_faulty(&self) -> bool {
+        self.is_broken || self.is_hung()
+    }
+
     /// Returns the edit that the program has loaded.
     pub fn loaded(&self) -> Option<Edit> {
         let program = self.program()?;
@@ -100,6 +117,9 @@ impl World {
             is_broken: false,
             is_crashing: false,
             is_lost: false,
+            is_isolated: false,
+            // The last Pod of a new group becomes its first leader.
+            position: (self.pods.len() + 1 == self.setup.replicas).into(),
             stalled_until: Default::default(),
             cache: Cache::default(),
             history: PodHistory::default(),
@@ -123,7 +143,7 @@ impl World {
             index,
             format_args!("container starts with {:?}", pod.template.image),
         );
-        let mut service = objects::service(self.setup, index, &pod.object);
+        let mut service = objects::service(self.setup, index, &pod.object, pod.crashes);
         service.await_cache();
         let cache = pod.cache.load(&pod_uid(index));
         let has_joined = cache

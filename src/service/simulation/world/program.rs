@@ -13,6 +13,25 @@ pub struct Content {
     pub secret: usize,
     /// The number of members, if the template renders it.
     pub members: Option<usize>,
+    pub role: Role,
+}
+
+/// The role in the files, with the leader's term.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Role {
+    None,
+    Leader(u64),
+    Follower(u64),
+}
+
+impl Role {
+    pub fn parse(file: &str) -> Role {
+        match file.split_once(' ') {
+            Some(("true", term)) => Role::Leader(term.parse().unwrap()),
+            Some((_, term)) => Role::Follower(term.parse().unwrap()),
+            None => Role::None,
+        }
+    }
 }
 
 /// A running process.
@@ -30,6 +49,10 @@ pub struct Program {
     /// Whether kubesup is draining or stopping the program.
     pub is_leaving: bool,
     pub has_passed_last_check: bool,
+    /// The role with which the program last passed a health check.
+    pub passed_as: Role,
+    /// Since when the program has responded only to SIGKILL.
+    pub hung_since: Option<Duration>,
 }
 
 /// The content of the ConfigMap, named after its effect on a program.

@@ -1,0 +1,51 @@
+//! Tests groups with a leader or a quorum.
+
+use kubesup_rollout::Phase::{Complete, Failed};
+
+use crate::world::Edit::{New, Old, Typo, Unhealthy};
+use crate::world::{Change, Needs, Reload, SETUP, Setup, World};
+
+/// A database, whose first leader is Pod 2.
+const DATABASE: Setup = Setup {
+    has_leader: true,
+    needs: Needs::Leader,
+    ..SETUP
+};
+
+const QUORUM: Setup = Setup {
+    needs: Needs::Majority,
+    reload: Reload::Restart,
+    ..SETUP
+};
+
+#[test]
+fn follower_with_data_replaces_failed_leader() {
+    for fault in [
+        Change::Hang,
+        Change::Break,
+        Change::Delete,
+        Change::ForceDelete,
+        Change::LoseNode,
+        Change::Isolate,
+    ] {
+        let mut world = World::new(DATABASE);
+        assert_eq!(world.leader(), Some(2));
+        world.change(fault(2));
+        world.within(45, |it| matches!(it.leader(), Some(0 | 1)));
+        world.settle();
+    }
+}
+
+#[test]
+fn edits_keep_quorum() {
+    for (edit, outcome, result) in [
+        (New, Complete, New),
+        (Typo, Failed, Old),
+        (Unhealthy, Failed, Old),
+    ] {
+        let mut world = World::new(QUORUM);
+        world.change(Change::Edit(edit));
+        world.assert_settles(outcome, result);
+        assert_eq!(world.log.fewest_working, Some(2));
+    }
+}
