@@ -81,9 +81,7 @@ impl Service {
         let program = &self.lifecycle;
         let leader = self.current()?.cluster_state.election.leader.as_ref()?;
         let runs = matches!(program.status().phase, Phase::Running | Phase::Draining);
-        // A restart for a leadership change never waits, so a waiting restart has another cause.
-        let has_applied = program.wants_restart() || program.has_applied();
-        (runs && !program.is_spawning() && has_applied).then_some(leader)
+        (runs && !program.is_spawning() && program.has_applied()).then_some(leader)
     }
 
     /// Returns a snapshot of the service's state.

@@ -49,3 +49,13 @@ fn edits_keep_quorum() {
         assert_eq!(world.log.fewest_working, Some(2));
     }
 }
+
+#[test]
+fn leader_label_waits_for_promoting_restart() {
+    let mut world = World::new(Setup {
+        reload: Reload::Restart,
+        ..DATABASE
+    });
+    world.change(Change::Delete(2));
+    world.assert_settles(Complete, Old);
+}
