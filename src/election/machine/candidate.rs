@@ -94,10 +94,15 @@ impl LeaderElector {
             });
         let (mut wait, is_last_resort) = match self.bid() {
             Some(bid) => {
-                let rank = record.map_or(0, |record| record.bids.rank(term, bid, &self.name));
+                let mut rank = record.map_or(0, |record| record.bids.rank(term, bid, &self.name));
+                let is_last_resort = bid.suitability == 0 || bid.standing == Standing::SteppedDown;
+                // The higher bid can be a last resort too, whose bidder began to wait later.
+                if is_last_resort && rank > 0 {
+                    rank += LAST_RESORT_RANKS;
+                }
                 (
                     self.step.saturating_mul(rank.saturating_add(1)),
-                    bid.suitability == 0,
+                    is_last_resort,
                 )
             }
             None => (

@@ -59,3 +59,15 @@ fn leader_label_waits_for_promoting_restart() {
     world.change(Change::Delete(2));
     world.assert_settles(Complete, Old);
 }
+
+#[test]
+fn broken_leader_with_fastest_connection_loses_election() {
+    let mut world = World::new(Setup {
+        replicas: 2,
+        latency: std::time::Duration::from_millis(100),
+        ..DATABASE
+    });
+    assert_eq!(world.leader(), Some(1));
+    world.change(Change::Break(1));
+    world.within(45, |it| it.leader() == Some(0));
+}
