@@ -160,7 +160,12 @@ impl LeaderElector {
             State::Campaigning(since) => {
                 deadlines.push(write.map(|write| write.max(self.acquires_at(*since))));
             }
-            State::Following => deadlines.push(Some(self.eligible_after)),
+            State::Following => {
+                deadlines.push(Some(self.eligible_after));
+                if self.candidate.health.is_failing() {
+                    deadlines.push(self.open_to_all_from());
+                }
+            }
         }
         let is_future = |at: &Duration| *at > self.stepped_at;
         deadlines.into_iter().flatten().filter(is_future).min()

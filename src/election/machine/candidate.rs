@@ -74,11 +74,18 @@ impl LeaderElector {
             .held
             .is_some_and(|(term, _)| term == self.observed.highest_term);
         let has_data = was_last_leader || self.bid().is_some_and(|bid| bid.suitability > 0);
+        let is_overdue = self.open_to_all_from().is_some_and(|at| at <= now.boot);
         candidate.rendered
-            && (has_data || !candidate.health.is_failing())
+            && (has_data || is_overdue || !candidate.health.is_failing())
             && !candidate.down
             && candidate.leaving.is_none()
             && self.eligible_after <= now.boot
+    }
+
+    /// Returns when even an unhealthy member without data becomes a candidate. No better member has acquired the Lease
+    /// by then, and a follower may be unable to recover without a leader.
+    pub(super) fn open_to_all_from(&self) -> Option<Duration> {
+        Some(self.available_from()? + self.times.lease_duration)
     }
 
     /// Returns the earliest acquisition time for a candidate that has been campaigning since `since`.

@@ -68,6 +68,11 @@ impl LeaderElector {
         canonical.term(self.observed.highest_term).hash(state);
         let age = canonical.now.saturating_sub(self.observed.since);
         age.min(self.times.lease_duration).hash(state);
+        if self.candidate.health.is_failing() {
+            self.open_to_all_from()
+                .map(|at| canonical.future(at))
+                .hash(state);
+        }
         match &self.observed.lease {
             Lease::Present(record) => canonical.record(record, state),
             other => other.hash(state),

@@ -88,9 +88,8 @@ fn cleared_or_missing_lease_must_expire() {
 
 #[test]
 fn ineligible_candidate_does_not_acquire() {
-    let ineligible: [fn(&mut Candidate); 4] = [
+    let ineligible: [fn(&mut Candidate); 3] = [
         |candidate| candidate.rendered = false,
-        |candidate| candidate.health = crate::tests::UNHEALTHY,
         |candidate| candidate.down = true,
         |candidate| candidate.leaving = Some(Leaving::Stopping),
     ];
@@ -101,6 +100,17 @@ fn ineligible_candidate_does_not_acquire() {
         test.advance_to(test.now + 60 * S);
         assert_eq!(test.writes, []);
     }
+}
+
+#[test]
+fn unhealthy_member_without_data_waits_one_lease_duration() {
+    let mut test = Test::new(OnLost::Demote);
+    test.candidate(|candidate| candidate.health = crate::tests::UNHEALTHY);
+    test.listed(released(3));
+    test.advance_to(test.now + 14 * S);
+    assert_eq!(test.writes, []);
+    test.advance_to(test.now + 3 * S);
+    assert_eq!(test.take_write().purpose, Purpose::Acquire);
 }
 
 #[test]

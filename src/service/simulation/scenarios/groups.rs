@@ -71,3 +71,12 @@ fn broken_leader_with_fastest_connection_loses_election() {
     world.change(Change::Break(1));
     world.within(45, |it| it.leader() == Some(0));
 }
+
+#[test]
+fn group_without_data_elects_unhealthy_member() {
+    let mut world = World::new(DATABASE);
+    for pod in 0..3 {
+        world.change(Change::ForceDelete(pod));
+    }
+    world.within(45, |it| it.all_run(Old));
+}
