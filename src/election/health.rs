@@ -65,7 +65,10 @@ impl HealthHistory {
         term: u64,
         now: Duration,
     ) {
-        let is_failing = is_leader && candidate.health.is_failing();
+        // Only a passing check ends a failure. A restart does not.
+        let continues =
+            self.failing_since.is_some() && candidate.health == ProgramHealth::Unchecked;
+        let is_failing = is_leader && (candidate.health.is_failing() || continues);
         self.failing_since = is_failing.then(|| self.failing_since.unwrap_or(now));
         if is_leader && candidate.has_passed_as_leader {
             self.step_downs = 0;

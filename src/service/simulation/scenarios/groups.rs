@@ -80,3 +80,17 @@ fn group_without_data_elects_unhealthy_member() {
     }
     world.within(45, |it| it.all_run(Old));
 }
+
+#[test]
+fn restarts_do_not_extend_term_of_broken_leader() {
+    let mut world = World::new(Setup {
+        replicas: 2,
+        reload: Reload::Restart,
+        timeout: crate::secs(60),
+        ..DATABASE
+    });
+    world.change(Change::Break(1));
+    world.run(1);
+    world.change(Change::Edit(New));
+    world.within(120, |it| it.leader() == Some(0));
+}
