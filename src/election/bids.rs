@@ -3,6 +3,7 @@
 //! A candidate bids only if it exceeds all existing bids. This keeps the number of writes low and the list in ascending
 //! order.
 
+use std::cmp::Reverse;
 use std::fmt;
 use std::str::FromStr;
 
@@ -20,11 +21,11 @@ pub enum Standing {
     Healthy,
     /// The last health check failed, or no check has a result.
     Unready,
-    /// The member stepped down for its health, and has not recovered.
-    SteppedDown,
+    /// The member stepped down for its health in this term, and has not recovered.
+    SteppedDown(u64),
 }
 
-/// The bid of one candidate: `12`, `12:unready` or `12:stepped-down`.
+/// The bid of one candidate: `12`, `12:unready` or `12:stepped-down-6`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Bid {
     /// The result of the `suitability` hook.
@@ -36,9 +37,14 @@ pub struct Bid {
 impl Bid {
     /// Returns the sort key. The highest key wins.
     fn key(self) -> impl Ord {
+        // Members that have stepped down take turns, because a follower may be unable to recover under a broken leader.
+        let stepped_down_in = match self.standing {
+            Standing::SteppedDown(term) => Some(term),
+            Standing::Healthy | Standing::Unready => None,
+        };
         (
             self.suitability > 0,
-            self.standing != Standing::SteppedDown,
+            Reverse(stepped_down_in),
             self.suitability,
             self.standing == Standing::Healthy,
         )
@@ -48,8 +54,10 @@ impl Bid {
         let (number, standing) = match text.split_once(':') {
             None => (text, Standing::Healthy),
             Some((number, "unready")) => (number, Standing::Unready),
-            Some((number, "stepped-down")) => (number, Standing::SteppedDown),
-            Some(_) => return None,
+            Some((number, suffix)) => {
+                let term = suffix.strip_prefix("stepped-down-")?.parse().ok()?;
+                (number, Standing::SteppedDown(term))
+            }
         };
         Some(Bid {
             suitability: number.parse().ok()?,
@@ -60,12 +68,12 @@ impl Bid {
 
 impl fmt::Display for Bid {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let suffix = match self.standing {
-            Standing::Healthy => "",
-            Standing::Unready => ":unready",
-            Standing::SteppedDown => ":stepped-down",
-        };
-        write!(f, "{}{suffix}", self.suitability)
+        let value = self.suitability;
+        match self.standing {
+            Standing::Healthy => write!(f, "{value}"),
+            Standing::Unready => write!(f, "{value}:unready"),
+            Standing::SteppedDown(term) => write!(f, "{value}:stepped-down-{term}"),
+        }
     }
 }
 
@@ -172,11 +180,11 @@ mod tests {
     #[test]
     fn data_outranks_health_and_health_breaks_ties() {
         let ascending = [
-            "0:stepped-down",
+            "0:stepped-down-4",
             "0:unready",
             "0",
-            "8:stepped-down",
-            "9:stepped-down",
+            "9:stepped-down-6",
+            "8:stepped-down-5",
             "1:unready",
             "1",
             "2:unready",
@@ -187,7 +195,7 @@ mod tests {
 
     #[test]
     fn bids_round_trip_and_skip_invalid_entries() {
-        for text in ["7", "7 12@a 40@b", "7 9:stepped-down@a 4:unready@b"] {
+        for text in ["7", "7 12@a 40@b", "7 9:stepped-down-6@a 4:unready@b"] {
             assert_eq!(bids(text).to_string(), expand(text));
         }
         assert_eq!(bids("nonsense 1@a"), Bids::default());

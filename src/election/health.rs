@@ -100,8 +100,10 @@ impl HealthHistory {
     }
 
     pub(crate) fn standing(&self, health: ProgramHealth) -> Standing {
+        if let Some(term) = self.stepped_down_in {
+            return Standing::SteppedDown(term);
+        }
         match health {
-            _ if self.stepped_down_in.is_some() => Standing::SteppedDown,
             ProgramHealth::Passing => Standing::Healthy,
             ProgramHealth::Unchecked | ProgramHealth::Failing { .. } => Standing::Unready,
         }

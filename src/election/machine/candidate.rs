@@ -99,10 +99,11 @@ impl LeaderElector {
             .filter(|transfer| {
                 transfer.term.checked_add(1) == Some(term) && !transfer.to.is_empty()
             });
+        let has_stepped_down = self.health.stepped_down_in.is_some();
         let (mut wait, is_last_resort) = match self.bid() {
             Some(bid) => {
                 let mut rank = record.map_or(0, |record| record.bids.rank(term, bid, &self.name));
-                let is_last_resort = bid.suitability == 0 || bid.standing == Standing::SteppedDown;
+                let is_last_resort = bid.suitability == 0 || has_stepped_down;
                 // The higher bid can be a last resort too, whose bidder began to wait later.
                 if is_last_resort && rank > 0 {
                     rank += LAST_RESORT_RANKS;
@@ -114,7 +115,7 @@ impl LeaderElector {
             }
             None => (
                 self.jitter(term),
-                self.candidate.health.is_failing() || self.standing() == Standing::SteppedDown,
+                self.candidate.health.is_failing() || has_stepped_down,
             ),
         };
         if is_last_resort {

@@ -94,3 +94,13 @@ fn restarts_do_not_extend_term_of_broken_leader() {
     world.change(Change::Edit(New));
     world.within(120, |it| it.leader() == Some(0));
 }
+
+#[test]
+fn broken_member_does_not_keep_winning_after_outage() {
+    for broken in 0..3 {
+        let mut world = World::new(DATABASE);
+        world.change(Change::Outage(150));
+        world.change(Change::Break(broken));
+        world.within(300, |it| it.leader().is_some());
+    }
+}
