@@ -68,12 +68,18 @@ impl LeaderElector {
 
     pub(super) fn is_eligible(&self, now: Moment) -> bool {
         let candidate = &self.candidate;
-        // The last leader has the latest data. Without it, an unhealthy group might never get a leader again.
+        // The last leader has the latest data, but it must not exclude the others forever if it is broken.
         let was_last_leader = self
             .writes
             .held
             .is_some_and(|(term, _)| term == self.observed.highest_term);
-        let has_data = was_last_leader || self.bid().is_some_and(|bid| bid.suitability > 0);
+        // This function also runs after the acquiring write, when the Lease is no longer available.
+        let is_holder = self
+            .observed
+            .record()
+            .is_some_and(|it| it.holder == self.name);
+        let has_data = (was_last_leader && (self.health.step_downs < 2 || is_holder))
+            || self.bid().is_some_and(|bid| bid.suitability > 0);
         let is_overdue = self.open_to_all_from().is_some_and(|at| at <= now.boot);
         candidate.rendered
             && (has_data || is_overdue || !candidate.health.is_failing())

@@ -104,3 +104,16 @@ fn broken_member_does_not_keep_winning_after_outage() {
         world.within(300, |it| it.leader().is_some());
     }
 }
+
+#[test]
+fn broken_leader_of_empty_group_is_replaced() {
+    let mut world = World::new(DATABASE);
+    for pod in 0..3 {
+        world.change(Change::ForceDelete(pod));
+    }
+    world.change(Change::Outage(60));
+    world.run(50);
+    let leader = world.pods.iter().position(|it| it.leader_term().is_some());
+    world.change(Change::Break(leader.unwrap()));
+    world.within(300, |it| it.leader().is_some());
+}
