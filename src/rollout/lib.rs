@@ -44,7 +44,8 @@
 //!    Pods are available. If only its reload was refused, those Pods start with it. An edit that was rejected or
 //!    refused also gets another canary after a Secret changes. While no member of the newest template is available
 //!    without the edit, one member retries it with backoff. Another member takes over after `rollout-timeout` and one
-//!    window, in case the Pod is at fault.
+//!    window, in case the Pod is at fault. If no Pod is available, members that have waited that long join
+//!    the retry, up to a majority, in case the program needs a quorum.
 //! 8. **The target becomes stable** one stability window after every available member has it, or when the next edit
 //!    arrives in that window. A revision that is the own copy of all members also becomes stable. In each case, a
 //!    program must have [confirmed](Outcome::Confirmed) the revision. Until then, the target is only

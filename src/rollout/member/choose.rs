@@ -93,7 +93,7 @@ impl Member {
             _ => {}
         }
         // 7: one member retries a failed edit while nothing else works.
-        if self.wants_retry(now) && self.has_retry_slot() {
+        if self.wants_retry(now) && self.has_retry_slot(now) {
             return Some((Choice::Retry, self.local.latest.as_ref()?));
         }
         // A member that is alone tries each edit that has passed validation.
@@ -204,10 +204,13 @@ impl Member {
             .is_some_and(|it| it.stage == Stage::Promoted && it.target == revision)
     }
 
-    /// Returns whether this is the member that may retry the failed revision.
-    fn has_retry_slot(&self) -> bool {
+    /// Returns whether this member may retry the failed revision.
+    fn has_retry_slot(&self, now: Duration) -> bool {
         match (self.usable_group(), self.slot()) {
-            (Some(group), Some(row)) => self.is_canary(group) && row.revision == group.target,
+            (Some(group), Some(row)) => {
+                (self.is_canary(group) || self.may_join_retry(group, now))
+                    && row.revision == group.target
+            }
             _ => self.is_alone(),
         }
     }

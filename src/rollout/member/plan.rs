@@ -307,11 +307,12 @@ impl Member {
                     && !self.roster.is_available(other.pod)
                     && row.is_some_and(|row| self.is_newest(row.template))
             });
-            if is_taken {
+            if !is_taken {
+                group.canary = canary;
+            } else if !self.may_join_retry(group, now) {
                 return None;
             }
             // The slot can exceed the budget, because its holder may be waiting for the stable revision to work.
-            group.canary = canary;
             let slot = if self.config.control == Control::Full {
                 Slot::Restart
             } else {
@@ -465,7 +466,7 @@ impl Member {
         }
     }
 
-    fn other_rows<'a>(&self, group: &'a Group) -> impl Iterator<Item = &'a Row> {
+    pub(super) fn other_rows<'a>(&self, group: &'a Group) -> impl Iterator<Item = &'a Row> {
         let rows = group.rows.iter();
         rows.filter(|(id, _)| **id != self.config.id)
             .map(|(_, row)| row)

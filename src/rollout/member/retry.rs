@@ -94,6 +94,23 @@ impl Member {
             && !self.has_working_peer()
     }
 
+    /// Returns whether this member may retry the target together with the canary.
+    ///
+    /// A fix for a lost quorum works only once a majority has it. Single retries go first, because they risk less.
+    pub(super) fn may_join_retry(&self, group: &Group, now: Duration) -> bool {
+        let settings = self.config.settings;
+        let turn = settings.timeout.saturating_add(settings.stability_window);
+        let has_waited = self
+            .retry_deadline()
+            .is_some_and(|at| at.saturating_add(turn) <= now);
+        let retrying = self
+            .other_rows(group)
+            .filter(|row| row.revision == group.target);
+        has_waited
+            && self.roster.available() == 0
+            && (1..=self.desired_replicas() / 2).contains(&retrying.count())
+    }
+
     /// Returns when the failure of a member that is alone expires.
     pub(super) fn expiry(&self) -> Option<Duration> {
         let (Scope::Alone { seed, .. }, Health::Healthy) = (self.config.scope, self.local.health)

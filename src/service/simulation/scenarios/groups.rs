@@ -117,3 +117,19 @@ fn broken_leader_of_empty_group_is_replaced() {
     world.change(Change::Break(leader.unwrap()));
     world.within(300, |it| it.leader().is_some());
 }
+
+#[test]
+fn fix_reaches_majority_after_quorum_is_lost() {
+    let reloads = [Reload::Restart, Reload::Confirming, Reload::Signal];
+    for (replicas, reload) in (3..=5).flat_map(|count| reloads.map(|it| (count, it))) {
+        let mut world = World::new(Setup {
+            replicas,
+            reload,
+            ..QUORUM
+        });
+        world.change(Change::Obsolete(Old));
+        world.run(30);
+        world.change(Change::Edit(New));
+        world.within(1200, |it| it.all_run(New));
+    }
+}
