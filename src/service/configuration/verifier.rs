@@ -282,7 +282,8 @@ impl Verifier {
         } else {
             ProgramState::Undecided
         };
-        if is_down || warns {
+        // One process must pass the whole window, because a restart also resets a slow failure, such as a memory leak.
+        if is_down || warns || input.program.condition() == Condition::Starting {
             self.window_end = None;
         }
         let is_awaited = is_written && self.is_applying();

@@ -209,6 +209,20 @@ fn cluster_state_and_secrets_do_not_reset_window() {
 }
 
 #[test]
+fn planned_restart_resets_window() {
+    let mut pod = Pod::verified(false, &[]);
+    pod.edit(Edit::Good);
+    pod.run(20);
+    pod.peers = 1;
+    pod.sync();
+    pod.run(20);
+    assert_eq!(starts(&pod, "Good-1"), 2);
+    pod.crashes_with = Some("Good-1".into());
+    pod.run(10);
+    assert_eq!(pod.running(), "Good-0");
+}
+
+#[test]
 fn rollback_keeps_renewed_secret() {
     let mut pod = Pod::verified(true, &[]);
     pod.secret = 1;
