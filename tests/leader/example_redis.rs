@@ -329,9 +329,10 @@ fn graceful_stop_keeps_writes_and_edit_avoids_restart() {
             };
             group.mark_terminating(leader);
             assert_eq!(group.stop(leader, no_more_writes), 0, "graceful shutdown");
+            // A promotion needs a majority. This member does not have the last writes.
+            group.start_member(gone);
             group.wait_for_new_leader(leader, FAILOVER);
             group.start_member(leader);
-            group.start_member(gone);
             writer.wait_for_more(50, FAILOVER);
             let new_leader = group.wait_stable(FAILOVER);
 
