@@ -3,6 +3,9 @@ replicaCount: 3
 podLabels: {}
 podAnnotations: {}
 
+# Imitates a chart that reloads in place, with its reload sidecar disabled. An edit then replaces no Pod.
+reloadInPlace: false
+
 # A hook Job that fails the release if kubesup rolls its edit back.
 gate:
   enabled: false

@@ -278,10 +278,9 @@ impl Workload<'_> {
         }
         let values: Value = serde_yaml::from_str(&workload.expand(&recipe)).expect("YAML");
         workload.pod.annotations = values["podAnnotations"].clone();
-        // These annotations need a cluster.
+        // This annotation needs a cluster.
         let canary = workload.remove("rollout");
         assert_eq!(canary, Some(json!("canary")));
-        workload.remove("remove-annotations");
         workload.pod.annotations["kubesup.dev/reconfigure-timeout"] = json!("15s");
         workload.pod.annotations["kubesup.dev/stability-window"] = json!("5s");
         if let Some(setup) = program.setup {
@@ -433,7 +432,7 @@ fn verify_reloads(program: &Program) {
     assert_eq!(kubesup.main_pid(), pid, "{}", kubesup.log());
 }
 
-/// Step 1 relies on the failure of this start.
+/// A chart with a checksum relies on the failure of this start.
 fn verify_invalid_file_at_start(program: &Program) {
     let mut workload = Workload::new(program);
     workload.edit("version-3", "typo = 1");

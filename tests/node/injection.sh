@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # Adds kubesup to the charts in tests/node/charts by changing only their values, and edits their configuration under load.
+# kubesup takes the place of a reload sidecar, so the charts have no checksum.
 # Covers what tests/node/compare does not: the label without a canary, file modes, certificates and exits.
 # Each scenario has its own namespace, which enforces the restricted Pod Security Standard. Called by tests/node/run.sh.
 #
@@ -28,11 +29,9 @@ assert_rules_are_unchanged() {
   pass "rules that contain {{ }} arrive unchanged"
 }
 
-# Adds the label to a running release, without any permissions, and finally removes the label. Without the canary,
-# kubesup replaces a reload sidecar, so the chart has no checksum.
+# Adds the label to a running release, without any permissions, and finally removes the label.
 test_label() {
   local original files pod manifests
-  values=(--set checksum=false)
   upgrade first
   start_load
   original=$(k get "$workload" -o 'jsonpath={.spec}')
@@ -89,7 +88,7 @@ test_label() {
   pass "an edit that fails the health check is rolled back"
   renew_certificate good "while an edit has failed"
 
-  values=(--set checksum=false)
+  values=()
   upgrade first
   await_pods
   await_serving first

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the README's first step on a real node, and draws the terminal session. Called by `make recording`.
+# Runs the README's chart with a checksum on a real node, and draws the terminal session. Called by `make recording`.
 #
 #   tests/node/record.sh OUT.svg
 set -euo pipefail

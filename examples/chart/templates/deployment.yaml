@@ -13,7 +13,9 @@ spec:
         app: {{ .Release.Name }}
         {{- with .Values.podLabels }}{{ toYaml . | nindent 8 }}{{ end }}
       annotations:
+        {{- if not .Values.reloadInPlace }}
         checksum/config: {{ include (print .Template.BasePath "/config-map.yaml") . | sha256sum }}
+        {{- end }}
         {{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
     spec:
       serviceAccountName: {{ .Release.Name }}

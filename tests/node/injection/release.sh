@@ -35,8 +35,7 @@ use_label() {
 use_canary() {
   use_label
   annotate rollout=canary
-  annotate remove-annotations=checksum/config
-  # The checksum stays unless the reload confirms.
+  # A rollout completes only if the program confirms the reload.
   [ "$program" != prometheus ] || annotate reconfigure=http://:8080/-/reload
 }
 helm() { "$HELM" --namespace="$namespace" "$@" 2>"$dir/warnings" || fail "helm $1 failed: $(cat "$dir/warnings")"; }

@@ -17,9 +17,9 @@ block() { # PAGE LANGUAGE NUMBER
 }
 # Prints one of a page's sh blocks with one command on each line, and without comments.
 commands_of() { block "$1" sh "$2" | sed -E ':join; /\\$/ { N; s/ *\\\n */ /; b join }; s/  +#.*//'; } # PAGE NUMBER
-# The commands of step 1 install the chart, release a typo, delete a Pod and wait for its replacement.
+# The commands for a checksum install the chart, release a typo, delete a Pod and wait for its replacement.
 mapfile -t commands < <(commands_of README.md 5)
-# The commands of step 2 release the new values, release a typo and show the error.
+# The commands for a reload release the new values, release a typo and show the error.
 mapfile -t reload_commands < <(commands_of README.md 6)
 [ ${#commands[@]} = 4 ] && [ ${#reload_commands[@]} = 3 ] ||
   { echo "invalid example in README.md: expected four commands in the fifth sh block, and three in the sixth" >&2; exit 1; }

@@ -24,8 +24,6 @@ grep -q '^ *rollout' output && ! grep -q 'canary is off' output || fail "the sta
 block $page yaml 2 | sed 1d >>values.yaml
 run_block 3
 expect 0 "kubectl exec deployment/web -- cat /proc/1/comm" '^kubesup$'
-! kubectl get deployment web -o 'jsonpath={.spec.template.metadata.annotations}' | grep -q '"checksum/config":' ||
-  fail "the guide does not remove the checksum"
 pass "the guide adds the label and then the reload"
 
 # Only `kubesup rbac` updates the Role for the policy.

@@ -1,4 +1,3 @@
-checksum: true
 podLabels: {}
 podAnnotations: {}
 # The program reports this name to its clients.
