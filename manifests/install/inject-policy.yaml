@@ -4,7 +4,7 @@
 #
 # To use another kubesup image, edit the `image` variable. To select other namespaces, edit `namespaceSelector`.
 #
-# The three policies are in one List, so that they can share their variables through a YAML anchor. The API server
+# The two policies are in one List, so that they can share their variables through a YAML anchor. The API server
 # evaluates a variable only if a policy uses it. src/manifests implements the same mutation for `kubesup inject`.
 apiVersion: v1
 kind: List
@@ -66,16 +66,12 @@ items:
       # The annotations that the policies read. A missing annotation is an empty string.
       - name: entrypoint
         expression: "variables.annotations[?'kubesup.dev/entrypoint'].orValue('').trim()"
-      - name: removals
-        expression: >-
-          variables.annotations[?'kubesup.dev/remove-annotations'].orValue('').split(',').map(name, name.trim())
-          .filter(name, name != '')
       - name: checksums
         expression: "variables.annotations.filter(key, key.matches('(?i)checksum')).map(key, string(key))"
       # The environment takes precedence over an annotation.
       - name: settings
         expression: >-
-          ['reconfigure', 'reconfigure-confirm', 'hooks', 'package', 'watch', 'rollout', 'health-check', 'listen-http']
+          ['reconfigure', 'hooks', 'package', 'watch', 'rollout', 'listen-http']
           .transformMapEntry(i, key, {key:
           optional.of(variables.envNames.lastIndexOf('KUBESUP_' + key.upperAscii().replace('-', '_')))
           .optMap(n, n >= 0 ? string(variables.container.env[n].?value.orValue('')) :
@@ -108,11 +104,6 @@ items:
           r'|exec:\s*' + variables.commandPattern +
           r'|https?://(localhost|[\d.]+|\[[0-9a-fA-F:]+\])?(:' + variables.portPattern + r')?(/\S*)?)$') &&
           variables.reconfigure.findAll(r'^https?://([\d.]+|\[[^\]]+)').all(start, isIP(start.find(r'[^/\[]+$')))
-      # A hook, a request and a command confirm a reload by their result. kubesup cannot read a terminal's output.
-      - name: confirms
-        expression: >-
-          !variables.reconfigure.matches('^(none|signal:)') || variables.settings['reconfigure-confirm'] == 'workers' ||
-          variables.settings['reconfigure-confirm'].matches('(?s)^output:.') && !variables.container.?tty.orValue(false)
 
       # The mounts. Lookups in a map or a string replace nested loops, which would exceed the CEL cost limit.
       - name: volumes
@@ -162,32 +153,6 @@ items:
         expression: "variables.paths.transformList(i, path, variables.treatments[i] == 'subPath', path)"
       - name: hasFiles
         expression: "variables.managed.size() + variables.watched.size() + variables.listedPaths.size() > 0"
-
-      # The uses of ConfigMaps and Secrets in all containers. No chart's checksum covers the cluster's CA.
-      - name: configMapVolumes
-        expression: >-
-          variables.volumes.transformMap(name, v, has(v.configMap) ||
-          dyn(v.?projected.?sources.orValue([])) != null &&
-          v.?projected.?sources.orValue([]).exists(s, has(s.configMap) && s.configMap.name != 'kube-root-ca.crt'))
-      # The uses of a ConfigMap for which an edit needs a new Pod.
-      - name: staleUses
-        expression: >-
-          variables.mounts.transformList(i, m, variables.configMapVolumes[?m.name].orValue(false) &&
-          variables.treatments[i] != 'managed' &&
-          (variables.treatments[i] == 'subPath' || !(variables.paths[i] in variables.listedPaths)),
-          'the mount ' + strings.quote(m.mountPath)) +
-          variables.containers.filter(c, c.name != variables.name &&
-          c.?volumeMounts.orValue([]).exists(m, variables.configMapVolumes[?m.name].orValue(false)))
-          .map(c, 'a mount of container ' + string(c.name)) +
-          variables.containers.filter(c, c.?envFrom.orValue([]).exists(e, has(e.configMapRef)) ||
-          c.?env.orValue([]).exists(e, e.?valueFrom.?configMapKeyRef.hasValue()))
-          .map(c, 'a variable of container ' + string(c.name))
-      - name: usesSecret
-        expression: >-
-          variables.volumes.exists(name, v, has(v.secret) ||
-          dyn(v.?projected.?sources.orValue([])) != null && v.?projected.?sources.orValue([]).exists(s, has(s.secret))) ||
-          variables.containers.exists(c, c.?envFrom.orValue([]).exists(e, has(e.secretRef)) ||
-          c.?env.orValue([]).exists(e, e.?valueFrom.?secretKeyRef.hasValue()))
 
       # Without KILL, kubesup cannot forward a signal to a program that has switched users. SETUID already lets a process
       # become any user and signal that user's processes, so the container gains no privilege.
@@ -289,28 +254,10 @@ items:
       # The reason why the canary is off, or an empty string.
       - name: canaryObstacle
         expression: >-
-          !variables.canary ? 'set the annotation kubesup.dev/rollout to canary' :
           variables.workload == '' ? 'the Pod needs a Deployment, StatefulSet or DaemonSet as its owner' :
           !variables.pod.spec.?automountServiceAccountToken.orValue(true) &&
           !('/var/run/secrets/kubernetes.io/serviceaccount' in variables.paths) ?
             'the Pod has no service account token; set automountServiceAccountToken to true' : ''
-      # The reason why kubesup cannot replace a checksum, or an empty string.
-      - name: removalObstacle
-        expression: >-
-          variables.canaryObstacle != '' ? 'the canary is off: ' + variables.canaryObstacle :
-          !variables.reloads ?
-            'kubesup does not reload the program; set kubesup.dev/reconfigure to signal:NAME, a URL, exec:COMMAND or none' :
-          !variables.confirms ?
-            'the program does not confirm a reload; set kubesup.dev/reconfigure-confirm to workers, or without tty to output:TEXT' :
-          variables.staleUses.size() > 0 ?
-            'kubesup cannot deliver a ConfigMap edit to ' + variables.staleUses[0] +
-            '; use ConfigMaps only as directory mounts of container ' + variables.name +
-            ', and not in a projected volume or a postStart hook' :
-          variables.managed.size() == 0 ?
-            'kubesup manages no ConfigMap; mount the configuration as a ConfigMap directory' : ''
-      # Only the template of a workload loses annotations.
-      - name: requestsRemoval
-        expression: "variables.supervised && request.kind.kind != 'Pod' && variables.removals.size() > 0"
 
       # The additions. `$$` prevents expansion by the kubelet. CEL requires dyn() in a map with several value types.
       - name: containerPath
@@ -368,43 +315,7 @@ items:
       # A label and an annotation can replace a container's command, so skip the namespaces with privileged Pods.
       namespaceSelector: {matchExpressions: [{key: kubernetes.io/metadata.name, operator: NotIn, values: [kube-system, kube-public, kube-node-lease]}]}
 
-# Removes the annotations in kubesup.dev/remove-annotations from a Pod template, if kubesup can replace a checksum.
-# Do not match ReplicaSets. If a ReplicaSet differs from its Deployment, the controller keeps creating new ones.
-- apiVersion: admissionregistration.k8s.io/v1
-  kind: MutatingAdmissionPolicy
-  metadata:
-    name: kubesup-remove-annotations
-  spec:
-    failurePolicy: Ignore
-    reinvocationPolicy: IfNeeded
-    matchConstraints:
-      resourceRules:
-        - {apiGroups: [apps], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [deployments, statefulsets, daemonsets]}
-    matchConditions:
-      - name: requested
-        expression: >-
-          object.spec.template.?metadata.?labels[?'kubesup.dev/inject'].orValue('false') != 'false' &&
-          object.spec.template.?metadata.?annotations[?'kubesup.dev/remove-annotations'].hasValue()
-    variables: *variables
-    mutations:
-      # Keep the annotations on which the injection depends.
-      - patchType: JSONPatch
-        jsonPatch:
-          expression: >-
-            !variables.requestsRemoval || variables.removalObstacle != '' ? [] :
-            variables.annotations.filter(key, key in variables.removals && !key.contains('kubesup.dev/') &&
-            key != 'kubectl.kubernetes.io/default-container')
-            .map(key, JSONPatch{op: 'remove', path: '/spec/template/metadata/annotations/' + jsonpatch.escapeKey(key)})
-
-- apiVersion: admissionregistration.k8s.io/v1
-  kind: MutatingAdmissionPolicyBinding
-  metadata:
-    name: kubesup-remove-annotations
-  spec:
-    policyName: kubesup-remove-annotations
-    matchResources: *namespaces
-
-# Warns if the policies above will not do what the label and the annotations request. A mutating policy cannot warn. This
+# Warns if the policy above will not do what the label and the annotations request. A mutating policy cannot warn. This
 # policy also matches workloads, because users do not see the warnings for Pods that a controller creates.
 - apiVersion: admissionregistration.k8s.io/v1
   kind: ValidatingAdmissionPolicy
@@ -456,7 +367,7 @@ items:
         message: "kubesup ignores the annotation kubesup.dev/watch: each path must be absolute and must not overlap /kubesup"
       - expression: "!variables.supervised || variables.settings.rollout in ['', 'canary', 'parallel']"
         message: "the canary is off: the annotation kubesup.dev/rollout is invalid; set it to canary or parallel"
-      - expression: "!variables.supervisedCanary || variables.requestsRemoval || variables.canaryObstacle == ''"
+      - expression: "!variables.supervisedCanary || variables.canaryObstacle == ''"
         messageExpression: "'the canary is off: ' + variables.canaryObstacle"
       - expression: "!variables.supervised || variables.reloads || variables.canary && variables.reconfigure == ''"
         messageExpression: >-
@@ -466,15 +377,13 @@ items:
             'kubesup does not restart a labeled program; remove kubesup.dev/reconfigure, and keep the checksum annotation' :
           'kubesup does not reload the program: the annotation kubesup.dev/reconfigure is invalid; ' +
           'set it to signal:HUP, http://:PORT/PATH, exec:COMMAND or none'
-      - expression: "!variables.requestsRemoval || variables.removalObstacle == ''"
-        messageExpression: "'the annotations in kubesup.dev/remove-annotations stay, because ' + variables.removalObstacle"
-      - expression: "!variables.requestsRemoval || variables.removalObstacle != '' || !variables.usesSecret"
+      - expression: "!variables.supervisedCanary || has(variables.container.readinessProbe)"
         message: >-
-          the Pod uses a Secret, and kubesup cannot roll a Secret back; if a checksum in kubesup.dev/remove-annotations
-          also covers a Secret, take that checksum off the list
+          the container has no readiness probe, so it receives requests while kubesup waits for the API server, and a
+          broken program counts as ready; add a readiness probe
 
       # The remaining warnings concern a reload in place.
-      - expression: "!variables.supervisedReload || variables.hasFiles || variables.requestsRemoval"
+      - expression: "!variables.supervisedReload || variables.hasFiles"
         messageExpression: >-
           'kubesup has no files to manage or watch in container ' + variables.name +
           '; mount a ConfigMap or Secret as a directory, or set the annotation kubesup.dev/watch'
@@ -484,17 +393,11 @@ items:
           (variables.subPaths.size() == 1 ? '' : ' and %d more'.format([variables.subPaths.size() - 1])) +
           '; mount the volume as a directory, or restart the Pods after an edit'
       - expression: >-
-          !variables.supervisedReload || variables.canary || variables.requestsRemoval || request.kind.kind == 'Pod' ||
+          !variables.supervisedReload || variables.canary || request.kind.kind == 'Pod' ||
           variables.checksums.size() == 0
         messageExpression: >-
           'the old Pods load an edit even if it stalls the rolling update that ' + variables.checksums.min() +
           ' starts; set the annotation kubesup.dev/rollout to canary'
-      - expression: >-
-          !variables.supervisedReload || !variables.canary || has(variables.container.readinessProbe) ||
-          variables.hasHooks || variables.settings['health-check'] != ''
-        message: >-
-          the canary has no health check, so it accepts an edit that breaks the running program; add a readiness probe or
-          the annotation kubesup.dev/health-check
 
 - apiVersion: admissionregistration.k8s.io/v1
   kind: ValidatingAdmissionPolicyBinding

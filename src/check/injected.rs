@@ -3,7 +3,7 @@
 //! Without a reload, the chart's checksum delivers every edit, so most rules apply only with a reload.
 
 use k8s_openapi::api::core::v1::{Container, PodSpec};
-use kubesup_manifests::inject::{self, REMOVE_ANNOTATIONS, Reload};
+use kubesup_manifests::inject::{self, Reload};
 use kubesup_settings::Key;
 
 use crate::finding::Finding;
@@ -18,12 +18,9 @@ pub(crate) fn findings(target: &Target<'_>) -> Vec<Finding> {
     };
     let metadata = &subject.pod.metadata;
     let requests_canary = inject::setting(metadata, container, Key::Rollout.name()) == "canary";
-    let requests_removal = subject.has_workload
-        && inject::label(metadata).is_some()
-        && !inject::annotation(metadata, REMOVE_ANNOTATIONS).is_empty();
     let mut findings = Vec::new();
-    if requests_removal {
-        findings.extend(removal(subject, spec, container));
+    if requests_canary && container.readiness_probe.is_none() {
+        findings.push(no_readiness_probe(subject));
     }
     match Reload::of(metadata, container) {
         Reload::Unset if requests_canary => {}
@@ -43,37 +40,24 @@ pub(crate) fn findings(target: &Target<'_>) -> Vec<Finding> {
             .with_setting(Key::Reconfigure)
             .with_suggestion(&["remove kubesup.dev/reconfigure, and keep the checksum annotation"]),
         ),
-        Reload::Unconfirmed | Reload::Confirmed => {
+        Reload::InPlace => {
             match subject.checksum() {
                 None => findings.extend(sub_paths(subject, spec, container)),
-                Some(_) if requests_canary || requests_removal => {}
+                Some(_) if requests_canary => {}
                 Some(name) => findings.push(unprotected_reload(name)),
             }
-            if !requests_removal {
-                findings.extend(no_files(target));
-            }
+            findings.extend(no_files(target));
         }
     }
     findings
 }
 
-/// Reports why the policy keeps the listed annotations, or that they may cover a Secret.
-fn removal(subject: &Subject, spec: &PodSpec, container: &Container) -> Option<Finding> {
-    let finding = match inject::check_replaceable(&subject.pod.metadata, spec, container) {
-        Err(reason) => Finding::new(
-            Rule::Checksum,
-            format!("the annotations in {REMOVE_ANNOTATIONS} stay, because {reason}"),
-        ),
-        Ok(()) if inject::uses_secret(spec) => Finding::new(
-            Rule::NotChecked,
-            "the Pod uses a Secret, and kubesup cannot roll a Secret back",
-        )
-        .with_suggestion(&[format!(
-            "if a checksum in {REMOVE_ANNOTATIONS} also covers a Secret, take that checksum off the list"
-        )]),
-        Ok(()) => return None,
-    };
-    Some(finding.with_key(REMOVE_ANNOTATIONS))
+fn no_readiness_probe(subject: &Subject) -> Finding {
+    let text = "the container has no readiness probe, so it receives requests while kubesup waits for the API server, \
+                and a broken program counts as ready";
+    Finding::new(Rule::NoReadinessProbe, text)
+        .with_key(subject.container_field("readinessProbe"))
+        .with_suggestion(&["add a readiness probe"])
 }
 
 fn unprotected_reload(checksum: &str) -> Finding {

@@ -1,6 +1,5 @@
 //! Checks that a group rolls out its edits, and that a canary rollout can detect a bad edit.
 
-use kubesup_manifests::inject::Reload;
 use kubesup_settings::{Hook, Key, ObjectKind, Origin, Reconfigure, Rollout};
 
 use crate::finding::Finding;
@@ -16,10 +15,11 @@ pub(crate) fn findings(target: &Target<'_>) -> Vec<Finding> {
             .collect();
     }
     let mut findings = Vec::new();
-    if applies_edits_in_place(target) {
+    // In a labeled Pod, `injected::findings` requires a readiness probe instead.
+    if target.settings.injection.is_none() {
         findings.extend(no_health_check(target));
-        findings.extend(unconfirmed_reload(target));
     }
+    findings.extend(unconfirmed_reload(target));
     findings.extend(missing_objects(target));
     findings
 }
@@ -93,15 +93,6 @@ fn missing_objects(target: &Target<'_>) -> Option<Finding> {
         ])
     };
     Some(finding.with_setting(Key::Rollout))
-}
-
-/// Returns `false` for a labeled container without a reload, in which only the kubelet tests an edit.
-fn applies_edits_in_place(target: &Target<'_>) -> bool {
-    let (Some(_), Some(container)) = (&target.settings.injection, target.subject.manifest()) else {
-        return true;
-    };
-    let reload = Reload::of(&target.subject.pod.metadata, container);
-    matches!(reload, Reload::Unconfirmed | Reload::Confirmed)
 }
 
 /// Warns if a member could count as healthy although the program does not work with the new revision.

@@ -53,7 +53,7 @@ macro_rules! rules {
 rules! {
     Usage "usage" Error "kubesup check has an invalid flag or settings file, or has neither -f nor -k";
     NoPod "no-pod" Error "The manifests have no Pod that uses kubesup, or the Pod or its container cannot be determined";
-    NotChecked "not-checked" Note "A file was skipped, an object or the package is not available to the check, or a removed checksum may cover a Secret";
+    NotChecked "not-checked" Note "A file was skipped, or an object or the package is not available to the check";
     // `kubesup run` reports the same problems.
     Manifest "manifest" Error "A manifest cannot be read or decoded";
     UnknownField "unknown-field" Warning "An object has a field that kubesup does not recognize, such as a typo or a field from a newer Kubernetes version";
@@ -75,7 +75,8 @@ rules! {
     FilesNotReloaded "files-not-reloaded" Warning "No hook or setting notifies the program when a file, such as a certificate, changes";
     FileModes "file-modes" Warning "A file-modes path matches no file, so the mode is not applied";
     Cache "cache" Warning "The directory in the cache setting is not on a volume, so a container restart deletes the cache";
-    Checksum "checksum" Warning "kubesup cannot replace a checksum in remove-annotations, or labeled Pods with a checksum reload without a canary";
+    Checksum "checksum" Warning "Labeled Pods with a checksum reload without a canary";
+    NoReadinessProbe "no-readiness-probe" Warning "A labeled container has a canary but no readiness probe, so it receives requests before its program starts";
     ServiceUnset "service-unset" Warning "A workload has several replicas but no service setting, so all replicas restart together to apply a change";
     RolloutUnset "rollout-unset" Warning "A workload has several replicas but does not set rollout, so a bad edit reaches all replicas together";
     RolloutNoHealthCheck "rollout-no-health-check" Warning "A canary rollout has no health check, so it detects a bad edit only if the program exits or rejects the edit";

@@ -188,7 +188,8 @@ fn not_injected(pod: &Pod, workload: Option<&SourceObject>) -> Option<NotInjecte
             let labels = workload.and_then(|object| object.value.pointer("/metadata/labels"));
             let label = labels.and_then(|labels| labels.get(inject::LABEL)?.as_str());
             label.is_some_and(|value| value != "false")
-                || !inject::annotation(&pod.metadata, inject::ENTRYPOINT).is_empty()
+                || !inject::annotation(&pod.metadata, kubesup_settings::injection::ENTRYPOINT)
+                    .is_empty()
         }
         _ => true,
     };

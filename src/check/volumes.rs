@@ -1,13 +1,15 @@
 //! Finds volume mounts that silently disable a feature: the reload of a file, the cache or the API server's token.
 
 use k8s_openapi::api::core::v1::{ServiceAccount, Volume};
-use kubesup_manifests::inject::TOKEN_PATH;
 use kubesup_settings::{Key, ObjectKind};
 
 use crate::finding::Finding;
 use crate::rule::Rule;
 use crate::subject::Subject;
 use crate::target::Target;
+
+/// The standard mount path of the service account token.
+const TOKEN_PATH: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 
 pub(crate) fn findings(target: &Target<'_>) -> Vec<Finding> {
     let mut findings = also_mounted(target);

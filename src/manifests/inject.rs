@@ -4,29 +4,20 @@
 //! [`filter`] also adds what a kubelet needs, for `kubesup inject`.
 
 mod annotations;
-mod checksum;
 pub mod filter;
 mod mounts;
 mod template;
 
-pub use annotations::{Reload, annotation, has_confirmation, setting};
-pub use checksum::{ConfigMapUse, Irreplaceable, TOKEN_PATH, check_replaceable, uses_secret};
-use k8s_openapi::api::core::v1::{Container, EnvVar, Pod, PodSpec, PodTemplateSpec};
+pub use annotations::{Reload, annotation, setting};
+use k8s_openapi::api::core::v1::{Container, EnvVar, Pod, PodSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use kubesup_settings::injection::{FLAG, Injection, VARIABLE};
-use kubesup_settings::keys::ANNOTATION_PREFIX;
+use kubesup_settings::injection::{ENTRYPOINT, FLAG, Injection, VARIABLE};
 use kubesup_settings::names::DEFAULT_CONTAINER;
 use kubesup_state::DEFAULT_GRACE_SECONDS;
 pub use mounts::{is_sub_path, volume_of};
 
 /// The Pod label that requests the injection. Its value is a container's name, `true` or `false`.
 pub const LABEL: &str = "kubesup.dev/inject";
-
-/// The annotation with the command of a container that has none.
-pub const ENTRYPOINT: &str = "kubesup.dev/entrypoint";
-
-/// The annotation that lists the annotations to remove from a Pod template.
-pub const REMOVE_ANNOTATIONS: &str = "kubesup.dev/remove-annotations";
 
 /// The reason why a Pod does not run an injected kubesup.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -129,40 +120,6 @@ pub fn injected_container(pod: &Pod) -> Option<&Container> {
 pub fn label(metadata: &ObjectMeta) -> Option<&str> {
     let value = metadata.labels.as_ref()?.get(LABEL)?;
     (value != "false").then_some(value)
-}
-
-/// Removes the annotations that a Pod template lists in [`REMOVE_ANNOTATIONS`], if kubesup can replace a checksum.
-pub fn remove_annotations(template: &mut PodTemplateSpec) {
-    let Some(metadata) = &mut template.metadata else {
-        return;
-    };
-    let names = annotation(metadata, REMOVE_ANNOTATIONS).to_owned();
-    let pod = Pod {
-        metadata: metadata.clone(),
-        spec: template.spec.clone(),
-        status: None,
-    };
-    if injected_container(&pod).is_some() || !can_replace_checksum(pod) {
-        return;
-    }
-    for name in annotations::items(&names) {
-        if let Some(annotations) = &mut metadata.annotations
-            && !name.contains(ANNOTATION_PREFIX)
-            && name != DEFAULT_CONTAINER
-        {
-            annotations.remove(name);
-        }
-    }
-}
-
-fn can_replace_checksum(mut pod: Pod) -> bool {
-    if inject(&mut pod).is_err() {
-        return false;
-    }
-    let (Some(spec), Some(container)) = (&pod.spec, injected_container(&pod)) else {
-        return false;
-    };
-    check_replaceable(&pod.metadata, spec, container).is_ok()
 }
 
 fn select<'a>(

@@ -271,10 +271,7 @@ fn name_container(pod: &mut Pod, filter: &PodFilter) {
 /// Builds a workload's first Pod. A StatefulSet's Pod has an ordinal and uses the Service as its subdomain.
 fn from_workload(workload: &Workload) -> Pod {
     let name = workload.metadata.name.clone().unwrap_or_default();
-    let mut template = workload.template.clone();
-    if ["Deployment", "StatefulSet", "DaemonSet"].contains(&workload.kind.as_str()) {
-        inject::remove_annotations(&mut template);
-    }
+    let template = workload.template.clone();
     let mut metadata = template.metadata.unwrap_or_default();
     metadata.name = Some(if workload.kind == "StatefulSet" {
         format!("{name}-{}", workload.first_ordinal)

@@ -21,8 +21,8 @@ pub const POD_IP_VARIABLE: &str = "KUBESUP_POD_IP";
 /// The flag of `kubesup run` that the injection adds.
 pub const FLAG: &str = "--injected";
 
-/// The `kubesup.dev/` annotations that only the admission policies read.
-pub const POLICY_ANNOTATIONS: [&str; 2] = ["entrypoint", "remove-annotations"];
+/// The annotation with the command of a container that has none. Only the injection reads it.
+pub const ENTRYPOINT: &str = "kubesup.dev/entrypoint";
 
 /// The container as it was before the injection.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -10,7 +10,7 @@ use k8s_openapi::api::core::v1::{
 };
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use kubesup_rollout::{WorkloadKind, WorkloadRef};
-use kubesup_settings::injection::POLICY_ANNOTATIONS;
+use kubesup_settings::injection::ENTRYPOINT;
 use kubesup_settings::keys::{self, ANNOTATION_PREFIX, Key, KeyScope};
 use kubesup_settings::names::ROLE_LABEL;
 use kubesup_settings::quantity;
@@ -456,7 +456,7 @@ fn with_annotations(mut layer: Layer, own: &LocalPod) -> (Layer, Vec<IgnoredAnno
                 continue;
             };
             match Key::from_name(name) {
-                None if is_injected && POLICY_ANNOTATIONS.contains(&name) => {}
+                None if is_injected && annotation == ENTRYPOINT => {}
                 Some(key) if is_injected || key.scope() != KeyScope::Local => {
                     layer = layer.with_field(key, value.clone(), PodField::Annotation(annotation.clone()));
                 }

@@ -3,7 +3,6 @@
 
 mod filter;
 mod mutation;
-mod removal;
 mod warnings;
 
 use std::process::Command;
@@ -40,13 +39,9 @@ impl Admission<'_> {
             "{object}"
         );
         if object["kind"] == "Deployment" {
-            let template = object["spec"]["template"].clone();
-            let mut predicted = serde_json::from_value(template).expect("a template");
-            kubesup_manifests::inject::remove_annotations(&mut predicted);
-            assert_eq!(
-                json!(predicted)["metadata"],
-                admitted["spec"]["template"]["metadata"]
-            );
+            // The policies never change a template, so a chart keeps its checksum.
+            let annotations = "/spec/template/metadata/annotations";
+            assert_eq!(admitted.pointer(annotations), object.pointer(annotations));
         }
         (admitted, warnings)
     }
@@ -170,11 +165,9 @@ const WORKLOADS: [&str; 3] = ["Deployment", "StatefulSet", "DaemonSet"];
 const LABEL: &str = "/metadata/labels kubesup.dev/inject";
 const ENTRYPOINT: &str = "/metadata/annotations kubesup.dev/entrypoint";
 const RECONFIGURE: &str = "/metadata/annotations kubesup.dev/reconfigure";
-const CONFIRM: &str = "/metadata/annotations kubesup.dev/reconfigure-confirm";
 const WATCH: &str = "/metadata/annotations kubesup.dev/watch";
 const ROLLOUT: &str = "/metadata/annotations kubesup.dev/rollout";
 const LISTEN: &str = "/metadata/annotations kubesup.dev/listen-http";
-const REMOVE: &str = "/metadata/annotations kubesup.dev/remove-annotations";
 const CHECKSUM: &str = "/metadata/annotations checksum/config";
 const OWNERS: &str = "/metadata ownerReferences";
 const MOUNTS: &str = "/spec/containers/0 volumeMounts";
@@ -244,6 +237,5 @@ fn policy_injects_and_warns() {
     );
     mutation::assert_all(&admission);
     warnings::assert_all(&admission);
-    removal::assert_all(&admission);
     filter::assert_all(&admission);
 }

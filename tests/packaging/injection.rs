@@ -67,7 +67,7 @@ fn chart_adds_namespace_labels_to_injection_bindings() {
                 .cloned(),
         );
     }
-    assert_eq!(selectors.len(), 3, "{rendered}");
+    assert_eq!(selectors.len(), 2, "{rendered}");
     for selector in selectors {
         assert_eq!(selector["matchLabels"], json!({"team": "shop"}));
         assert_eq!(selector["matchExpressions"][0]["values"][0], "kube-system");

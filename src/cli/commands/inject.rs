@@ -8,13 +8,15 @@ use std::path::PathBuf;
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 use kubesup_check::{Rule, Severity};
+use kubesup_manifests::inject::LABEL;
 use kubesup_manifests::inject::filter::{Filtered, filter};
-use kubesup_manifests::inject::{LABEL, REMOVE_ANNOTATIONS};
 use kubesup_manifests::{Files, Piped, yaml};
 use kubesup_render::package::problems::Problems;
+use kubesup_settings::Rollout;
 use serde_json::Value;
 
-use super::inspect::{load_manifests, print};
+use super::inspect::{Inspected, load_manifests, print};
+use super::rbac::injected::is_in_chart;
 use super::rbac::{self, warn};
 use super::{DEFAULT_IMAGE, check};
 use crate::{ProcessEnv, StartError, inputs};
@@ -116,32 +118,56 @@ fn additions(filtered: &Filtered, arguments: &Arguments) -> Result<Vec<String>, 
     };
     let input = rbac::Input::of(load_manifests(&run, &process_env)?, run.namespace.is_some())?;
     // The policy only warns about an invalid setting, but Helm hides the warnings of a post-renderer.
-    let problems: Vec<_> = input
-        .users
-        .iter()
-        .flat_map(super::inspect::Inspected::problems)
-        .collect();
+    let problems: Vec<_> = input.users.iter().flat_map(Inspected::problems).collect();
     if !problems.is_empty() {
         let fix = "cannot inject kubesup, because the Pods would ignore these settings; fix or remove them";
         return Err(StartError::Problems(
             [problems, vec![fix.to_owned()]].concat(),
         ));
     }
-    let mut documents = rbac::documents(&input, arguments.force, None)?;
-    documents.retain(|document| !is_in(document, &filtered.others, arguments.namespace.as_deref()));
     for user in &input.users {
         for finding in check::manifests::check_container(user, &input.objects) {
-            // The check does not see the objects that are added, or those that the cluster already has. `rbac` has
-            // already warned about the token.
-            let is_relevant = finding.severity != Severity::Note
-                && !matches!(finding.rule, Rule::Dependency | Rule::NoToken);
-            if is_relevant || finding.key.as_deref() == Some(REMOVE_ANNOTATIONS) {
-                let parts = [vec![finding.summary()], finding.suggestion].concat();
-                warn(&parts.join("; "));
+            match finding.rule {
+                Rule::NoToken => {
+                    return Err(StartError::Problems(vec![format!(
+                        "cannot inject kubesup into {}: {}; set automountServiceAccountToken to true",
+                        user.subject.object, finding.message
+                    )]));
+                }
+                // The check does not see the objects that are added, or those that the cluster already has.
+                Rule::Dependency => {}
+                _ if finding.severity == Severity::Note => {}
+                _ => warn(
+                    &[vec![finding.summary()], finding.suggestion]
+                        .concat()
+                        .join("; "),
+                ),
             }
         }
+        warn_about_external_config_maps(user, &input);
     }
+    let mut documents = rbac::documents(&input, arguments.force, None)?;
+    documents.retain(|document| !is_in(document, &filtered.others, arguments.namespace.as_deref()));
     Ok(documents)
+}
+
+/// Warns about each ConfigMap that the canary manages although the release does not define it.
+fn warn_about_external_config_maps(user: &Inspected, input: &rbac::Input) {
+    let Some(settings) = &user.resolved.settings else {
+        return;
+    };
+    for mount in settings.mounts() {
+        let name = &mount.config_map.name;
+        if settings.rollout == Rollout::Canary
+            && !is_in_chart(&input.objects.config_maps, name, user)
+        {
+            warn(&format!(
+                "{}: ConfigMap {name} is not in the input, and a failed release would also block its edits; if \
+                 another tool edits it, add {} to the annotation kubesup.dev/watch",
+                user.subject.object, mount.mount_path
+            ));
+        }
+    }
 }
 
 /// Returns whether one of the objects has the kind, the name and the namespace of the document.

@@ -1,7 +1,7 @@
 //! Implements `kubesup rbac`: prints the Roles and bindings that the Pods need.
 
 pub mod arguments;
-mod injected;
+pub(super) mod injected;
 mod replicas;
 
 use std::collections::BTreeMap;

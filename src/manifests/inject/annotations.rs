@@ -12,10 +12,8 @@ pub enum Reload {
     Unset,
     /// The method is `restart`, which has no effect in a labeled container.
     Restart,
-    /// kubesup cannot determine whether the program has loaded the edit.
-    Unconfirmed,
-    /// A request, a command, a hook or `reconfigure-confirm` reports the result.
-    Confirmed,
+    /// The program reloads in place.
+    InPlace,
 }
 
 impl Reload {
@@ -24,24 +22,13 @@ impl Reload {
         let setting = |name| setting(metadata, container, name);
         let has_hooks = !setting("hooks").is_empty() || !setting("package").is_empty();
         if setting("reconfigure").is_empty() && has_hooks {
-            return Reload::Confirmed;
+            return Reload::InPlace;
         }
         match Reconfigure::parse(setting("reconfigure")) {
             Err(_) => Reload::Unset,
             Ok(Reconfigure::Restart) => Reload::Restart,
-            Ok(Reconfigure::Http(_) | Reconfigure::Exec(_)) => Reload::Confirmed,
-            Ok(_) if has_confirmation(metadata, container) => Reload::Confirmed,
-            Ok(Reconfigure::Signal(_) | Reconfigure::None) => Reload::Unconfirmed,
+            Ok(_) => Reload::InPlace,
         }
-    }
-}
-
-/// Returns whether `reconfigure-confirm` has a valid value. kubesup cannot read the output of a terminal.
-pub fn has_confirmation(metadata: &ObjectMeta, container: &Container) -> bool {
-    let value = setting(metadata, container, "reconfigure-confirm");
-    match value.strip_prefix("output:") {
-        Some(text) => !text.is_empty() && container.tty != Some(true),
-        None => value == "workers",
     }
 }
 

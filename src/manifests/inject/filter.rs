@@ -7,14 +7,11 @@ use kubesup_settings::keys::ANNOTATION_PREFIX;
 use serde_json::{Value, json};
 
 use super::template::{self, INIT_CONTAINER, field};
-use super::{LABEL, NotInjected, REMOVE_ANNOTATIONS, injected_container, mounts};
+use super::{LABEL, NotInjected, injected_container, mounts};
 use crate::deserialize::{self, FieldError, text};
 use crate::files::Files;
 use crate::yaml::{self, SyntaxError};
 use crate::{LoadError, ManifestError, load};
-
-/// The workloads that can have a canary.
-const GROUP_KINDS: [&str; 3] = ["Deployment", "StatefulSet", "DaemonSet"];
 
 /// The result of [`filter`].
 #[derive(Debug, Default)]
@@ -238,7 +235,7 @@ impl Filter<'_> {
         }
         let typed = deserialize::read(template, &mut Vec::new());
         let typed = typed.map_err(|error| self.invalid(object, error))?;
-        match self.workload(object, pointer, typed, &name) {
+        match self.workload(object, pointer, &typed, &name) {
             Err(NotInjected::RestartPolicy) => self.result.warnings.push(Warning::Task(name)),
             Err(reason) => return Err(FilterError::NotInjected(name, reason)),
             Ok(()) => {}
@@ -251,10 +248,10 @@ impl Filter<'_> {
         &mut self,
         object: &mut Value,
         pointer: &str,
-        mut typed: PodTemplateSpec,
+        typed: &PodTemplateSpec,
         name: &str,
     ) -> Result<(), NotInjected> {
-        let mut pod = pod_of(object, &typed);
+        let mut pod = pod_of(object, typed);
         let was_injected = injected_container(&pod).is_some();
         let injection = super::inject(&mut pod)?;
         let (Some(spec), Some(container), false) =
@@ -277,24 +274,9 @@ impl Filter<'_> {
             *field(field(field(template, "metadata"), "annotations"), &key) = json!("false");
         }
         self.result.workloads.push(object.clone());
-        if GROUP_KINDS.contains(&text(object, "kind").unwrap_or_default()) {
-            super::remove_annotations(&mut typed);
+        if let Some(template) = object.pointer_mut(pointer) {
+            template::add_kubesup(template, spec, container, &injection, self.image);
         }
-        let Some(template) = object.pointer_mut(pointer) else {
-            return Ok(());
-        };
-        let before = pod.metadata.annotations.clone().unwrap_or_default();
-        let after = typed
-            .metadata
-            .and_then(|it| it.annotations)
-            .unwrap_or_default();
-        if let Some(Value::Object(annotations)) = template.pointer_mut("/metadata/annotations") {
-            // The request is removed too, because it cannot be evaluated again after the mounts have changed.
-            annotations.retain(|key, _| {
-                key != REMOVE_ANNOTATIONS && before.contains_key(key) == after.contains_key(key)
-            });
-        }
-        template::add_kubesup(template, spec, container, &injection, self.image);
         Ok(())
     }
 }

@@ -27,13 +27,6 @@ fn without_reload(chart: &str) -> String {
     edit(chart, "kubesup.dev/reconfigure", "unrelated")
 }
 
-fn with_removal(chart: &str) -> String {
-    annotate(
-        chart,
-        "kubesup.dev/remove-annotations: other, checksum/config",
-    )
-}
-
 fn with_signal(chart: &str) -> String {
     edit(chart, "http://:80/reload", "signal:HUP")
 }
@@ -48,14 +41,9 @@ fn correct_chart_has_no_findings() {
     for chart in [
         edit(CHART, "Token: true", "Token: false"),
         with_sub_path(&rolling_update),
-        edit(&rolling_update, "readinessProbe", "startupProbe"),
         rolling_update,
         with_signal(&with_checksum()),
-        edit(
-            &with_removal(&with_checksum()),
-            "secret: {secretName: web}",
-            "emptyDir: {}",
-        ),
+        canary(),
         unlabeled(),
     ] {
         let outcome = run(&["check", "--strict"], &with_rbac(&chart));
@@ -75,16 +63,16 @@ fn mounted_config_map_may_be_missing() {
 }
 
 #[test]
-fn missing_canary_objects_and_secrets_are_notes() {
-    let outcome = run(&["check", "--strict"], &with_removal(&with_checksum()));
-    let notes = ["the manifests lack Service web-kubesup", "uses a Secret"];
+fn missing_canary_objects_are_notes() {
+    let outcome = run(&["check", "--strict"], &with_checksum());
+    let notes = ["the manifests lack Service web-kubesup"];
     assert_outcome(&outcome, 0, &notes);
 }
 
 #[test]
 fn unknown_owner_has_one_finding() {
     let chart = edit(
-        &with_removal(&with_checksum()),
+        &with_checksum(),
         "apps/v1\nkind: Deployment",
         "argoproj.io/v1alpha1\nkind: Rollout",
     );
@@ -145,25 +133,13 @@ fn each_mistake_has_one_finding() {
         (with_sub_path(CHART), "warning mount-not-updated"),
         (annotate(CHART, "checksum/config: a"), "warning checksum"),
         (
-            annotate(CHART, "kubesup.dev/remove-annotations: a"),
-            "warning checksum",
-        ),
-        (
             edit(CHART, "inject: app", "inject: ap"),
             "error not-injected",
-        ),
-        (
-            with_removal(&with_signal(&with_checksum())),
-            "warning checksum",
-        ),
-        (
-            with_removal(&with_sub_path(&with_checksum())),
-            "warning checksum",
         ),
         (with_signal(&canary()), "warning rollout-unconfirmed-reload"),
         (
             edit(&canary(), "readinessProbe", "startupProbe"),
-            "warning rollout-no-health-check",
+            "warning no-readiness-probe",
         ),
     ] {
         assert_eq!(problems(&chart), [expected]);

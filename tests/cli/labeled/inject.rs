@@ -10,8 +10,8 @@ use crate::support::kubesup::{Outcome, command_with_stdin};
 use crate::support::namespace::Namespace;
 use crate::support::package::TestDir;
 
-/// The values of the README's second step.
-const STEP_2: &str = r"--set-string=podLabels.kubesup\.dev/inject=nginx,podAnnotations.kubesup\.dev/entrypoint=nginx,podAnnotations.kubesup\.dev/rollout=canary,podAnnotations.kubesup\.dev/reconfigure=exec:true,podAnnotations.kubesup\.dev/remove-annotations=checksum/config";
+/// The values of a chart that reloads in place.
+const RELOADS: &str = r"--set-string=podLabels.kubesup\.dev/inject=nginx,podAnnotations.kubesup\.dev/entrypoint=nginx,podAnnotations.kubesup\.dev/rollout=canary,podAnnotations.kubesup\.dev/reconfigure=exec:true";
 
 fn inject(manifests: &str) -> Outcome {
     command_with_stdin(
@@ -87,11 +87,8 @@ fn adds_objects_and_preserves_other_documents() {
 
 #[test]
 fn second_run_changes_nothing_and_check_accepts_output() {
-    let step_2 = annotate(
-        &canary(),
-        "kubesup.dev/remove-annotations: checksum/config\n        checksum/config: a",
-    );
-    let list = json!({"apiVersion": "v1", "kind": "List", "items": objects(&step_2)});
+    let chart = annotate(&canary(), "checksum/config: a");
+    let list = json!({"apiVersion": "v1", "kind": "List", "items": objects(&chart)});
     let json: String = list["items"]
         .as_array()
         .into_iter()
@@ -101,15 +98,16 @@ fn second_run_changes_nothing_and_check_accepts_output() {
     for input in [
         CHART,
         &canary(),
-        &step_2,
+        &chart,
         &list.to_string(),
         &json,
-        &step_2.replace('\n', "\r\n"),
+        &chart.replace('\n', "\r\n"),
     ] {
         let output = injected(input);
-        assert!(
-            output.contains("kubesup-install") && !output.contains("checksum/config"),
-            "{output}"
+        assert!(output.contains("kubesup-install"), "{output}");
+        assert_eq!(
+            output.contains("checksum/config"),
+            input.contains("checksum/config")
         );
         assert_eq!(injected(&output), output);
         assert_outcome(&run(&["check"], &output), 0, &["0 errors"]);
@@ -117,16 +115,52 @@ fn second_run_changes_nothing_and_check_accepts_output() {
 }
 
 #[test]
-fn checksum_stays_with_warning_if_reload_cannot_replace_it() {
-    let chart = annotate(
-        CHART,
-        "kubesup.dev/remove-annotations: checksum/config\n        checksum/config: a",
+fn canary_without_token_is_rejected() {
+    for (old, new) in [
+        ("Token: true", "Token: false"),
+        (
+            "terminationGracePeriodSeconds: 5",
+            "automountServiceAccountToken: false",
+        ),
+    ] {
+        let outcome = inject(&edit(&canary(), old, new));
+        assert_outcome(
+            &outcome,
+            1,
+            &[
+                "Deployment default/web",
+                "set automountServiceAccountToken to true",
+            ],
+        );
+        assert_eq!(outcome.stdout, "");
+        assert_outcome(&inject(&edit(CHART, old, new)), 0, &[]);
+    }
+}
+
+#[test]
+fn canary_without_readiness_probe_warns() {
+    let chart = edit(&canary(), "kubesup.dev/reconfigure", "checksum/config");
+    assert!(!inject(&chart).log.contains("readiness probe"));
+    let outcome = inject(&edit(&chart, "readinessProbe", "startupProbe"));
+    assert_outcome(&outcome, 0, &["add a readiness probe"]);
+}
+
+#[test]
+fn external_config_map_warns_unless_watched() {
+    let chart = edit(
+        &canary(),
+        "secret: {secretName: web}",
+        "configMap: {name: ca, optional: true}",
     );
+    let fix = "add /etc/tls to the annotation kubesup.dev/watch";
     assert_outcome(
         &inject(&chart),
         0,
-        &["checksum/config: a", "stay, because the canary is off"],
+        &["ConfigMap ca is not in the input", fix],
     );
+    let watched = inject(&annotate(&chart, "kubesup.dev/watch: /etc/tls"));
+    assert_outcome(&watched, 0, &[]);
+    assert!(!watched.log.contains("not in the input"), "{watched:#?}");
 }
 
 #[test]
@@ -300,7 +334,7 @@ fn charts_render_same_gate_as_command() {
     let own =
         "--set=gate=true,workload.image=app,workload.args={app},workload.pod.nodeSelector.pool=a";
     for values in [
-        &["examples/chart", "--set=gate.enabled=true", STEP_2][..],
+        &["examples/chart", "--set=gate.enabled=true", RELOADS][..],
         &["manifests/helm", own],
     ] {
         let rendered = helm(&[&["template", "web"], values].concat()).expect("the chart renders");
@@ -343,7 +377,7 @@ fn flux_recipe_changes_job_with_each_edit() {
                 "web",
                 "examples/chart",
                 "--set=gate.enabled=true",
-                STEP_2,
+                RELOADS,
                 edit,
             ]);
             let dir = TestDir::new();
@@ -376,7 +410,7 @@ fn restricted_namespace_accepts_output_without_warnings() {
         "web",
         "examples/chart",
         "--set=gate.enabled=true",
-        STEP_2,
+        RELOADS,
     ]);
     let outcome = inject(&rendered.expect("the chart renders"));
     assert_eq!((outcome.code, &*outcome.log), (Some(0), ""));

@@ -5,23 +5,18 @@ use kubesup_manifests::{Files, Piped, yaml};
 use kubesup_settings::injection::VARIABLE;
 use serde_json::{Value, json};
 
-use super::{
-    Admission, CHECKSUM, CONFIRM, MOUNTS, REMOVE, WORKLOADS, assert_warns, canary, injection,
-    workload,
-};
+use super::{Admission, CHECKSUM, MOUNTS, WORKLOADS, assert_warns, canary, injection, workload};
 
 /// Asserts that the policies neither change nor warn about the filter's workloads.
 pub fn assert_all(admission: &Admission) {
     let pod = canary(&[
         (CHECKSUM, json!("1")),
-        (REMOVE, json!("checksum/config")),
-        (CONFIRM, json!("workers")),
         (MOUNTS, json!([{"name": "config", "mountPath": "/etc/web"}])),
     ]);
     for kind in WORKLOADS {
         let filtered = filtered(&workload(kind, &pod)).expect("a workload");
         let metadata = &filtered["spec"]["template"]["metadata"];
-        assert_eq!(metadata["annotations"].get("checksum/config"), None);
+        assert_eq!(metadata["annotations"]["checksum/config"], "1");
         let admitted = assert_warns(admission, &filtered, &[]);
         for key in ["labels", "annotations"] {
             assert_eq!(admitted["spec"]["template"]["metadata"][key], metadata[key]);

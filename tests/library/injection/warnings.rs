@@ -4,8 +4,8 @@ use kubesup_settings::Reconfigure;
 use serde_json::{Value, json};
 
 use super::{
-    Admission, CHECKSUM, COMMAND, ENTRYPOINT, LABEL, LISTEN, MOUNTS, PROBE, RECONFIGURE, REMOVE,
-    ROLLOUT, WATCH, WORKLOADS, assert_warns, canary, command, injection, pod, template, workload,
+    Admission, CHECKSUM, COMMAND, ENTRYPOINT, LABEL, LISTEN, MOUNTS, PROBE, RECONFIGURE, ROLLOUT,
+    WATCH, WORKLOADS, assert_warns, canary, command, injection, pod, template, workload,
 };
 use crate::support::kubectl::in_namespace;
 use crate::support::namespace::Namespace;
@@ -120,12 +120,16 @@ fn simultaneous_mistakes_all_warn(admission: &Admission) {
         "subPath mount \"/a\"",
         "must be absolute",
         "set automountServiceAccountToken",
-        "no health check",
+        "no readiness probe",
         "port 9631, which hostNetwork puts on the node",
     ];
     assert_warns(admission, &workload("DaemonSet", &broken), &expected);
 
     for (pod, warning) in [
+        (
+            canary(&[(RECONFIGURE, Value::Null), (PROBE, Value::Null)]),
+            "no readiness probe",
+        ),
         (
             pod(&[(RECONFIGURE, Value::Null), (CHECKSUM, json!("1"))]),
             "neither protects nor",
@@ -148,7 +152,6 @@ fn canary_with_checksum_is_silent(admission: &Admission) {
     for change in [
         sub_path(),
         (MOUNTS, Value::Null),
-        (PROBE, Value::Null),
         (PROBE, json!({"grpc": {"port": 1}})),
         ("/spec/containers/0 lifecycle", hook),
         (RECONFIGURE, json!("signal:HUP")),
@@ -161,11 +164,6 @@ fn canary_with_checksum_is_silent(admission: &Admission) {
 
 fn canary_with_reload_is_silent(admission: &Admission) {
     let fixed = canary(&[
-        (PROBE, Value::Null),
-        (
-            "/metadata/annotations kubesup.dev/health-check",
-            json!("tcp://:80"),
-        ),
         ("/spec hostNetwork", json!(true)),
         ("/spec/containers/1 ports", json!([{"containerPort": 9631}])),
         (LISTEN, json!("9632")),
@@ -191,14 +189,12 @@ fn unknown_owner_warns_once(admission: &Admission) {
         || in_namespace(&admission.0, &["get", "rollouts"], "").err(),
         Option::is_none,
     );
-    for removal in [Value::Null, json!("checksum/config")] {
-        let pod = canary(&[(CHECKSUM, json!("1")), (REMOVE, removal)]);
-        let mut rollout = workload("Rollout", &pod);
-        rollout["apiVersion"] = json!("argoproj.io/v1alpha1");
-        let warning = "the canary is off: the Pod needs a Deployment, StatefulSet or DaemonSet";
-        let admitted = assert_warns(admission, &rollout, &[warning]);
-        assert_eq!(admitted["spec"], rollout["spec"]);
-    }
+    let pod = canary(&[(CHECKSUM, json!("1"))]);
+    let mut rollout = workload("Rollout", &pod);
+    rollout["apiVersion"] = json!("argoproj.io/v1alpha1");
+    let warning = "the canary is off: the Pod needs a Deployment, StatefulSet or DaemonSet";
+    let admitted = assert_warns(admission, &rollout, &[warning]);
+    assert_eq!(admitted["spec"], rollout["spec"]);
 }
 
 fn lost_file_capability_warns(admission: &Admission) {

@@ -111,7 +111,7 @@ pub(super) fn generated_service(settings: &Settings) -> Option<String> {
 }
 
 /// Returns whether the input defines an object, other than as earlier output of this command.
-fn is_in_chart<K: ResourceExt>(objects: &[K], name: &str, user: &Inspected) -> bool {
+pub(crate) fn is_in_chart<K: ResourceExt>(objects: &[K], name: &str, user: &Inspected) -> bool {
     let (key, value) = MANAGED_BY;
     objects.iter().any(|object| {
         object.name_any() == name
