@@ -116,7 +116,7 @@ compare-short: ## Run four scenarios of the comparison with the debug binary, as
 	cargo test --locked --workspace --no-run
 	KUBESUP=target/debug/kubesup tests/compare/compare.py good-edit unhealthy-edit env-secret-with-edit signal-refused-edit
 
-compare-node: node-programs ## Compare labeled charts with plain charts, and binds with Service addresses, on a real node: [SCENARIOS="typo:step-2 bind-*"] [JOBS=10] [KEEP=yes]
+compare-node: node-programs ## Compare the label with a checksum and a reload sidecar, and binds with Service addresses, on a real node: [SCENARIOS="typo:sidecar bind-*"] [JOBS=10] [KEEP=yes]
 	$(policy_node) tests/node/compare/compare.py $(if $(JOBS),--jobs $(JOBS)) $(if $(KEEP),--keep) $(SCENARIOS)
 
 compare-node-short: node-programs ## Run a subset of that comparison, as CI does
@@ -128,7 +128,7 @@ compare-failover: node-programs ## Compare the Redis example with Redis Sentinel
 compare-failover-short: node-programs ## Run four scenarios of that comparison, as CI does
 	$(node) tests/node/compare/failover.py hang api-partition lost-volume power-loss
 
-recording: node-programs ## Record the README's first step as a terminal session on a real node (needs root)
+recording: node-programs ## Record the README's chart with a checksum as a terminal session on a real node (needs root)
 	$(node) tests/node/record.sh $(CURDIR)/docs/images/canary.svg
 
 soak: ## Run the soak tests: ten-minute runs, hundreds of rounds and larger models

@@ -96,21 +96,10 @@ k delete -k "$dir" --wait >/dev/null
 await "the nginx Pods are deleted" 60 'remaining=$(k get pods -o name) && [ -z "$remaining" ]'
 
 # Deploys a single replica of an image, with the image's standard command as args.
-deploy() { # NAME ARGS TEMPLATE_FILE HOOK_FILES INJECTION_COMPONENT
-  local dir=$NODE_WORK/$1 manifests reference=
-  # The images field of a kustomization applies only to containers, so patch the image volume.
-  [ "$5" != image-volume ] || reference="
-  - target: {kind: StatefulSet}
-    patch: |-
-      apiVersion: apps/v1
-      kind: StatefulSet
-      metadata: {name: any}
-      spec:
-        template:
-          spec:
-            volumes: [{name: kubesup-image, image: {reference: 'kubesup:$NODE_KUBESUP_TAG'}}]"
+deploy() { # NAME ARGS TEMPLATE_FILE HOOK_FILES
+  local dir=$NODE_WORK/$1 manifests
   manifests=$(realpath --relative-to="$(realpath "$dir")" "$(realpath "$root")/manifests")
-  overlay "$dir" "$manifests/base, workload.yaml" "components: [$manifests/components/$5, $manifests/components/restricted]
+  overlay "$dir" "$manifests/base, workload.yaml" "components: [$manifests/components/init-container, $manifests/components/restricted]
 namePrefix: $1-
 generatorOptions: {disableNameSuffixHash: true}
 configMapGenerator: [{name: templates, files: [$3]}, {name: hooks, files: [$4]}]
@@ -118,7 +107,7 @@ patches:
   - target: {kind: Role, name: kubesup}
     patch: |-
       - {op: add, path: /rules/2/resourceNames/-, value: templates}
-      - {op: add, path: /rules/2/resourceNames/-, value: hooks}$reference"
+      - {op: add, path: /rules/2/resourceNames/-, value: hooks}"
   cat >"$dir/workload.yaml" <<WORKLOAD
 apiVersion: apps/v1
 kind: StatefulSet
@@ -160,19 +149,17 @@ timeout 1 redis-server {{pkg.svc_config_path}}/redis.conf --port 0 --unixsocket 
 [ $? != 1 ]
 CHECK
 setting() { k exec redis-it-0 -c main -- redis-cli config get maxmemory | tail -n 1; }
-for component in init-container image-volume; do
-  deploy redis '[redis-server, /kubesup/svc/redis/config/redis.conf]' redis.conf "check, reconfigure" "$component"
-  await "Redis uses the template's default maxmemory" 10 '[ "$(setting)" = 16777216 ]'
-  k patch configmap redis-config --type=merge -p '{"data": {"maxmemory": "8mb"}}' >/dev/null
-  await "redis is reconfigured" 10 '[ "$(setting)" = 8388608 ]'
-  [ "$(restarts | awk '{ print $2 }')" = 0 ] || fail "redis was restarted"
-  assert_rejected redis-it-0 redis-config maxmemory lots '[ "$(setting)" = 8388608 ]'
-  stop redis-it-0
-  grep -q "Redis is now ready to exit, bye bye" "$NODE_WORK/redis-it-0.log" || fail "Redis did not shut down gracefully: $(tail -n 20 "$NODE_WORK/redis-it-0.log")"
-  pass "unmodified Redis starts, reloads, survives an invalid edit and stops gracefully in a restricted Pod ($component component)"
-  k delete -k "$NODE_WORK/redis" --wait >/dev/null
-  await "the redis Pods are deleted" 60 'remaining=$(k get pods -o name) && [ -z "$remaining" ]'
-done
+deploy redis '[redis-server, /kubesup/svc/redis/config/redis.conf]' redis.conf "check, reconfigure"
+await "Redis uses the template's default maxmemory" 10 '[ "$(setting)" = 16777216 ]'
+k patch configmap redis-config --type=merge -p '{"data": {"maxmemory": "8mb"}}' >/dev/null
+await "redis is reconfigured" 10 '[ "$(setting)" = 8388608 ]'
+[ "$(restarts | awk '{ print $2 }')" = 0 ] || fail "redis was restarted"
+assert_rejected redis-it-0 redis-config maxmemory lots '[ "$(setting)" = 8388608 ]'
+stop redis-it-0
+grep -q "Redis is now ready to exit, bye bye" "$NODE_WORK/redis-it-0.log" || fail "Redis did not shut down gracefully: $(tail -n 20 "$NODE_WORK/redis-it-0.log")"
+pass "unmodified Redis starts, reloads, survives an invalid edit and stops gracefully in a restricted Pod"
+k delete -k "$NODE_WORK/redis" --wait >/dev/null
+await "the redis Pods are deleted" 60 'remaining=$(k get pods -o name) && [ -z "$remaining" ]'
 
 # An init hook creates the PostgreSQL database, which is usually the job of an entrypoint script.
 programs=/usr/lib/postgresql/$POSTGRESQL/bin
@@ -189,7 +176,7 @@ INIT
 printf '#!/bin/sh\nexec %s/pg_ctl reload -D /data/base\n' "$programs" >"$NODE_WORK/postgres/reconfigure"
 # To validate the new files, the check hook uses their directory as the data directory and prints a setting.
 printf '#!/bin/sh\nexec %s/postgres -C work_mem -D {{pkg.svc_config_path}}\n' "$programs" >"$NODE_WORK/postgres/check"
-deploy postgres "[$programs/postgres, -D, /data/base, -c, config_file=/kubesup/svc/postgres/config/postgresql.conf]" postgresql.conf "check, init, reconfigure" init-container
+deploy postgres "[$programs/postgres, -D, /data/base, -c, config_file=/kubesup/svc/postgres/config/postgresql.conf]" postgresql.conf "check, init, reconfigure"
 setting() { k exec postgres-it-0 -c main -- "$programs/psql" -h /tmp -U postgres -Atc 'show work_mem'; }
 await "PostgreSQL uses the template's default work_mem" 30 '[ "$(setting)" = 4MB ]'
 k patch configmap postgres-config --type=merge -p '{"data": {"work_mem": "7MB"}}' >/dev/null

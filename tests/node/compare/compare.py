@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs each scenario of scenarios.py on the test node in three ways: plain, step 1 and step 2.
+"""Runs each scenario of scenarios.py on the test node with and without kubesup.
 Runs each scenario of bind_scenarios.py once, with requests to a Service and through two proxies that bind it.
 
     tests/node/run.sh BINARIES tests/node/compare/compare.py [OPTION...] [SCENARIO[:WAY]...]
@@ -44,7 +44,7 @@ def parse_arguments() -> tuple[list[Selection], argparse.Namespace]:
         "selectors",
         nargs="*",
         metavar="SCENARIO[:WAY]",
-        help="a scenario or a pattern such as bind-*, and optionally plain, step-1 or step-2 (default: all)",
+        help="a scenario or a pattern such as bind-*, and optionally a way such as sidecar (default: all)",
     )
     options = parser.parse_args()
     if options.jobs < 1:
@@ -60,13 +60,14 @@ def parse_arguments() -> tuple[list[Selection], argparse.Namespace]:
             parser.error(f"unknown scenario {name}; choose from: {', '.join(SCENARIOS)}")
         if way and way not in ways:
             parser.error(f"unknown way {way}; choose from: {', '.join(ways)}")
+        count = len(selected)
         for match in matches:
             if not SCENARIOS[match].is_bind:
-                selected += [(match, Way(value)) for value in ([way] if way else ways)]
+                selected += [(match, candidate) for candidate in SCENARIOS[match].ways if way in ("", candidate.value)]
             elif not way:
                 selected.append((match, None))
-            elif name:
-                parser.error(f"cannot select a way of the bind scenario {match}; omit :{way}")
+        if len(selected) == count:
+            parser.error(f"the scenario {name} does not run in the way {way}; omit :{way}")
     if "NODE_POLICY" not in os.environ:
         parser.error("cannot find a test node; run make compare-node")
     return list(dict.fromkeys(selected)), options
@@ -117,22 +118,25 @@ def run_trial(api: ApiServer, selection: Selection, log_directory: Path, keep: b
 
 
 def control_of(way: Way | Route) -> Way | Route:
-    """Returns the way or the route without kubesup."""
-    return Way.PLAIN if isinstance(way, Way) else Route.SERVICE
+    """Returns the way or the route to which an allowance is added."""
+    return Way.CHECKSUM if isinstance(way, Way) else Route.SERVICE
 
 
-def find_violations(way: Way | Route, result: Result, plain: Result | None) -> list[str]:
+def find_violations(way: Way | Route, result: Result, plain: Result | None, sidecar: Result | None) -> list[str]:
     """Returns the trial's own violations, and those of the conditions for all scenarios.
 
-    `plain` is the result of the control. If it was not selected, it is assumed to have no errors.
+    `plain` is the result of the control. If it did not run, it is assumed to have no errors. A harmful edit makes
+    `sidecar` fail every request, so that result is a second limit for a reload, and does not replace the control.
     """
     violations = list(result.violations)
     if result.program_restarts:
         violations.append("the program restarted inside its container")
-    if way is control_of(way):
+    if way in (control_of(way), Way.SIDECAR):
         return violations
 
     limit = (plain.failed_requests if plain else 0) + result.allowed_failures()
+    if way is Way.RELOAD_KUBESUP and sidecar:
+        limit = min(limit, sidecar.failed_requests)
     if result.failed_requests > limit:
         violations.append(f"more than {limit:.0f} requests failed")
     if result.time_allowance and plain and not plain.violations:
@@ -234,7 +238,9 @@ def main() -> int:
         results = {key: result for rows in trials for key, result in rows.items()}
 
     violations = {
-        (name, way): find_violations(way, result, results.get((name, control_of(way))))
+        (name, way): find_violations(
+            way, result, plain=results.get((name, control_of(way))), sidecar=results.get((name, Way.SIDECAR))
+        )
         for (name, way), result in results.items()
     }
     print_table(results, violations)

@@ -58,7 +58,7 @@ class Program:
     executable: str
     """The image's entrypoint, which is also the name of the main process."""
     reload: dict[str, str]
-    """The settings that step 2 adds."""
+    """The settings with which kubesup reloads the program."""
     request: Request
 
 

@@ -33,12 +33,29 @@ SHORT_SETTINGS = {
 
 
 class Way(enum.Enum):
-    PLAIN = "plain"
-    """The chart without kubesup."""
-    STEP_1 = "step-1"
-    """The label and the canary. The chart's checksum still replaces the Pods."""
-    STEP_2 = "step-2"
-    """Also a check and a confirmed reload, and the removal of the checksum."""
+    CHECKSUM = "checksum"
+    """The chart with a checksum annotation."""
+    CHECKSUM_KUBESUP = "checksum-kubesup"
+    """The same chart with the label and the canary."""
+    SIDECAR = "sidecar"
+    """The chart with a reload sidecar instead of the checksum. It supports only nginx."""
+    RELOAD_KUBESUP = "reload-kubesup"
+    """The same chart with the label, the canary, a check and a confirmed reload instead of the sidecar."""
+
+    @property
+    def has_kubesup(self) -> bool:
+        return self in KUBESUP_WAYS
+
+    @property
+    def reloads(self) -> bool:
+        return self in RELOAD_WAYS
+
+
+ALL_WAYS = tuple(Way)
+CHECKSUM_WAYS = (Way.CHECKSUM, Way.CHECKSUM_KUBESUP)
+RELOAD_WAYS = (Way.SIDECAR, Way.RELOAD_KUBESUP)
+KUBESUP_WAYS = (Way.CHECKSUM_KUBESUP, Way.RELOAD_KUBESUP)
+DEFAULT_WAYS = (Way.CHECKSUM, *KUBESUP_WAYS)
 
 
 class Gate(enum.Enum):
@@ -56,6 +73,7 @@ class Scenario:
     name: str
     steps: Callable
     is_short: bool
+    ways: tuple[Way, ...]
 
     @property
     def is_bind(self) -> bool:
@@ -66,12 +84,12 @@ class Scenario:
 SCENARIOS: dict[str, Scenario] = {}
 
 
-def scenario(short: bool = False) -> Callable[[Callable], Callable]:
+def scenario(ways: tuple[Way, ...] = DEFAULT_WAYS, short: bool = False) -> Callable[[Callable], Callable]:
     """Registers a function as a scenario. `short` adds it to the subset that CI runs."""
 
     def register(steps: Callable) -> Callable:
         name = steps.__name__.replace("_", "-")
-        SCENARIOS[name] = Scenario(name, steps, short)
+        SCENARIOS[name] = Scenario(name, steps, short, ways)
         return steps
 
     return register
@@ -79,7 +97,7 @@ def scenario(short: bool = False) -> Callable[[Callable], Callable]:
 
 @dataclass(frozen=True)
 class Allowance:
-    """How much worse than plain a trial may be."""
+    """How much worse than its control a trial may be."""
 
     seconds: float
     reason: str
@@ -150,7 +168,7 @@ class Trial(BaseTrial):
                 self.result.violations.append(str(violation))
             finally:
                 self._finish()
-            # The comparison with plain comes later, so any failed request can turn out to be a violation.
+            # The comparison with the control comes later, so any failed request can turn out to be a violation.
             if self.result.violations or self.result.failed_requests or self.result.time_allowance:
                 self._save_state(f"--container={self._program.container}")
         if not keep:
@@ -182,11 +200,11 @@ class Trial(BaseTrial):
     # Conditions
 
     def allow_errors(self, seconds: float, because: str) -> None:
-        """Allows more failed requests than plain, in seconds of a complete outage."""
+        """Allows more failed requests than the way `checksum`, in seconds of a complete outage."""
         self.result.error_allowance = Allowance(seconds, because)
 
     def compare_release_time(self, extra_seconds: float, because: str) -> None:
-        """Requires that the releases take no longer than in plain, apart from an allowance."""
+        """Requires that the releases take no longer than without kubesup, apart from an allowance."""
         self.result.time_allowance = Allowance(extra_seconds, because)
 
     def begin_outage(self, because: str) -> None:
@@ -209,6 +227,14 @@ class Trial(BaseTrial):
         command = [os.environ["KUBECTL"], "exec", f"--namespace={self.namespace}", pod.name]
         return self._execute([*command, "--", "/kubesup-image/bin/kubesup", "status"], timeout=TIMEOUT)[1]
 
+    def events(self) -> str:
+        """Returns the messages of the namespace's Events."""
+        events = self._api.request("GET", f"/api/v1/namespaces/{self.namespace}/events")["items"]
+        return "\n".join(event.get("message", "") for event in events)
+
+    def retry_rollout(self) -> None:
+        self.log(self._output_of("NODE_KUBESUP", "rollout", "retry", self.workload))
+
     # Releases
 
     @property
@@ -227,16 +253,18 @@ class Trial(BaseTrial):
         reload: dict[str, str | None] | None = None,
         **values: object,
     ) -> None:
-        """Chooses the values. `settings` applies to both steps, and `reload` to step 2. None omits a setting."""
+        """Chooses the values. `reload` adds to `settings` if kubesup reloads the program. None omits a setting."""
+        if self.way.reloads:
+            values = {"checksum": False, "reloadSidecar": self.way is Way.SIDECAR, **values}
         self._program, self._values, self.client = program, values, Client(program.request)
         self._value_flags = [f"--values={HERE}/programs/{program.values}.yaml", self._values_flag(values)]
-        if self.way is Way.PLAIN:
+        if not self.way.has_kubesup:
             return
         chosen = {"entrypoint": program.executable, "rollout": "canary", **SHORT_SETTINGS, **(settings or {})}
         if "command" in values.get("container", {}):
             del chosen["entrypoint"]
-        if self.way is Way.STEP_2:
-            chosen |= {**program.reload, "remove-annotations": "checksum/config", **(reload or {})}
+        if self.way is Way.RELOAD_KUBESUP:
+            chosen |= {**program.reload, **(reload or {})}
         kubesup_values = {
             "podLabels": {"kubesup.dev/inject": program.container},
             "podAnnotations": {f"kubesup.dev/{name}": value for name, value in chosen.items() if value is not None},
@@ -244,7 +272,7 @@ class Trial(BaseTrial):
         self._value_flags.append(self._values_flag(kubesup_values))
 
     def apply_rbac(self) -> None:
-        if self.way is not Way.PLAIN:
+        if self.way.has_kubesup:
             manifests = self._output_of("HELM", "template", "app", CHART, *self._value_flags)
             objects = self._output_of("NODE_KUBESUP", "rbac", "--filename=-", stdin=manifests)
             self.kubectl("apply", "--validate=false", "--filename=-", stdin=objects)
@@ -263,7 +291,7 @@ class Trial(BaseTrial):
         for pod in self.original_pods:
             self.expect(self._main_processes[pod.container_id], f"{pod.name} has a main process")
             is_injected = "/kubesup-image/bin/kubesup" in pod.container_spec.get("command", [])
-            self.expect(is_injected == (self.way is not Way.PLAIN), "only the labeled Pods run kubesup")
+            self.expect(is_injected == self.way.has_kubesup, "only the labeled Pods run kubesup")
         address = self._api.request("GET", f"/api/v1/namespaces/{self.namespace}/services/app")["spec"]["clusterIP"]
         self.wait_until("the Service responds", lambda: self.client.request(address, timeout=2).edit)
         self._load = Load(self.client, address, self.pods, self.log)
@@ -309,8 +337,8 @@ class Trial(BaseTrial):
     # The gate
 
     def run_gate(self, seconds: float = STALL_TIMEOUT) -> tuple[Gate | None, str]:
-        """Runs the gate, unless the way is plain. If it succeeds, every Pod must work and have the latest edit."""
-        if self.way is Way.PLAIN:
+        """Runs the gate, if the way has kubesup. If it succeeds, every Pod must work and have the latest edit."""
+        if not self.way.has_kubesup:
             return None, ""
         command = [os.environ["NODE_KUBESUP"], "rollout", "status", self.workload, "--wait", "-n", self.namespace]
         started = time.monotonic()
@@ -332,9 +360,9 @@ class Trial(BaseTrial):
         """Adds a request that each Pod must serve whenever the gate succeeds."""
         self._checks.append(request)
 
-    def expect_gate(self, *expected: Gate, mentions: str = "") -> None:
+    def expect_gate(self, *expected: Gate, mentions: str = "", seconds: float = TIMEOUT) -> None:
         """Expects one of the results, and output that matches a pattern."""
-        gate, output = self.run_gate(TIMEOUT)
+        gate, output = self.run_gate(seconds)
         if gate is not None:
             names = " or ".join(result.name for result in expected)
             self.expect(gate in expected, f"the gate's result is {names}, not {gate.name}")

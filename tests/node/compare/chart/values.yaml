@@ -16,6 +16,8 @@ configPath: ""
 # How the files reach the container: directory, secret, projected, subPath or initContainer.
 delivery: directory
 checksum: true
+# Adds a container that signals nginx whenever the kubelet has updated a volume.
+reloadSidecar: false
 # The program reports this name to its clients.
 edit: first
 # Additional lines for the main configuration file.
@@ -26,3 +28,5 @@ secret: {}
 secretChecksum: false
 # The content of /etc/bundle/ca.txt, from a second ConfigMap without a checksum.
 bundle: ""
+# Mounts that ConfigMap, but leaves its creation to another tool.
+externalBundle: false

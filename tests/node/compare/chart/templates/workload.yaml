@@ -29,6 +29,7 @@ spec:
         {{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
     spec:
       serviceAccountName: app
+      shareProcessNamespace: {{ .Values.reloadSidecar }}
       # The node has no DNS server.
       dnsPolicy: Default
       terminationGracePeriodSeconds: 15
@@ -63,9 +64,30 @@ spec:
             {{- if .Values.secret }}
             - {name: secret, mountPath: /etc/secret}
             {{- end }}
-            {{- if .Values.bundle }}
+            {{- if or .Values.bundle .Values.externalBundle }}
             - {name: bundle, mountPath: /etc/bundle}
             {{- end }}
+        {{- if .Values.reloadSidecar }}
+        - name: reloader
+          image: {{ $image }}
+          command:
+            - sh
+            - -c
+            - |
+              trap exit QUIT
+              loaded=$(readlink /watch/*/..data)
+              while sleep 1; do
+                latest=$(readlink /watch/*/..data)
+                [ "$latest" != "$loaded" ] && kill -HUP "$(cat /tmp/nginx.pid)" && loaded=$latest
+              done
+          securityContext: {{ toJson $restricted }}
+          volumeMounts:
+            - {name: tmp, mountPath: /tmp}
+            - {name: config, mountPath: /watch/config}
+            {{- if .Values.secret }}
+            - {name: secret, mountPath: /watch/secret}
+            {{- end }}
+        {{- end }}
         {{- range .Values.sidecars }}
         - {{ merge . (dict "image" $image "securityContext" $restricted) | toJson }}
         {{- end }}
@@ -84,6 +106,6 @@ spec:
         {{- if .Values.secret }}
         - {name: secret, secret: {secretName: app-secret}}
         {{- end }}
-        {{- if .Values.bundle }}
+        {{- if or .Values.bundle .Values.externalBundle }}
         - {name: bundle, configMap: {name: app-bundle}}
         {{- end }}
