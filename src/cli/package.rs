@@ -14,9 +14,7 @@ use entry::{FileId, entries, existing, metadata, text};
 use kubesup_os::files::watched_file;
 use kubesup_render::package::error::{DirectoryError, DirectoryWarning, WarningKind};
 use kubesup_render::package::ident::Ident;
-use kubesup_render::package::{
-    BasePackage, CommandLine, LocalLayers, Package, PackageMetadata, schema,
-};
+use kubesup_render::package::{BasePackage, CommandLine, LocalLayers, Package, PackageMetadata};
 use kubesup_settings::Hook;
 use kubesup_settings::path;
 
@@ -111,10 +109,6 @@ impl Reader {
             found = true;
             let source = text(&path);
             self.package.default_toml = self.ok_or_record(source);
-        }
-        if let Some(path) = existing(directory.join(schema::FILE), &mut self.errors) {
-            let source = text(&path);
-            self.package.schema = self.ok_or_record(source);
         }
         if let Some(path) = existing(directory.join("hooks"), &mut self.errors) {
             found = true;

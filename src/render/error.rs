@@ -47,8 +47,6 @@ pub enum ConfigErrorKind {
     Package,
     /// A configuration layer, such as `user.toml` or a ConfigMap.
     Layer,
-    /// The package's schema, or a value that violates it.
-    Schema,
     /// A template.
     Template,
     /// A bound Service, or the Service of the peers.

@@ -18,7 +18,6 @@ pub mod location;
 pub mod overlay;
 pub mod problems;
 pub mod redaction;
-pub mod schema;
 pub mod service_files;
 pub mod shebang;
 pub(crate) mod value_path;
@@ -41,8 +40,6 @@ pub struct Package {
     pub metadata: PackageMetadata,
     /// The content and origin of `default.toml`.
     pub default_toml: Option<Source>,
-    /// The content of `config.schema.json`, which the merged configuration must match.
-    pub schema: Option<Source>,
     /// The TOML or JSON layers from environment variables, in order of increasing precedence.
     pub variables: Vec<(Source, kubesup_state::Sensitivity)>,
     /// The container's environment, for `kube.env`.

@@ -13,7 +13,6 @@ use crate::error::{ConfigErrorKind as Kind, ConfigErrors};
 use crate::mounts::{self, MountedFiles};
 use crate::package::layers::Layers;
 use crate::package::redaction::SecretPaths;
-use crate::package::schema::Schema;
 use crate::package::values::Values;
 use crate::package::{
     Environment, Hook, Package, Source, environment, layers, links, overlay, service_files,
@@ -65,7 +64,6 @@ pub enum ReplicaUse {
 #[derive(Debug, Default)]
 pub struct Renderer {
     parsed: Option<Parsed>,
-    schema: Option<(Source, Schema)>,
     /// The last undefined values, cached because finding the line numbers is slower than rendering.
     located: Option<Located>,
     limits: Limits,
@@ -207,8 +205,7 @@ impl Renderer {
         let files = service_files::check(&state.inputs.files);
         let environment = Environment::new(&state.inputs.env, &state.pod.container.variables);
         let layers = layers::merge(&package, &state.inputs.config)
-            .map_err(|errors| ConfigErrors::located(Kind::Layer, errors))
-            .and_then(|layers| self.validate(layers, package.schema.as_ref()));
+            .map_err(|errors| ConfigErrors::located(Kind::Layer, errors));
         match (layers, environment, self.parse(package, settings)) {
             (Ok(layers), Ok(environment), Ok(parsed)) if files.is_empty() => {
                 Ok((layers, environment, parsed))
@@ -301,35 +298,6 @@ impl Renderer {
         } else {
             ReplicaUse::Unused
         })
-    }
-
-    /// Returns the layers if the merged configuration matches the schema.
-    pub fn validate(
-        &mut self,
-        layers: Layers,
-        schema: Option<&Source>,
-    ) -> Result<Layers, ConfigErrors> {
-        let Some(source) = schema else {
-            return Ok(layers);
-        };
-        if self
-            .schema
-            .as_ref()
-            .is_none_or(|(cached, _)| cached != source)
-        {
-            let schema = Schema::parse(source)
-                .map_err(|error| ConfigErrors::located(Kind::Schema, [error]))?;
-            self.schema = Some((source.clone(), schema));
-        }
-        let violations = match &self.schema {
-            Some((_, schema)) => schema.check(&layers),
-            None => Vec::new(),
-        };
-        if violations.is_empty() {
-            Ok(layers)
-        } else {
-            Err(ConfigErrors::located(Kind::Schema, violations))
-        }
     }
 
     fn parse(&mut self, package: Package, settings: &Settings) -> Result<&Parsed, ConfigErrors> {

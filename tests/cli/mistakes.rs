@@ -152,22 +152,6 @@ const CONFIGURATION: &[Mistake] = &[
         code: None,
     },
     Mistake {
-        description: "A value violates the package's schema.",
-        scenario: InPod(Setup {
-            annotations: &[("config", "demo")],
-            config_map: &[("server.port", "80800")],
-            files: &[(
-                "config.schema.json",
-                r#"{"properties": {"server": {"properties": {"port": {"maximum": 65535}}}}}"#,
-            )],
-            ..Setup::GOOD
-        }),
-        cause: "configuration does not match",
-        suggestion: "65535",
-        channels: REJECTED,
-        code: None,
-    },
-    Mistake {
         description: "A template calls an unknown helper.",
         scenario: InPod(Setup {
             annotations: &[("templates", "demo")],

@@ -479,46 +479,6 @@ fn config_command_lists_all_errors_and_fails() {
 }
 
 #[test]
-fn schema_mismatch_reports_every_violation() {
-    let (package, dir) = (demo_package(), TestDir::new());
-    package.write("hooks/reconfigure", RECONFIGURE).write(
-        "config.schema.json",
-        &json!({
-            "additionalProperties": false,
-            "properties": {
-                "greeting": {"type": "string"},
-                "server": {"properties": {"port": {"type": "integer", "maximum": 65535}}},
-            },
-        })
-        .to_string(),
-    );
-    manifests(&dir, "{}");
-    let kubesup = local(&dir, &package).start();
-    kubesup.wait_ready();
-
-    manifests(&dir, "{greetign: hey, server.port: '70000'}");
-
-    let report = kubesup.wait_readyz("[-]config failed (informational)");
-    for part in [
-        "server.port: 70000 is greater than the maximum of 65535 (from ConfigMap default/demo-config, key server.port)",
-        "greetign: unknown setting (from ConfigMap default/demo-config, key greetign)",
-    ] {
-        assert!(report.contains(part), "{part} is not in\n{report}");
-    }
-    assert_eq!(
-        kubesup.read("config/app.conf"),
-        "greeting=hello\nport=8080\n"
-    );
-    manifests(&dir, "{greeting: mended}");
-    wait_reconfigured(&kubesup, "mended");
-
-    // An invalid schema is also rejected.
-    package.write("config.schema.json", "{\"type\": \"strin\"}");
-    kubesup.wait_readyz("cannot use schema: ");
-    assert_eq!(kubesup.config()["greeting"], "mended");
-}
-
-#[test]
 fn local_member_exposes_exported_values() {
     let (package, dir) = (demo_package(), TestDir::new());
     package

@@ -1,4 +1,4 @@
-//! Tests that a mistake in a template or schema cannot hang or crash kubesup, and that a large template renders.
+//! Tests that a mistake in a template cannot hang or crash kubesup, and that a large template renders.
 
 use std::fmt::Write as _;
 
@@ -113,16 +113,6 @@ fn partial_cycle_is_rejected() {
         "{{#if cfg.greeting}}{{> faulty.conf}}{{/if}}",
         &["faulty.conf: partials form a cycle"],
     );
-}
-
-#[test]
-fn circular_schema_is_rejected() {
-    let schema = json!({
-        "$ref": "#/$defs/a",
-        "$defs": {"a": {"allOf": [{"$ref": "#/$defs/b"}]}, "b": {"$ref": "#/$defs/a"}},
-    });
-    let schema = schema.to_string();
-    assert_rejects_and_recovers("config.schema.json", &schema, "{}", &["is circular"]);
 }
 
 fn large_prometheus_rules() -> String {

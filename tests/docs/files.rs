@@ -161,14 +161,11 @@ fn annotation_export_and_template_snippets_work_together() {
     );
 }
 
-/// Returns the output of kubesup for a valid configuration, an invalid configuration and a template that exceeds the
-/// render limits.
+/// Returns the output of kubesup for a valid configuration and for a template that exceeds the render limits.
 fn sample_output() -> String {
     let dir = TestDir::new();
-    let schema = json!({"properties": {"server": {"properties": {"port": {"maximum": 65535}}}}});
     dir.write("package/default.toml", "[server]\nport = 8080\n")
-        .write("package/hooks/run", "#!/bin/sh\n")
-        .write("package/config.schema.json", &schema.to_string());
+        .write("package/hooks/run", "#!/bin/sh\n");
     let manifests = |port: &str, template: &str| {
         let item = |kind: &str, name: &str, more: (&str, Value)| {
             let mut object = json!({"apiVersion": "v1", "kind": kind, "metadata": {"name": name, "namespace": "shop"}});
@@ -203,13 +200,11 @@ fn sample_output() -> String {
     };
     manifests("9090", "");
     let valid = run(&["config", "--explain"]);
-    manifests("70000", "");
-    let invalid = run(&["config"]);
     // Run 10^7 iterations of line 12.
     let each = "{{#each @root.sys}}\n".repeat(7);
     let endless = format!("{}{each}x{}\n", "\n".repeat(4), "{{/each}}".repeat(7));
     manifests("9090", &endless);
-    [valid, invalid, run(&["render", "-r", "FOLDER/results"])].concat()
+    [valid, run(&["render", "-r", "FOLDER/results"])].concat()
 }
 
 #[test]

@@ -7,7 +7,6 @@ use std::io::Write as _;
 
 use kubesup_render::package::display;
 use kubesup_render::package::{layers, overlay};
-use kubesup_render::revision::Renderer;
 use kubesup_settings::printable;
 
 use super::inspect::print;
@@ -28,11 +27,6 @@ pub fn config(arguments: &Arguments, process_env: &ProcessEnv) -> Result<(), Sta
     let package = overlay::overlay(&inputs.base, &inputs.state.inputs.overlay).map_err(lines)?;
     let merged = layers::merge(&package, &inputs.state.inputs.config)
         .map_err(|errors| errors.iter().map(ToString::to_string).collect())
-        .and_then(|layers| {
-            Renderer::default()
-                .validate(layers, package.schema.as_ref())
-                .map_err(|errors| errors.lines())
-        })
         .map_err(StartError::Problems)?;
     for warning in &inputs.warnings {
         // A closed pipe is not an error.
