@@ -33,7 +33,7 @@ pub(crate) fn findings(target: &Target<'_>) -> Option<Finding> {
     )
 }
 
-/// Reports `file-modes` paths that match no file. Optional or label-selected objects disable this check, because they
+/// Reports `file-modes` paths that match no file. Optional objects disable this check, because they
 /// can add files later.
 pub(crate) fn unused_modes(
     settings: &Settings,
@@ -42,7 +42,7 @@ pub(crate) fn unused_modes(
 ) -> Vec<Finding> {
     let service_files = settings.files.iter().map(|files| &files.object);
     let mut objects = settings.templates.iter().chain(service_files);
-    if objects.any(|object| object.optional || object.label().is_some()) {
+    if objects.any(|object| object.optional) {
         return Vec::new();
     }
     let package = &config.package;

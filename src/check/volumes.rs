@@ -54,9 +54,8 @@ fn also_mounted(target: &Target<'_>) -> Vec<Finding> {
     }
     let mut findings = Vec::new();
     for (key, kind, object) in watched {
-        if let Some(name) = object.name()
-            && let Some(path) = mount_path(target.subject, kind, name)
-        {
+        let name = &object.name;
+        if let Some(path) = mount_path(target.subject, kind, name) {
             let text = format!(
                 "{} {name} is also mounted at {path}: kubesup reloads the program before the kubelet updates the \
                  volume",

@@ -16,7 +16,7 @@ use futures::stream::FuturesUnordered;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::core::PartialObjectMeta;
 use kubesup_rollout::WorkloadKind;
-use kubesup_state::{Change, Delta, DesiredWatches, Listing, PodIdentity, WatchKey, WatchUpdate};
+use kubesup_state::{Change, Delta, DesiredWatches, PodIdentity, WatchKey, WatchUpdate};
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use tracing::{Instrument as _, info_span};
@@ -124,9 +124,8 @@ impl Watches {
     /// rbac: "discovery.k8s.io" endpointslices list,watch
     /// rbac: "" configmaps list,watch
     ///
-    /// If annotations request them, ConfigMaps by label (requires namespace-wide access) and each Secret by name:
+    /// If annotations request them, each Secret by name:
     ///
-    /// rbac, opt-in: "" configmaps list,watch
     /// rbac, opt-in: "" secrets list,watch
     ///
     /// This Pod's StatefulSet, if a template, `min-members` or the `pre-stop` hook needs the replica count:
@@ -156,41 +155,22 @@ impl Watches {
     fn watch(&self, key: &WatchKey, stop: CancellationToken) -> BoxFuture<'static, ()> {
         let watch = key.clone();
         match key {
-            WatchKey::Pod => self.run_watcher(watch, (Listing::push, Change::Pods), stop),
+            WatchKey::Pod => self.run_watcher(watch, Change::Pods, stop),
             WatchKey::EndpointSlices { .. } | WatchKey::BoundSlices { .. } => {
-                self.run_watcher(watch, (Listing::push, Change::EndpointSlices), stop)
+                self.run_watcher(watch, Change::EndpointSlices, stop)
             }
-            WatchKey::ConfigMap { .. } => {
-                self.run_watcher(watch, (Listing::push, Change::ConfigMaps), stop)
-            }
-            WatchKey::SelectedConfigMaps { .. } => {
-                self.run_watcher(watch, (Listing::push_selected, Change::ConfigMaps), stop)
-            }
-            WatchKey::Secret { .. } => {
-                self.run_watcher(watch, (Listing::push, Change::Secrets), stop)
-            }
-            WatchKey::BoundService { .. } => {
-                self.run_watcher(watch, (Listing::push, Change::Services), stop)
-            }
-            WatchKey::StatefulSet { .. } => {
-                self.run_watcher(watch, (Listing::push, Change::StatefulSets), stop)
-            }
+            WatchKey::ConfigMap { .. } => self.run_watcher(watch, Change::ConfigMaps, stop),
+            WatchKey::Secret { .. } => self.run_watcher(watch, Change::Secrets, stop),
+            WatchKey::BoundService { .. } => self.run_watcher(watch, Change::Services, stop),
+            WatchKey::StatefulSet { .. } => self.run_watcher(watch, Change::StatefulSets, stop),
             WatchKey::Lease { .. } | WatchKey::BoundLease { .. } => {
-                self.run_watcher(watch, (Listing::push, Change::Leases), stop)
+                self.run_watcher(watch, Change::Leases, stop)
             }
-            WatchKey::RolloutState { .. } => {
-                self.run_watcher(watch, (Listing::push, without_data), stop)
-            }
+            WatchKey::RolloutState { .. } => self.run_watcher(watch, without_data, stop),
             WatchKey::Workload(reference) => match reference.kind {
-                WorkloadKind::Deployment => {
-                    self.run_watcher(watch, (Listing::push, Change::Deployments), stop)
-                }
-                WorkloadKind::StatefulSet => {
-                    self.run_watcher(watch, (Listing::push, Change::StatefulSets), stop)
-                }
-                WorkloadKind::DaemonSet => {
-                    self.run_watcher(watch, (Listing::push, Change::DaemonSets), stop)
-                }
+                WorkloadKind::Deployment => self.run_watcher(watch, Change::Deployments, stop),
+                WorkloadKind::StatefulSet => self.run_watcher(watch, Change::StatefulSets, stop),
+                WorkloadKind::DaemonSet => self.run_watcher(watch, Change::DaemonSets, stop),
             },
         }
     }
@@ -198,7 +178,7 @@ impl Watches {
     fn run_watcher<K: watcher::Watched>(
         &self,
         key: WatchKey,
-        delivery: watcher::Delivery<K>,
+        change: fn(Delta<K>) -> Change,
         stop: CancellationToken,
     ) -> BoxFuture<'static, ()> {
         let target = Target::new(key.clone(), &self.identity, self.connection.server());
@@ -206,7 +186,7 @@ impl Watches {
         let watcher = Watcher::new(
             target,
             self.connection.clone(),
-            delivery,
+            change,
             Recorder::new(key, self.freshness.clone()),
             self.updates.clone(),
         );

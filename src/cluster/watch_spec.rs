@@ -62,7 +62,6 @@ impl Target {
             WatchKey::EndpointSlices { .. } => rbac::ENDPOINT_SLICES,
             WatchKey::BoundSlices { .. } => rbac::BOUND_SLICES,
             WatchKey::ConfigMap { .. } => rbac::CONFIG_MAPS,
-            WatchKey::SelectedConfigMaps { .. } => rbac::LABELED_CONFIG_MAPS,
             WatchKey::Secret { .. } => rbac::SECRETS,
             WatchKey::StatefulSet { .. } => rbac::STATEFUL_SETS,
             WatchKey::BoundService { .. } => rbac::BOUND_SERVICES,
@@ -92,7 +91,6 @@ impl Target {
 #[cfg(test)]
 mod tests {
     use kubesup_rollout::{WorkloadKind, WorkloadRef};
-    use kubesup_settings::Label;
 
     use super::*;
 
@@ -108,9 +106,6 @@ mod tests {
             WatchKey::Pod,
             WatchKey::EndpointSlices { service: service() },
             WatchKey::ConfigMap { name: "c".into() },
-            WatchKey::SelectedConfigMaps {
-                label: Label::parse("part=dashboard").expect("a label"),
-            },
             WatchKey::Secret { name: "s".into() },
             WatchKey::StatefulSet { name: service() },
             WatchKey::BoundSlices {

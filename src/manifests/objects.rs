@@ -261,13 +261,6 @@ impl Objects {
                 });
                 Change::ConfigMaps(Delta::Reset(named.cloned().collect()))
             }
-            WatchKey::SelectedConfigMaps { label } => {
-                let selected = self.config_maps.iter().filter(|object| {
-                    label.matches(object.metadata.labels.as_ref())
-                        && self.is_in(&object.metadata, None)
-                });
-                Change::ConfigMaps(Delta::Reset(selected.cloned().collect()))
-            }
             WatchKey::Secret { name } => {
                 let named = self.secrets.iter().filter(|object| {
                     object.metadata.name.as_ref() == Some(name)

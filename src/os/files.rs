@@ -145,8 +145,6 @@ pub struct ServiceFiles {
     ledger: Ledger,
     uploaded: Ledger,
     modes: Modes,
-    /// Directories that exist even if they contain no rendered file.
-    permanent: Vec<String>,
     replacements: u64,
 }
 
@@ -203,7 +201,6 @@ impl ServiceFiles {
             ledger,
             uploaded,
             modes: Modes::default(),
-            permanent: Vec::new(),
             replacements: 0,
         })
     }
@@ -212,13 +209,6 @@ impl ServiceFiles {
     #[must_use]
     pub fn with_modes(mut self, configured: FileModes) -> Self {
         self.modes.configured = configured;
-        self
-    }
-
-    /// Sets directories, such as `files/conf.d`, that later writes create and keep even if they are empty.
-    #[must_use]
-    pub fn with_directories(mut self, directories: Vec<String>) -> Self {
-        self.permanent = directories;
         self
     }
 
@@ -422,28 +412,10 @@ impl ServiceFiles {
         Ok(())
     }
 
-    /// Creates the permanent directories, unless a wanted file has the path or is an ancestor.
-    fn create_permanent(
-        &self,
-        wanted: &BTreeSet<&str>,
-        ledger: &mut Ledger,
-    ) -> Result<(), FilesError> {
-        for directory in &self.permanent {
-            let inside = format!("{directory}/");
-            if !path::parents(&inside).any(|parent| wanted.contains(parent)) {
-                self.add_missing(ledger, [inside.as_str()].into_iter());
-                self.tree
-                    .create_directories(directory, SERVICE_DIRECTORY, self.tree.owner())?;
-            }
-        }
-        Ok(())
-    }
-
     /// Removes the unused directories of a ledger and returns the updated ledger.
     fn pruned(&self, previous: &Ledger, wanted: &BTreeSet<&str>) -> Result<Ledger, FilesError> {
         let mut ledger = previous.filtered(|path| wanted.contains(path));
-        let mut needed = parents(wanted.iter().copied());
-        needed.extend(self.permanent.iter().map(String::as_str));
+        let needed = parents(wanted.iter().copied());
         for directory in previous.directories().rev() {
             if needed.contains(directory) {
                 ledger.add_directory(directory);

@@ -142,9 +142,7 @@ impl Renderer {
         secret_paths.in_context =
             named.env || (named.files && state.inputs.secret_files().next().is_some());
         let (files, references) = parsed.render(&input, &secret_paths, &limits)?;
-        let directories = settings.linked_directories();
-        let dangling_links =
-            links::check(&settings.links, &directories, &files, &state.inputs.files);
+        let dangling_links = links::check(&settings.links, &files, &state.inputs.files);
         if !dangling_links.is_empty() {
             return Err(ConfigErrors::of(Kind::Link, dangling_links));
         }

@@ -19,7 +19,7 @@ fn config_maps(sources: &Sources) -> impl Iterator<Item = (&String, &Arc<Object>
 pub(crate) fn names(references: &References) -> Vec<String> {
     let named = references.iter();
     let named = named.filter(|(_, kind, _)| *kind == ObjectKind::ConfigMap);
-    let sorted: BTreeSet<_> = named.filter_map(|(.., object)| object.name()).collect();
+    let sorted: BTreeSet<_> = named.map(|(.., object)| object.name.as_str()).collect();
     sorted.into_iter().map(str::to_owned).collect()
 }
 

@@ -12,7 +12,7 @@
 
 use std::fmt;
 
-use super::{LABEL, ObjectKind, ObjectRef, ObjectSelector};
+use super::{ObjectKind, ObjectRef};
 use crate::names::is_name;
 
 /// The prefix of a reference to a Secret.
@@ -49,9 +49,6 @@ pub enum Keys {
 impl EnvRef {
     /// Parses a reference. The error suggests the correct syntax.
     pub fn parse(text: &str) -> Result<EnvRef, String> {
-        if text.contains(LABEL) {
-            return Err("label selectors are not supported for environment variables; list each object by name".to_owned());
-        }
         let (text, optional) = match text.strip_suffix('?') {
             Some(text) => (text.trim_end(), true),
             None => (text, false),
@@ -75,7 +72,7 @@ impl EnvRef {
         }
         let selection = parse_keys(before, source, key)?;
         let object = ObjectRef {
-            selector: ObjectSelector::Name(name.to_owned()),
+            name: name.to_owned(),
             optional,
             directory: String::new(),
         };
@@ -135,7 +132,7 @@ impl fmt::Display for EnvRef {
             ObjectKind::ConfigMap => "",
             ObjectKind::Secret => SECRET,
         };
-        let name = self.object.name().unwrap_or_default();
+        let name = &self.object.name;
         let mark = if self.object.optional { "?" } else { "" };
         match &self.selection {
             Keys::All { prefix } if prefix.is_empty() => write!(f, "{kind}{name}{mark}"),
@@ -177,8 +174,8 @@ mod tests {
         ] {
             let read = EnvRef::parse(text).expect(text);
             assert_eq!(
-                (read.kind, read.object.name(), &read.selection),
-                (kind, Some(name), &selection),
+                (read.kind, &*read.object.name, &read.selection),
+                (kind, name, &selection),
                 "{text}"
             );
             assert_eq!(read.object.optional, text.ends_with('?'));
@@ -208,8 +205,6 @@ mod tests {
             ("secret/", "invalid name \"\""),
             ("secrets/a/b", "invalid key \"a/b\""),
             ("?", "invalid name \"\""),
-            ("label:part=env", "list each object by name"),
-            ("A_=label:part=env", "list each object by name"),
         ] {
             let error = EnvRef::parse(text).expect_err(text);
             assert!(error.contains(expected), "{text:?}: {error}");

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use crate::{ObjectRef, ObjectSelector};
+use crate::ObjectRef;
 
 /// The container's variable that contains an [`Injection`] as YAML.
 ///
@@ -107,7 +107,7 @@ impl Mount {
     /// Returns the reference to the ConfigMap.
     pub fn reference(&self) -> ObjectRef {
         ObjectRef {
-            selector: ObjectSelector::Name(self.config_map.name.clone()),
+            name: self.config_map.name.clone(),
             optional: self.config_map.optional,
             directory: String::new(),
         }

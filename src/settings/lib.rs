@@ -14,7 +14,6 @@ mod hook;
 pub mod ignored_files;
 pub mod injection;
 pub mod keys;
-mod label;
 mod layers;
 pub mod lease;
 mod lease_times;
@@ -50,7 +49,6 @@ pub use env::{EnvRef, Keys};
 pub use file_modes::FileModes;
 pub use hook::Hook;
 pub use keys::Key;
-pub use label::Label;
 pub use layers::{Layer, Layers, Origin, PodField, Problem, ProblemKind};
 pub use lease::{RoleLabel, is_of_other_group, lease_name};
 pub use lease_times::{LeaseTimes, OnLost};
@@ -156,11 +154,6 @@ impl Settings {
             .collect()
     }
 
-    /// Returns the labels that select ConfigMaps.
-    pub fn labels(&self) -> impl Iterator<Item = &Label> {
-        self.files.iter().filter_map(|files| files.object.label())
-    }
-
     /// Returns whether kubesup manages the role label, which requires both `role-label` and the leader topology.
     pub fn manages_role_label(&self) -> bool {
         self.role_label == RoleLabel::Managed && self.topology == Topology::Leader
@@ -175,13 +168,7 @@ impl fmt::Display for ObjectRef {
         } else {
             format!("={}", self.directory)
         };
-        match &self.selector {
-            ObjectSelector::Name(name) => write!(f, "{name}{mark}{directory}"),
-            ObjectSelector::Label(label) => {
-                let label = label.to_string().replace(',', "&");
-                write!(f, "{LABEL}{label}{mark}{directory}")
-            }
-        }
+        write!(f, "{}{mark}{directory}", self.name)
     }
 }
 
@@ -205,46 +192,16 @@ pub struct TlsFiles {
     pub ca_certs: Option<PathBuf>,
 }
 
-/// The prefix of a label selector in an object reference.
-pub const LABEL: &str = "label:";
-
-/// A reference to objects in an annotation: `name`, `name?` (optional) or, for service files, `label:key=value`.
+/// A reference to an object in an annotation: `name`, or `name?` if it is optional.
 /// References to templates and service files can append `=sub/dir`.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct ObjectRef {
-    /// The name or label that selects the objects.
-    pub selector: ObjectSelector,
+    /// The object's name.
+    pub name: String,
     /// Whether the object may be missing.
     pub optional: bool,
     /// The subdirectory of `config/` for the object's keys. Empty for the top level.
     pub directory: String,
-}
-
-/// Selects objects by name or by label.
-#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-pub enum ObjectSelector {
-    /// The object with this name.
-    Name(String),
-    /// All ConfigMaps with this label, ordered by name.
-    Label(Label),
-}
-
-impl ObjectRef {
-    /// Returns the object's name, or `None` for a label selector.
-    pub fn name(&self) -> Option<&str> {
-        match &self.selector {
-            ObjectSelector::Name(name) => Some(name),
-            ObjectSelector::Label(_) => None,
-        }
-    }
-
-    /// Returns the label, or `None` for a reference by name.
-    pub fn label(&self) -> Option<&Label> {
-        match &self.selector {
-            ObjectSelector::Name(_) => None,
-            ObjectSelector::Label(label) => Some(label),
-        }
-    }
 }
 
 /// A reference to a source of service files: `name` or `secret/name`, with a trailing `?` if optional.

@@ -2,8 +2,6 @@
 
 use std::path::{Path, PathBuf};
 
-use super::Settings;
-
 /// A symbolic link to a file or directory of the service.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Link {
@@ -47,33 +45,6 @@ impl Link {
     /// Returns whether the link's path is under `directory`, without resolving symbolic links.
     pub fn is_in(&self, directory: &Path) -> bool {
         self.path.starts_with(directory)
-    }
-}
-
-impl Settings {
-    /// Returns the link targets that are directories and that a label selector can fill. These directories exist even
-    /// if the selection is empty.
-    ///
-    /// A `kubesup.dev/folder` annotation can name any path under a selector's directory. Such a target counts as a
-    /// directory unless its name has an extension other than `.d`, so that a missing file is still an error.
-    pub fn linked_directories(&self) -> Vec<String> {
-        let selected: Vec<PathBuf> = self
-            .files
-            .iter()
-            .filter(|files| files.object.label().is_some())
-            .map(|files| Path::new("files").join(&files.object.directory))
-            .collect();
-        let is_filled = |target: &Path| {
-            let is_directory = target.extension().is_none_or(|extension| extension == "d");
-            selected.iter().any(|directory| {
-                directory.starts_with(target) || is_directory && target.starts_with(directory)
-            })
-        };
-        let targets = self.links.iter().map(|link| &link.target);
-        targets
-            .filter(|target| is_filled(Path::new(target)))
-            .cloned()
-            .collect()
     }
 }
 

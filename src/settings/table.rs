@@ -120,8 +120,7 @@ macro_rules! table {
                 { templates: Vec<ObjectRef> = objects(AcceptedReferences::Directories) };
             Files ["files" "NAMES" Live Unset("secret/web-tls")]
                 "ConfigMaps (NAME) or Secrets (secret/NAME) whose keys are written unchanged to files/. A trailing ? \
-                 marks an object as optional, NAME=DIR puts the files in a subdirectory, and label:KEY=VALUE selects \
-                 ConfigMaps by label"
+                 marks an object as optional, and NAME=DIR puts the files in a subdirectory"
                 { files: Vec<FilesRef> = files() };
             Env ["env" "NAMES" Live Unset("web-env")]
                 "ConfigMaps (NAME) or Secrets (secret/NAME) whose keys become environment variables. \

@@ -79,7 +79,7 @@ pub enum CacheError {
 }
 
 /// The first line. It includes the crate version, because the format depends on the crate's types.
-pub(crate) const HEADER: &str = concat!("kubesup ", env!("CARGO_PKG_VERSION"), " state 5\n");
+pub(crate) const HEADER: &str = concat!("kubesup ", env!("CARGO_PKG_VERSION"), " state 6\n");
 
 /// The length of the checksum line: 64 hex digits and a newline.
 const CHECKSUM_LINE_BYTES: usize = 65;

@@ -64,7 +64,7 @@ impl fmt::Debug for Watched {
 }
 
 /// Returns the previous content if it is equal to the new content, so that the memory stays shared.
-pub fn reuse_if_equal(previous: Option<&Content>, content: Content) -> Content {
+fn reuse_if_equal(previous: Option<&Content>, content: Content) -> Content {
     match previous {
         Some(previous) if *previous == content => previous.clone(),
         _ => content,

@@ -46,8 +46,8 @@ impl Serialize for Inputs {
 
 /// Identifies inputs by content. Equal content has the same ID on every member and at any time.
 ///
-/// Users see the rollout's [`SnapshotId`] of the named ConfigMaps, such as `3f9ac0ffee12`. If there are Secrets or
-/// selected ConfigMaps, a hash of those objects follows, as in `3f9ac0ffee12-a41b07`. The ID is public, so the hashes
+/// Users see the rollout's [`SnapshotId`] of the named ConfigMaps, such as `3f9ac0ffee12`. If there are Secrets,
+/// their hash follows, as in `3f9ac0ffee12-a41b07`. The ID is public, so the hashes
 /// include the UIDs of Secrets to prevent brute-force attacks on short passwords.
 ///
 /// Two different IDs look the same if the annotations use the same objects in different ways.
@@ -99,20 +99,16 @@ const DIGITS: usize = 12;
 /// The suffix is only displayed, and needs to distinguish only the revisions that have the same named ConfigMaps.
 const SUFFIX_DIGITS: usize = 6;
 
-/// Hashes the Secrets and the selected ConfigMaps. Returns `None` if there are none.
+/// Hashes the Secrets. Returns `None` if there are none.
 fn suffix(sources: &Sources) -> Option<String> {
     let mut digest = None;
     for (part, object) in &sources.objects {
-        let (Part::Secret(name) | Part::Selected(_, name)) = part else {
+        let Part::Secret(name) = part else {
             continue;
         };
         let digest = digest.get_or_insert_with(Digest::new);
         digest.text(name.as_bytes());
         digest.text(object.uid.as_bytes());
-        match &object.directory {
-            Some(Ok(directory) | Err(directory)) => digest.text(directory.as_bytes()),
-            None => digest.count(0),
-        }
         digest.count(object.content.len());
         for (key, value) in &object.content {
             digest.text(key.as_bytes());

@@ -15,7 +15,6 @@ pub mod pod;
 mod problem;
 pub mod rbac;
 mod replicas;
-mod selected;
 mod sources;
 mod spec;
 mod store;
@@ -38,13 +37,12 @@ use k8s_openapi::api::core::v1::{ConfigMap, Pod, Secret, Service};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 pub use kubesup_rollout::Blob;
 use kubesup_rollout::WorkloadRef;
-use kubesup_settings::{Label, Settings};
+use kubesup_settings::Settings;
 pub use members::{DEFAULT_PORT, Member, Members, Names, peers, stable_id};
 pub use pod::Container;
 pub use pod::{DEFAULT_GRACE_SECONDS, LocalPod};
 pub use problem::{Problem, Warning, WarningKind, WatchError, WatchErrorKind};
 pub use replicas::{Replicas, ReplicasError, ordinal};
-pub use selected::Listing;
 use serde::{Deserialize, Serialize};
 pub use sources::{Object, Part, Parts, References, Sources};
 pub use spec::{Selector, WatchSpec};
@@ -123,11 +121,6 @@ pub enum WatchKey {
     ConfigMap {
         /// The ConfigMap's name.
         name: String,
-    },
-    /// The ConfigMaps that match a label.
-    SelectedConfigMaps {
-        /// The label.
-        label: Label,
     },
     /// One Secret by name.
     Secret {

@@ -176,7 +176,7 @@ pub enum WarningKind {
     Annotation,
     /// An EndpointSlice or a Service has an invalid value, or a key is not a valid variable name.
     InvalidValue,
-    /// A service file conflicts with another file, has an invalid directory or exceeds the limits of a selection.
+    /// A service file conflicts with another file.
     ServiceFile,
 }
 

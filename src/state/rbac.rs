@@ -59,8 +59,6 @@ pub const ENDPOINT_SLICES: Permission =
     permission(Feature::All, "discovery.k8s.io", "endpointslices", WATCH);
 /// Read configuration, hooks, templates and files.
 pub const CONFIG_MAPS: Permission = permission(Feature::All, "", "configmaps", WATCH);
-/// Read ConfigMaps selected by label.
-pub const LABELED_CONFIG_MAPS: Permission = permission(Feature::OptIn, "", "configmaps", WATCH);
 /// Read configuration and files from Secrets.
 pub const SECRETS: Permission = permission(Feature::OptIn, "", "secrets", WATCH);
 /// Read the replica count of this Pod's StatefulSet.
@@ -113,7 +111,6 @@ pub const ALL: &[Permission] = &[
     PODS,
     ENDPOINT_SLICES,
     CONFIG_MAPS,
-    LABELED_CONFIG_MAPS,
     SECRETS,
     STATEFUL_SETS,
     POD_STATUS,
@@ -250,13 +247,7 @@ pub fn rules(settings: &Settings, features: &PodFeatures) -> Vec<Rule> {
         rule(ENDPOINT_SLICES, vec![], "peer discovery and draining"),
     ];
     let config_maps = names(settings, ObjectKind::ConfigMap);
-    if settings.labels().next().is_some() {
-        rules.push(rule(
-            LABELED_CONFIG_MAPS,
-            vec![],
-            "selecting ConfigMaps by label, which requires access to every ConfigMap in the namespace",
-        ));
-    } else if !config_maps.is_empty() {
+    if !config_maps.is_empty() {
         rules.push(rule(
             CONFIG_MAPS,
             config_maps,
@@ -415,10 +406,8 @@ pub fn names(settings: &Settings, kind: ObjectKind) -> Vec<String> {
     };
     let mut names: Vec<String> = Vec::new();
     for object in live.into_iter().chain(files).chain(env) {
-        if let Some(name) = object.name()
-            && !names.iter().any(|listed| listed == name)
-        {
-            names.push(name.to_owned());
+        if !names.contains(&object.name) {
+            names.push(object.name.clone());
         }
     }
     names

@@ -4,9 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use kubesup_settings::injection::Mount;
-use kubesup_settings::{
-    EnvRef, FilesRef, Label, ObjectKind as Kind, ObjectRef, ObjectSelector, Settings,
-};
+use kubesup_settings::{EnvRef, FilesRef, ObjectKind as Kind, ObjectRef, Settings};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::config_map::Content;
@@ -20,8 +18,6 @@ pub enum Part {
     References,
     /// A ConfigMap that a setting names.
     ConfigMap(String),
-    /// A ConfigMap that a label selects.
-    Selected(Label, String),
     /// The package and `user.toml`, which [`Sources`] does not contain.
     Local,
 }
@@ -99,13 +95,12 @@ impl References {
 
     /// Returns whether a reference matches the object, whether or not the object exists.
     pub fn covers(&self, part: &Part) -> bool {
-        self.iter()
-            .any(|(_, kind, object)| match (part, kind, &object.selector) {
-                (Part::ConfigMap(name), Kind::ConfigMap, ObjectSelector::Name(other))
-                | (Part::Secret(name), Kind::Secret, ObjectSelector::Name(other)) => name == other,
-                (Part::Selected(label, _), _, ObjectSelector::Label(other)) => label == other,
-                _ => false,
-            })
+        self.iter().any(|(_, kind, object)| match (part, kind) {
+            (Part::ConfigMap(name), Kind::ConfigMap) | (Part::Secret(name), Kind::Secret) => {
+                *name == object.name
+            }
+            _ => false,
+        })
     }
 }
 
@@ -114,8 +109,6 @@ impl References {
 pub struct Object {
     /// The entries.
     pub content: Content,
-    /// The `kubesup.dev/folder` annotation of a selected ConfigMap. The error contains an invalid value.
-    pub directory: Option<Result<String, String>>,
     /// The UID of a Secret, which salts the revision ID. Empty for a ConfigMap.
     pub uid: String,
     /// The `resourceVersion` at which kubesup first saw this version.
@@ -124,7 +117,7 @@ pub struct Object {
 
 impl PartialEq for Object {
     fn eq(&self, other: &Object) -> bool {
-        self.content == other.content && self.directory == other.directory && self.uid == other.uid
+        self.content == other.content && self.uid == other.uid
     }
 }
 
@@ -178,24 +171,11 @@ impl Sources {
         combined
     }
 
-    /// Returns the objects that a label selects, by name.
-    pub fn selected<'a>(
-        &'a self,
-        label: &'a Label,
-    ) -> impl Iterator<Item = (&'a String, &'a Arc<Object>)> {
-        let first = Part::Selected(label.clone(), String::new());
-        let rest = self.objects.range(first..);
-        rest.map_while(move |(part, object)| match part {
-            Part::Selected(other, name) if other == label => Some((name, object)),
-            _ => None,
-        })
-    }
-
     /// Returns the name of an object in messages, such as `ConfigMap shop/demo-config`.
     pub fn name(&self, part: &Part) -> String {
         match part {
             Part::Secret(name) => format!("Secret {}/{name}", self.namespace),
-            Part::ConfigMap(name) | Part::Selected(_, name) => {
+            Part::ConfigMap(name) => {
                 format!("ConfigMap {}/{name}", self.namespace)
             }
             Part::References => "the annotations".to_owned(),

@@ -75,10 +75,6 @@ impl WatchKey {
             WatchKey::ConfigMap { name } | WatchKey::RolloutState { name } => {
                 (("ConfigMap", "configmaps"), None, named(name))
             }
-            WatchKey::SelectedConfigMaps { label } => {
-                let selector = by_label(label.to_string(), format!("label {label}"));
-                (("ConfigMaps", "configmaps"), None, selector)
-            }
             WatchKey::Secret { name } => (("Secret", "secrets"), None, named(name)),
             WatchKey::StatefulSet { name } => (STATEFUL_SETS, None, named(name)),
             WatchKey::Workload(reference) => {
@@ -123,9 +119,6 @@ impl fmt::Display for WatchKey {
                 write!(f, "EndpointSlices of Service {service}")
             }
             WatchKey::ConfigMap { name } => write!(f, "ConfigMap {name}"),
-            WatchKey::SelectedConfigMaps { label } => {
-                write!(f, "ConfigMaps with the label {label}")
-            }
             WatchKey::Secret { name } => write!(f, "Secret {name}"),
             WatchKey::StatefulSet { name } => write!(f, "StatefulSet {name}"),
             WatchKey::BoundSlices {

@@ -7,7 +7,6 @@ mod apply;
 mod assemble;
 mod build;
 mod env;
-mod file_layout;
 mod objects;
 mod restored;
 
@@ -18,7 +17,7 @@ use std::sync::Arc;
 
 use build::CollectedInputs;
 use k8s_openapi::api::core::v1::Pod;
-use kubesup_settings::{Label, Layers, Settings};
+use kubesup_settings::{Layers, Settings};
 use objects::watch;
 use restored::RestoredState;
 
@@ -26,7 +25,6 @@ use super::binds::BindStore;
 use super::config_map::Watched;
 use super::members::{Members, Slice};
 use super::pod::ContainerError;
-use super::selected::Selection;
 use super::validate::InvalidValues;
 use super::{
     Change, ClusterState, DesiredWatches, LocalPod, ObservedState, Part, PodIdentity,
@@ -49,9 +47,8 @@ pub struct Store {
     /// of group size.
     members: OnceCell<Arc<Members>>,
     config_maps: BTreeMap<String, Watched>,
-    selected: BTreeMap<Label, Selection>,
     secrets: BTreeMap<String, Watched>,
-    /// The inputs built from the previous three fields. Any update invalidates them, except a change to EndpointSlices,
+    /// The inputs built from the previous two fields. Any update invalidates them, except a change to EndpointSlices,
     /// Services or Leases.
     gathered: OnceCell<CollectedInputs>,
     bound: BindStore,
@@ -116,7 +113,6 @@ impl Store {
             slices: BTreeMap::new(),
             members: OnceCell::new(),
             config_maps: BTreeMap::new(),
-            selected: BTreeMap::new(),
             secrets: BTreeMap::new(),
             gathered: OnceCell::new(),
             bound: BindStore::default(),
@@ -245,7 +241,7 @@ impl Store {
                 .iter()
                 .flat_map(|state| state.inputs.sources.references.iter());
             let references = latest.iter().chain(in_use);
-            required_watches.extend(references.map(|(_, kind, object)| watch(kind, object)));
+            required_watches.extend(references.map(|(_, kind, object)| watch(kind, &object.name)));
             required_watches.extend(BindStore::desired_watches(
                 &settings.binds,
                 &self.identity.namespace,
@@ -330,10 +326,6 @@ impl Store {
             warnings.extend(WarningKind::InvalidValue.warnings(invalid.line(&object)));
         }
         warnings.extend(WarningKind::InvalidValue.warnings(self.bound.invalid_values()));
-        for (label, selection) in &self.selected {
-            let message = selection.warning(label, &self.identity.namespace);
-            warnings.extend(WarningKind::ServiceFile.warnings(message));
-        }
         warnings
     }
 
@@ -341,20 +333,6 @@ impl Store {
         let required_watches = self.required_watches();
         self.config_maps.retain(|name, _| {
             required_watches.contains(&WatchKey::ConfigMap { name: name.clone() })
-        });
-        for (label, selection) in &mut self.selected {
-            let needs_relist = selection.take_relist_request();
-            if needs_relist {
-                // The watch is added again below, with a new generation.
-                self.watches.remove(&WatchKey::SelectedConfigMaps {
-                    label: label.clone(),
-                });
-            }
-        }
-        self.selected.retain(|label, _| {
-            required_watches.contains(&WatchKey::SelectedConfigMaps {
-                label: label.clone(),
-            })
         });
         self.secrets
             .retain(|name, _| required_watches.contains(&WatchKey::Secret { name: name.clone() }));

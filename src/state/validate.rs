@@ -10,22 +10,6 @@ pub use kubesup_settings::names::{is_label, is_label_value, is_name};
 
 /// The maximum number of characters shown for an invalid value.
 const MAX_DISPLAY_CHARS: usize = 60;
-/// The maximum length of a ConfigMap's `kubesup.dev/folder` annotation, in bytes.
-///
-/// The full path, including the root and the file name, must stay below 4,096 bytes.
-const MAX_DIRECTORY_BYTES: usize = 1_024;
-/// The maximum number of levels in a ConfigMap's `kubesup.dev/folder` annotation.
-///
-/// Each level is a directory that kubesup creates and tracks. Grafana allows four levels of folders.
-pub(super) const MAX_DIRECTORY_DEPTH: usize = 10;
-
-/// Returns whether `text` is a relative path, such as `team/database`, that cannot escape its parent directory and is
-/// within the limits.
-pub fn is_relative_directory(text: &str) -> bool {
-    text.len() <= MAX_DIRECTORY_BYTES
-        && text.split('/').count() <= MAX_DIRECTORY_DEPTH
-        && kubesup_settings::path::check(text).is_ok()
-}
 
 /// Returns whether `text` is a UID of letters, digits and `-`. The API server generates UUIDs, and the kubelet
 /// generates 32 hex digits.

@@ -387,13 +387,10 @@ fn task_waits_for_api_server_instead_of_using_cache() {
 #[ignore = "needs an API server: run make test"]
 fn recreated_config_maps_do_not_restart_program() {
     let namespace = namespace(
-        json!({"kubesup.dev/config": "demo-config?", "kubesup.dev/files": "label:team", "kubesup.dev/reconfigure": "restart"}),
+        json!({"kubesup.dev/config": "demo-config?", "kubesup.dev/files": "numbers?", "kubesup.dev/reconfigure": "restart"}),
     );
-    let put_selected = || {
-        let metadata = json!({"name": "numbers", "labels": {"team": "a"}});
-        namespace.put::<ConfigMap>(json!({"metadata": metadata, "data": {"server.port": "1"}}));
-    };
-    put_selected();
+    let put_files = || namespace.config_map("numbers", json!({"server.port": "1"}));
+    put_files();
     let package = greeter();
     let kubesup = start(kubesup(&namespace, &package), "v1");
 
@@ -402,7 +399,7 @@ fn recreated_config_maps_do_not_restart_program() {
     // The objects are missing for much longer than the debounce period.
     std::thread::sleep(Duration::from_secs(1));
     edit(&namespace, "v1");
-    put_selected();
+    put_files();
 
     edit(&namespace, "v2");
     kubesup.wait_printed("v1\nv2\n");

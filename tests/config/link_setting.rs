@@ -107,45 +107,6 @@ fn existing_file_is_replaced_only_with_link_replace() {
 }
 
 #[test]
-fn linked_directory_exists_while_selection_is_empty() {
-    const POD: &str = "kind: Pod\nmetadata:\n  name: demo-0\n  annotations: {kubesup.dev/files: 'label:site=1=conf.d'}\n\
-        spec: {containers: [{name: main}]}\n";
-    const SITE: &str =
-        "kind: ConfigMap\nmetadata: {name: site, labels: {site: '1'}}\ndata: {a.conf: a}\n";
-    let (package, manifests, dir) = (demo_package(), TestDir::new(), TestDir::new());
-    manifests.write("pod.yaml", POD).write("site.yaml", SITE);
-    // The staged files also include the directory.
-    package.write(
-        "hooks/check",
-        "#!/bin/sh\ntest -d {{pkg.svc_files_path}}/conf.d\n",
-    );
-    let path = dir.path().join("conf.d");
-    let start = || {
-        let kubesup = Kubesup::builder()
-            .manifests(manifests.path())
-            .package(package.path())
-            .flag("--name", "demo")
-            .flag("--link", &format!("files/conf.d={}", path.display()))
-            .flag("--link-replace", "true")
-            .start();
-        kubesup.wait_ready();
-        kubesup
-    };
-    let count = || fs::read_dir(&path).map(Iterator::count).ok();
-    let kubesup = start();
-    assert_eq!(count(), Some(1));
-    let directory = fs::File::open(&path).expect("a directory");
-    fs::remove_file(manifests.path().join("site.yaml")).expect("a manifest");
-    wait_until("the directory is empty", count, |count| *count == Some(0));
-    let links = directory.metadata().expect("metadata").nlink();
-    assert_ne!(links, 0, "the directory was replaced");
-    drop(kubesup);
-
-    let _kubesup = start();
-    assert_eq!(count(), Some(0));
-}
-
-#[test]
 fn link_is_replaced_only_if_its_target_changes() {
     let (package, dir) = (demo_package(), TestDir::new());
     package

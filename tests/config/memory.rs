@@ -1,4 +1,4 @@
-//! Tests that no label-selected ConfigMap adds more than 64 MiB of memory, with an API server and in local mode.
+//! Tests that no ConfigMap adds more than 64 MiB of memory, with an API server and in local mode.
 
 use k8s_openapi::api::core::v1::ConfigMap;
 use serde_json::{Value, json};
@@ -11,15 +11,15 @@ use crate::support::wait_until;
 /// The most memory that a ConfigMap may add, in bytes.
 pub const MEMORY_LIMIT: u64 = 64 << 20;
 
-/// The name of the ConfigMap that the Pod selects by label.
-const NAME: &str = "selected";
+/// The name of the ConfigMap with the service files.
+const NAME: &str = "files";
 
 fn annotations() -> Value {
-    json!({"kubesup.dev/files": "label:part=files"})
+    json!({"kubesup.dev/files": NAME})
 }
 
 fn config_map(data: &Value) -> Value {
-    json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": NAME, "labels": {"part": "files"}}, "data": data})
+    json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": NAME}, "data": data})
 }
 
 /// Returns the data of a ConfigMap with `count` keys of `bytes` bytes each.
@@ -44,7 +44,7 @@ fn assert_limited_memory(kubesup: &Kubesup, mut put: impl FnMut(&Value)) {
     });
     let accepted = [
         ("one large file", files(1, 1_000_000)),
-        ("the most files", files(5_999, 150)),
+        ("many files", files(5_999, 150)),
         ("a document and a template", unparsed),
     ];
     for (case, mut data) in accepted {
@@ -65,7 +65,7 @@ fn assert_limited_memory(kubesup: &Kubesup, mut put: impl FnMut(&Value)) {
     wait_until(
         "the ConfigMap is skipped",
         || kubesup.get("/v1/status").1,
-        |status| status.contains("too much data"),
+        |status| status.contains("more than 11000 keys"),
     );
     put(&json!({"marker": "last"}));
     wait_until(
@@ -110,4 +110,29 @@ fn local_config_maps_use_limited_memory() {
     let kubesup = Kubesup::builder().manifests(dir.path());
     let kubesup = kubesup.flag("--name", "demo").package(package.path());
     assert_limited_memory(&kubesup.start(), put);
+}
+
+#[test]
+fn config_map_with_80000_keys_uses_limited_memory() {
+    let dir = demo_package();
+    let write = |data: &str| {
+        let pod = "apiVersion: v1\nkind: Pod\nmetadata: {name: demo, annotations: {kubesup.dev/config: c}}\n\
+            spec: {containers: [{name: demo}]}";
+        let object = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: c}\ndata:";
+        dir.write("all.yaml", &format!("{pod}\n---\n{object}\n{data}"));
+    };
+    write("  greeting: first\n");
+    let kubesup = Kubesup::builder().manifests(dir.path());
+    let kubesup = kubesup.flag("--name", "demo").start();
+    kubesup.wait_ready();
+    let before = kubesup.memory_peak();
+    for suffix in ["..x", ".toml"] {
+        let keys = (0..80_000).map(|number| format!("  k{number}{suffix}: '='\n"));
+        write(&keys.collect::<Vec<_>>().concat());
+        kubesup.wait_readyz("[-]config failed");
+        write("  greeting: valid\n");
+        kubesup.wait_readyz("[+]config ok");
+    }
+    let added = kubesup.memory_peak() - before;
+    assert!(added < MEMORY_LIMIT, "{added} bytes");
 }

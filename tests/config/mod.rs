@@ -7,7 +7,6 @@ pub mod delivery;
 pub mod edit_safety;
 mod editors;
 mod environment;
-mod files_by_label;
 mod habitat_package;
 mod injected;
 mod layers;

@@ -300,3 +300,29 @@ fn directories_separate_objects_and_conflicts_are_reported() {
         |texts| *texts == ["server", "client"],
     );
 }
+
+/// Writes the manifests of the ConfigMap `a`, and of a Pod with this `files` setting.
+fn write_manifests(dir: &TestDir, files: &str, data: &serde_json::Value) {
+    let metadata = json!({"name": "demo", "annotations": {"kubesup.dev/files": files}});
+    let pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": {"containers": [{"name": "main"}]}});
+    let object =
+        json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "a"}, "data": data});
+    dir.write("all.json", &format!("{pod}{object}"));
+}
+
+#[test]
+fn long_key_in_many_directories_does_not_block_start() {
+    let (dir, key) = (demo_package(), "a".repeat(250));
+    let files: Vec<_> = (0..200).map(|number| format!("a=d{number}")).collect();
+    write_manifests(&dir, &files.join(","), &json!({&key: "text"}));
+    let kubesup = Kubesup::builder()
+        .under(&["sh", "-c", r#"ulimit -n 100 && exec "$@""#, "sh"])
+        .manifests(dir.path())
+        .flag("--name", "demo")
+        .flag("--file-modes", "d0/*a*a*a*a*a*a*a*b=0600")
+        .start();
+    kubesup.wait_ready();
+    for number in 0..200 {
+        assert_eq!(kubesup.read(&format!("files/d{number}/{key}")), "text");
+    }
+}

@@ -291,15 +291,8 @@ fn named(text: &str) -> Vec<&str> {
 fn documented_images_contain_required_files() {
     let images = images();
     let mut shown: Vec<(String, String)> = Vec::new();
-    for example in [
-        "demo", "nginx", "haproxy", "redis", "etcd", "grafana", "blackbox",
-    ] {
-        for file in [
-            "stateful-set.yaml",
-            "deployment.yaml",
-            "grafana.yaml",
-            "exporter.yaml",
-        ] {
+    for example in ["demo", "nginx", "haproxy", "redis", "etcd", "blackbox"] {
+        for file in ["stateful-set.yaml", "deployment.yaml", "exporter.yaml"] {
             let path = format!("examples/{example}/{file}");
             let text = fs::read_to_string(checkout(&path));
             shown.extend(text.map(|text| (path, text)));

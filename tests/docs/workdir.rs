@@ -27,14 +27,13 @@ mkdir examples manifests bin home
 cp -r "$1/examples/demo" examples/demo
 cp -r "$1"/examples/demo/{default.toml,hooks,config} "$1"/examples/injected/{nginx.conf,check} .
 ln -s "$1"/{Makefile,Cargo.toml,release,src} .
-cp -r "$1"/examples/{injected,nginx,haproxy,redis,etcd,grafana} examples
+cp -r "$1"/examples/{injected,nginx,haproxy,redis,etcd} examples
 # The reader's manifests are the demo's, without the Service whose port there is once in a cluster.
 ln -s "$1"/manifests/* manifests
 cp "$1"/examples/demo/{config-map,rbac,rollout-state,stateful-set}.yaml manifests
 sed '/^---$/,$d' "$1/examples/demo/services.yaml" >manifests/services.yaml
 printf 'greeting = {{cfg.greeting}}\n' >config/app.conf
 printf 'greeting = "from the user"\n' >user.toml
-printf '{"title": "Payments"}\n' >payments.json
 printf '{"sys": {"hostname": "mocked"}}\n' >mock.json
 # An answer that is no success is a failure, as it is for who reads it.
 printf 'fail\nsilent\nshow-error\nmax-time = 10\n' >home/.curlrc

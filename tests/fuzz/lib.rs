@@ -14,7 +14,6 @@ pub mod history;
 pub mod lease;
 pub mod manifests;
 pub mod requests;
-pub mod selected;
 pub mod settings;
 pub mod templates;
 

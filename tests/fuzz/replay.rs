@@ -63,11 +63,6 @@ fn requests_reveal_nothing_without_token() {
 }
 
 #[test]
-fn selected_config_maps_yield_writable_files() {
-    replay("selected", kubesup_fuzz::selected::check_invariants);
-}
-
-#[test]
 fn settings_resolve_or_report_errors() {
     replay("settings", kubesup_fuzz::settings::check_invariants);
 }

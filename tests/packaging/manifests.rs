@@ -167,7 +167,6 @@ fn each_component_grants_only_its_rules() {
         ("role-label", &["\"\" pods patch"]),
         ("readiness-gate", &["\"\" pods/status patch"]),
         ("events", &["\"events.k8s.io\" events create,patch"]),
-        ("files-by-label", &["\"\" configmaps list,watch"]),
     ] {
         let dir = format!("manifests/components/{component}");
         let expected = granted_rules.iter().map(|rule| (*rule).to_owned());
@@ -179,7 +178,6 @@ fn each_component_grants_only_its_rules() {
         "role-label",
         "readiness-gate",
         "events",
-        "files-by-label",
         "replicas",
     ];
     let opt_in = opt_in
@@ -231,7 +229,6 @@ fn api_server_accepts_base_and_examples() {
     for dir in [
         "manifests/base",
         "manifests/components/secrets",
-        "manifests/components/files-by-label",
         "manifests/components/binds",
         "manifests/components/leader",
         "manifests/components/rollout",
@@ -242,7 +239,6 @@ fn api_server_accepts_base_and_examples() {
         "examples/haproxy",
         "examples/redis",
         "examples/etcd",
-        "examples/grafana",
         "examples/blackbox",
     ] {
         let all = documents(dir);

@@ -536,7 +536,7 @@ fn pod_may_change_only_rollout_annotations_and_snapshots() {
             "labels, finalizers or owners",
         ),
         (
-            json!({"metadata": {"annotations": {"kubesup.dev/folder": "x"}}}),
+            json!({"metadata": {"annotations": {"kubesup.dev/other": "x"}}}),
             "only the annotations",
         ),
         (

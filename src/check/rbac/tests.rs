@@ -56,24 +56,6 @@ fn grants_each_object_once_by_name() {
 }
 
 #[test]
-fn label_selector_requires_all_config_maps() {
-    let settings = settings(&[
-        (Key::Config, "a"),
-        (Key::Files, "label:x=2, label:x=1, secret/s"),
-    ]);
-    assert_eq!(
-        descriptions(&settings, &PodFeatures::default())[2..4],
-        ["list, watch on configmaps", "list, watch on secrets s"]
-    );
-    let rules = rules(&settings, &PodFeatures::default());
-    assert!(
-        rules[2]
-            .purpose
-            .contains("every ConfigMap in the namespace")
-    );
-}
-
-#[test]
 fn leader_topology_needs_only_group_lease() {
     let mut settings = settings(&[(Key::Service, "db"), (Key::Group, "blue")]);
     settings.topology = Topology::Leader;

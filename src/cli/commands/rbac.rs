@@ -201,8 +201,7 @@ async fn overlay_config_maps(
 ) -> Vec<ConfigMap> {
     let mut config_maps = Vec::new();
     for object in settings.hooks.iter().chain(&settings.templates) {
-        let Some(name) = object.name() else { continue };
-        let read = access::read(client.clone(), namespace, name).await;
+        let read = access::read(client.clone(), namespace, &object.name).await;
         config_maps.extend(read.ok().flatten());
     }
     config_maps

@@ -11,9 +11,7 @@ use futures::StreamExt as _;
 use kube::core::{NamespaceResourceScope, ObjectMeta};
 use kube::runtime::watcher::{Config, Event, watcher};
 use kube::{Api, Resource, ResourceExt as _};
-use kubesup_state::{
-    Change, Delta, Listing, Selector, WatchError, WatchErrorKind, WatchKey, WatchUpdate, edit,
-};
+use kubesup_state::{Change, Delta, Selector, WatchError, WatchErrorKind, WatchUpdate, edit};
 use serde::de::DeserializeOwned;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
@@ -28,11 +26,6 @@ use crate::freshness::Recorder;
 use crate::sanitize::sanitize;
 use crate::watch_error::Failure;
 use crate::watch_spec::Target;
-
-/// Number of label-selected ConfigMaps in one page of a list.
-///
-/// kube holds a whole page in memory, and any user who can create a ConfigMap can add 1 MiB to the selection.
-const SELECTED_PAGE_SIZE: u32 = 10;
 
 /// A namespaced resource type that can be watched.
 pub(super) trait Watched:
@@ -59,15 +52,10 @@ impl<K> Watched for K where
 {
 }
 
-/// The functions that add an object to a list in progress, and that wrap a delta for the store.
-pub(super) type Delivery<K> = (fn(&mut Listing<K>, K), fn(Delta<K>) -> Change);
-
 /// One watch, which outlives the kube watchers that serve it.
 pub(super) struct Watcher<K: Watched> {
     target: Target,
     connection: Connection,
-    /// Adds an object to the list in progress.
-    collect: fn(&mut Listing<K>, K),
     change: fn(Delta<K>) -> Change,
     recorder: Recorder,
     updates: mpsc::Sender<WatchUpdate>,
@@ -80,14 +68,13 @@ impl<K: Watched> Watcher<K> {
     pub(super) fn new(
         target: Target,
         connection: Connection,
-        (collect, change): Delivery<K>,
+        change: fn(Delta<K>) -> Change,
         recorder: Recorder,
         updates: mpsc::Sender<WatchUpdate>,
     ) -> Watcher<K> {
         Watcher {
             target,
             connection,
-            collect,
             change,
             recorder,
             updates,
@@ -148,28 +135,24 @@ impl<K: Watched> Watcher<K> {
     }
 
     fn config(&self) -> Config {
-        let config = match self.target.selector() {
+        match self.target.selector() {
             Selector::Name(name) => Config::default().fields(&format!("metadata.name={name}")),
             Selector::Labels { selector, .. } => Config::default().labels(selector),
-        };
-        match self.target.key {
-            WatchKey::SelectedConfigMaps { .. } => config.page_size(SELECTED_PAGE_SIZE),
-            _ => config,
         }
     }
 
     async fn handle_event(
         &mut self,
         event: Event<Decoded<K>>,
-        listing: &mut Option<Listing<K>>,
+        listing: &mut Option<Vec<K>>,
     ) -> Result<(), Failure> {
         match event {
-            Event::Init => *listing = Some(Listing::default()),
+            Event::Init => *listing = Some(Vec::new()),
             Event::InitApply(object) => {
-                (self.collect)(listing.get_or_insert_default(), self.decoded(object)?);
+                listing.get_or_insert_default().push(self.decoded(object)?);
             }
             Event::InitDone => {
-                let objects = listing.take().unwrap_or_default().objects;
+                let objects = listing.take().unwrap_or_default();
                 debug!(objects = objects.len(), "listed");
                 if self.has_listed {
                     self.recorder.record_relist();

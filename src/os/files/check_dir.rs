@@ -47,7 +47,6 @@ impl ServiceFiles {
         }
         let mut check_files = ServiceFiles::open(self.tree.path(name), owner)?;
         check_files.modes.configured = self.modes.configured.clone();
-        check_files.permanent.clone_from(&self.permanent);
         check_files.write_uploaded(uploaded, &Contents::new())?;
         check_files.write(rendered, &Files::new(), secrecy)?;
         // The staging directory needs no ledgers.

@@ -71,7 +71,6 @@ impl ServiceFiles {
             self.remove_old_versions();
             removed?;
         }
-        self.create_permanent(&wanted, &mut ledger)?;
         self.save_uploaded_ledger(self.pruned(&ledger, &wanted)?)?;
         Ok(summary)
     }

@@ -9,10 +9,9 @@ use kubesup_state::ServiceFile;
 const MAX_LISTED_FILES: usize = 10;
 
 /// Returns an error for each link whose target does not exist. This rejects the removal of a template that the program
-/// reads through a link. The `directories` always exist.
+/// reads through a link.
 pub fn check(
     links: &[Link],
-    directories: &[String],
     rendered: &BTreeMap<String, String>,
     service_files: &BTreeMap<String, ServiceFile>,
 ) -> Vec<String> {
@@ -32,7 +31,7 @@ pub fn check(
             let rest = file.strip_prefix(target);
             rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
         };
-        !directories.contains(&link.target) && !all.iter().any(matches_target)
+        !all.iter().any(matches_target)
     };
     let dangling = links.iter().filter(is_dangling);
     dangling.map(|link| problem(link, &all)).collect()
@@ -84,7 +83,7 @@ mod tests {
         let service_files = BTreeMap::from([("ca.pem".to_owned(), file)]);
         let check = |text: &str| {
             let links = Link::parse(text).expect(text);
-            super::check(&links, &[], &rendered, &service_files)
+            super::check(&links, &rendered, &service_files)
         };
         let good = "app.conf=/a,config/app.conf=/b,conf.d=/c,files/ca.pem=/d";
         assert_eq!(check(good), [""; 0]);

@@ -22,7 +22,6 @@ use std::time::Duration;
 use deletion_delay::DeletionDelay;
 use kubesup_render::package::BasePackage;
 use kubesup_rollout::{Edits, Grant, Permission};
-use kubesup_settings::Label;
 use kubesup_state::{Inputs, Part, Parts};
 pub(crate) use revision::Revision;
 
@@ -35,7 +34,6 @@ enum Source<'a> {
     /// The annotations and the ConfigMaps that they name.
     Named,
     Secret(&'a str),
-    Label(&'a Label),
     Local,
 }
 
@@ -320,7 +318,6 @@ impl Revisions {
             let source = match part {
                 Part::Local => Source::Local,
                 Part::Secret(name) if references.covers(part) => Source::Secret(name),
-                Part::Selected(label, _) if references.covers(part) => Source::Label(label),
                 // A newly referenced object arrives with the annotation that names it.
                 Part::References => Source::Named,
                 _ if references.covers(part) || changes.contains(&Part::References) => {

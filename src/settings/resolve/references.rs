@@ -5,9 +5,7 @@ use std::path::PathBuf;
 use super::reader::Reader;
 use crate::env::SECRET;
 use crate::names::is_name;
-use crate::{
-    Bind, EnvRef, FilesRef, Key, LABEL, Label, Link, ObjectKind, ObjectRef, ObjectSelector,
-};
+use crate::{Bind, EnvRef, FilesRef, Key, Link, ObjectKind, ObjectRef};
 
 /// The reference syntax that a setting accepts.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -16,8 +14,6 @@ pub(super) enum AcceptedReferences {
     Names,
     /// Names with an optional directory: `name=sub/dir`.
     Directories,
-    /// Names and `label:key=value`, each with an optional directory.
-    DirectoriesAndLabels,
 }
 
 impl Reader<'_> {
@@ -118,7 +114,7 @@ impl Reader<'_> {
             let is_duplicate = |new: &ObjectRef| {
                 objects
                     .iter()
-                    .any(|other| other.selector == new.selector && other.directory == new.directory)
+                    .any(|other| other.name == new.name && other.directory == new.directory)
             };
             match object(item, takes) {
                 Err(reason) => self.problem(key, format!("{item:?}: {reason}")),
@@ -138,64 +134,33 @@ fn items(text: &str) -> impl Iterator<Item = &str> {
 }
 
 fn is_same(one: &FilesRef, other: &FilesRef) -> bool {
-    (one.kind, &one.object.selector, &one.object.directory)
-        == (other.kind, &other.object.selector, &other.object.directory)
+    (one.kind, &one.object.name, &one.object.directory)
+        == (other.kind, &other.object.name, &other.object.directory)
 }
 
 fn service_files(item: &str) -> Result<FilesRef, String> {
     let (kind, text) = match item.strip_prefix(SECRET) {
-        Some(name) if name.starts_with(LABEL) => {
-            return Err(
-                "label selectors are not supported for Secrets; list each Secret by name"
-                    .to_owned(),
-            );
-        }
         Some(name) => (ObjectKind::Secret, name),
         None => (ObjectKind::ConfigMap, item),
     };
     let name = text.split('=').next().unwrap_or_default();
     let name = name.strip_suffix('?').unwrap_or(name);
-    if !text.starts_with(LABEL) && !is_name(name) {
+    if !is_name(name) {
         return Err("invalid name: expected CONFIGMAP or secret/SECRET".to_owned());
     }
-    let object = object(text, AcceptedReferences::DirectoriesAndLabels)?;
+    let object = object(text, AcceptedReferences::Directories)?;
     Ok(FilesRef { kind, object })
 }
 
 fn object(item: &str, takes: AcceptedReferences) -> Result<ObjectRef, String> {
-    // In a selector, the first `=` of the last label separates the key from the value.
-    let equals = if item.starts_with(LABEL) {
-        let last_label = item.rfind('&').unwrap_or_default();
-        item.match_indices('=')
-            .map(|(at, _)| at)
-            .filter(|at| *at >= last_label)
-            .nth(1)
-    } else {
-        item.find('=')
-    };
-    let (before, directory) = match equals {
-        Some(at) => (
-            item.get(..at).unwrap_or_default(),
-            item.get(at + 1..).unwrap_or_default(),
-        ),
-        None => (item, ""),
-    };
+    let (before, directory) = item.split_once('=').unwrap_or((item, ""));
     let trimmed = directory.strip_suffix('/').filter(|rest| !rest.is_empty());
     let directory = trimmed.unwrap_or(directory);
-    let object = match before.strip_prefix(LABEL) {
-        Some(_) if takes != AcceptedReferences::DirectoriesAndLabels => {
-            return Err(
-                "only kubesup.dev/files supports label selectors; list each object by name"
-                    .to_owned(),
-            );
-        }
-        Some(text) => selected(text, directory)?,
-        None => named(before, directory),
-    };
-    if object.name().is_some_and(|name| !is_name(name)) {
+    let object = named(before, directory);
+    if !is_name(&object.name) {
         return Err("invalid ConfigMap or Secret name".to_owned());
     }
-    if equals.is_some() && takes == AcceptedReferences::Names {
+    if item.contains('=') && takes == AcceptedReferences::Names {
         return Err("only kubesup.dev/templates and files support NAME=DIR".to_owned());
     }
     let mut parts = directory.split('/');
@@ -213,19 +178,8 @@ fn named(text: &str, directory: &str) -> ObjectRef {
         None => (text, false),
     };
     ObjectRef {
-        selector: ObjectSelector::Name(name.to_owned()),
+        name: name.to_owned(),
         optional,
         directory: directory.to_owned(),
     }
-}
-
-fn selected(text: &str, directory: &str) -> Result<ObjectRef, String> {
-    if text.ends_with('?') {
-        return Err("a label selector is always optional; remove the ?".to_owned());
-    }
-    Ok(ObjectRef {
-        selector: ObjectSelector::Label(Label::parse(text)?),
-        optional: false,
-        directory: directory.to_owned(),
-    })
 }

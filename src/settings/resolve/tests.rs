@@ -1,7 +1,7 @@
 use std::time::Duration;
 
 use super::*;
-use crate::{Listen, ObjectKind, ObjectRef, ObjectSelector, OnExit, RestartBudget, load};
+use crate::{Listen, ObjectKind, ObjectRef, OnExit, RestartBudget, load};
 
 fn layers(values: &[(Key, &str)]) -> Layers {
     let flags = values
@@ -218,12 +218,12 @@ fn references_preserve_order_and_modifiers() {
         settings.templates,
         vec![
             ObjectRef {
-                selector: ObjectSelector::Name("b".into()),
+                name: "b".into(),
                 optional: false,
                 directory: String::new()
             },
             ObjectRef {
-                selector: ObjectSelector::Name("a".into()),
+                name: "a".into(),
                 optional: true,
                 directory: "sub/dir".into()
             },
@@ -287,32 +287,18 @@ fn rejects_link_inside_root_directory() {
 }
 
 #[test]
-fn only_files_accept_labels() {
-    let references = [
-        "ca?",
-        "label:example.com/tier=web",
-        "label:part=proxy=conf.d",
-        "label:any",
-        "secret/s",
-    ];
+fn parses_and_validates_references() {
+    let references = ["ca?", "proxy=conf.d", "secret/s"];
     let settings =
         resolve(&layers(&[(Key::Files, &references.join(", "))]), None).expect("settings");
     let files: Vec<_> = settings.files.iter().map(ToString::to_string).collect();
     assert_eq!(files, references);
-    let fix = "only kubesup.dev/files supports label selectors; list each object by name";
     for (key, text, part) in [
-        (Key::Files, "label:a=1?", "remove the ?"),
-        (Key::Files, "label:a b=1", "invalid label key"),
-        (Key::Files, "label:a=1=..", "invalid directory"),
-        (Key::Files, "label:a=1,label:a=1", "duplicate reference"),
-        (Key::Files, "secret/label:a=1", "list each Secret by name"),
+        (Key::Files, "a:b", "invalid name"),
+        (Key::Files, "a=..", "invalid directory"),
+        (Key::Files, "a,a", "duplicate reference"),
         (Key::Config, "a=x", "only kubesup.dev/templates"),
         (Key::Templates, "a=../x", "expected a relative path"),
-        (Key::Config, "a, label:a=1", fix),
-        (Key::Templates, "label:a=1", fix),
-        (Key::Templates, "label:a=1=conf.d", fix),
-        (Key::Hooks, "label:a=1", fix),
-        (Key::Secrets, "label:a=1", fix),
     ] {
         let problems = problems(&[(key, text)]);
         assert_eq!(problems.len(), 1, "{text}: {problems:?}");

@@ -25,9 +25,6 @@ impl Store {
             (WatchKey::ConfigMap { name }, Change::ConfigMaps(delta)) => {
                 apply_named(self.config_maps.entry(name).or_default(), delta, content);
             }
-            (WatchKey::SelectedConfigMaps { label }, Change::ConfigMaps(delta)) => {
-                self.selected.entry(label).or_default().apply(delta);
-            }
             (WatchKey::Secret { name }, Change::Secrets(delta)) => {
                 apply_named(self.secrets.entry(name).or_default(), delta, secret_content);
             }

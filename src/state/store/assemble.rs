@@ -2,14 +2,18 @@
 
 use std::collections::BTreeMap;
 
-use kubesup_settings::{FilesRef, ObjectKind as Kind, ObjectRef, ObjectSelector};
+use kubesup_settings::path::parents;
+use kubesup_settings::{FilesRef, ObjectKind as Kind, ObjectRef};
 
-use super::file_layout::{FileLayout, ObjectContent};
+use crate::config_map::Content;
 use crate::file_keys::is_file;
 use crate::{
-    Document, Inputs, Object, ObjectKey, OverlayFile, Part, Sensitivity, ServiceFile, Sources,
-    Warning,
+    Document, Inputs, ObjectKey, OverlayFile, Part, Sensitivity, ServiceFile, Sources, Warning,
+    WarningKind,
 };
+
+/// The maximum number of warnings about conflicting service files. Two objects can have thousands of equal keys.
+const MAX_CONFLICTS: usize = 20;
 
 impl From<Sources> for Inputs {
     fn from(sources: Sources) -> Inputs {
@@ -33,52 +37,27 @@ impl From<Sources> for Inputs {
 }
 
 impl Sources {
-    /// Returns the content of the objects that a reference matches, in order.
-    pub(super) fn contents<'a>(
-        &'a self,
-        kind: Kind,
-        reference: &'a ObjectRef,
-    ) -> Vec<ObjectContent<'a>> {
-        let contents = |name, object: &'a Object| ObjectContent {
-            kind: kind.name(),
-            namespace: &self.namespace,
-            name,
-            selected: reference.label().zip(
-                (object.directory.as_ref()).map(|found| found.as_deref().map_err(String::as_str)),
-            ),
-            content: &object.content,
-        };
-        match &reference.selector {
-            ObjectSelector::Name(name) => {
-                let object = self.objects.get(&Part::named(kind, name)).into_iter();
-                object.map(|object| contents(name, object)).collect()
-            }
-            ObjectSelector::Label(label) => {
-                let objects = self.selected(label);
-                objects
-                    .map(|(name, object)| contents(name, object))
-                    .collect()
-            }
-        }
+    /// Returns the name in messages and the content of an object, or `None` if an optional object does not exist.
+    pub(super) fn content(&self, kind: Kind, reference: &ObjectRef) -> Option<(String, &Content)> {
+        let part = Part::named(kind, &reference.name);
+        Some((self.name(&part), &self.objects.get(&part)?.content))
     }
 
     fn documents(&self, kind: Kind, references: &[ObjectRef]) -> Vec<Document> {
-        let contents = references
-            .iter()
-            .flat_map(|object| self.contents(kind, object));
-        let document = |contents: ObjectContent<'_>| {
-            let mut data = contents.content.clone();
-            if self.has_files(kind, contents.name) {
+        let document = |reference: &ObjectRef| {
+            let (object, content) = self.content(kind, reference)?;
+            let mut data = content.clone();
+            if self.has_files(kind, &reference.name) {
                 // These keys are templates or service files, not configuration.
                 data.retain(|key, content| !is_file(key, content));
             }
-            Document {
-                object: contents.display_name(),
+            Some(Document {
+                object,
                 sensitivity: sensitivity(kind),
                 data,
-            }
+            })
         };
-        contents.map(document).collect()
+        references.iter().filter_map(document).collect()
     }
 
     /// Returns the hooks and templates. A later reference overrides an earlier reference.
@@ -89,52 +68,59 @@ impl Sources {
             (&self.references.templates, "config"),
         ] {
             for object in objects {
-                for contents in self.contents(Kind::ConfigMap, object) {
-                    for (key, content) in contents.content {
-                        let file = OverlayFile {
-                            origin: ObjectKey::new(contents.display_name(), key),
-                            content: content.clone(),
-                        };
-                        files.insert(path(&[top, &object.directory, key]), file);
-                    }
+                let Some((name, entries)) = self.content(Kind::ConfigMap, object) else {
+                    continue;
+                };
+                for (key, content) in entries {
+                    let file = OverlayFile {
+                        origin: ObjectKey::new(name.clone(), key),
+                        content: content.clone(),
+                    };
+                    files.insert(path(&[top, &object.directory, key]), file);
                 }
             }
         }
         files
     }
 
-    /// Returns the service files. See [`FileLayout`] for conflicting paths.
+    /// Returns the service files. A later reference overrides an earlier reference, with a warning.
     fn files(&self, warnings: &mut Vec<Warning>) -> BTreeMap<String, ServiceFile> {
-        let mut layout = FileLayout::default();
+        let (mut files, mut conflicts) = (BTreeMap::new(), Vec::new());
         for FilesRef { kind, object } in &self.references.files {
-            for contents in self.contents(*kind, object) {
-                let Some(directory) = layout.directory(&contents) else {
-                    continue;
+            let Some((name, entries)) = self.content(*kind, object) else {
+                continue;
+            };
+            for (key, content) in entries {
+                let path = path(&[&object.directory, key]);
+                let file = ServiceFile {
+                    origin: ObjectKey::new(name.clone(), key),
+                    sensitivity: sensitivity(*kind),
+                    folder: object.directory.clone(),
+                    content: content.clone(),
                 };
-                let directory = path(&[&object.directory, directory]);
-                for (key, content) in contents.content {
-                    let file = ServiceFile {
-                        origin: ObjectKey::new(contents.display_name(), key),
-                        sensitivity: sensitivity(*kind),
-                        folder: directory.clone(),
-                        content: content.clone(),
-                    };
-                    layout.insert(path(&[&directory, key]), contents, file);
+                if let Some(earlier) = files.insert(path.clone(), file)
+                    && earlier.content != *content
+                {
+                    conflicts.push(format!(
+                        "files: {path} is in both {} and {name}; using the later object; rename a key, or use \
+                         NAME=DIR in kubesup.dev/files",
+                        earlier.origin.object
+                    ));
                 }
             }
         }
-        layout.finish(warnings)
+        for (path, conflict) in nested_under_files(&files) {
+            files.remove(&path);
+            conflicts.push(conflict);
+        }
+        conflicts.truncate(MAX_CONFLICTS);
+        warnings.extend(WarningKind::ServiceFile.warnings(conflicts));
+        files
     }
 
     /// Returns whether the object is also referenced as a source of hooks, templates or service files.
     fn has_files(&self, kind: Kind, name: &str) -> bool {
-        let is_referenced = |object: &ObjectRef| match &object.selector {
-            ObjectSelector::Name(other) => other == name,
-            ObjectSelector::Label(label) => {
-                let part = Part::Selected(label.clone(), name.to_owned());
-                self.objects.contains_key(&part)
-            }
-        };
+        let is_referenced = |object: &ObjectRef| object.name == name;
         let mut templates = self
             .references
             .templates
@@ -144,6 +130,20 @@ impl Sources {
         (kind == Kind::ConfigMap && templates.any(is_referenced))
             || files.any(|files| files.kind == kind && is_referenced(&files.object))
     }
+}
+
+/// Returns the path and a warning for each file whose directory cannot exist, because another file has that name.
+fn nested_under_files(files: &BTreeMap<String, ServiceFile>) -> Vec<(String, String)> {
+    let conflict = |(path, file): (&String, &ServiceFile)| {
+        let directory = format!("{}/", file.folder);
+        let (parent, other) = parents(&directory).find_map(|parent| files.get_key_value(parent))?;
+        let warning = format!(
+            "files: {}: ignoring {path}, because {parent} is a file from {}; rename the file or the directory",
+            file.origin.object, other.origin.object
+        );
+        Some((path.clone(), warning))
+    };
+    files.iter().filter_map(conflict).collect()
 }
 
 /// Joins the non-empty parts into a path.

@@ -7,7 +7,6 @@ use kubesup_settings::names::is_variable;
 use kubesup_settings::{EnvRef, Keys, ObjectKind as Kind};
 
 use super::assemble::sensitivity;
-use super::file_layout::ObjectContent;
 use crate::{Blob, ClusterState, ObjectKey, Part, Sources, Variable, Warning, WarningKind};
 
 /// The maximum number of invalid keys listed in a warning. Further keys are only counted.
@@ -26,22 +25,22 @@ impl Sources {
             selection: takes,
         } in &self.references.env
         {
-            for held in self.contents(*kind, object) {
+            if let Some((source, content)) = self.content(*kind, object) {
                 let variable = |key: &str, value| Variable {
-                    origin: ObjectKey::new(held.display_name(), key),
+                    origin: ObjectKey::new(source.clone(), key),
                     sensitivity: sensitivity(*kind),
                     value,
                 };
                 match takes {
                     Keys::One { key, name } => {
-                        let value = held.content.get(key).cloned();
+                        let value = content.get(key).cloned();
                         if value.is_some() || !object.optional {
                             env.insert(name.clone(), variable(key, value));
                         }
                     }
                     Keys::All { prefix } => {
                         let mut invalid = Vec::new();
-                        for (key, value) in held.content {
+                        for (key, value) in content {
                             let name = format!("{prefix}{key}");
                             if is_binary(*kind, value) {
                                 continue;
@@ -52,7 +51,7 @@ impl Sources {
                                 invalid.push(key.as_str());
                             }
                         }
-                        let message = invalid_keys_warning(held, &invalid);
+                        let message = invalid_keys_warning(&source, &invalid);
                         warnings.extend(WarningKind::InvalidValue.warnings(message));
                     }
                 }
@@ -84,7 +83,7 @@ fn is_binary(kind: Kind, value: &Blob) -> bool {
     kind == Kind::ConfigMap && str::from_utf8(value).is_err()
 }
 
-fn invalid_keys_warning(held: ObjectContent<'_>, keys: &[&str]) -> Option<String> {
+fn invalid_keys_warning(source: &str, keys: &[&str]) -> Option<String> {
     let names: Vec<String> = keys
         .iter()
         .take(MAX_LISTED_KEYS)
@@ -97,7 +96,7 @@ fn invalid_keys_warning(held: ObjectContent<'_>, keys: &[&str]) -> Option<String
     (!keys.is_empty()).then(|| {
         format!(
             "{}: skipping keys that are not valid environment variable names: {}{more}",
-            held.display_name(),
+            source,
             names.join(", ")
         )
     })

@@ -3,11 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use kubesup_settings::{Label, ObjectKind as Kind, ObjectRef, ObjectSelector};
+use kubesup_settings::ObjectKind as Kind;
 
 use super::Store;
 use crate::config_map::Watched;
-use crate::selected::Objects;
 use crate::{Edit, Object, Part, Problem, References, Sources, WatchKey};
 
 impl Store {
@@ -16,11 +15,6 @@ impl Store {
             Kind::ConfigMap => self.config_maps.get(name),
             Kind::Secret => self.secrets.get(name),
         }
-    }
-
-    /// Returns the current ConfigMaps for a label, or `None` until the first list has been read.
-    fn selected(&self, label: &Label) -> Option<&Objects> {
-        self.selected.get(label)?.current()
     }
 
     /// Returns the objects for these references, or `None` if some content is unknown. An object that is unread, or
@@ -39,46 +33,21 @@ impl Store {
             _ => (part, Arc::new(object)),
         };
         for (setting, kind, reference) in references.iter() {
-            match &reference.selector {
-                ObjectSelector::Name(name) => {
-                    let part = Part::named(kind, name);
-                    let watched = self.watched(kind, name);
-                    let present = watched.and_then(|watched| watched.present);
-                    if present == Some(false) && reference.optional {
-                        continue;
-                    }
-                    problems.extend(self.missing_object(setting, kind, name, present));
-                    if let Some(live) = watched.and_then(|watched| named_object(kind, watched)) {
-                        let (part, object) = shared(part, live);
-                        objects.insert(part, object);
-                    } else if let Some(previous) = before.objects.get(&part) {
-                        objects.insert(part, Arc::clone(previous));
-                    } else if !reference.optional || !before.references.covers(&part) {
-                        is_complete = false;
-                    }
-                }
-                ObjectSelector::Label(label) => {
-                    self.check_selected(label, problems);
-                    let part = |name: &str| Part::Selected(label.clone(), name.to_owned());
-                    let Some(live) = self.selected(label) else {
-                        if !before.references.covers(&part("")) {
-                            is_complete = false;
-                        }
-                        for (name, previous) in before.selected(label) {
-                            objects.insert(part(name), Arc::clone(previous));
-                        }
-                        continue;
-                    };
-                    objects.extend(live.iter().map(|(name, selected)| {
-                        let object = Object {
-                            content: selected.content.clone(),
-                            directory: Some(selected.directory.clone()),
-                            uid: String::new(),
-                            version: selected.version.clone(),
-                        };
-                        shared(part(name), object)
-                    }));
-                }
+            let name = &reference.name;
+            let part = Part::named(kind, name);
+            let watched = self.watched(kind, name);
+            let present = watched.and_then(|watched| watched.present);
+            if present == Some(false) && reference.optional {
+                continue;
+            }
+            problems.extend(self.missing_object(setting, kind, name, present));
+            if let Some(live) = watched.and_then(|watched| named_object(kind, watched)) {
+                let (part, object) = shared(part, live);
+                objects.insert(part, object);
+            } else if let Some(previous) = before.objects.get(&part) {
+                objects.insert(part, Arc::clone(previous));
+            } else if !reference.optional || !before.references.covers(&part) {
+                is_complete = false;
             }
         }
         is_complete.then(|| Sources {
@@ -100,7 +69,7 @@ impl Store {
         match present {
             None => Some(Problem::NotRead {
                 object,
-                watch_error: self.watch_errors.get(&watch_of(kind, name)).cloned(),
+                watch_error: self.watch_errors.get(&watch(kind, name)).cloned(),
             }),
             Some(false) => Some(Problem::ObjectMissing {
                 object,
@@ -114,34 +83,10 @@ impl Store {
         }
     }
 
-    /// Reports a label watch that is unsynced. Reports each problem once, because several entries can use the same
-    /// label.
-    fn check_selected(&self, label: &Label, problems: &mut Vec<Problem>) {
-        if self.selected(label).is_some() {
-            return;
-        }
-        let watch = WatchKey::SelectedConfigMaps {
-            label: label.clone(),
-        };
-        let problem = Problem::NotListed {
-            objects: format!(
-                "ConfigMaps in {} with the label {label}",
-                self.identity.namespace
-            ),
-            watch_error: self.watch_errors.get(&watch).cloned(),
-        };
-        if !problems.contains(&problem) {
-            problems.push(problem);
-        }
-    }
-
     /// Returns the `resourceVersion` of each of these objects that exists, by its name in messages.
     pub(super) fn versions(&self, sources: &Sources) -> BTreeMap<String, String> {
         let version = |part: &Part| {
             let watched = match part {
-                Part::Selected(label, name) => {
-                    return Some(&self.selected(label)?.get(name)?.version);
-                }
                 Part::ConfigMap(name) => self.config_maps.get(name)?,
                 Part::Secret(name) => self.secrets.get(name)?,
                 Part::References | Part::Local => return None,
@@ -158,10 +103,6 @@ impl Store {
     /// writer is unknown.
     pub fn edit(&self, part: &Part, version: &str) -> Option<&Edit> {
         let watched = match part {
-            Part::Selected(label, name) => {
-                let selected = self.selected(label)?.get(name)?;
-                return (selected.version == version).then_some(selected.edit.as_ref()?);
-            }
             Part::ConfigMap(name) => self.config_maps.get(name)?,
             Part::Secret(name) => self.secrets.get(name)?,
             Part::References | Part::Local => return None,
@@ -173,7 +114,6 @@ impl Store {
 fn named_object(kind: Kind, watched: &Watched) -> Option<Object> {
     Some(Object {
         content: watched.content.clone()?,
-        directory: None,
         uid: match kind {
             Kind::Secret => watched.uid.clone(),
             Kind::ConfigMap => String::new(),
@@ -182,16 +122,7 @@ fn named_object(kind: Kind, watched: &Watched) -> Option<Object> {
     })
 }
 
-pub(super) fn watch(kind: Kind, object: &ObjectRef) -> WatchKey {
-    match &object.selector {
-        ObjectSelector::Name(name) => watch_of(kind, name),
-        ObjectSelector::Label(label) => WatchKey::SelectedConfigMaps {
-            label: label.clone(),
-        },
-    }
-}
-
-fn watch_of(kind: Kind, name: &str) -> WatchKey {
+pub(super) fn watch(kind: Kind, name: &str) -> WatchKey {
     let name = name.to_owned();
     match kind {
         Kind::ConfigMap => WatchKey::ConfigMap { name },

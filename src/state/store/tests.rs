@@ -1,8 +1,8 @@
 mod env;
+mod files;
 mod local_pod;
 mod objects;
 mod peers;
-mod selected;
 
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::api::discovery::v1::EndpointSlice;

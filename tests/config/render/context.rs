@@ -169,20 +169,21 @@ fn service_name_omits_rollout_hash() {
 }
 
 #[test]
-fn selector_requires_all_labels_and_directories_may_end_with_slash() {
-    let config_map = |name: &str, labels: Value| {
-        let metadata =
-            json!({"name": name, "labels": labels, "annotations": {"kubesup.dev/folder": "shop/"}});
-        object("ConfigMap", metadata, "data", json!({name: "text"}))
-    };
-    let annotations = json!({"kubesup.dev/files": "label:part&team=a=sub/"});
+fn directory_of_files_may_end_with_slash() {
     let objects = [
-        pod(annotations, json!({"name": "web"})),
-        config_map("both", json!({"part": "x", "team": "a"})),
-        config_map("one", json!({"team": "a"})),
+        pod(
+            json!({"kubesup.dev/files": "a=sub/"}),
+            json!({"name": "web"}),
+        ),
+        object(
+            "ConfigMap",
+            json!({"name": "a"}),
+            "data",
+            json!({"key": "text"}),
+        ),
     ];
     let template = "{{#each kube.files}}{{@key}}={{this}};{{/each}}";
-    assert_renders(&objects, template, "sub/shop/both=text;");
+    assert_renders(&objects, template, "sub/key=text;");
 }
 
 #[test]

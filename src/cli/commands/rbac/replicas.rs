@@ -31,7 +31,9 @@ pub(super) fn stateful_set_rule(
     let in_config_map = |map: &ConfigMap| {
         let is_in = |references: &[ObjectRef]| {
             let name = map.metadata.name.as_deref();
-            references.iter().any(|reference| reference.name() == name)
+            references
+                .iter()
+                .any(|reference| Some(reference.name.as_str()) == name)
         };
         let has_hooks = is_in(&settings.hooks);
         let mut data = map.data.iter().flatten();

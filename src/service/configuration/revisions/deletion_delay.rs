@@ -1,4 +1,4 @@
-//! Delays the deletion of an optional or label-selected object, so that the object can return. All other objects and
+//! Delays the deletion of an optional object, so that the object can return. All other objects and
 //! the cluster state stay up to date in the meantime.
 
 use std::collections::BTreeMap;
@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use kubesup_state::{Inputs, Part, Parts};
 
-/// How long the deletion of an optional or label-selected object takes to have an effect.
+/// How long the deletion of an optional object takes to have an effect.
 ///
 /// Deployment tools often replace an object by deleting and recreating it.
 const DELAY: Duration = Duration::from_secs(5);
@@ -73,7 +73,7 @@ impl DeletionDelay {
 
 #[cfg(test)]
 mod tests {
-    use kubesup_settings::{ObjectRef, ObjectSelector};
+    use kubesup_settings::ObjectRef;
     use kubesup_state::{Object, References, Sources};
 
     use super::*;
@@ -81,7 +81,7 @@ mod tests {
     /// Returns inputs whose optional references are `names`. `objects` has the name and content of each ConfigMap.
     fn observed(names: &[&str], objects: &[(&str, &str)]) -> Arc<Inputs> {
         let references = names.iter().map(|name| ObjectRef {
-            selector: ObjectSelector::Name((*name).into()),
+            name: (*name).into(),
             optional: true,
             directory: String::new(),
         });
