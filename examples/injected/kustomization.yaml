@@ -13,7 +13,6 @@ components:
   - ../../manifests/components/rollout
   - ../../manifests/components/leader
   - ../../manifests/components/role-label
-  - ../../manifests/components/readiness-gate
   - ../../manifests/components/events
   - ../../manifests/components/network-policy
   - ../../manifests/components/init-container

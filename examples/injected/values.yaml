@@ -3,7 +3,7 @@
 #   helm install shop manifests/helm -f examples/injected/values.yaml \
 #     --set-file 'templates.nginx\.conf=examples/injected/nginx.conf' \
 #     --set-file hooks.check=examples/injected/check
-components: {leader: true, roleLabel: true, readinessGate: true, events: true, networkPolicy: true}
+components: {leader: true, roleLabel: true, events: true, networkPolicy: true}
 workload:
   name: web
   replicas: 3

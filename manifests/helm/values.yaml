@@ -8,7 +8,6 @@ components:
   rollout: true
   leader: false
   roleLabel: false
-  readinessGate: false
   events: false
   # Block all ingress except to workload.container.ports (from anywhere) and port 9631 (from the same namespace).
   networkPolicy: false

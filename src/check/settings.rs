@@ -2,19 +2,18 @@
 
 use k8s_openapi::api::core::v1::Pod;
 use kubesup_manifests::inject;
+use kubesup_rollout::WorkloadRef;
 use kubesup_settings::keys::{self, ANNOTATION_PREFIX};
 use kubesup_settings::load::UnknownVariable;
-use kubesup_settings::names::HEALTHY_GATE;
 use kubesup_settings::private::Audience;
 use kubesup_settings::{
     Key, Layer, Layers, Origin, PodField, Problem, ProblemKind, Settings, resolve,
 };
-use kubesup_state::pod::{gates, layer, owner};
+use kubesup_state::pod::{layer, owner};
 use kubesup_state::{LocalPod, PodIdentity};
 use serde::Serialize;
 
 use crate::finding::Finding;
-use crate::rbac::PodFeatures;
 use crate::rule::Rule;
 use crate::subject::Subject;
 
@@ -51,8 +50,8 @@ pub struct ResolvedPod {
     pub pod_layer: Option<Layer>,
     /// Each setting that has a value, with its origin.
     pub effective: Vec<EffectiveSetting>,
-    /// The features that the Pod spec enables in addition to the settings.
-    pub features: PodFeatures,
+    /// The Deployment, StatefulSet or DaemonSet that owns the Pod.
+    pub owner: Option<WorkloadRef>,
     /// The name of the service account.
     pub service_account: String,
     /// The findings about the settings.
@@ -66,10 +65,7 @@ pub fn resolve_pod(input: &CheckInput<'_>) -> ResolvedPod {
         settings: None,
         pod_layer: None,
         effective: Vec::new(),
-        features: PodFeatures {
-            readiness_gate: gates(&subject.pod).any(|gate| gate == HEALTHY_GATE),
-            owner: owner(&subject.pod),
-        },
+        owner: owner(&subject.pod),
         service_account: subject.service_account(),
         findings: Vec::new(),
     };

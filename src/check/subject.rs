@@ -260,21 +260,14 @@ pub(crate) fn containers(pod: &Pod) -> impl Iterator<Item = &Container> {
     })
 }
 
-/// Returns whether the Pod's metadata, gates, images, variables or shell commands refer to kubesup.
+/// Returns whether the Pod's metadata, images, variables or shell commands refer to kubesup.
 fn uses_kubesup(pod: &Pod) -> bool {
     let is_kubesup_name = |name: &str| name.contains(ANNOTATION_PREFIX) || setting(name).is_some();
     let metadata = &pod.metadata;
     let annotations = metadata.annotations.iter().flatten().map(|(name, _)| name);
     let labels = metadata.labels.iter().flatten().map(|(name, _)| name);
-    let gates = pod
-        .spec
-        .iter()
-        .filter_map(|spec| spec.readiness_gates.as_ref());
-    let mut gates = gates.flatten().map(|gate| &gate.condition_type);
     let mut names = annotations.chain(labels);
-    names.any(|name| is_kubesup_name(name))
-        || gates.any(|gate| is_kubesup_name(gate))
-        || containers(pod).any(mentions_kubesup)
+    names.any(|name| is_kubesup_name(name)) || containers(pod).any(mentions_kubesup)
 }
 
 fn mentions_kubesup(container: &Container) -> bool {

@@ -1,26 +1,23 @@
-//! Writes this Pod's Events, readiness gate condition and role label to the cluster.
+//! Writes this Pod's Events and role label to the cluster.
 //!
 //! The writers only read snapshots, so they never block the service or stop the program.
 
 mod events;
-mod gate;
 mod label;
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::join;
 use kube::Client;
 use kubesup_election::Label;
 use kubesup_service::snapshot::Snapshot;
 use kubesup_state::rbac::Permission;
 use tokio::sync::watch;
-use tracing::{info, warn};
 
 use super::status::invalid_field;
 use super::timeouts::CALL;
 
-/// Delay before kubesup retries an Event, readiness gate or role label write after a 403 response.
+/// Delay before kubesup retries an Event or role label write after a 403 response.
 ///
 /// A Role is often applied after the Pods.
 const FORBIDDEN_RETRY: Duration = Duration::from_secs(30);
@@ -42,21 +39,12 @@ fn confirmed(matches_write: bool) -> Result<(), kube::Error> {
     if matches_write { Ok(()) } else { Err(error()) }
 }
 
-/// Writes Events and the readiness gate condition until the future is dropped.
+/// Writes Events until the future is dropped.
 pub async fn run(client: Client, mut snapshots: watch::Receiver<Snapshot>) {
     let Some(local_pod) = local_pod(&mut snapshots).await else {
         return std::future::pending().await;
     };
-    join(
-        events::run(
-            client.clone(),
-            local_pod.clone(),
-            snapshots.clone(),
-            FORBIDDEN_RETRY,
-        ),
-        gate::run(client, local_pod, snapshots, FORBIDDEN_RETRY),
-    )
-    .await;
+    events::run(client, local_pod, snapshots, FORBIDDEN_RETRY).await;
     std::future::pending::<()>().await;
 }
 
@@ -76,7 +64,7 @@ pub(super) fn sync_label(
 
 /// Waits until this Pod has been observed. Returns `None` if the snapshot channel closes.
 ///
-/// Does not wait for other objects: a restarted container must reset its readiness gate even while a ConfigMap is
+/// Does not wait for other objects: a restarted container must reset its role label even while a ConfigMap is
 /// missing.
 async fn local_pod(snapshots: &mut watch::Receiver<Snapshot>) -> Option<LocalPod> {
     let seen = snapshots.wait_for(|snapshot| snapshot.observed.identity.is_some());
@@ -113,21 +101,6 @@ fn is_final(error: &kube::Error, right: Permission) -> Option<String> {
 /// Returns whether the API server rejected the write with a client error that a retry cannot fix.
 fn is_rejected(error: &kube::Error) -> bool {
     matches!(error, kube::Error::Api(status) if matches!(status.code, 400..=499) && !matches!(status.code, 408 | 409 | 429))
-}
-
-/// Logs that kubesup cannot update the readiness gate or the label.
-fn log_update_failed(subject: &str, local_pod: &LocalPod, reason: &str) {
-    info!(
-        "cannot update {subject}: {}/{}: {reason}",
-        local_pod.namespace, local_pod.name
-    );
-}
-
-/// Logs a rejected write. kubesup retries, although a retry alone is unlikely to succeed.
-fn log_rejected(subject: &str, error: &kube::Error) {
-    warn!(
-        "the API server rejected an update of {subject}, retrying (further failures are logged at debug level): {error}"
-    );
 }
 
 /// Runs a write with a timeout. Returns `None` on timeout.
@@ -177,13 +150,13 @@ mod tests {
             let cause = serde_json::json!({"field": field, "message": "Invalid value: \"u-1\": field is immutable"});
             let status = serde_json::json!({"code": code, "details": {"causes": [cause]}});
             let status: Status = serde_json::from_value(status).unwrap();
-            is_final(&kube::Error::Api(Box::new(status)), rbac::POD_STATUS)
+            is_final(&kube::Error::Api(Box::new(status)), rbac::POD_ROLE)
         };
         let forbidden = final_reason(403, "");
         assert_eq!(
             forbidden.as_deref(),
             Some(
-                "403 forbidden; grant {apiGroups: [\"\"], resources: [pods/status], verbs: [patch]} (kubesup \
+                "403 forbidden; grant {apiGroups: [\"\"], resources: [pods], verbs: [patch]} (kubesup \
                  rbac prints the complete Role)"
             )
         );

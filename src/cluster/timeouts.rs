@@ -28,7 +28,7 @@ const LONGEST_WATCH: u32 = 290;
 /// watches each make about 600 attempts per second.
 const WATCH_BACKOFF: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_secs(5);
 
-/// The initial and maximum delay before kubesup repeats a failed write of the readiness gate or the role label, before
+/// The initial and maximum delay before kubesup repeats a failed write of the role label, before
 /// jitter.
 pub(super) const WRITE_BACKOFF: RangeInclusive<Duration> =
     Duration::from_secs(1)..=Duration::from_secs(30);

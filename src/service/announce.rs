@@ -1,4 +1,4 @@
-//! Derives the readiness gate condition and the Kubernetes Events from snapshots and the history.
+//! Derives the Kubernetes Events from snapshots and the history.
 
 #[cfg(test)]
 mod tests;
@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use kubesup_lifecycle::EXITED_CLEANLY;
-use kubesup_lifecycle::status::{Health, last_line};
+use kubesup_lifecycle::status::last_line;
 use kubesup_settings::printable;
 use kubesup_settings::private::Audience;
 pub use warnings::WarningTracker;
@@ -16,49 +16,6 @@ pub use warnings::WarningTracker;
 use crate::history::leadership::LeadershipEvent;
 use crate::history::{Change, Decision, Difference, History, LeadershipChange, State};
 use crate::snapshot::Snapshot;
-
-/// The `kubesup.dev/healthy` condition of this Pod.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Condition {
-    /// Whether the program is running and healthy.
-    pub healthy: bool,
-    /// The condition's `reason`.
-    pub reason: &'static str,
-}
-
-/// The initial condition, which clears the readiness of a Pod whose container restarted.
-pub const STARTING: Condition = Condition {
-    healthy: false,
-    reason: "Starting",
-};
-
-/// Returns the condition for a snapshot.
-pub fn condition(snapshot: &Snapshot) -> Condition {
-    let status = &snapshot.status;
-    let unhealthy = |reason| Condition {
-        healthy: false,
-        reason,
-    };
-    if status.stopping && snapshot.observed.termination.is_none() {
-        // The Pod is not being deleted, so its endpoints do not show the shutdown.
-        return unhealthy("Stopping");
-    }
-    if status.is_restarting() {
-        return unhealthy("Restarting");
-    }
-    if status.pid.is_none() {
-        let started = status.last_process.is_some();
-        return unhealthy(if started { "NotRunning" } else { "Starting" });
-    }
-    match status.health {
-        Health::Ok | Health::Warning => Condition {
-            healthy: true,
-            reason: "Healthy",
-        },
-        Health::Critical => unhealthy("HealthCritical"),
-        Health::Unknown => unhealthy("HealthUnknown"),
-    }
-}
 
 /// An Event for this Pod.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]

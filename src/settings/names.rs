@@ -33,8 +33,6 @@ pub const SERVICE_LABEL: &str = "kubernetes.io/service-name";
 pub const DEFAULT_CONTAINER: &str = "kubectl.kubernetes.io/default-container";
 /// The label that shows this Pod's role: `leader` or `follower`.
 pub const ROLE_LABEL: &str = "kubesup.dev/role";
-/// The condition of the readiness gate.
-pub const HEALTHY_GATE: &str = "kubesup.dev/healthy";
 /// The prefix of the Service annotations that export configuration to consumers: `kubesup.dev/export.<key>`.
 pub const EXPORT_PREFIX: &str = "kubesup.dev/export.";
 

@@ -416,8 +416,6 @@ pub struct ObservedState {
     pub pod: Option<Arc<LocalPod>>,
     /// The identity of this Pod, even if the Pod is invalid. `None` until the Pod has been read.
     pub identity: Option<PodIdentity>,
-    /// Whether this Pod has the readiness gate `kubesup.dev/healthy`.
-    pub gated: bool,
     /// The missing and invalid objects.
     pub problems: Vec<Problem>,
     /// The `resourceVersion` of each existing referenced ConfigMap and Secret, by names such as `ConfigMap

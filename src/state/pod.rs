@@ -539,14 +539,6 @@ fn is_schedule_time(suffix: &str) -> bool {
     suffix.len() == 8 && suffix.parse::<u32>().is_ok_and(|time| time >= 25_000_000)
 }
 
-/// Returns the condition types of a Pod's readiness gates.
-pub fn gates(pod: &Pod) -> impl Iterator<Item = &str> {
-    pod.spec
-        .iter()
-        .flat_map(|spec| spec.readiness_gates.iter().flatten())
-        .map(|gate| gate.condition_type.as_str())
-}
-
 #[cfg(test)]
 mod tests {
     use serde_json::json;

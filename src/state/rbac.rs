@@ -15,7 +15,7 @@ pub struct Permission {
     pub feature: Feature,
     /// The API group. Empty for the core group.
     pub group: &'static str,
-    /// The resource and optional subresource, such as `pods/status`.
+    /// The resource, such as `pods`.
     pub resource: &'static str,
     /// The verbs, in the order used in doc comments.
     pub verbs: &'static [&'static str],
@@ -63,8 +63,6 @@ pub const CONFIG_MAPS: Permission = permission(Feature::All, "", "configmaps", W
 pub const SECRETS: Permission = permission(Feature::OptIn, "", "secrets", WATCH);
 /// Read the replica count of this Pod's StatefulSet.
 pub const STATEFUL_SETS: Permission = permission(Feature::OptIn, "apps", "statefulsets", WATCH);
-/// Set the readiness gate condition.
-pub const POD_STATUS: Permission = permission(Feature::OptIn, "", "pods/status", &["patch"]);
 /// Record Events on this Pod.
 pub const EVENTS: Permission = permission(
     Feature::OptIn,
@@ -113,7 +111,6 @@ pub const ALL: &[Permission] = &[
     CONFIG_MAPS,
     SECRETS,
     STATEFUL_SETS,
-    POD_STATUS,
     EVENTS,
     POD_ROLE,
     LEASES,
@@ -220,17 +217,8 @@ impl Rule {
     }
 }
 
-/// Features that the Pod spec enables in addition to the settings.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct PodFeatures {
-    /// Whether the Pod declares the readiness gate `kubesup.dev/healthy`.
-    pub readiness_gate: bool,
-    /// The Deployment, StatefulSet or DaemonSet that owns the Pod.
-    pub owner: Option<WorkloadRef>,
-}
-
-/// Returns the minimal rules for these settings.
-pub fn rules(settings: &Settings, features: &PodFeatures) -> Vec<Rule> {
+/// Returns the minimal rules for these settings. `owner` is the workload that owns the Pod.
+pub fn rules(settings: &Settings, owner: Option<&WorkloadRef>) -> Vec<Rule> {
     let rule = |permission, names, purpose| Rule {
         permission,
         namespace: None,
@@ -278,7 +266,7 @@ pub fn rules(settings: &Settings, features: &PodFeatures) -> Vec<Rule> {
             vec![state],
             "coordinating rollouts with the other members",
         ));
-        if let Some(owner) = &features.owner {
+        if let Some(owner) = owner {
             rules.push(rule(
                 workload(owner.kind),
                 vec![owner.name.clone()],
@@ -287,13 +275,6 @@ pub fn rules(settings: &Settings, features: &PodFeatures) -> Vec<Rule> {
         }
     }
     rules.extend(binds(settings));
-    if features.readiness_gate {
-        rules.push(rule(
-            POD_STATUS,
-            vec![],
-            "setting the readiness gate kubesup.dev/healthy",
-        ));
-    }
     if settings.manages_role_label() {
         rules.push(rule(POD_ROLE, vec![], "setting the label kubesup.dev/role"));
     }

@@ -40,8 +40,6 @@ pub struct Store {
     /// See [`Store::with_addresses`].
     addresses: Vec<IpAddr>,
     pod: PodState,
-    /// Whether the Pod has the kubesup readiness gate, even if the Pod is invalid.
-    gated: bool,
     slices: BTreeMap<String, BTreeMap<String, Slice>>,
     /// The members, cached until the slices or this Pod change, so that the cost of a configuration edit is independent
     /// of group size.
@@ -109,7 +107,6 @@ impl Store {
             layers,
             addresses: Vec::new(),
             pod: PodState::Unknown,
-            gated: false,
             slices: BTreeMap::new(),
             members: OnceCell::new(),
             config_maps: BTreeMap::new(),
@@ -292,7 +289,6 @@ impl Store {
                 PodState::Present(_) | PodState::Invalid(_) => Some(self.identity.clone()),
                 PodState::Unknown | PodState::Absent => None,
             },
-            gated: self.gated,
             problems,
             restored_at: self.restored.as_ref().map(RestoredState::at),
             versions: inputs

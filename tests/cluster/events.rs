@@ -1,4 +1,4 @@
-//! Tests the Events on the Pod and the condition of its readiness gate.
+//! Tests the Events on the Pod.
 
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{ConfigMap, Pod, PodCondition};
@@ -160,62 +160,6 @@ fn no_events_are_written_when_disabled() {
     let has_run = |output: &String| output.contains("reconfigured");
     wait_until("the edit is applied", || kubesup.output(), has_run);
     assert_eq!(events(&namespace), []);
-}
-
-fn condition(namespace: &Namespace<'_>) -> Option<PodCondition> {
-    let pod = block_on(namespace.api::<Pod>().get(POD)).expect("the Pod");
-    let conditions = pod.status?.conditions?;
-    conditions
-        .into_iter()
-        .find(|condition| condition.type_ == "kubesup.dev/healthy")
-}
-
-#[test]
-#[ignore = "needs an API server: run make test"]
-fn readiness_gate_tracks_program_health() {
-    let rule = json!({"apiGroups": [""], "resources": ["pods/status"], "verbs": ["patch"]});
-    let namespace = namespace(&[rule]);
-    namespace.gated_pod(json!({"kubesup.dev/config": CONFIG}));
-    let package = demo_package();
-    package.write("hooks/health-check", HEALTH_CHECK);
-    let kubesup = namespace
-        .kubesup()
-        .package(package.path())
-        .flag("--health-check-interval", "1s")
-        .start();
-    let wait_for_condition = |status: &'static str, reason: &'static str| {
-        wait_until(
-            reason,
-            || condition(&namespace),
-            |condition| {
-                condition.as_ref().is_some_and(|condition| {
-                    condition.status == status && condition.reason.as_deref() == Some(reason)
-                })
-            },
-        )
-    };
-    wait_for_condition("True", "Healthy");
-    std::fs::write(kubesup.file("var/sick"), "").expect("a file");
-    let unhealthy = wait_for_condition("False", "HealthCritical").expect("a condition");
-    assert!(unhealthy.last_transition_time.is_some(), "{unhealthy:?}");
-    std::fs::remove_file(kubesup.file("var/sick")).expect("removed");
-    wait_for_condition("True", "Healthy");
-}
-
-#[test]
-#[ignore = "needs an API server: run make test"]
-fn forbidden_readiness_gate_is_logged_without_blocking() {
-    let namespace = namespace(&[]);
-    namespace.gated_pod(json!({"kubesup.dev/config": CONFIG}));
-    let package = demo_package();
-    let kubesup = namespace.kubesup().package(package.path()).start();
-    kubesup.wait_ready();
-    wait_until(
-        "the missing permission is logged",
-        || kubesup.log(),
-        |log| log.contains("cannot update the readiness gate kubesup.dev/healthy"),
-    );
-    assert_eq!(condition(&namespace), None);
 }
 
 #[test]

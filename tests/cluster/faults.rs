@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use k8s_openapi::ByteString;
-use k8s_openapi::api::core::v1::{ConfigMap, Pod, PodCondition};
+use k8s_openapi::api::core::v1::{ConfigMap, Pod};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::api::{Patch, PatchParams, PostParams};
 use serde_json::{Value, json};
@@ -13,6 +13,7 @@ use crate::support::api_server::ApiServer;
 use crate::support::block_on;
 use crate::support::namespace::{Namespace, POD, SERVICE};
 use crate::support::package::{HEALTH_CHECK, RECONFIGURE, demo_package};
+use crate::support::pair::released_lease;
 use crate::support::tcp_proxy::TcpProxy;
 use crate::support::wait_until;
 
@@ -21,59 +22,45 @@ fn patch_pod(namespace: &Namespace<'_>, change: &Value) {
     block_on(api.patch(POD, &PatchParams::default(), &Patch::Merge(change))).expect("a Pod");
 }
 
-fn conditions(namespace: &Namespace<'_>) -> Vec<String> {
-    let pod = block_on(namespace.api::<Pod>().get(POD)).expect("the Pod");
-    let conditions = pod.status.and_then(|status| status.conditions);
-    let text = |condition: PodCondition| format!("{}={}", condition.type_, condition.status);
-    let mut texts: Vec<_> = conditions.into_iter().flatten().map(text).collect();
-    texts.sort();
-    texts
-}
-
 #[test]
 #[ignore = "needs an API server: run make test"]
 fn replacement_pod_with_same_name_is_never_patched() {
-    let namespace = Namespace::new(ApiServer::shared());
-    namespace.role(json!([
-        {"apiGroups": [""], "resources": ["pods"], "verbs": ["list", "watch"]},
-        {"apiGroups": ["discovery.k8s.io"], "resources": ["endpointslices"], "verbs": ["list", "watch"]},
-        {"apiGroups": [""], "resources": ["pods/status"], "verbs": ["patch"]},
-    ]));
-    namespace.endpoints(&[]);
-    namespace.gated_pod(json!({}));
+    let namespace = Namespace::granting(&[
+        json!({"apiGroups": [""], "resources": ["pods"], "verbs": ["patch"]}),
+        json!({"apiGroups": ["coordination.k8s.io"], "resources": ["leases"], "verbs": ["list", "watch", "update"]}),
+    ]);
+    released_lease(&namespace);
+    let annotations = json!({"kubesup.dev/topology": "leader", "kubesup.dev/role-label": "true"});
+    namespace.pod(annotations.clone());
     let package = demo_package();
-    package.write("hooks/health-check", HEALTH_CHECK);
-    let kubesup = namespace
-        .kubesup()
-        .package(package.path())
-        .flag("--health-check-interval", "1s")
-        .start();
-    wait_until(
-        "the readiness gate is true and the other condition is preserved",
-        || conditions(&namespace),
-        |conditions| *conditions == ["Initialized=True", "kubesup.dev/healthy=True"],
-    );
+    package.write("hooks/reconfigure", RECONFIGURE);
+    let kubesup = namespace.kubesup().package(package.path()).start();
+    let role = || {
+        let pod = block_on(namespace.api::<Pod>().get(POD)).expect("the Pod");
+        pod.metadata.labels?.remove("kubesup.dev/role")
+    };
+    wait_until("the Pod is the leader", role, |role| {
+        role.as_deref() == Some("leader")
+    });
     let pid = kubesup.main_pid();
 
+    // Otherwise, kubesup could write the label before the new Pod exists.
+    let (stop, resume) = (19, 18);
+    kubesup.signal(stop);
     namespace.delete::<Pod>(POD);
-    namespace.gated_pod(json!({}));
-    wait_until(
-        "the deletion is logged",
-        || kubesup.log(),
-        |log| log.contains("this Pod is terminating"),
-    );
-    std::fs::write(kubesup.file("var/sick"), "").expect("a file");
+    namespace.pod(annotations);
+    kubesup.signal(resume);
     let log = wait_until(
-        "kubesup stops updating the readiness gate",
+        "kubesup stops updating the label",
         || kubesup.log(),
-        |log| log.contains("cannot update the readiness gate kubesup.dev/healthy"),
+        |log| log.contains("cannot update the label kubesup.dev/role"),
     );
     assert!(!log.contains("the API server rejected"), "{log}");
     assert!(
         log.contains("the Pod was replaced by another Pod with the same name (metadata.uid"),
         "{log}"
     );
-    assert_eq!(conditions(&namespace), ["Initialized=True"]);
+    assert_eq!(role(), None);
     assert_eq!(kubesup.main_pid(), pid);
 }
 

@@ -347,7 +347,6 @@ fn documented_images_contain_required_files() {
     }
     for path in [
         "manifests/components/init-container/kustomization.yaml",
-        "manifests/components/image-volume/kustomization.yaml",
         "manifests/helm/values.yaml",
     ] {
         let text = fs::read_to_string(checkout(path)).expect(path);

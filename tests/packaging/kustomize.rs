@@ -260,7 +260,6 @@ fn chart_without_components_leaves_workload_unmodified() {
         "components.rollout",
         "components.leader",
         "components.roleLabel",
-        "components.readinessGate",
         "components.events",
         "components.initContainer",
         "components.restricted",
@@ -365,10 +364,7 @@ fn chart_roles_grant_listed_secrets_and_binds() {
 #[ignore = "needs helm: run make test"]
 fn release_name_is_reusable_across_namespaces() {
     let of = |namespace: &str| {
-        let objects = render_chart(&[
-            &format!("--namespace={namespace}"),
-            "--set=components.readinessGate=true",
-        ]);
+        let objects = render_chart(&[&format!("--namespace={namespace}")]);
         let objects = objects.expect("the chart renders");
         let cluster_scoped = objects.iter().filter(|object| {
             let kind = object["kind"].as_str().unwrap_or_default();
@@ -513,69 +509,61 @@ fn pod_security_admits_only_restricted_pods() {
 
 #[test]
 #[ignore = "needs an API server and kubectl: run make test"]
-fn both_injection_components_set_kubesup_command() {
+fn init_container_component_sets_kubesup_command() {
     let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("a directory");
     let kinds = ["StatefulSet", "Deployment", "DaemonSet"];
-    let mut injected = Vec::new();
-    for (component, command) in [
-        ("init-container", "/kubesup/kubesup"),
-        ("image-volume", "/kubesup-image/bin/kubesup"),
-    ] {
-        let component_dir = dir.path().join(component);
-        std::fs::create_dir(&component_dir).expect("a directory");
-        let shipped = pathdiff(
-            &component_dir,
-            &format!("{}/manifests/components", repository().display()),
-        );
-        let kustomization = format!(
-            "resources: [workloads.yaml]\ncomponents: [{shipped}/{component}, {shipped}/restricted]\n"
-        );
-        std::fs::write(component_dir.join("kustomization.yaml"), kustomization).expect("a file");
-        let workloads = kinds.map(|kind| {
-            let mut workload = json!({
-                "apiVersion": "apps/v1", "kind": kind, "metadata": {"name": "web"},
-                "spec": {
-                    "selector": {"matchLabels": {"a": "b"}},
-                    "template": {
-                        "metadata": {"labels": {"a": "b"}},
-                        "spec": {"containers": [
-                            {"name": "main", "image": "nginx", "args": ["nginx", "-g", "daemon off;"]},
-                            {"name": "other", "image": "other"},
-                        ]},
-                    },
+    let (component_dir, command) = (dir.path(), "/kubesup/kubesup");
+    let shipped = pathdiff(
+        component_dir,
+        &format!("{}/manifests/components", repository().display()),
+    );
+    let kustomization = format!(
+        "resources: [workloads.yaml]\ncomponents: [{shipped}/init-container, {shipped}/restricted]\n"
+    );
+    std::fs::write(component_dir.join("kustomization.yaml"), kustomization).expect("a file");
+    let workloads = kinds.map(|kind| {
+        let mut workload = json!({
+            "apiVersion": "apps/v1", "kind": kind, "metadata": {"name": "web"},
+            "spec": {
+                "selector": {"matchLabels": {"a": "b"}},
+                "template": {
+                    "metadata": {"labels": {"a": "b"}},
+                    "spec": {"containers": [
+                        {"name": "main", "image": "nginx", "args": ["nginx", "-g", "daemon off;"]},
+                        {"name": "other", "image": "other"},
+                    ]},
                 },
-            });
-            // Kubernetes 1.32 requires this field.
-            if kind == "StatefulSet" {
-                workload["spec"]["serviceName"] = json!("web");
-            }
-            format!("---\n{workload}\n")
+            },
         });
-        std::fs::write(component_dir.join("workloads.yaml"), workloads.concat()).expect("a file");
-        let objects = rendered(component_dir.to_str().expect("a path"));
-        for kind in kinds {
-            let spec = &find_object(&objects, kind, "web")["spec"]["template"]["spec"];
-            let main = spec["containers"]
-                .as_array()
-                .expect("containers")
-                .iter()
-                .find(|container| container["name"] == "main")
-                .expect("main");
-            assert_eq!(main["command"], json!([command, "run", "--"]), "{kind}");
-            let mounts = main["volumeMounts"].as_array().expect("mounts").iter();
-            let mut read_only = mounts.filter(|mount| mount["readOnly"] == true);
-            let has_binary = |mount: &serde_json::Value| {
-                command.starts_with(mount["mountPath"].as_str().expect("a path"))
-            };
-            assert!(read_only.any(has_binary), "{main}");
-            assert_eq!(main["args"], json!(["nginx", "-g", "daemon off;"]));
-            assert_eq!(spec["enableServiceLinks"], json!(false));
+        // Kubernetes 1.32 requires this field.
+        if kind == "StatefulSet" {
+            workload["spec"]["serviceName"] = json!("web");
         }
-        injected.extend(objects);
+        format!("---\n{workload}\n")
+    });
+    std::fs::write(component_dir.join("workloads.yaml"), workloads.concat()).expect("a file");
+    let objects = rendered(component_dir.to_str().expect("a path"));
+    for kind in kinds {
+        let spec = &find_object(&objects, kind, "web")["spec"]["template"]["spec"];
+        let main = spec["containers"]
+            .as_array()
+            .expect("containers")
+            .iter()
+            .find(|container| container["name"] == "main")
+            .expect("main");
+        assert_eq!(main["command"], json!([command, "run", "--"]), "{kind}");
+        let mounts = main["volumeMounts"].as_array().expect("mounts").iter();
+        let mut read_only = mounts.filter(|mount| mount["readOnly"] == true);
+        let has_binary = |mount: &serde_json::Value| {
+            command.starts_with(mount["mountPath"].as_str().expect("a path"))
+        };
+        assert!(read_only.any(has_binary), "{main}");
+        assert_eq!(main["args"], json!(["nginx", "-g", "daemon off;"]));
+        assert_eq!(spec["enableServiceLinks"], json!(false));
     }
     let namespace = Namespace::new(ApiServer::shared());
     let arguments = ["apply", "--dry-run=server", "-f", "-"];
-    let all = json!({"apiVersion": "v1", "kind": "List", "items": injected});
+    let all = json!({"apiVersion": "v1", "kind": "List", "items": objects});
     in_namespace(&namespace, &arguments, &all.to_string()).expect("accepted");
 }
 

@@ -165,7 +165,6 @@ fn each_component_grants_only_its_rules() {
             &["\"coordination.k8s.io\" leases list,watch,create,update"][..],
         ),
         ("role-label", &["\"\" pods patch"]),
-        ("readiness-gate", &["\"\" pods/status patch"]),
         ("events", &["\"events.k8s.io\" events create,patch"]),
     ] {
         let dir = format!("manifests/components/{component}");
@@ -173,13 +172,7 @@ fn each_component_grants_only_its_rules() {
         assert_eq!(granted(&dir), expected.collect(), "{component}");
     }
     // Each opt-in rule has a component, and the components grant only documented rules.
-    let opt_in = [
-        "secrets",
-        "role-label",
-        "readiness-gate",
-        "events",
-        "replicas",
-    ];
+    let opt_in = ["secrets", "role-label", "events", "replicas"];
     let opt_in = opt_in
         .iter()
         .flat_map(|component| granted(&format!("manifests/components/{component}")));

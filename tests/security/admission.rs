@@ -1,4 +1,4 @@
-//! Tests the `role-label`, `readiness-gate`, `leader` and `rollout` admission policies on a real API server with a real
+//! Tests the `role-label`, `leader` and `rollout` admission policies on a real API server with a real
 //! Pod token.
 //!
 //! A Pod may change only the intended field of its own object, and only its own entries in the Lease.
@@ -17,7 +17,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use crate::support::account::token_of;
-use crate::support::api_server::{ApiServer, client_of, minor_version};
+use crate::support::api_server::{ApiServer, client_of};
 use crate::support::kubectl::in_namespace;
 use crate::support::namespace::Namespace;
 use crate::support::{block_on, wait_for};
@@ -39,19 +39,11 @@ struct Shop {
     web: Client,
 }
 
-/// The target of a patch: the object or its status subresource.
-#[derive(Debug, Clone, Copy)]
-enum PatchTarget {
-    Whole,
-    Status,
-}
-
 /// Sends a patch as a dry run.
 fn dry_run_patch<K>(
     client: &Client,
     namespace: &str,
     name: &str,
-    part: PatchTarget,
     patch: &Patch<Value>,
 ) -> Result<(), String>
 where
@@ -62,10 +54,7 @@ where
 {
     let api: Api<K> = Api::namespaced(client.clone(), namespace);
     let parameters = PatchParams::default().dry_run();
-    let response = match part {
-        PatchTarget::Whole => block_on(api.patch(name, &parameters, patch)),
-        PatchTarget::Status => block_on(api.patch_status(name, &parameters, patch)),
-    };
+    let response = block_on(api.patch(name, &parameters, patch));
     response.map(|_| ()).map_err(|error| error.to_string())
 }
 
@@ -93,8 +82,7 @@ impl Shop {
                 "metadata": {"name": name, "labels": {"app": "web"}, "annotations": {"a": "b"}},
                 "spec": {"serviceAccountName": ACCOUNT, "containers": [{"name": "main", "image": "nginx"}]},
             }));
-            let conditions = json!([{"type": "Ready", "status": "False"}]);
-            namespace.status(name, json!({"phase": "Running", "conditions": conditions}));
+            namespace.status(name, json!({"phase": "Running"}));
         }
         let pod = block_on(namespace.api::<Pod>().get("web-0")).expect("the Pod");
         let token = token_of(&namespace, ACCOUNT, "Pod", "web-0");
@@ -107,29 +95,27 @@ impl Shop {
             namespace,
         };
         // Policies take effect shortly after they are created.
-        for part in [PatchTarget::Whole, PatchTarget::Status] {
-            wait_for(
-                "the policies are in effect",
-                Duration::from_secs(30),
-                || match shop.patch("web-1", part, r#"{"metadata": {"labels": {"x": "y"}}}"#) {
-                    Err(rejection) if rejection.contains("kubesup can change only its own Pod") => {
-                        Ok(())
-                    }
-                    other => Err(other),
-                },
-            );
-        }
+        wait_for(
+            "the policies are in effect",
+            Duration::from_secs(30),
+            || match shop.patch("web-1", r#"{"metadata": {"labels": {"x": "y"}}}"#) {
+                Err(rejection) if rejection.contains("kubesup can change only its own Pod") => {
+                    Ok(())
+                }
+                other => Err(other),
+            },
+        );
         shop
     }
 
     /// Sends a dry-run patch as Pod web-0.
-    fn patch(&self, pod: &str, part: PatchTarget, patch: &str) -> Result<(), String> {
+    fn patch(&self, pod: &str, patch: &str) -> Result<(), String> {
         let patch = Patch::Strategic(serde_json::from_str(patch).expect("JSON"));
-        dry_run_patch::<Pod>(&self.web, &self.namespace.name, pod, part, &patch)
+        dry_run_patch::<Pod>(&self.web, &self.namespace.name, pod, &patch)
     }
 
-    fn assert_rejected(&self, part: PatchTarget, patch: &str, reason: &str) {
-        let rejection = self.patch("web-0", part, patch).expect_err(patch);
+    fn assert_rejected(&self, patch: &str, reason: &str) {
+        let rejection = self.patch("web-0", patch).expect_err(patch);
         assert!(rejection.contains(reason), "{patch}: {rejection}");
     }
 }
@@ -142,12 +128,11 @@ fn pod_may_change_only_own_role_label() {
         let patch = json!({"metadata": {"labels": {"kubesup.dev/role": role}}}).to_string();
         // kubesup includes the UID in its patch.
         let own = json!({"metadata": {"uid": shop.uid, "labels": {"kubesup.dev/role": role}}});
-        shop.patch("web-0", PatchTarget::Whole, &own.to_string())
+        shop.patch("web-0", &own.to_string())
             .expect("its own label");
-        shop.patch("web-0", PatchTarget::Whole, &patch)
-            .expect("its own label");
+        shop.patch("web-0", &patch).expect("its own label");
         let rejection = shop
-            .patch("web-1", PatchTarget::Whole, &patch)
+            .patch("web-1", &patch)
             .expect_err("the label of another Pod");
         assert!(
             rejection.contains("kubesup can change only its own Pod"),
@@ -160,77 +145,23 @@ fn pod_may_change_only_own_role_label() {
         r#"{"metadata": {"labels": {"other": "x"}}}"#,
         r#"{"metadata": {"labels": {"app": null}}}"#,
     ] {
-        shop.assert_rejected(PatchTarget::Whole, patch, only_label);
+        shop.assert_rejected(patch, only_label);
     }
     shop.assert_rejected(
-        PatchTarget::Whole,
         r#"{"metadata": {"labels": {"kubesup.dev/role": "king"}}}"#,
         "must be leader or follower",
     );
     shop.assert_rejected(
-        PatchTarget::Whole,
         r#"{"metadata": {"annotations": {"a": "c"}}}"#,
         "cannot change Pod metadata other than the label",
     );
     shop.assert_rejected(
-        PatchTarget::Whole,
         r#"{"metadata": {"finalizers": ["example.com/stay"]}}"#,
         "cannot change Pod metadata other than the label",
     );
     shop.assert_rejected(
-        PatchTarget::Whole,
         r#"{"spec": {"containers": [{"name": "main", "image": "other"}]}}"#,
         "cannot change Pod fields other than the label",
-    );
-}
-
-#[test]
-#[ignore = "needs an API server and kubectl: run make test"]
-fn pod_may_change_only_own_healthy_condition() {
-    let shop = Shop::new();
-    let healthy =
-        r#"{"status": {"conditions": [{"type": "kubesup.dev/healthy", "status": "True"}]}}"#;
-    shop.patch("web-0", PatchTarget::Status, healthy)
-        .expect("its own condition");
-    let rejection = shop
-        .patch("web-1", PatchTarget::Status, healthy)
-        .expect_err("the condition of another Pod");
-    assert!(
-        rejection.contains("kubesup can change only its own Pod"),
-        "{rejection}"
-    );
-    let only_condition = "kubesup cannot change conditions other than kubesup.dev/healthy";
-    for patch in [
-        r#"{"status": {"conditions": [{"type": "Ready", "status": "True"}]}}"#,
-        r#"{"status": {"conditions": [{"type": "example.com/gate", "status": "True"}]}}"#,
-        r#"{"status": {"conditions": [{"type": "Ready", "$patch": "delete"}]}}"#,
-    ] {
-        shop.assert_rejected(PatchTarget::Status, patch, only_condition);
-    }
-    let mut patches = vec![
-        r#"{"status": {"podIP": "10.0.0.9", "podIPs": [{"ip": "10.0.0.9"}]}}"#,
-        r#"{"status": {"phase": "Failed"}}"#,
-        r#"{"status": {"message": "x"}}"#,
-    ];
-    // A policy that listed the forbidden fields would miss newer fields. An older API server drops them before
-    // admission.
-    if minor_version() >= 34 {
-        patches.push(r#"{"status": {"observedGeneration": 9}}"#);
-    }
-    if minor_version() > 34 {
-        patches.push(r#"{"status": {"resources": {"limits": {"memory": "1Gi"}}}}"#);
-    }
-    for patch in patches {
-        shop.assert_rejected(
-            PatchTarget::Status,
-            patch,
-            "kubesup cannot change Pod status fields other than conditions",
-        );
-    }
-    shop.assert_rejected(
-        PatchTarget::Status,
-        r#"{"metadata": {"labels": {"kubesup.dev/role": "leader"}}}"#,
-        "cannot change Pod metadata in a status update",
     );
 }
 
@@ -240,14 +171,7 @@ fn policies_do_not_restrict_other_users() {
     let shop = Shop::new();
     let patch = Patch::Merge(json!({"metadata": {"labels": {"other": "x"}}}));
     let (administrator, namespace) = (shop.namespace.client(), &shop.namespace.name);
-    dry_run_patch::<Pod>(
-        &administrator,
-        namespace,
-        "web-1",
-        PatchTarget::Whole,
-        &patch,
-    )
-    .expect("the administrator");
+    dry_run_patch::<Pod>(&administrator, namespace, "web-1", &patch).expect("the administrator");
 }
 
 /// A Lease that the administrator sets up and Pod web-0 patches.
@@ -297,7 +221,7 @@ impl Election {
     fn patch_by(&self, client: &Client, patch: &Value) -> Result<(), String> {
         let patch = Patch::Merge(patch.clone());
         let namespace = &self.shop.namespace.name;
-        dry_run_patch::<Lease>(client, namespace, LEASE, PatchTarget::Whole, &patch)
+        dry_run_patch::<Lease>(client, namespace, LEASE, &patch)
     }
 
     fn assert_allowed(&self, patch: &Value) {
@@ -499,13 +423,7 @@ fn pod_may_change_only_rollout_annotations_and_snapshots() {
     let shop = Shop::new();
     let patch_as = |client: &Client, name: &str, patch: &Value| {
         let patch = Patch::Merge(patch.clone());
-        dry_run_patch::<ConfigMap>(
-            client,
-            &shop.namespace.name,
-            name,
-            PatchTarget::Whole,
-            &patch,
-        )
+        dry_run_patch::<ConfigMap>(client, &shop.namespace.name, name, &patch)
     };
     let label = json!({"metadata": {"labels": {"grafana_dashboard": "1"}}});
     wait_for("the policy is in effect", Duration::from_secs(30), || {

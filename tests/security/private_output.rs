@@ -127,7 +127,6 @@ fn leaking_package() -> TestDir {
 fn secrets_in_output_reach_no_event_and_no_neighbor() {
     let namespace = Namespace::granting(&[
         json!({"apiGroups": [""], "resources": ["configmaps", "secrets"], "verbs": ["list", "watch"]}),
-        json!({"apiGroups": [""], "resources": ["pods/status"], "verbs": ["patch"]}),
         json!({"apiGroups": ["events.k8s.io"], "resources": ["events"], "verbs": ["create", "patch"]}),
         json!({"apiGroups": ["coordination.k8s.io"], "resources": ["leases"], "verbs": ["get", "list", "watch", "update"]}),
     ]);
@@ -145,7 +144,7 @@ fn secrets_in_output_reach_no_event_and_no_neighbor() {
     });
     namespace.put::<Pod>(json!({
         "metadata": {"name": POD, "labels": {"app.kubernetes.io/name": "demo"}, "annotations": annotations},
-        "spec": {"hostname": POD, "subdomain": "demo", "readinessGates": [{"conditionType": "kubesup.dev/healthy"}], "containers": [{
+        "spec": {"hostname": POD, "subdomain": "demo", "containers": [{
             "name": "demo", "image": "demo", "envFrom": [{"secretRef": {"name": "env"}}],
             "env": [{"name": "KEY_REF", "valueFrom": {"secretKeyRef": {"name": "env", "key": "key"}}}],
         }]},

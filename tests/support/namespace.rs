@@ -145,21 +145,6 @@ impl<'a> Namespace<'a> {
         self.address(&name, &format!("10.1.0.{}", number + 1))
     }
 
-    /// Creates the Pod `demo-0` with kubesup's readiness gate and an unrelated condition.
-    pub fn gated_pod(&self, annotations: Value) {
-        self.put::<Pod>(json!({
-            "metadata": {"name": POD, "labels": {"app.kubernetes.io/name": "demo"}, "annotations": annotations},
-            "spec": {"hostname": POD, "subdomain": SERVICE, "readinessGates": [{"conditionType": "kubesup.dev/healthy"}],
-                "containers": [{"name": "demo", "image": "demo"}]},
-        }));
-        let conditions = json!([{"type": "Initialized", "status": "True"}]);
-        let ips = json!([{"ip": "10.1.0.1"}]);
-        self.status(
-            POD,
-            json!({"podIP": "10.1.0.1", "podIPs": ips, "conditions": conditions}),
-        );
-    }
-
     /// Sets the IP of a Pod.
     pub fn address(&self, pod: &str, ip: &str) -> Pod {
         self.status(pod, json!({"podIP": ip, "podIPs": [{"ip": ip}]}))

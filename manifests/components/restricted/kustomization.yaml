@@ -1,7 +1,7 @@
 # Applies the "restricted" Pod Security Standard and a read-only root filesystem to the first container. The
 # init-container component already complies. kubesup works with these restrictions.
 #
-#   components: [<init-container or image-volume>, <this directory>]
+#   components: [<init-container>, <this directory>]
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 patches:

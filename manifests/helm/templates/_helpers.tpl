@@ -5,7 +5,6 @@
 {{- if .rollout }}{{ $enabled = append $enabled "rollout" }}{{ end -}}
 {{- if .leader }}{{ $enabled = append $enabled "leader" }}{{ end -}}
 {{- if .roleLabel }}{{ $enabled = append $enabled "role-label" }}{{ end -}}
-{{- if .readinessGate }}{{ $enabled = append $enabled "readiness-gate" }}{{ end -}}
 {{- if .events }}{{ $enabled = append $enabled "events" }}{{ end -}}
 {{- if .networkPolicy }}{{ $enabled = append $enabled "network-policy" }}{{ end -}}
 {{- end -}}

@@ -1,6 +1,6 @@
 //! Defines the admission policies for permissions that RBAC cannot restrict.
 
-use super::{LEASE_WRITES, POD_ROLE, POD_STATUS, Permission, ROLLOUT_WRITES, Rule};
+use super::{LEASE_WRITES, POD_ROLE, Permission, ROLLOUT_WRITES, Rule};
 
 /// The label by which the policies select a `ServiceAccount`.
 pub const ACCOUNT: (&str, &str) = ("kubesup.dev/account", "self-only");
@@ -19,10 +19,6 @@ pub const POLICIES: &[Policy] = &[
     Policy {
         permission: LEASE_WRITES,
         text: include_str!("../../../manifests/components/leader/policy.yaml"),
-    },
-    Policy {
-        permission: POD_STATUS,
-        text: include_str!("../../../manifests/components/readiness-gate/policy.yaml"),
     },
     Policy {
         permission: POD_ROLE,

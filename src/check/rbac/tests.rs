@@ -15,8 +15,8 @@ fn settings(values: &[(Key, &str)]) -> Settings {
     resolve(&layers, None).expect("settings")
 }
 
-fn descriptions(settings: &Settings, features: &PodFeatures) -> Vec<String> {
-    rules(settings, features).iter().map(Rule::text).collect()
+fn descriptions(settings: &Settings) -> Vec<String> {
+    rules(settings, None).iter().map(Rule::text).collect()
 }
 
 const BASE_RULES: [&str; 2] = [
@@ -27,14 +27,14 @@ const EVENT_RULE: &str = "create, patch on events.k8s.io/events";
 
 #[test]
 fn default_settings_need_pod_peer_and_event_rules() {
-    let descriptions = descriptions(&settings(&[]), &PodFeatures::default());
+    let descriptions = descriptions(&settings(&[]));
     assert_eq!(descriptions, [&BASE_RULES[..], &[EVENT_RULE]].concat());
 }
 
 #[test]
 fn disabled_events_need_no_permission() {
     let settings = settings(&[(Key::Events, "false")]);
-    assert_eq!(descriptions(&settings, &PodFeatures::default()), BASE_RULES);
+    assert_eq!(descriptions(&settings), BASE_RULES);
 }
 
 #[test]
@@ -47,7 +47,7 @@ fn grants_each_object_once_by_name() {
         (Key::Env, "c, A=d/k, secret/u"),
     ]);
     assert_eq!(
-        descriptions(&settings, &PodFeatures::default())[2..4],
+        descriptions(&settings)[2..4],
         [
             "list, watch on configmaps a, b, c, d",
             "list, watch on secrets s, t, u"
@@ -60,7 +60,7 @@ fn leader_topology_needs_only_group_lease() {
     let mut settings = settings(&[(Key::Service, "db"), (Key::Group, "blue")]);
     settings.topology = Topology::Leader;
     assert_eq!(
-        descriptions(&settings, &PodFeatures::default())[2..4],
+        descriptions(&settings)[2..4],
         [
             "list, watch on coordination.k8s.io/leases kubesup.db.blue",
             "create, update on coordination.k8s.io/leases kubesup.db.blue"
@@ -72,7 +72,7 @@ fn leader_topology_needs_only_group_lease() {
 fn binds_need_named_services_and_remote_slices() {
     let settings = settings(&[(Key::Bind, "db:data/pg,queue:nats,again:data/pg.blue")]);
     assert_eq!(
-        descriptions(&settings, &PodFeatures::default())[2..7],
+        descriptions(&settings)[2..7],
         [
             "list, watch on services nats",
             "list, watch on coordination.k8s.io/leases kubesup.nats.default",
@@ -85,22 +85,15 @@ fn binds_need_named_services_and_remote_slices() {
 
 #[test]
 fn pod_patch_permissions_are_opt_in() {
-    let features = &PodFeatures {
-        readiness_gate: true,
-        owner: None,
-    };
     let mut settings = settings(&[(Key::RoleLabel, "true"), (Key::Service, "db")]);
     let label = "patch on pods";
     assert_eq!(
-        descriptions(&settings, features)[2..],
-        ["patch on pods/status", EVENT_RULE],
+        descriptions(&settings)[2..],
+        [EVENT_RULE],
         "the standalone topology has no leader"
     );
     settings.topology = Topology::Leader;
-    assert_eq!(
-        descriptions(&settings, features)[4..],
-        ["patch on pods/status", label, EVENT_RULE]
-    );
+    assert_eq!(descriptions(&settings)[4..], [label, EVENT_RULE]);
 }
 
 #[test]
@@ -111,7 +104,7 @@ fn manifest_has_role_and_binding_per_namespace() {
         service_account: "demo".into(),
         service: "demo-peers.default".into(),
     };
-    let text = manifest(&rules(&settings, &PodFeatures::default()), &subject);
+    let text = manifest(&rules(&settings, None), &subject);
     insta::assert_snapshot!(text);
 }
 
@@ -124,20 +117,13 @@ fn manifest_includes_policies_and_labeled_account() {
         service_account: "demo".into(),
         service: "demo-peers.default".into(),
     };
-    let features = &PodFeatures {
-        readiness_gate: true,
-        owner: None,
-    };
-    let text = manifest(&rules(&settings, features), &subject);
+    let text = manifest(&rules(&settings, None), &subject);
     let count = |line: &str| text.lines().filter(|other| *other == line).count();
-    assert_eq!(count("kind: ValidatingAdmissionPolicy"), 3);
-    assert_eq!(count("kind: ValidatingAdmissionPolicyBinding"), 3);
+    assert_eq!(count("kind: ValidatingAdmissionPolicy"), 2);
+    assert_eq!(count("kind: ValidatingAdmissionPolicyBinding"), 2);
     assert_eq!(count("kind: ServiceAccount"), 1);
     assert_eq!(count("  labels: {kubesup.dev/account: self-only}"), 1);
-    let plain = manifest(
-        &rules(&self::settings(&[]), &PodFeatures::default()),
-        &subject,
-    );
+    let plain = manifest(&rules(&self::settings(&[]), None), &subject);
     assert!(
         !plain.contains("Policy") && !plain.contains("labels"),
         "{plain}"

@@ -28,8 +28,7 @@ const RING: &str = "kubesup discovers members through the EndpointSlices of the 
 const UPDATES: &str = "kubesup does not update packages in place, so roll out a new image";
 const CONTROL: &str =
     "kubesup has no control gateway, so edit the Pod's ConfigMaps and use the HTTP API";
-const EVENTS: &str =
-    "kubesup has no event stream, so use kubesup.dev/healthy, /metrics and /v1/watch";
+const EVENTS: &str = "kubesup has no event stream, so use Events, /metrics and /v1/watch";
 
 const fn flag(
     long: &'static str,

@@ -119,7 +119,7 @@ pub(super) fn documents(
 /// Returns the Job that waits for the user's rollout, if the user is a workload with a canary.
 fn gate_of(user: &Inspected, input: &Input, image: &str) -> Option<String> {
     user.resolved.settings.as_ref()?.rollout_state_name()?;
-    let owner = user.resolved.features.owner.as_ref()?;
+    let owner = user.resolved.owner.as_ref()?;
     let subject = Subject {
         namespace: if injected::omits_namespace(user, input) {
             String::new()
@@ -176,7 +176,7 @@ async fn from_cluster(
         input.objects.config_maps =
             overlay_config_maps(&pod.client, &user.namespace, settings).await;
         if injected::generated_service(settings).is_some()
-            && let Some(owner) = &user.resolved.features.owner
+            && let Some(owner) = &user.resolved.owner
         {
             let kind = format!("{:?}", owner.kind);
             let workload = access::get(pod.client, "apps/v1", &kind, &user.namespace, &owner.name)
@@ -244,14 +244,13 @@ fn rules(
             None => settings.service_group(),
         },
     };
-    let mut rules = rbac::rules(settings, &resolved.features);
+    let mut rules = rbac::rules(settings, resolved.owner.as_ref());
     rules.extend(stateful_set_rule(user, settings, config_maps));
     Ok((subject, rules))
 }
 
 #[cfg(test)]
 mod tests {
-    use kubesup_check::rbac::PodFeatures;
     use kubesup_settings::{Key, Layer, Layers, Origin, load, resolve};
 
     use super::*;
@@ -272,10 +271,7 @@ mod tests {
                         .with(Key::Config, map),
                 ],
             };
-            rbac::rules(
-                &resolve(&layers, None).expect("settings"),
-                &PodFeatures::default(),
-            )
+            rbac::rules(&resolve(&layers, None).expect("settings"), None)
         };
         let mut granted = Vec::new();
         grant(&mut granted, subject("db"), rules("a"));

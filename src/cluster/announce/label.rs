@@ -11,12 +11,9 @@ use kubesup_state::rbac;
 use serde_json::{Value, json};
 use tokio::sync::watch;
 use tokio::time::sleep;
-use tracing::debug;
+use tracing::{debug, info, warn};
 
-use super::{
-    FORBIDDEN_RETRY, LocalPod, confirmed, is_final, is_rejected, log_rejected, log_update_failed,
-    with_timeout,
-};
+use super::{FORBIDDEN_RETRY, LocalPod, confirmed, is_final, is_rejected, with_timeout};
 use crate::backoff::Backoff;
 use crate::lease::is_forbidden;
 use crate::timeouts::WRITE_BACKOFF;
@@ -89,7 +86,10 @@ pub(super) async fn run(
                     label.send_replace(Label::Settled);
                     if rejection != Some(Rejection::Final) {
                         rejection = Some(Rejection::Final);
-                        log_update_failed(&format!("the label {ROLE_LABEL}"), &local_pod, &reason);
+                        info!(
+                            "cannot update the label {ROLE_LABEL}: {}/{}: {reason}",
+                            local_pod.namespace, local_pod.name
+                        );
                     }
                     if !is_forbidden(error) {
                         return until_closed(roles).await;
@@ -101,7 +101,7 @@ pub(super) async fn run(
                         && rejection != Some(Rejection::Invalid)
                     {
                         rejection = Some(Rejection::Invalid);
-                        log_rejected(&format!("the label {ROLE_LABEL}"), error);
+                        warn!(%error, "the API server rejected an update of the label {ROLE_LABEL}, retrying");
                     }
                     debug!(error = ?failed, "cannot write the label {ROLE_LABEL}, retrying");
                     backoff.next(fastrand::f64())

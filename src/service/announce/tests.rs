@@ -2,35 +2,12 @@ use kubesup_lifecycle::decision::{
     Cause, DecisionId, DecisionRecord, DecisionState, DecisionUpdate, LifecycleAction,
 };
 use kubesup_lifecycle::exit::OutOfMemory;
-use kubesup_lifecycle::status::{Status, TerminationReason};
+use kubesup_lifecycle::status::TerminationReason;
 use kubesup_lifecycle::{Command, Event, ExitCause, Notice, Now};
 use kubesup_settings::Hook;
 
 use super::*;
 use crate::history::RenderRecord;
-
-fn snapshot(pid: Option<i32>, health: Health) -> Snapshot {
-    Snapshot {
-        status: Status {
-            pid,
-            health,
-            ..Status::default()
-        },
-        ..Snapshot::default()
-    }
-}
-
-#[test]
-fn condition_is_true_only_while_running_and_healthy() {
-    let of = |pid, health| condition(&snapshot(pid, health));
-    assert_eq!(of(None, Health::Ok), STARTING);
-    assert!(of(Some(1), Health::Ok).healthy && of(Some(1), Health::Warning).healthy);
-    assert_eq!(of(Some(1), Health::Critical).reason, "HealthCritical");
-    assert!(!of(Some(1), Health::Unknown).healthy);
-    let mut stopping = snapshot(Some(1), Health::Ok);
-    stopping.status.stopping = true;
-    assert_eq!(condition(&stopping).reason, "Stopping");
-}
 
 /// Records a decision with this ID.
 fn decide(history: &mut History, id: u64, cause: Cause, action: LifecycleAction) {

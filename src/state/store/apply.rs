@@ -7,7 +7,6 @@ use k8s_openapi::Metadata;
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use kubesup_settings::names::HEALTHY_GATE;
 use kubesup_settings::{Layer, resolve};
 
 use super::{PodState, Present, Store, restored};
@@ -107,7 +106,6 @@ impl Store {
         if let Some(namespace) = &pod.metadata.namespace {
             self.identity.namespace.clone_from(namespace);
         }
-        self.gated = pod::gates(pod).any(|gate| gate == HEALTHY_GATE);
         self.pod = match LocalPod::from_api(pod, &self.identity) {
             Ok(mut own) => {
                 if own.ip.is_empty()

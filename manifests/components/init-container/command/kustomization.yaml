@@ -1,4 +1,4 @@
-# Part of the init-container and image-volume components. Do not use it directly.
+# Part of the init-container component. Do not use it directly.
 #
 # A JSON patch cannot insert into a missing list. This component appends a placeholder to the first container's
 # `command`, which creates the list if necessary. The parent component removes the placeholder and its ConfigMap.

@@ -83,7 +83,7 @@ pub(super) fn documents(
 
 /// Returns the name of the workload, or of a Pod without one.
 pub(super) fn workload_name(user: &Inspected) -> String {
-    match &user.resolved.features.owner {
+    match &user.resolved.owner {
         Some(owner) => owner.name.clone(),
         None => user.subject.pod.name_any(),
     }

@@ -10,7 +10,7 @@ use kubesup_manifests::inject::injected_container;
 use kubesup_rollout::{ConfigMapSnapshot, Phase, Problem, SnapshotId, State, Summary, WorkloadRef};
 use kubesup_service::status_body::StatusBody;
 use kubesup_settings::{ObjectKind, Settings, printable};
-use kubesup_state::rbac::{self, PodFeatures, ROLLOUT_WRITES};
+use kubesup_state::rbac::{self, ROLLOUT_WRITES};
 use serde::de::IgnoredAny;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -272,7 +272,7 @@ async fn of_workload(
 
 /// Checks the write permission, because the state cannot show that the members have lost it.
 async fn missing_write_permission(target: &GroupTarget, settings: &Settings) -> Option<Problem> {
-    let rule = rbac::rules(settings, &PodFeatures::default())
+    let rule = rbac::rules(settings, None)
         .into_iter()
         .find(|rule| rule.permission == ROLLOUT_WRITES)?;
     let denied = access::denied(&target.client, &target.namespace, &rule)

@@ -1,1 +1,0 @@
-../../../components/readiness-gate/policy.yaml

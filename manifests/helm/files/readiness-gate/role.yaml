@@ -1,1 +1,0 @@
-../../../components/readiness-gate/role.yaml
