@@ -173,7 +173,8 @@ impl Cli {
             }
             Cli::Live(command) => {
                 let arguments = command.into_arguments()?;
-                if is_plugin && arguments.remote.is_none() {
+                let is_version = arguments.subcommand == live::arguments::Subcommand::Version;
+                if is_plugin && arguments.remote.is_none() && !is_version {
                     return Err(vec![live::arguments::NO_PODS_SELECTED.to_owned()]);
                 }
                 Invocation::Client(Command::Live(Box::new(arguments)))

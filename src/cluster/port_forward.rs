@@ -14,7 +14,7 @@ use futures::future::BoxFuture;
 use http::StatusCode;
 use k8s_openapi::api::core::v1::{Container, Pod, Service};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
-use kube::api::{AttachParams, AttachedProcess, ListParams};
+use kube::api::ListParams;
 use kube::client::UpgradeConnectionError;
 use kube::{Api, Client};
 use kubesup_rollout::WorkloadRef;
@@ -170,7 +170,7 @@ fn files(options: &KubeconfigOptions, environment: &BTreeMap<String, String>) ->
 }
 
 impl Cluster {
-    /// Creates a client that can forward ports and run commands.
+    /// Creates a client that can forward ports.
     pub fn new(target: ClusterTarget) -> Result<Cluster, ClientError> {
         Ok(Cluster {
             server: target.access.to_string(),
@@ -244,49 +244,21 @@ impl Cluster {
         Ok(access::with_timeout(api.list(&selected)).await?.items)
     }
 
-    /// Runs a command in a container, without stdin. Requires `get` and `create` on `pods/exec`.
-    pub async fn exec(
-        &self,
-        pod: &str,
-        container: Option<String>,
-        command: Vec<&str>,
-    ) -> Result<AttachedProcess, String> {
+    /// Forwards a Pod port. Requires `get` and `create` on `pods/portforward`.
+    pub async fn forward(&self, pod: &str, port: u16) -> Result<Forwarded, String> {
         let api: Api<Pod> = Api::namespaced(self.client.clone(), &self.namespace);
-        let parameters = AttachParams {
-            container,
-            ..AttachParams::default()
-        };
-        self.upgrade("exec", api.exec(pod, command, &parameters))
-            .await
-    }
-
-    /// Waits for the WebSocket connection to a Pod's subresource.
-    async fn upgrade<T>(
-        &self,
-        subresource: &str,
-        connecting: impl Future<Output = kube::Result<T>>,
-    ) -> Result<T, String> {
         let forbidden = format!(
-            "403 forbidden: grant get and create on pods/{subresource} in {}",
+            "403 forbidden: grant get and create on pods/portforward in {}",
             self.namespace
         );
-        match timeout(CONNECT, connecting).await {
+        let mut forwarder = match timeout(CONNECT, api.portforward(pod, &[port])).await {
             Err(_) => Err(format!("connection timed out after {CONNECT:?}")),
             Ok(Err(kube::Error::UpgradeConnection(UpgradeConnectionError::ProtocolSwitch(
                 status,
             )))) if status == StatusCode::FORBIDDEN => Err(forbidden),
             Ok(Err(kube::Error::Api(status))) if lacks_permission(&status) => Err(forbidden),
             Ok(result) => result.map_err(|error| access::classify_error(&error).to_string()),
-        }
-    }
-
-    /// Forwards a Pod port. Requires `get` and `create` on `pods/portforward`.
-    pub async fn forward(&self, pod: &str, port: u16) -> Result<Forwarded, String> {
-        let api: Api<Pod> = Api::namespaced(self.client.clone(), &self.namespace);
-        let ports = [port];
-        let mut forwarder = self
-            .upgrade("portforward", api.portforward(pod, &ports))
-            .await?;
+        }?;
         let failure = forwarder.take_error(port);
         match (forwarder.take_stream(port), failure) {
             (Some(stream), Some(failure)) => Ok(Forwarded {

@@ -1,22 +1,17 @@
-//! Routes that are available only on the control socket: control requests, the program's recent output and the
-//! configuration document.
+//! Routes that are available only on the control socket: control requests and the configuration document.
 
 use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
 use axum::Router;
-use axum::body::{Body, Bytes};
 use axum::extract::{RawQuery, State};
 use axum::routing::{get, post};
-use futures::stream;
-use http::{Method, StatusCode, header};
+use http::{Method, StatusCode};
 use kubesup_lifecycle::control::{ControlOutcome, ControlRequest, ControlResponse};
-use kubesup_os::stdio;
 use kubesup_render::package::{display, layers};
 use kubesup_service::snapshot::CurrentConfig;
 use kubesup_settings::private::Audience;
-use kubesup_settings::signal;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::timeout;
 
@@ -25,9 +20,6 @@ use super::responses::Responses;
 
 /// A control request and the channel for its response.
 pub type ControlMessage = (ControlRequest, oneshot::Sender<ControlResponse>);
-
-/// The path of the logs endpoint.
-pub(super) const LOGS: &str = "/v1/logs";
 
 /// How long a control request, such as `kubesup restart`, waits for its result.
 ///
@@ -38,19 +30,11 @@ const CONTROL_TIMEOUT: Duration = Duration::from_secs(600);
 /// Stack size in bytes of the thread that merges configuration documents. Matches the render thread.
 const STACK: usize = 8 * 1024 * 1024;
 
-/// Maximum number of clients that follow the program's output at the same time.
-///
-/// Each client uses a file descriptor, and child processes also need descriptors.
-/// At the limit, further clients get a 503 response.
-const MAX_FOLLOWERS: usize = 8;
-
 struct ControlState {
     responses: Arc<Responses>,
     requests: mpsc::Sender<ControlMessage>,
     /// Allows one configuration request at a time.
     merge_permit: Arc<Semaphore>,
-    /// Limits the clients that follow the output.
-    follows: Arc<Semaphore>,
 }
 
 type Shared = State<Arc<ControlState>>;
@@ -63,15 +47,11 @@ pub(super) fn routes(responses: Arc<Responses>, requests: mpsc::Sender<ControlMe
     Router::new()
         .route("/v1/restart", act(ControlRequest::Restart))
         .route("/v1/reconfigure", act(ControlRequest::Reconfigure))
-        .route("/v1/health-check", act(ControlRequest::HealthCheck))
-        .route("/v1/signal", post(send_signal).fallback(only_post))
         .route("/v1/config/document", get(config))
-        .route(LOGS, get(logs))
         .with_state(Arc::new(ControlState {
             responses,
             requests,
             merge_permit: Arc::new(Semaphore::new(1)),
-            follows: Arc::new(Semaphore::new(MAX_FOLLOWERS)),
         }))
 }
 
@@ -88,21 +68,6 @@ fn value<'q>(query: Option<&'q str>, key: &str) -> Option<&'q str> {
         let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
         (name == key).then_some(value)
     })
-}
-
-/// Returns whether the query requests a streaming response.
-pub(super) fn follows(query: Option<&str>) -> bool {
-    value(query, "follow").is_some()
-}
-
-async fn send_signal(State(state): Shared, RawQuery(query): RawQuery) -> reply::HttpResponse {
-    match value(query.as_deref(), "signal").and_then(signal::number) {
-        Some(signal) => act(&state, ControlRequest::Signal(signal)).await,
-        None => reply::error(
-            StatusCode::BAD_REQUEST,
-            "missing or invalid signal: expected a request such as /v1/signal?signal=USR1",
-        ),
-    }
 }
 
 async fn act(state: &ControlState, request: ControlRequest) -> reply::HttpResponse {
@@ -133,42 +98,6 @@ async fn act(state: &ControlState, request: ControlRequest) -> reply::HttpRespon
         JSON,
         reply::json_for(Audience::Trusted, &response).into(),
     )
-}
-
-/// Returns the program's recent output. With `follow`, also streams new output.
-async fn logs(State(state): Shared, RawQuery(query): RawQuery) -> reply::HttpResponse {
-    let recent = stdio::recent();
-    let last = recent.since(None);
-    if !follows(query.as_deref()) {
-        return reply::native(StatusCode::OK, TEXT, last.bytes.into());
-    }
-    let Ok(permit) = Arc::clone(&state.follows).try_acquire_owned() else {
-        let problem = format!(
-            "too many clients are following the output (limit {MAX_FOLLOWERS}); omit --follow or retry later"
-        );
-        return reply::error(StatusCode::SERVICE_UNAVAILABLE, &problem);
-    };
-    let begin = (recent.subscribe(), last.end, permit);
-    let more = stream::unfold(begin, async |(mut changes, end, permit)| {
-        loop {
-            let part = stdio::recent().since(Some(end));
-            if part.end > end {
-                let mut bytes = Vec::new();
-                if part.missed > 0 {
-                    bytes = format!("\n[{} bytes skipped]\n", part.missed).into_bytes();
-                }
-                bytes.extend(part.bytes);
-                return Some((Ok(Bytes::from(bytes)), (changes, part.end, permit)));
-            }
-            changes.changed().await.ok()?;
-        }
-    });
-    let first = stream::iter([Ok::<_, std::convert::Infallible>(Bytes::from(last.bytes))]);
-    let body = Body::from_stream(futures::StreamExt::chain(first, more));
-    let mut response = reply::native(StatusCode::OK, TEXT, Bytes::new());
-    response.headers_mut().remove(header::CONTENT_LENGTH);
-    *response.body_mut() = body;
-    response
 }
 
 /// Returns the current configuration. Merges the documents on a separate thread to avoid blocking supervision.

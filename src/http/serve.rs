@@ -28,7 +28,7 @@ use tower::Service as _;
 use tracing::{debug, warn};
 
 use super::connection_limit::{ConnectionLimits, ConnectionSlots, FirstStep, Slot};
-use super::control::{self, ControlMessage};
+use super::control::ControlMessage;
 use super::control_socket::Socket;
 use super::fair_queue::FairQueue;
 use super::reply::HttpResponse;
@@ -360,11 +360,7 @@ impl hyper::service::Service<Request<Incoming>> for ConnectionService {
 
 /// Returns whether the URI requests a streaming response.
 fn is_streaming(uri: &Uri) -> bool {
-    match uri.path() {
-        stream::PATH => true,
-        control::LOGS => control::follows(uri.query()),
-        _ => false,
-    }
+    uri.path() == stream::PATH
 }
 
 /// A pending response. Each connection sends at most one response per iteration and is charged for the time, so

@@ -2,7 +2,6 @@
 
 use std::fmt;
 
-use kubesup_settings::signal;
 use serde::Serialize;
 
 /// A request that an operator sends over the control socket.
@@ -12,10 +11,6 @@ pub enum ControlRequest {
     Restart,
     /// Reload the program's configuration.
     Reconfigure,
-    /// Send this signal to the program without rewriting it.
-    Signal(i32),
-    /// Check the program's health now.
-    HealthCheck,
 }
 
 impl fmt::Display for ControlRequest {
@@ -24,11 +19,6 @@ impl fmt::Display for ControlRequest {
         match self {
             ControlRequest::Restart => f.write_str("kubesup restart"),
             ControlRequest::Reconfigure => f.write_str("kubesup reconfigure"),
-            ControlRequest::Signal(signal) => match signal::name(*signal) {
-                Some(name) => write!(f, "kubesup signal {name}"),
-                None => write!(f, "kubesup signal {signal}"),
-            },
-            ControlRequest::HealthCheck => f.write_str("kubesup health --run"),
         }
     }
 }

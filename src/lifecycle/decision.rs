@@ -142,10 +142,6 @@ pub enum DecisionState {
 pub enum ControlAck {
     /// The outcome of this decision is the outcome of the request.
     Decision(DecisionId),
-    /// The next health check result is the outcome of the request.
-    Check,
-    /// The request is complete.
-    Done,
     /// The request was rejected with this message.
     Rejected(&'static str),
 }

@@ -46,15 +46,6 @@ pub(super) struct HealthChecks {
     outdated: bool,
     /// The number of consecutive failures.
     failures: u32,
-    requester: Requester,
-}
-
-/// Whether a control request is waiting for the next result.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-enum Requester {
-    #[default]
-    None,
-    Operator,
 }
 
 /// The outcome of a check.
@@ -115,17 +106,6 @@ impl HealthChecks {
         self.due = self.due.min(now);
         self.was_healthy = false;
         self.extra_checks = 0;
-    }
-
-    /// Schedules an immediate check for a control request, without moving the next regular check.
-    pub(super) fn request(&mut self, now: Duration) {
-        self.next = self.next.map(|next| next.min(now));
-        self.requester = Requester::Operator;
-    }
-
-    /// Returns whether a control request is waiting for this result, and clears the request.
-    pub(super) fn take_request(&mut self) -> bool {
-        std::mem::take(&mut self.requester) == Requester::Operator
     }
 
     pub(super) fn condition(&self) -> Condition {

@@ -189,8 +189,6 @@ pub enum Command {
     Concluded(DecisionUpdate),
     /// Acknowledge a control request.
     Ack(ControlAck),
-    /// A requested health check finished. The status contains the result.
-    Checked,
     /// All processes have exited. Exit kubesup.
     Finish {
         /// The exit status.

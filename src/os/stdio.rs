@@ -8,7 +8,6 @@
 mod descriptor;
 mod json_line;
 mod queue;
-mod recent;
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
@@ -17,7 +16,6 @@ use std::time::Duration;
 use descriptor::{Descriptor, Stream};
 pub use json_line::{ChildLine, format_child_line, format_log_line, quote};
 use queue::{Fits, Queue};
-pub use recent::recent;
 use tokio::sync::{Notify, oneshot};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;

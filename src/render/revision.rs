@@ -15,7 +15,7 @@ use crate::package::layers::Layers;
 use crate::package::redaction::SecretPaths;
 use crate::package::values::Values;
 use crate::package::{
-    Environment, Hook, Package, Source, environment, layers, links, overlay, service_files,
+    Environment, Hook, Package, environment, layers, links, overlay, service_files,
 };
 use crate::template::undefined::{self, UndefinedRef, UndefinedValue};
 use crate::template::{self, Bound, Limits, Rendered, Strictness, Templates, context};

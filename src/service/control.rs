@@ -2,8 +2,7 @@
 
 use kubesup_lifecycle::control::{ControlOutcome, ControlRequest, ControlResponse, SHUTTING_DOWN};
 use kubesup_lifecycle::decision::{ControlAck, DecisionId, DecisionState, DecisionUpdate};
-use kubesup_lifecycle::{Command, Event, Lifecycle};
-use kubesup_settings::Hook;
+use kubesup_lifecycle::{Command, Lifecycle};
 
 use crate::{LogRecord, Output};
 
@@ -19,19 +18,13 @@ const SUPERSEDED: &str = "superseded by a newer change; see kubesup history";
 pub(super) struct PendingRequests {
     /// The request that the lifecycle is handling.
     in_flight: Option<Pending>,
-    waiting: Vec<(Pending, WaitTarget)>,
+    waiting: Vec<(Pending, DecisionId)>,
     /// The requests that wait until a failed revision is on disk again.
     deferred: Vec<Pending>,
 }
 
 /// A request and its ID.
 pub(super) type Pending = (u64, ControlRequest);
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum WaitTarget {
-    Decision(DecisionId),
-    Check,
-}
 
 /// The first step of a new request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -46,12 +39,12 @@ pub(super) enum Admission {
 
 impl PendingRequests {
     /// Removes the requests that wait for `target` and returns them.
-    fn take(&mut self, target: WaitTarget) -> Vec<Pending> {
+    fn take(&mut self, target: DecisionId) -> Vec<Pending> {
         let (done, waiting) = std::mem::take(&mut self.waiting)
             .into_iter()
             .partition(|(_, other)| *other == target);
         self.waiting = waiting;
-        let done: Vec<(Pending, WaitTarget)> = done;
+        let done: Vec<(Pending, DecisionId)> = done;
         done.into_iter().map(|(pending, _)| pending).collect()
     }
 
@@ -66,20 +59,12 @@ impl PendingRequests {
         let action = match request {
             ControlRequest::Restart => "restart the program",
             ControlRequest::Reconfigure => "reload the program",
-            ControlRequest::Signal(_) => "signal the program",
-            ControlRequest::HealthCheck => "run the health check",
         };
         let line = LogRecord::info(format!("received a request to {action}"));
         outputs.push(Output::Log(line.with("command", request.to_string())));
-        let begins = matches!(
-            request,
-            ControlRequest::Restart | ControlRequest::Reconfigure
-        );
-        let rejection = if begins && is_stopping {
+        let rejection = if is_stopping {
             Some(SHUTTING_DOWN)
-        } else if !matches!(request, ControlRequest::Signal(_))
-            && self.waiting.len() + self.deferred.len() >= MAX_PENDING
-        {
+        } else if self.waiting.len() + self.deferred.len() >= MAX_PENDING {
             Some("too many pending control requests; retry later")
         } else {
             None
@@ -88,7 +73,7 @@ impl PendingRequests {
             outputs.push(refusal(number, reason));
             return Admission::Refused;
         }
-        if begins && (has_failures || !self.deferred.is_empty()) {
+        if has_failures || !self.deferred.is_empty() {
             self.deferred.push((number, request));
             return Admission::Deferred;
         }
@@ -115,41 +100,21 @@ impl PendingRequests {
     /// Responds to the requests that a lifecycle step completed.
     pub(super) fn respond(
         &mut self,
-        event: &Event,
         commands: &[Command],
         lifecycle: &Lifecycle,
         outputs: &mut Vec<Output>,
     ) {
         for command in commands {
             match command {
-                Command::Ack(taken) => self.taken(*taken, lifecycle, outputs),
+                Command::Ack(taken) => self.taken(*taken, outputs),
                 Command::Concluded(concluded) => self.concluded(concluded, lifecycle, outputs),
-                Command::Checked => {
-                    let status = lifecycle.status();
-                    let outcome = if status.health.is_passing() {
-                        ControlOutcome::Done
-                    } else {
-                        ControlOutcome::Failed
-                    };
-                    let answer = ControlResponse::new(outcome, status.health_line());
-                    self.respond_all(WaitTarget::Check, &answer, outputs);
-                }
                 _ => {}
             }
-        }
-        if let Event::Ended { job: Hook::Run, .. } = event {
-            let gone = "the program exited before the health check finished";
-            self.respond_all(
-                WaitTarget::Check,
-                &ControlResponse::new(ControlOutcome::Failed, gone),
-                outputs,
-            );
         }
         // A failed action is retried under the same decision, and the lifecycle does not report when it abandons the
         // retries.
         let waiting = self.waiting.iter().map(|(_, target)| *target);
-        let is_over = |target: &WaitTarget| matches!(target, WaitTarget::Decision(id) if !lifecycle.is_open(*id));
-        let over: Vec<WaitTarget> = waiting.filter(is_over).collect();
+        let over: Vec<DecisionId> = waiting.filter(|id| !lifecycle.is_open(*id)).collect();
         for target in over {
             self.respond_all(
                 target,
@@ -159,17 +124,14 @@ impl PendingRequests {
         }
     }
 
-    fn taken(&mut self, taken: ControlAck, lifecycle: &Lifecycle, outputs: &mut Vec<Output>) {
+    fn taken(&mut self, taken: ControlAck, outputs: &mut Vec<Output>) {
         let Some((number, request)) = self.in_flight.take() else {
             return;
         };
-        let target = match taken {
-            ControlAck::Decision(id) => WaitTarget::Decision(id),
-            ControlAck::Check => WaitTarget::Check,
-            ControlAck::Done => return outputs.push(success(number, request, lifecycle)),
-            ControlAck::Rejected(reason) => return outputs.push(refusal(number, reason)),
-        };
-        self.waiting.push(((number, request), target));
+        match taken {
+            ControlAck::Decision(id) => self.waiting.push(((number, request), id)),
+            ControlAck::Rejected(reason) => outputs.push(refusal(number, reason)),
+        }
     }
 
     fn concluded(
@@ -182,7 +144,7 @@ impl PendingRequests {
         let answer = match concluded.state {
             DecisionState::Degraded => return,
             DecisionState::Done => {
-                for (number, request) in self.take(WaitTarget::Decision(concluded.id)) {
+                for (number, request) in self.take(concluded.id) {
                     outputs.push(success(number, request, lifecycle));
                 }
                 return;
@@ -195,12 +157,12 @@ impl PendingRequests {
                 ControlResponse::new(ControlOutcome::Superseded, SUPERSEDED)
             }
         };
-        self.respond_all(WaitTarget::Decision(concluded.id), &answer, outputs);
+        self.respond_all(concluded.id, &answer, outputs);
     }
 
     fn respond_all(
         &mut self,
-        target: WaitTarget,
+        target: DecisionId,
         answer: &ControlResponse,
         outputs: &mut Vec<Output>,
     ) {
@@ -222,8 +184,6 @@ fn success(number: u64, request: ControlRequest, lifecycle: &Lifecycle) -> Outpu
     let action = match request {
         ControlRequest::Restart => "restarted the program",
         ControlRequest::Reconfigure => "reloaded the program",
-        ControlRequest::Signal(_) => "signaled the program",
-        ControlRequest::HealthCheck => "ran the health check",
     };
     let message = match lifecycle.status().pid {
         Some(pid) => format!("{action} (pid {pid})"),
@@ -234,8 +194,8 @@ fn success(number: u64, request: ControlRequest, lifecycle: &Lifecycle) -> Outpu
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
 
+    use kubesup_settings::Hook;
     use serde_json::json;
 
     use super::super::Input;
@@ -282,21 +242,6 @@ mod tests {
     }
 
     #[test]
-    fn repeated_signal_does_not_evict_history() {
-        let mut shell = Simulator::running(&[]);
-        let before = shell.service.history().changes().len();
-        for number in 0..50 {
-            shell.advance(Duration::from_secs(60));
-            shell.request(number, ControlRequest::Signal(10));
-        }
-        assert_eq!(shell.take_outcomes().len(), 50);
-        let history = shell.service.history();
-        assert_eq!(history.changes().len(), before + 1);
-        let last = history.changes().last().expect("a change");
-        assert_eq!(last.last_seen_at, shell.now.as_secs());
-    }
-
-    #[test]
     fn response_reports_failure_or_supersession() {
         let mut shell = Simulator::running(&[]);
         shell.request(1, ControlRequest::Reconfigure);
@@ -310,7 +255,7 @@ mod tests {
         assert_eq!(shell.take_outcomes(), [(2, ControlOutcome::Superseded)]);
         for (number, request) in [
             (3, ControlRequest::Restart),
-            (4, ControlRequest::Signal(10)),
+            (4, ControlRequest::Reconfigure),
         ] {
             shell.request(number, request);
             assert_eq!(shell.take_outcomes(), [(number, ControlOutcome::Refused)]);

@@ -223,11 +223,7 @@ impl ClusterState {
     pub fn removed_variables(&self) -> impl Iterator<Item = &String> {
         let is_watched = |part: &Part| {
             let mut references = self.inputs.sources.references.env.iter();
-            references.any(|env| {
-                env.object
-                    .name()
-                    .is_some_and(|name| Part::named(env.kind, name) == *part)
-            })
+            references.any(|env| Part::named(env.kind, &env.object.name) == *part)
         };
         let inherited = self.pod.container.inherited.iter();
         inherited

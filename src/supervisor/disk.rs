@@ -206,8 +206,7 @@ impl Disk {
                 gid: ids.gid,
             });
             let files = ServiceFiles::open_exclusive(paths.svc.clone(), owner)
-                .map_err(|error| vec![DiskError::Files(error.to_string())])?
-                .with_directories(settings.linked_directories());
+                .map_err(|error| vec![DiskError::Files(error.to_string())])?;
             self.files = Some(files.with_modes(settings.file_modes.clone()));
             let links = settings.links.clone();
             self.links = Some(Links::new(links, settings.on_link_conflict, &paths.svc));

@@ -98,7 +98,6 @@ impl Supervisor {
             | Command::Decided(_)
             | Command::Concluded(_)
             | Command::Ack(_)
-            | Command::Checked
             | Command::Finish { .. } => None,
         };
         self.push_event(event);

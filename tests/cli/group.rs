@@ -41,7 +41,6 @@ fn pod(name: &'static str, supervisor: Option<&(Kubesup, TestDir)>) -> Forwarded
         name,
         phase: "Running",
         address: supervisor.map(|(kubesup, _)| kubesup.address().to_owned()),
-        root: supervisor.map(|(kubesup, _)| kubesup.file("../..")),
     }
 }
 
@@ -92,7 +91,6 @@ fn group_status_marks_differing_and_unreachable_pods() {
         name: "demo-4",
         phase: "Pending",
         address: None,
-        root: None,
     });
     let server = PortForwardServer::start(more);
     let some = run_command(
@@ -221,39 +219,4 @@ fn selects_pods_by_name_label_and_service() {
         assert_eq!(outcome.code, Some(2), "{outcome:#?}");
         assert!(outcome.log.contains(expected), "{outcome:#?}");
     }
-}
-
-#[test]
-fn read_only_commands_run_in_remote_pods() {
-    let [first, second] = ["a", "b"].map(|greeting| supervisor(greeting, None));
-    first.0.wait_printed("started\n");
-    let empty = TestDir::new();
-    let server = PortForwardServer::start(vec![
-        pod("demo-0", Some(&first)),
-        pod("demo-1", Some(&second)),
-        ForwardedPod {
-            root: Some(empty.path().to_owned()),
-            ..pod("demo-2", None)
-        },
-    ]);
-    for (line, expected) in [
-        ("logs -n shop demo-0", "started\n"),
-        ("health demo-0 demo-1", "==> demo-1 <==\nhealth is "),
-        ("version demo-0", "\nsupervisor "),
-        ("config --live --pod shop/demo-1", "greeting = \"b\""),
-    ] {
-        let outcome = run_command(&server, &line.split(' ').collect::<Vec<_>>(), &[]);
-        assert_eq!(outcome.code, Some(0), "{line}: {outcome:?}");
-        assert!(outcome.stdout.contains(expected), "{line}: {outcome:?}");
-    }
-    let failed = run_command(&server, &["logs", "demo-2"], &[]);
-    assert_eq!(failed.code, Some(2), "{failed:?}");
-    assert!(
-        failed
-            .log
-            .starts_with("kubesup: cannot find a running supervisor"),
-        "{failed:?}"
-    );
-    let control = run_command(&server, &["health", "--run", "demo-0"], &[]);
-    assert_eq!(control.code, Some(64), "{control:?}");
 }

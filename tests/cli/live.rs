@@ -1,5 +1,5 @@
-//! Tests the commands that query or control a supervisor in the same container: `status`, `history`, `health`, `logs`,
-//! `config --live`, `restart`, `reconfigure` and `signal`.
+//! Tests the commands that query or control a supervisor in the same container: `status`, `history`,
+//! `config --live`, `restart` and `reconfigure`.
 
 use serde_json::{Value, json};
 
@@ -36,7 +36,10 @@ fn status_reports_readiness_without_http_port() {
         "hooks/health-check",
         "#!/bin/sh\ncat $(dirname $0)/../var/sick 2>&1 && exit 2\nexit 0\n",
     );
-    let kubesup = demo(&dir).env("HAB_LISTEN_HTTP", "none").spawn();
+    let kubesup = demo(&dir)
+        .env("HAB_LISTEN_HTTP", "none")
+        .flag("--health-check-interval", "1s")
+        .spawn();
     wait_until(
         "the service is ready",
         || kubesup.run_subcommand(&["status"]),
@@ -45,33 +48,25 @@ fn status_reports_readiness_without_http_port() {
     assert_outcome(&kubesup.run_subcommand(&["status"]), 0, " applied ");
     let status = json_of(&kubesup.run_subcommand(&["status", "-o", "json"]));
     assert_eq!(status["service_group"], "demo.default");
-    assert_outcome(&kubesup.run_subcommand(&["health"]), 0, "health is OK");
 
     std::fs::write(kubesup.file("var/sick"), "no disk\u{1b}[2J\n").expect("a file");
-    assert_outcome(
-        &kubesup.run_subcommand(&["health", "--run"]),
-        1,
-        "health is CRITICAL: no disk\\u{1b}[2J",
+    let unhealthy = wait_until(
+        "the health check fails",
+        || kubesup.run_subcommand(&["status"]),
+        |status| status.stdout.contains("no disk"),
     );
-    let unhealthy = kubesup.run_subcommand(&["status"]);
     assert_outcome(
         &unhealthy,
         1,
         "not ready   healthy: health is CRITICAL: no disk\\u{1b}[2J",
     );
-    assert_outcome(&kubesup.run_subcommand(&["health"]), 1, "CRITICAL");
 }
 
 #[test]
 fn missing_supervisor_is_reported_with_fix() {
     let empty_root = tempfile::tempdir().expect("a root");
     let root = empty_root.path().display().to_string();
-    for args in [
-        &["status"][..],
-        &["history"],
-        &["restart"],
-        &["logs", "--hook", "init"],
-    ] {
+    for args in [&["status"][..], &["history"], &["restart"]] {
         let outcome = crate::support::kubesup::command(&[args, &["--root", &root]].concat(), &[]);
         assert_outcome(&outcome, 2, "cannot find a running supervisor in ");
         assert!(outcome.log.contains("--root"), "{outcome:?}");
@@ -82,26 +77,9 @@ fn missing_supervisor_is_reported_with_fix() {
 fn control_requests_run_and_record_their_cause() {
     let dir = demo_package();
     dir.write("hooks/reconfigure", RECONFIGURE);
-    dir.write(
-        "hooks/run",
-        "#!/bin/sh\ntrap 'echo dumped' USR1\necho begun\nwhile :; do (trap '' USR1; exec sleep 0.05); done 2>/dev/null\n",
-    );
     let kubesup = demo(&dir).start();
     kubesup.wait_ready();
-    kubesup.wait_printed("begun\n");
     let pid = kubesup.main_pid();
-
-    assert_outcome(
-        &kubesup.run_subcommand(&["signal", "USR1"]),
-        0,
-        "signaled the program",
-    );
-    wait_until(
-        "the program receives the signal",
-        || kubesup.output(),
-        |output| output.contains("dumped"),
-    );
-    assert_outcome(&kubesup.run_subcommand(&["logs"]), 0, "begun\ndumped\n");
 
     assert_outcome(
         &kubesup.run_subcommand(&["reconfigure"]),
@@ -126,7 +104,10 @@ fn control_requests_run_and_record_their_cause() {
 
     let restarts = kubesup.run_subcommand(&["history", "--action", "restart", "--since", "1h"]);
     assert_outcome(&restarts, 0, "restart: requested by kubesup restart");
-    assert!(!restarts.stdout.contains("kubesup signal"), "{restarts:?}");
+    assert!(
+        !restarts.stdout.contains("kubesup reconfigure"),
+        "{restarts:?}"
+    );
     let all = json_of(&kubesup.run_subcommand(&["history", "-o", "json"]));
     let causes: Vec<&str> = all["changes"]
         .as_array()
@@ -135,11 +116,10 @@ fn control_requests_run_and_record_their_cause() {
         .filter_map(|change| change["cause"].as_str())
         .collect();
     assert_eq!(
-        causes[..3],
+        causes[..2],
         [
             "requested by kubesup restart",
             "requested by kubesup reconfigure",
-            "requested by kubesup signal USR1"
         ]
     );
 }
@@ -149,14 +129,7 @@ fn control_endpoints_are_not_served_over_tcp() {
     let dir = demo_package();
     let kubesup = demo(&dir).start();
     kubesup.wait_ready();
-    for path in [
-        "/v1/restart",
-        "/v1/reconfigure",
-        "/v1/signal?signal=9",
-        "/v1/health-check",
-        "/v1/logs",
-        "/v1/config/document",
-    ] {
+    for path in ["/v1/restart", "/v1/reconfigure", "/v1/config/document"] {
         for method in ["POST", "GET"] {
             let (status, _) = kubesup.send(method, path, b"").expect("a response");
             assert_eq!(status, 404, "{method} {path}");
@@ -190,26 +163,14 @@ fn stale_control_socket_is_replaced() {
 }
 
 #[test]
-fn live_config_and_hook_logs_are_available() {
+fn live_config_and_version_are_available() {
     let dir = demo_package();
-    dir.write("hooks/init", "#!/bin/sh\necho prepared\necho oh >&2\n");
     let kubesup = demo(&dir).start();
     kubesup.wait_ready();
     let explained = kubesup.run_subcommand(&["config", "--live", "--explain"]);
     assert_outcome(&explained, 0, "default.toml");
     let config = json_of(&kubesup.run_subcommand(&["config", "--live", "--format", "json"]));
     assert_eq!(config, kubesup.config());
-    let logs = wait_until(
-        "both logs of init are written",
-        || kubesup.run_subcommand(&["logs", "--hook", "init"]),
-        |logs| logs.stdout.contains("prepared\noh\n") || logs.log.contains("prepared\noh\n"),
-    );
-    assert_outcome(&logs, 0, "prepared\noh\n");
-    assert_outcome(
-        &kubesup.run_subcommand(&["logs", "--hook", "check"]),
-        0,
-        "no logs for hook check",
-    );
     assert_outcome(&kubesup.run_subcommand(&["version"]), 0, "supervisor ");
 }
 
@@ -229,9 +190,9 @@ fn history_follow_streams_until_supervisor_exits() {
             }
         });
         assert_outcome(
-            &kubesup.run_subcommand(&["signal", "CONT"]),
+            &kubesup.run_subcommand(&["restart"]),
             0,
-            "signaled the program",
+            "restarted the program",
         );
         kubesup.signal(15);
         following.join().expect("the command exits")
@@ -245,7 +206,7 @@ fn history_follow_streams_until_supervisor_exits() {
         })
         .collect();
     assert!(
-        causes.contains(&json!("requested by kubesup signal CONT")),
+        causes.contains(&json!("requested by kubesup restart")),
         "{causes:?}"
     );
 }

@@ -1,14 +1,14 @@
 //! Tests the Events on the Pod.
 
 use k8s_openapi::api::coordination::v1::Lease;
-use k8s_openapi::api::core::v1::{ConfigMap, Pod, PodCondition};
+use k8s_openapi::api::core::v1::ConfigMap;
 use k8s_openapi::api::events::v1::Event;
 use kube::api::{ListParams, Patch, PatchParams};
 use serde_json::{Value, json};
 
 use crate::support::block_on;
 use crate::support::namespace::{Namespace, POD};
-use crate::support::package::{HEALTH_CHECK, demo_package};
+use crate::support::package::demo_package;
 use crate::support::pair::released_lease;
 use crate::support::wait_until;
 

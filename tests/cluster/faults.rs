@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use crate::support::api_server::ApiServer;
 use crate::support::block_on;
 use crate::support::namespace::{Namespace, POD, SERVICE};
-use crate::support::package::{HEALTH_CHECK, RECONFIGURE, demo_package};
+use crate::support::package::{RECONFIGURE, demo_package};
 use crate::support::pair::released_lease;
 use crate::support::tcp_proxy::TcpProxy;
 use crate::support::wait_until;

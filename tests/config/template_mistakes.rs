@@ -2,8 +2,6 @@
 
 use std::fmt::Write as _;
 
-use serde_json::json;
-
 use super::memory::MEMORY_LIMIT;
 use super::slow_rendering::{SLOW, is_rendering, start_with_list};
 use crate::support::kubesup::command;

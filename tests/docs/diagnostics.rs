@@ -72,7 +72,6 @@ fn one_command_answers_each_diagnostic_question() {
 
     // Which Pods have which revision?
     let server = PortForwardServer::start(vec![ForwardedPod {
-        root: None,
         name: "demo-0",
         phase: "Running",
         address: Some(kubesup.address().to_owned()),
@@ -100,11 +99,10 @@ fn one_command_answers_each_diagnostic_question() {
 
     // Why is the Pod not ready?
     std::fs::write(kubesup.file("var/sick"), "the disk is full\n").expect("a file");
-    // Retry, because a check that is already running may have missed the file.
     wait_until(
         "a health check reports the failure",
-        || kubesup.run_subcommand(&["health", "--run"]),
-        |outcome| outcome.log.contains("CRITICAL"),
+        || kubesup.run_subcommand(&["status"]),
+        |outcome| outcome.stdout.contains("CRITICAL"),
     );
     let status = kubesup.run_subcommand(&["status"]);
     let reason = "not ready   healthy: health is CRITICAL: the disk is full";

@@ -184,7 +184,7 @@ const FILES: &[(&str, &str, BlockKind)] = &[
     ("yaml", "podAnnotations:\n  kubesup", BlockKind::OtherTool),
     ("yaml", "  kubesup.dev/check: ", BlockKind::OtherTool),
     ("yaml", "replacements:", BlockKind::OtherTool),
-    ("yaml", "ignoreDifferences:", BlockKind::OtherTool),
+    ("yaml", "resource.customizations.", BlockKind::OtherTool),
     ("dockerfile", "", BlockKind::OtherTool),
 ];
 

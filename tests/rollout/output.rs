@@ -18,7 +18,6 @@ impl Group {
             name,
             phase: "Running",
             address: Some(self.kubesup(number).address().to_owned()),
-            root: None,
         });
         PortForwardServer::in_front_of(self.namespace.client(), pods.into())
     }

@@ -258,7 +258,7 @@ fn token_and_control_socket_give_access_to_output() {
             "{path}"
         );
     }
-    let health = kubesup.run_subcommand(&["health"]).stdout;
+    let health = kubesup.run_subcommand(&["status"]).stdout;
     assert!(
         health.contains(&format!("CRITICAL: {MARKER} (")),
         "{health}"

@@ -1,5 +1,4 @@
-//! A mock API server that lists Pods, forwards their ports to local listeners and runs their commands, in place of a
-//! kubelet.
+//! A mock API server that lists Pods and forwards their ports to local listeners, in place of a kubelet.
 #![expect(
     clippy::unwrap_used,
     reason = "a broken connection should fail the test"
@@ -22,8 +21,6 @@ pub struct ForwardedPod {
     pub phase: &'static str,
     /// The local address that stands in for the Pod's port.
     pub address: Option<String>,
-    /// The root directory of the Pod's supervisor, for commands that run in the Pod.
-    pub root: Option<PathBuf>,
 }
 
 /// The mock server. It runs until the test process exits.
@@ -83,11 +80,6 @@ fn handle_connection(mut stream: TcpStream, pods: &[ForwardedPod], upstream: Opt
         let pod = pods.iter().find(|pod| pod.name == name).expect("a Pod");
         return forward(stream, &head, pod);
     }
-    if let Some(rest) = path.strip_suffix("/exec") {
-        let name = rest.rsplit('/').next().expect("a name");
-        let pod = pods.iter().find(|pod| pod.name == name).expect("a Pod");
-        return exec(stream, &head, &target, pod);
-    }
     if let Some(client) = upstream {
         let request = http::Request::get(&target).body(Vec::new()).unwrap();
         return respond(
@@ -124,29 +116,6 @@ fn respond(mut stream: TcpStream, body: &str) {
 
 /// The path of kubesup in the container `app` of each Pod.
 const BINARY: &str = "/kubesup-image/bin/kubesup";
-
-/// Runs a kubesup command, and sends stdout on channel 1, stderr on channel 2 and the status on channel 3.
-fn exec(mut stream: TcpStream, head: &str, target: &str, pod: &ForwardedPod) {
-    assert!(target.contains("container=app"), "{target}");
-    let target = target.replace("%2F", "/");
-    let words = target.split(['?', '&']);
-    let words: Vec<&str> = words
-        .filter_map(|part| part.strip_prefix("command="))
-        .collect();
-    assert_eq!(words[0], BINARY);
-    upgrade(&mut stream, head);
-    let root = pod.root.as_ref().unwrap().to_str().unwrap();
-    let outcome = crate::kubesup::command(&words[1..], &[("KUBESUP_ROOT", root)]);
-    send(&mut stream, 1, outcome.stdout.as_bytes());
-    send(&mut stream, 2, outcome.log.as_bytes());
-    let status = match outcome.code.unwrap() {
-        0 => json!({"status": "Success"}),
-        code => json!({"status": "Failure", "reason": "NonZeroExitCode",
-            "details": {"causes": [{"reason": "ExitCode", "message": code.to_string()}]}}),
-    };
-    send(&mut stream, 3, status.to_string().as_bytes());
-    while receive(&mut stream).is_some() {}
-}
 
 /// Accepts a WebSocket connection.
 fn upgrade(stream: &mut TcpStream, head: &str) {

@@ -2,10 +2,8 @@
 
 pub mod arguments;
 mod client;
-mod exec;
 mod group;
 mod history;
-mod hook_logs;
 mod local;
 mod locate;
 pub(super) mod output;
@@ -32,10 +30,7 @@ pub async fn live(arguments: Arguments, process_env: ProcessEnv) -> Result<i32, 
         (Some(remote), Subcommand::History { output, filter, .. }) => {
             group::history(&remote, &supervisor.process_env, output, &filter).await
         }
-        (Some(remote), subcommand) => {
-            exec::run(&remote, &supervisor.process_env, &subcommand).await
-        }
-        (None, subcommand) => local::run(&supervisor, subcommand).await,
+        (_, subcommand) => local::run(&supervisor, subcommand).await,
     };
     exit_code(done)
 }

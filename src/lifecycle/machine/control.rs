@@ -1,8 +1,5 @@
 //! Executes, merges or rejects control requests, depending on the lifecycle stage.
 
-use kubesup_settings::SignalTarget;
-use kubesup_settings::signal::KILL;
-
 use super::super::control::{ControlRequest, SHUTTING_DOWN};
 use super::super::decision::{ControlAck, LifecycleAction};
 use super::super::status::TerminationReason;
@@ -17,8 +14,6 @@ const NO_RECONFIGURE: &str = "cannot reload the program: no reload method is con
 const RESTART_DUE: &str = "a restart is pending and will apply all changes";
 const HOOK_STILL_RUNNING: &str =
     "the reload of the previous process is still running; retry in a moment";
-const NO_CHECK: &str =
-    "cannot check health: no health check is configured; set kubesup.dev/health-check";
 
 impl Lifecycle {
     pub(super) fn on_control_request(
@@ -28,34 +23,12 @@ impl Lifecycle {
         commands: &mut Vec<Command>,
     ) {
         let ack = match request {
-            ControlRequest::Signal(signal) => self.handle_signal_request(signal, commands),
             _ if self.is_held_by_demotion() => ControlAck::Rejected(DEMOTING),
-            ControlRequest::HealthCheck => self.handle_check_request(now),
             _ if self.is_terminating() => ControlAck::Rejected(SHUTTING_DOWN),
             ControlRequest::Restart => self.handle_restart_request(now, commands),
             ControlRequest::Reconfigure => self.handle_reconfigure_request(now, commands),
         };
         commands.push(Command::Ack(ack));
-    }
-
-    /// Sends a requested signal without rewriting it or counting it as a stop signal. A stopping program can also be
-    /// signaled, for example to dump its stack.
-    fn handle_signal_request(&mut self, signal: i32, commands: &mut Vec<Command>) -> ControlAck {
-        if !self.is_up() {
-            return ControlAck::Rejected(NOT_UP);
-        }
-        let to = match signal {
-            KILL => SignalTarget::Group,
-            _ => self.policy.signal_target,
-        };
-        self.decide_for_request(
-            ControlRequest::Signal(signal),
-            LifecycleAction::Nothing,
-            commands,
-        );
-        let job = Hook::Run;
-        commands.push(Command::Signal { job, signal, to });
-        ControlAck::Done
     }
 
     pub(super) fn is_up(&self) -> bool {
@@ -142,17 +115,5 @@ impl Lifecycle {
             self.begin_reload(rendered, now, commands);
             ControlAck::Decision(id)
         }
-    }
-
-    /// Runs an extra health check. A failure counts only if a regular check was due.
-    fn handle_check_request(&mut self, now: Now) -> ControlAck {
-        if !self.has_check() {
-            return ControlAck::Rejected(NO_CHECK);
-        }
-        let (true, Some(process)) = (self.serves(), &mut self.process) else {
-            return ControlAck::Rejected(NOT_UP);
-        };
-        process.checks.request(now.mono);
-        ControlAck::Check
     }
 }

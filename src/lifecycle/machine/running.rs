@@ -5,7 +5,7 @@ use std::sync::Arc;
 use kubesup_settings::OnHealthFailure;
 
 use super::super::decision::{Cause, DecisionState};
-use super::super::health::{self, Checked};
+use super::super::health::{self, Checked, HealthChecks};
 use super::super::restart::{SPAWN_RETRY_DELAY, hook_backoff};
 use super::super::status::{Health, TerminationReason};
 use super::super::{CheckKind, Command, Files, Hook, Notice, Now, ReconfigureKind};
@@ -118,10 +118,8 @@ impl Lifecycle {
         if self.has_check() {
             return self.check_after_change(now);
         }
-        if let Some(process) = &mut self.process
-            && std::mem::take(&mut process.checks).take_request()
-        {
-            commands.push(Command::Checked);
+        if let Some(process) = &mut self.process {
+            process.checks = HealthChecks::default();
         }
         self.set_health(Health::Ok, None, commands);
     }
@@ -176,16 +174,12 @@ impl Lifecycle {
             checks.not_before(now.mono + SPAWN_RETRY_DELAY);
         }
         let failures = checks.failures();
-        let is_requested = checks.take_request();
         if result.is_passing() {
             checks.passed_since = Some(ended.since);
             self.release_signal(now);
         }
         let reason = (result != Health::Ok).then(|| end.describe_check(ended, now).into());
         self.set_health(shown, reason, commands);
-        if is_requested {
-            commands.push(Command::Checked);
-        }
         if failures >= self.policy.settings.health_check_threshold
             && self.policy.settings.on_health_failure == OnHealthFailure::Restart
             && self.stage == Stage::Running

@@ -137,7 +137,6 @@ impl Harness {
                 Command::Ack(ack) => self.ack = Some(ack),
                 Command::Decided(decided) => self.causes.push(decided.cause.to_string()),
                 Command::Concluded(concluded) => self.concluded.push(concluded),
-                Command::Checked => commands.push("checked".to_owned()),
             }
         }
         if self.members == 1 && self.machine.wants_restart() {

@@ -75,13 +75,9 @@ pub(super) fn copiers(
         _ => ([None, None], Backpressure::Long),
     };
     let [stdout_file, stderr_file] = files;
-    let retention = match mode {
-        OutputMode::Pipe => Retention::Recent,
-        _ => Retention::Elsewhere,
-    };
-    let tails_of = |stream: &Tail| match retention {
-        Retention::Recent => vec![tails.both.clone()],
-        Retention::Elsewhere => vec![stream.clone(), tails.both.clone()],
+    let tails_of = |stream: &Tail| match mode {
+        OutputMode::Pipe => vec![tails.both.clone()],
+        _ => vec![stream.clone(), tails.both.clone()],
     };
     let stderr_to = match format.stderr_to() {
         StderrTo::Stderr => stdio::stderr(),
@@ -94,7 +90,6 @@ pub(super) fn copiers(
             backpressure,
             ended: ended.clone(),
             tails: tails_of(&tails.stdout),
-            retention,
             search: text_watch.cloned().map(TextSearch::new),
             file: stdout_file,
             lines: format.stdout_lines(),
@@ -105,7 +100,6 @@ pub(super) fn copiers(
             backpressure,
             ended: ended.clone(),
             tails: tails_of(&tails.stderr),
-            retention,
             search: text_watch.cloned().map(TextSearch::new),
             file: stderr_file,
             lines: format.stderr_lines(),
@@ -124,15 +118,6 @@ enum Backpressure {
     None,
 }
 
-/// The storage from which output can be read later.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Retention {
-    /// The in-memory buffer of recent program output.
-    Recent,
-    /// A log file, if any.
-    Elsewhere,
-}
-
 /// Copies a single output stream of a child.
 #[derive(Debug)]
 pub(super) struct StreamCopier {
@@ -141,7 +126,6 @@ pub(super) struct StreamCopier {
     backpressure: Backpressure,
     ended: CancellationToken,
     tails: Vec<Tail>,
-    retention: Retention,
     search: Option<TextSearch>,
     file: Option<LogWriter>,
     /// `None` copies the bytes unchanged.
@@ -172,9 +156,6 @@ impl StreamCopier {
             }
             for tail in &self.tails {
                 tail.push(&chunk);
-            }
-            if self.retention == Retention::Recent {
-                stdio::recent().push(&chunk);
             }
             if let Some(search) = &mut self.search {
                 search.push(&chunk);

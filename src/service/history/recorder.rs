@@ -202,8 +202,6 @@ impl History {
     fn decided(&mut self, decided: &DecisionRecord, now: Now) {
         let change = match &decided.cause {
             Cause::Rendered { change } => *change,
-            // Merge repeated requests, so that they do not evict other entries.
-            Cause::Control(_) if decided.action.is_done() => self.merge_repeat(&decided.cause, now),
             _ => None,
         };
         let id = change.unwrap_or_else(|| {
@@ -249,17 +247,6 @@ impl History {
                 }
             },
         );
-    }
-
-    /// Updates the time of the latest entry and returns its ID, if the entry has the same cause.
-    fn merge_repeat(&mut self, cause: &Cause, now: Now) -> Option<u64> {
-        let last = self.changes.back()?;
-        let id = (last.cause == cause.to_string()).then_some(last.id)?;
-        self.update(
-            |change| change.id == id,
-            |change| change.last_seen_at = now.wall,
-        );
-        Some(id)
     }
 
     /// Returns the last completed run of this job.

@@ -244,15 +244,12 @@ impl Service {
             let commands = self.lifecycle.step(event.clone(), self.clocks.lifecycle);
             self.record(&event, &commands);
             self.control
-                .respond(&event, &commands, &self.lifecycle, &mut self.outputs);
+                .respond(&commands, &self.lifecycle, &mut self.outputs);
             for command in commands {
                 self.configure(configuration::Input::Command(command.clone()));
                 match command {
                     Command::Notify(notice) => self.on_notice(&notice),
-                    Command::Decided(_)
-                    | Command::Concluded(_)
-                    | Command::Ack(_)
-                    | Command::Checked => {}
+                    Command::Decided(_) | Command::Concluded(_) | Command::Ack(_) => {}
                     Command::Finish { code } => self.finish(code),
                     Command::Drain => next = self.begin_drain(),
                     Command::Cleanup {

@@ -359,18 +359,7 @@ fn flux_recipe_changes_job_with_each_edit() {
         .next()
         .expect("a block")
         .replace("\n   ", "\n");
-    let of_checksum = block
-        .lines()
-        .find_map(|line| line.split("source: ").nth(1))
-        .expect("a source");
-    let of_key = page
-        .split('`')
-        .find(|span| span.starts_with("{kind: ConfigMap"))
-        .expect("a source");
-    for (source, filter) in [
-        (of_checksum, str::to_owned as fn(&str) -> String),
-        (of_key, injected),
-    ] {
+    for filter in [str::to_owned as fn(&str) -> String, injected] {
         let templates = ["--set=greeting=a", "--set=greeting=b"].map(|edit| {
             let chart = helm(&[
                 "template",
@@ -382,15 +371,14 @@ fn flux_recipe_changes_job_with_each_edit() {
             ]);
             let dir = TestDir::new();
             dir.write("chart.yaml", &filter(&chart.expect("the chart renders")));
-            let replacements = block.replace(of_checksum, source);
             dir.write(
                 "kustomization.yaml",
-                &format!("resources: [chart.yaml]\nreplacements:{replacements}"),
+                &format!("resources: [chart.yaml]\nreplacements:{block}"),
             );
             let built = kubectl(&["kustomize", &dir.path().display().to_string()]);
             find(&built.expect("the kustomization builds"), "Job")["spec"]["template"].take()
         });
-        assert_ne!(templates[0], templates[1], "{source}");
+        assert_ne!(templates[0], templates[1]);
     }
 }
 

@@ -39,29 +39,17 @@ pub(super) fn create_pod(namespace: &Namespace<'_>, chart: &str, is_injected: bo
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn status_and_history_use_exec_without_http_port() {
+fn status_and_history_reach_labeled_pod() {
     let volumes = InjectedPod::new(&[("server", b"workers 1")], json!({}));
     let kubesup = volumes.kubesup().command(&["sleep", "600"]).start();
     kubesup.wait_ready();
-    let (root, address) = (
-        Some(kubesup.file("../..")),
-        Some(kubesup.address().to_owned()),
-    );
+    let address = Some(kubesup.address().to_owned());
     let no_port = annotate(CHART, "kubesup.dev/listen-http: none");
-    // Each Pod is reachable in at most one way.
-    for (chart, is_injected, root, address, code, text) in [
-        (&*no_port, true, root, None, 0, "web-0"),
-        (CHART, true, None, address.clone(), 0, "web-0"),
-        (&canary(), true, None, address, 0, "web-0"),
-        (
-            &no_port,
-            true,
-            Some("/missing".into()),
-            None,
-            2,
-            "cannot find a running supervisor",
-        ),
-        (CHART, false, None, None, 2, "kubesup is not injected"),
+    for (chart, is_injected, address, code, text) in [
+        (CHART, true, address.clone(), 0, "web-0"),
+        (&canary(), true, address, 0, "web-0"),
+        (&no_port, true, None, 2, "with kubectl exec"),
+        (CHART, false, None, 2, "kubesup is not injected"),
     ] {
         let namespace = Namespace::new(ApiServer::shared());
         create_pod(&namespace, chart, is_injected);
@@ -69,7 +57,6 @@ fn status_and_history_use_exec_without_http_port() {
             name: "web-0",
             phase: "Running",
             address,
-            root,
         };
         let server = PortForwardServer::in_front_of(namespace.client(), vec![pod]);
         let kubeconfig = format!("--kubeconfig={}", server.kubeconfig().display());

@@ -1,7 +1,6 @@
 //! Defines the flags of `kubesup config`.
 
 use clap::{ArgMatches, Args};
-use kubesup_cluster::port_forward::{KubeconfigOptions, PodSelection};
 use kubesup_settings::Key;
 
 use crate::commands::Command;
@@ -30,7 +29,7 @@ pub enum ConfigFormat {
 }
 
 const USAGE: &str = "\
-kubesup config --live [--explain | --format json] [--root DIR | --pod [NAMESPACE/]NAME]
+kubesup config --live [--explain | --format json] [--root DIR]
        kubesup config [--explain | --format json] --package DIR [-f DIR-or-FILE] [OPTIONS]
        kubesup config [--explain | --format json] -f DIR-or-FILE [OPTIONS]";
 
@@ -47,9 +46,8 @@ Examples:
 #[derive(Args)]
 #[command(override_usage = USAGE, after_help = HELP)]
 pub(in crate::commands) struct ConfigFlags {
-    /// Show the current configuration of the running supervisor. Use --root to select a local
-    /// supervisor, or --pod to query a Pod through the API server
-    #[arg(long)]
+    /// Show the current configuration of the supervisor that runs in this container
+    #[arg(long, conflicts_with = "pod")]
     live: bool,
     /// Show the source of each value, with one value on each line
     #[arg(long)]
@@ -79,23 +77,9 @@ impl ConfigFlags {
             .values
             .get(&Key::Root)
             .map(|root| root.text.clone().into());
-        let remote = run.pod.map(|pod| {
-            let (namespace, name) = match pod.split_once('/') {
-                Some((namespace, name)) => (Some(namespace.to_owned()), name.to_owned()),
-                None => (run.namespace, pod),
-            };
-            live::RemoteTarget {
-                cluster_options: KubeconfigOptions {
-                    namespace,
-                    ..KubeconfigOptions::default()
-                },
-                selection: PodSelection::Pods(vec![name]),
-                port: None,
-            }
-        });
         Command::Live(Box::new(live::Arguments {
             location: SocketLocation { root, socket: None },
-            remote,
+            remote: None,
             subcommand: Subcommand::Config(format),
         }))
     }

@@ -1,15 +1,12 @@
-//! Defines the flags of `status`, `history`, `health`, `logs`, `restart`, `reconfigure`, `signal` and `version`.
+//! Defines the flags of `status`, `history`, `restart`, `reconfigure` and `version`.
 
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::builder::PossibleValuesParser;
 use clap::{Args, ValueEnum};
 use kubesup_cluster::port_forward::{KubeconfigOptions, PodSelection};
 use kubesup_lifecycle::control::ControlRequest;
-use kubesup_settings::Hook;
 use kubesup_settings::duration;
-use kubesup_settings::signal;
 
 use crate::commands::run::ClusterFlags;
 use crate::commands::workload_argument;
@@ -20,7 +17,7 @@ use crate::display::changes::{ACTIONS, ChangeFilter};
 pub struct Arguments {
     /// The location of the local supervisor.
     pub location: SocketLocation,
-    /// The remote Pods to query instead of the local supervisor.
+    /// The remote Pods to query instead of the local supervisor, for `status` and `history`.
     pub remote: Option<RemoteTarget>,
     /// The subcommand.
     pub subcommand: Subcommand,
@@ -67,15 +64,6 @@ pub enum Subcommand {
         follow: bool,
         /// The entries to include.
         filter: HistoryFilter,
-    },
-    /// Show the program's health.
-    Health,
-    /// Show the output of the program or a hook.
-    Logs {
-        /// Whether to stream new output.
-        follow: bool,
-        /// The hook, or `None` for the program.
-        hook: Option<String>,
     },
     /// Show the current configuration in this format.
     Config(&'static str),
@@ -171,38 +159,6 @@ pub(in crate::commands) enum LiveCommand {
         #[command(flatten)]
         query: QueryFlags,
     },
-    /// Show the result of the program's health check
-    #[command(after_help = help(
-        "0 if OK or WARNING, 1 if CRITICAL or UNKNOWN, 2 if the supervisor cannot be queried",
-        &[("Run the health check now", "kubesup health --run")],
-    ))]
-    Health {
-        /// Run a health check now. The result does not count toward the failure threshold
-        #[arg(long, conflicts_with_all = ["pods", "selector", "service"])]
-        run: bool,
-        #[command(flatten)]
-        control: ControlFlags,
-        #[command(flatten, next_help_heading = REMOTE)]
-        remote: RemoteFlags,
-    },
-    /// Print the recent output of the program or a hook
-    #[command(after_help = help(QUERY_STATUS, &[
-        ("Stream the output of the program", "kubesup logs -f"),
-        ("Print the output of the reconfigure hook", "kubesup logs --hook reconfigure"),
-        ("Print the output of a Pod from outside the cluster", "kubesup logs -n shop web-0"),
-    ]))]
-    Logs {
-        /// Stream new lines
-        #[arg(short, long)]
-        follow: bool,
-        /// Hook whose output to print instead of the program's output
-        #[arg(long, value_name = "NAME", value_parser = PossibleValuesParser::new(Hook::names_except_run()))]
-        hook: Option<String>,
-        #[command(flatten)]
-        location: SocketLocation,
-        #[command(flatten, next_help_heading = REMOTE)]
-        remote: RemoteFlags,
-    },
     /// Restart the program without restarting the container
     #[command(after_help = help(CONTROL_STATUS, &[
         ("Restart the program and wait up to two minutes", "kubesup restart --timeout 2m"),
@@ -219,23 +175,9 @@ pub(in crate::commands) enum LiveCommand {
         ("Reload the program even though no file changed", "kubesup reconfigure"),
     ]))]
     Reconfigure(ControlFlags),
-    /// Send a signal to the program, ignoring the rewrite-signal setting
-    #[command(after_help = help(CONTROL_STATUS, &[("Send SIGUSR1", "kubesup signal USR1")]))]
-    Signal {
-        /// Signal name or number, such as USR1
-        #[arg(value_parser = parse_signal)]
-        signal: i32,
-        #[command(flatten)]
-        location: SocketLocation,
-    },
     /// Show the versions of this binary and of the running supervisor
     #[command(after_help = help("0, even if no supervisor is running", &[("Show both versions", "kubesup version")]))]
-    Version {
-        #[command(flatten)]
-        location: SocketLocation,
-        #[command(flatten, next_help_heading = REMOTE)]
-        remote: RemoteFlags,
-    },
+    Version(SocketLocation),
 }
 
 /// The flags of the commands that wait for the result of a control request.
@@ -325,8 +267,9 @@ fn named(names: Vec<String>) -> Result<PodSelection, Vec<String>> {
 
 impl LiveCommand {
     pub(in crate::commands) fn into_arguments(self) -> Result<Arguments, Vec<String>> {
-        let request = |control, timeout| Subcommand::Control { control, timeout };
-        let send = |control, flags: ControlFlags| (flags.location, request(control, flags.timeout));
+        let send = |control, ControlFlags { timeout, location }| {
+            (location, Subcommand::Control { control, timeout })
+        };
         let mut remote = None;
         let (location, subcommand) = match self {
             Self::Status { watch, query } => {
@@ -354,43 +297,12 @@ impl LiveCommand {
                     },
                 )
             }
-            Self::Health {
-                run,
-                control,
-                remote: flags,
-            } => {
-                remote = flags.into_target(None)?;
-                if run {
-                    send(ControlRequest::HealthCheck, control)
-                } else {
-                    (control.location, Subcommand::Health)
-                }
-            }
-            Self::Logs {
-                follow,
-                hook,
-                location,
-                remote: flags,
-            } => {
-                remote = flags.into_target(None)?;
-                (location, Subcommand::Logs { follow, hook })
-            }
             Self::Restart { dry_run, control } if dry_run => {
                 (control.location, Subcommand::RestartPreview)
             }
             Self::Restart { control, .. } => send(ControlRequest::Restart, control),
             Self::Reconfigure(control) => send(ControlRequest::Reconfigure, control),
-            Self::Signal { signal, location } => {
-                let timeout = Duration::from_secs(10);
-                (location, request(ControlRequest::Signal(signal), timeout))
-            }
-            Self::Version {
-                location,
-                remote: flags,
-            } => {
-                remote = flags.into_target(None)?;
-                (location, Subcommand::Version)
-            }
+            Self::Version(location) => (location, Subcommand::Version),
         };
         Ok(Arguments {
             location,
@@ -402,10 +314,4 @@ impl LiveCommand {
 
 pub(in crate::commands) fn parse_duration(text: &str) -> Result<Duration, String> {
     duration::parse(text).map_err(|error| format!("{text:?} {error}"))
-}
-
-fn parse_signal(text: &str) -> Result<i32, String> {
-    signal::number(text).ok_or_else(|| {
-        format!("invalid signal \"{text}\": expected a name such as USR1 or a number")
-    })
 }

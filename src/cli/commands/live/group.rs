@@ -16,7 +16,6 @@ use tokio::time::{Instant, interval_at, timeout};
 
 use super::arguments::{HistoryFilter, Output, RemoteTarget};
 use super::client::{RESPONSE_TIMEOUT, RequestError, RequestHeaders, send};
-use super::exec;
 use super::output::{color_mode, document, now, print_escaped};
 use super::selection::select;
 use crate::ProcessEnv;
@@ -225,9 +224,10 @@ async fn pod_result(
         Some((pod, None)) => {
             let response = match port.or_else(|| http_port(pod)) {
                 Some(port) => forward_request(cluster, &named.name, port, path, token).await,
-                None => exec::query(cluster, pod, path)
-                    .await
-                    .map_err(QueryError::Unreachable),
+                None => Err(QueryError::Reported(
+                    "kubesup does not serve plain HTTP; run this command with kubectl exec"
+                        .to_owned(),
+                )),
             };
             // A waiting container is the likely cause, so prefer its reason.
             response.map_err(|reason| match reason {

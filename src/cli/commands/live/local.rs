@@ -8,9 +8,9 @@ use kubesup_settings::printable;
 use serde::Deserialize;
 
 use super::arguments::{Output, Subcommand};
-use super::output::{color_mode, document, now, print_escaped, print_output};
+use super::history;
+use super::output::{color_mode, document, now, print_escaped};
 use super::supervisor::Supervisor;
-use super::{history, hook_logs};
 use crate::commands::failure::{EXIT_FAILURE, Failure, print_error};
 use crate::commands::inspect::print;
 use crate::display::status::{self, Width};
@@ -35,12 +35,6 @@ pub(super) async fn run(supervisor: &Supervisor, subcommand: Subcommand) -> Resu
             follow,
             filter,
         } => history::show(supervisor, output, follow, &filter).await,
-        Subcommand::Health => health(supervisor).await,
-        Subcommand::Logs { follow, hook: None } => logs(supervisor, follow).await,
-        Subcommand::Logs {
-            follow,
-            hook: Some(hook),
-        } => hook_logs::show(supervisor, follow, &hook).await,
         Subcommand::Config(displayed) => config(supervisor, displayed).await,
         Subcommand::Control { control, timeout } => {
             send_control(supervisor, control, timeout).await
@@ -90,45 +84,6 @@ async fn status(supervisor: &Supervisor, output: Output, watch: bool) -> Result<
     }
 }
 
-async fn health(supervisor: &Supervisor) -> Result<i32, Failure> {
-    let (_, status) = supervisor.fetch_status().await?;
-    let reason = status
-        .health_reason
-        .as_ref()
-        .map(|reason| format!(": {reason}"));
-    let line = format!(
-        "health is {}{}",
-        status::health(&status),
-        reason.unwrap_or_default()
-    );
-    print_escaped(&format!("{}\n", printable::line(&line)))?;
-    let is_healthy = ["OK", "WARNING"].contains(&status.health.as_str());
-    Ok(if is_healthy { 0 } else { EXIT_FAILURE })
-}
-
-async fn logs(supervisor: &Supervisor, follow: bool) -> Result<i32, Failure> {
-    let path = if follow {
-        "/v1/logs?follow"
-    } else {
-        "/v1/logs"
-    };
-    let mut response = supervisor.get(path).await?.streamed().await?;
-    let mut is_empty = true;
-    // The stream ends when the supervisor exits.
-    while let Some(bytes) = response.more().await {
-        if !bytes.is_empty() {
-            is_empty = false;
-        }
-        print_output(&bytes)?;
-    }
-    if is_empty {
-        print_error(
-            "no output: the program has not printed any, or its output bypasses kubesup (output: inherit or tty); use kubectl logs",
-        );
-    }
-    Ok(0)
-}
-
 async fn config(supervisor: &Supervisor, displayed: &'static str) -> Result<i32, Failure> {
     let response = supervisor
         .get(&format!("/v1/config/document?as={displayed}"))
@@ -143,12 +98,10 @@ async fn send_control(
     timeout: Duration,
 ) -> Result<i32, Failure> {
     let path = match control {
-        ControlRequest::Restart => "/v1/restart".to_owned(),
-        ControlRequest::Reconfigure => "/v1/reconfigure".to_owned(),
-        ControlRequest::HealthCheck => "/v1/health-check".to_owned(),
-        ControlRequest::Signal(signal) => format!("/v1/signal?signal={signal}"),
+        ControlRequest::Restart => "/v1/restart",
+        ControlRequest::Reconfigure => "/v1/reconfigure",
     };
-    let response = match supervisor.request(Method::POST, &path, None, timeout).await {
+    let response = match supervisor.request(Method::POST, path, None, timeout).await {
         Ok(response) => response,
         Err(Failure::Timeout) => {
             print_error(&format!(

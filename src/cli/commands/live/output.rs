@@ -3,7 +3,6 @@
 use std::io::IsTerminal as _;
 
 use kubesup_os::clock;
-use kubesup_settings::printable;
 use serde_json::Value;
 
 use super::arguments::Output;
@@ -46,13 +45,4 @@ pub(super) fn color_mode(process_env: &ProcessEnv) -> ColorMode {
 /// Prints text that is already escaped.
 pub(super) fn print_escaped(text: &str) -> Result<(), StartError> {
     write(text.as_bytes())
-}
-
-/// Prints the program's output. Control characters are escaped only if stdout is a terminal.
-pub(super) fn print_output(bytes: &[u8]) -> Result<(), StartError> {
-    if std::io::stdout().is_terminal() {
-        write(printable::lines(&String::from_utf8_lossy(bytes)).as_bytes())
-    } else {
-        write(bytes)
-    }
 }

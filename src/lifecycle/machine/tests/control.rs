@@ -99,21 +99,15 @@ fn restart_request_replaces_pending_restart() {
 
 #[test]
 fn impossible_request_is_rejected_with_reason() {
-    let requests = [
-        ControlRequest::Restart,
-        ControlRequest::Reconfigure,
-        ControlRequest::HealthCheck,
-    ];
+    let requests = [ControlRequest::Restart, ControlRequest::Reconfigure];
     let mut life = Harness::new(policy());
-    for request in requests.into_iter().chain([ControlRequest::Signal(10)]) {
+    for request in requests {
         assert_eq!(life.request(request), [""; 0], "{request}");
         life.rejection();
     }
     life.rendered(&[RUN]);
     assert_eq!(life.request(ControlRequest::Reconfigure), [""; 0]);
     assert!(life.rejection().contains("kubesup restart"));
-    assert_eq!(life.request(ControlRequest::HealthCheck), [""; 0]);
-    assert!(life.rejection().contains("set kubesup.dev/health-check"));
     life.stop();
     for request in [ControlRequest::Restart, ControlRequest::Reconfigure] {
         assert_eq!(life.request(request), [""; 0], "{request}");
@@ -127,11 +121,7 @@ fn requests_are_rejected_during_demotion() {
     let mut life = Harness::new(policy());
     life.rendered(&[RUN, RECONFIGURE, HEALTH]);
     life.feed(Event::DemotionBegun);
-    for request in [
-        ControlRequest::Restart,
-        ControlRequest::Reconfigure,
-        ControlRequest::HealthCheck,
-    ] {
+    for request in [ControlRequest::Restart, ControlRequest::Reconfigure] {
         assert_eq!(life.request(request), [""; 0], "{request}");
         assert!(life.rejection().starts_with("a demotion is in progress"));
     }
@@ -156,58 +146,4 @@ fn reconfigure_request_runs_hook_without_change() {
     life.ended(Hook::Reconfigure, 4);
     assert_eq!(life.outcome(), Some(DecisionState::Failed));
     assert_eq!(life.next(), ["start reconfigure"], "the hook is retried");
-}
-
-#[test]
-fn requested_health_check_does_not_count_as_failure() {
-    let mut life = Harness::new(policy().with(|settings| {
-        settings.health_check_threshold = 1;
-        settings.on_health_failure = OnHealthFailure::Restart;
-    }));
-    assert_eq!(
-        life.rendered(&[RUN, HEALTH]),
-        ["start run", "start health-check"]
-    );
-    assert_eq!(life.request(ControlRequest::HealthCheck), [""; 0]);
-    assert_eq!(
-        life.ack,
-        Some(ControlAck::Check),
-        "the running check provides the result"
-    );
-    assert_eq!(life.ended(Hook::HealthCheck, 0), ["checked"]);
-    assert_eq!(
-        life.request(ControlRequest::HealthCheck),
-        ["start health-check"]
-    );
-    assert_eq!(life.ended(Hook::HealthCheck, 2), ["checked"]);
-    assert_eq!(life.machine.status().health, Health::Critical);
-}
-
-#[test]
-fn requested_signal_is_sent_even_during_shutdown() {
-    let mut life = Harness::new(
-        Policy {
-            signal_target: SignalTarget::Process,
-            ..policy()
-        }
-        .with(|settings| {
-            settings.rewrite_signal = RewriteSignals::default();
-        }),
-    );
-    life.rendered(&[RUN]);
-    assert_eq!(
-        life.request(ControlRequest::Signal(10)),
-        ["signal run 10 alone"]
-    );
-    assert_eq!(life.ack, Some(ControlAck::Done));
-    assert_eq!(
-        life.causes.last().unwrap(),
-        "requested by kubesup signal USR1"
-    );
-    assert_eq!(life.stop(), ["signal run 15 alone"]);
-    assert_eq!(
-        life.request(ControlRequest::Signal(3)),
-        ["signal run 3 alone"]
-    );
-    assert_eq!(life.request(ControlRequest::Signal(9)), ["signal run 9"]);
 }

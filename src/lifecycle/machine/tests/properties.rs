@@ -44,7 +44,7 @@ fn a_move() -> impl Strategy<Value = Move> {
         1 => any::<bool>().prop_map(Move::Drained),
         2 => Just(Move::CleanedUp),
         1 => prop_oneof![Just(15), Just(2)].prop_map(Move::Stop),
-        2 => prop_oneof![Just(ControlRequest::Restart), Just(ControlRequest::Reconfigure), Just(ControlRequest::HealthCheck)].prop_map(Move::Control),
+        2 => prop_oneof![Just(ControlRequest::Restart), Just(ControlRequest::Reconfigure)].prop_map(Move::Control),
     ]
 }
 

@@ -218,7 +218,7 @@ fn signal_is_held_until_healthy_or_60s() {
 fn signal_is_not_held_once_program_was_healthy() {
     let mut life = started(ReconfigureKind::Signal, &[RUN, CHECK, CONFIG_1]);
     life.ended(Hook::HealthCheck, 0);
-    life.feed(Event::Control(ControlRequest::HealthCheck));
+    assert_eq!(life.next(), ["start health-check"]);
     life.ended(Hook::HealthCheck, 2);
     let commands = life.rendered(&[RUN, CHECK, CONFIG_2]);
     assert_eq!(commands, ["start reconfigure"]);
