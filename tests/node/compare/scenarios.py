@@ -32,7 +32,7 @@ from trial import (
 TYPO = "no_such_directive;"
 HARMFUL = "return 500;"
 NEW_TEMPLATE = {"version": "2"}
-MISSING_IMAGE = {"image": "missing", "imagePullPolicy": "Never"}
+MISSING_IMAGE = {"image": "missing"}
 # The seconds in which kubesup must detect a harmful reload.
 DETECTION_TIMEOUT = 20
 STATE = "configmap/kubesup.app-kubesup.default.rollout"

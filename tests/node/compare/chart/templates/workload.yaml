@@ -48,6 +48,7 @@ spec:
         {{- $defaults := dict "image" $image "lifecycle" (dict "preStop" (dict "sleep" (dict "seconds" 10))) }}
         - name: {{ .Values.program }}
           {{- mergeOverwrite $defaults .Values.container | toYaml | nindent 10 }}
+          imagePullPolicy: Never
           ports: [{name: main, containerPort: 8080}]
           securityContext: {{ toJson $restricted }}
           volumeMounts:
