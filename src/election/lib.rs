@@ -49,7 +49,7 @@ use std::time::Duration;
 pub use bids::Bids;
 pub use health::ProgramHealth;
 pub use identity::{HolderIdentity, identity_parts};
-pub use kubesup_settings::{LeaseTimes, OnLost};
+pub use kubesup_settings::LeaseTimes;
 pub use machine::LeaderElector;
 pub use role::{Label, Role};
 
@@ -274,8 +274,6 @@ pub struct ElectionConfig {
     pub lease: String,
     /// The Lease timing.
     pub times: LeaseTimes,
-    /// The action when leadership is lost.
-    pub on_lost: OnLost,
     /// Whether kubesup manages the role label, which must change before the Lease is released.
     pub manages_role_label: bool,
 }
@@ -334,7 +332,7 @@ pub enum Notice {
         /// The reason for the demotion.
         reason: LeadershipEndReason,
     },
-    /// The program is being killed, because the demotion timed out or `on-lost-lease` is `kill`.
+    /// The program is being killed, because the demotion timed out.
     Killing {
         /// The term that is ending.
         term: u64,

@@ -16,9 +16,7 @@ use write_tracker::{WriteTracker, version_of};
 use super::health::HealthHistory;
 use super::leadership::HeldLease;
 use super::observed::ObservedLease;
-use super::{
-    Candidate, HolderIdentity, Input, Lease, Moment, Notice, ObservedBy, OnLost, Output, Record,
-};
+use super::{Candidate, HolderIdentity, Input, Lease, Moment, Notice, ObservedBy, Output, Record};
 use crate::LeaseTimes;
 
 /// How long candidates with a `suitability` hook only bid, before the delays of their ranks begin.
@@ -38,7 +36,6 @@ pub struct LeaderElector {
     /// `me`, formatted as a holder identity.
     name: String,
     times: LeaseTimes,
-    on_lost: OnLost,
     step: Duration,
     bidding_period: Duration,
     /// The timeout for a stuck promotion.
@@ -76,12 +73,11 @@ enum State {
 
 impl LeaderElector {
     /// Creates an elector that has not observed the Lease yet.
-    pub fn new(me: HolderIdentity, times: LeaseTimes, on_lost: OnLost) -> LeaderElector {
+    pub fn new(me: HolderIdentity, times: LeaseTimes) -> LeaderElector {
         LeaderElector {
             name: me.to_string(),
             me,
             times,
-            on_lost,
             step: RANK_DELAY,
             bidding_period: BIDDING_PERIOD,
             stuck: PROMOTION_TIMEOUT,

@@ -2,6 +2,9 @@
 
 use std::time::Duration;
 
+/// The maximum number of debounce periods by which continuous changes delay a render.
+const MAX_PERIODS: u32 = 10;
+
 /// Delays a render until no change has arrived for the debounce period, up to a maximum delay.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Debouncer {
@@ -22,9 +25,9 @@ impl Debouncer {
     }
 
     /// Returns when the render is due, or `None` if no change is pending.
-    pub fn due(&self, period: Duration, max_delay: Duration) -> Option<Duration> {
+    pub fn due(&self, period: Duration) -> Option<Duration> {
         self.pending
-            .map(|pending| (pending.last + period).min(pending.first + max_delay))
+            .map(|pending| (pending.last + period).min(pending.first + period * MAX_PERIODS))
     }
 
     /// Returns whether a change is pending.
@@ -52,7 +55,7 @@ mod tests {
     fn renders(changes: &[u32]) -> Vec<u32> {
         let mut debouncer = Debouncer::default();
         let mut renders = Vec::new();
-        let due = |debouncer: &Debouncer| debouncer.due(50 * MS, 500 * MS);
+        let due = |debouncer: &Debouncer| debouncer.due(50 * MS);
         for change in changes {
             if let Some(at) = due(&debouncer).filter(|at| *at <= *change * MS) {
                 renders.push(millis(at));
@@ -79,6 +82,6 @@ mod tests {
 
     #[test]
     fn no_change_has_no_deadline() {
-        assert_eq!(Debouncer::default().due(50 * MS, 500 * MS), None);
+        assert_eq!(Debouncer::default().due(50 * MS), None);
     }
 }

@@ -349,16 +349,10 @@ impl Lifecycle {
         commands.push(Command::Restore);
         if self.has_hook(Hook::Init) && !self.is_initialized() {
             self.stage = Stage::Initializing;
-            let kill_at = self.init_deadline(now);
-            self.begin(Hook::Init, kill_at, now, commands);
+            self.begin(Hook::Init, None, now, commands);
         } else {
             self.begin_main(now, commands);
         }
-    }
-
-    /// Returns when to kill an `install` or `init` hook that starts now.
-    fn init_deadline(&self, now: Now) -> Option<Duration> {
-        Some(now.mono + self.policy.settings.init_timeout?)
     }
 
     fn begin(

@@ -411,6 +411,7 @@ mod tests {
     use kubesup_settings::{Key, Layer, Layers, Origin, load, resolve};
 
     use super::*;
+    use crate::package::Source;
 
     fn settings() -> Settings {
         let layers = Layers {

@@ -37,7 +37,7 @@ pub enum Scope {
     Group,
     /// The member decides on its own.
     Alone {
-        /// The `rollback` setting.
+        /// Whether a failed edit is rolled back. A task fails instead.
         rollback: bool,
         /// A number that differs between Pods, so that they do not retry together.
         seed: u64,

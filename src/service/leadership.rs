@@ -146,7 +146,6 @@ impl Leadership {
             },
             lease,
             times: settings.lease,
-            on_lost: settings.on_lost_lease,
             manages_role_label: settings.manages_role_label(),
         };
         self.participation = match mode {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kubesup_settings::Settings;
+use kubesup_settings::cache::OFFLINE_TIMEOUT;
 use kubesup_state::{
     CachedState, ObservedState, PodTermination, Store, WatchError, WatchKey, WatchUpdate,
 };
@@ -166,7 +166,7 @@ impl Observer {
     }
 
     /// Returns when startup stops waiting for the API server or for the remaining watches.
-    pub(crate) fn next_deadline(&self, settings: &Settings) -> Option<Duration> {
+    pub(crate) fn next_deadline(&self) -> Option<Duration> {
         if self.observed.restored_at.is_some() {
             return self.partial_sync_at;
         }
@@ -178,13 +178,13 @@ impl Observer {
         Some(if self.server_unreachable {
             Duration::ZERO
         } else {
-            settings.cache.offline_timeout
+            OFFLINE_TIMEOUT
         })
     }
 
     /// After the deadline, continues with the cached state, combined with any objects that have arrived.
-    pub(crate) fn tick(&mut self, settings: &Settings, now: Duration, outputs: &mut Vec<Output>) {
-        if self.next_deadline(settings).is_none_or(|at| now < at) {
+    pub(crate) fn tick(&mut self, now: Duration, outputs: &mut Vec<Output>) {
+        if self.next_deadline().is_none_or(|at| now < at) {
             return;
         }
         if self.observed.restored_at.is_some() {

@@ -2,7 +2,7 @@
 //!
 //! With `rollout: canary`, a member needs a slot. Otherwise, the members do not communicate.
 //! Each member derives the same order from the EndpointSlices, and counts the waves
-//! from the time at which it first needed the restart. A wave begins when `restart-interval` has passed since the
+//! from the time at which it first needed the restart. A wave begins when an interval has passed since the
 //! previous wave and less than a full wave of other members is unavailable. A slow start therefore delays all later
 //! waves and does not merge them. A member that has restarted keeps counting, and begins its next restart only after
 //! the last wave.
@@ -22,6 +22,9 @@ use crate::{DrainMode, LogRecord, Output};
 ///
 /// The default `maxUnavailable` of a Deployment.
 const WAVE_PERCENT: usize = 25;
+
+/// The minimum time between two waves. A slower program needs a readiness probe, for which the next wave waits.
+const MIN_WAVE_INTERVAL: Duration = Duration::from_secs(15);
 
 /// The maximum time that a planned restart waits for unavailable members.
 ///
@@ -157,19 +160,18 @@ impl Situation<'_> {
     /// Returns the time between two waves. The endpoints must be able to show one wave before the next begins.
     fn wave_interval(&self) -> Duration {
         let settings = self.configuration.settings();
-        let interval = settings.restart_interval;
-        let Some(pod) = self.observed.pod.as_ref().filter(|_| !interval.is_zero()) else {
-            return interval;
+        let Some(pod) = &self.observed.pod else {
+            return MIN_WAVE_INTERVAL;
         };
         let Some(probe) = pod.container.probes.readiness else {
-            return interval;
+            return MIN_WAVE_INTERVAL;
         };
         let mut delay = probe.time_to_fail + VISIBILITY_DELAY;
         if probe.tests_program(settings.listen_http) {
             // Such a probe passes until the program has stopped.
             delay += Duration::from_secs(u64::try_from(pod.grace_seconds).unwrap_or_default());
         }
-        interval.max(delay)
+        delay.max(MIN_WAVE_INTERVAL)
     }
 
     /// Warns if this Pod's workload can have other replicas that kubesup cannot see.

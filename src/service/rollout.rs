@@ -291,8 +291,7 @@ impl Rollout {
             Scope::Group
         } else {
             Scope::Alone {
-                rollback: configuration.settings().rollback
-                    && !configuration.is_task(facts.observed),
+                rollback: !configuration.is_task(facts.observed),
                 seed: policy::seed(&state.pod.uid),
             }
         };

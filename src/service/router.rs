@@ -119,8 +119,8 @@ impl Service {
         // Check leadership first: the Lease may have expired while kubesup was suspended.
         self.apply_election();
         self.handle_input(input);
-        let (now, settings) = (self.now(), self.configuration.settings());
-        self.observer.tick(settings, now, &mut self.outputs);
+        let now = self.now();
+        self.observer.tick(now, &mut self.outputs);
         self.follow_termination();
         if self.lifecycle.next_deadline().is_some_and(|at| at <= now) {
             self.feed(Event::Tick);
@@ -143,7 +143,7 @@ impl Service {
             self.now() + left.min(POLL_INTERVAL)
         });
         let deadlines = [
-            self.observer.next_deadline(self.configuration.settings()),
+            self.observer.next_deadline(),
             self.configuration.next_deadline(),
             self.lifecycle.next_deadline(),
             leadership,

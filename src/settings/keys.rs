@@ -124,37 +124,11 @@ impl Key {
     }
 }
 
-/// Previous setting names and their replacements. They are used only for suggestions and are never accepted.
-const RENAMED: [(&str, Key); 8] = [
-    ("settle-quiet", Key::Debounce),
-    ("settle-max", Key::DebounceMax),
-    ("margin", Key::LeaseSafetyMargin),
-    ("drain-linger", Key::DrainDelay),
-    ("drain-max", Key::DrainTimeout),
-    ("offline-after", Key::OfflineTimeout),
-    ("cache-max", Key::CacheMaxSize),
-    ("signal-to", Key::SignalTarget),
-];
-
-/// Returns the replacement for a previous setting name or its environment variable.
-fn replacement(unknown: &str) -> Option<String> {
-    let variable = unknown.strip_prefix(ENVIRONMENT_PREFIX);
-    RENAMED.iter().find_map(|(old, key)| match variable {
-        Some(variable) => {
-            (variable == old.replace('-', "_").to_ascii_uppercase()).then(|| key.environment_name())
-        }
-        None => (unknown == *old).then(|| key.name().to_owned()),
-    })
-}
-
-/// Returns the valid name that replaces `unknown`, or the closest valid name if `unknown` is a likely typo.
+/// Returns the closest valid name if `unknown` is a likely typo.
 pub fn did_you_mean<'a>(
     unknown: &str,
     valid_names: impl IntoIterator<Item = &'a str>,
 ) -> Option<&'a str> {
-    if let Some(new) = replacement(unknown) {
-        return valid_names.into_iter().find(|name| *name == new);
-    }
     let length = unknown.chars().count();
     let is_near = |distance: usize, name: &str| distance <= 1 + name.len() / 4;
     valid_names
@@ -187,22 +161,6 @@ mod tests {
             Key::HealthCheckInterval.environment_name(),
             "KUBESUP_HEALTH_CHECK_INTERVAL"
         );
-    }
-
-    #[test]
-    fn previous_name_is_unknown_and_suggests_replacement() {
-        let names = || Key::ALL.iter().map(|key| key.name());
-        let variables: Vec<String> = Key::ALL.iter().map(|key| key.environment_name()).collect();
-        for (old, key) in RENAMED {
-            assert_eq!(Key::from_name(old), None);
-            assert_eq!(did_you_mean(old, names()), Some(key.name()));
-            assert_eq!(did_you_mean(old, ["config"]), None);
-            let variable = format!("KUBESUP_{}", old.replace('-', "_").to_ascii_uppercase());
-            assert_eq!(
-                did_you_mean(&variable, variables.iter().map(String::as_str)),
-                Some(key.environment_name().as_str())
-            );
-        }
     }
 
     #[test]

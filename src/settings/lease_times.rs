@@ -16,67 +16,64 @@ pub struct LeaseTimes {
     pub retry_period: Duration,
     /// The time allowed for a demotion before the main process group is killed.
     pub demotion_timeout: Duration,
-    /// The total allowance for process pauses, kill latency and clock drift within one lease duration.
-    pub safety_margin: Duration,
 }
 
 impl Default for LeaseTimes {
     fn default() -> LeaseTimes {
-        let seconds = Duration::from_secs;
-        LeaseTimes {
-            lease_duration: seconds(15),
-            renew_deadline: seconds(10),
-            renew_period: seconds(5),
-            retry_period: seconds(2),
-            demotion_timeout: seconds(3),
-            safety_margin: seconds(1),
-        }
+        LeaseTimes::new(Duration::from_secs(15), Duration::from_secs(3))
+            .expect("the defaults are valid")
     }
-}
-
-/// The action on the program when leadership is lost.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
-pub enum OnLost {
-    /// Render and apply the follower configuration. Kill the program only if the demotion times out.
-    #[default]
-    Demote,
-    /// Kill the program immediately.
-    Kill,
 }
 
 /// The maximum value of the `lease-duration` setting.
 const MAX_LEASE_DURATION: Duration = Duration::from_secs(300);
 
+/// The allowance for process pauses, kill latency and clock drift within one lease duration.
+const SAFETY_MARGIN: Duration = Duration::from_secs(2);
+
+/// The shortest renew deadline. It gives each renewal request 200 ms.
+const MIN_RENEW_DEADLINE: Duration = Duration::from_secs(1);
+
+/// The longest interval between renewals, so that an outage can use most of a long lease duration.
+const MAX_RENEW_PERIOD: Duration = Duration::from_secs(5);
+
+/// The reason why a lease duration is invalid.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum LeaseDurationError {
+    /// The duration is less than this minimum.
+    #[error(
+        "must be at least {0:?} to prevent two simultaneous leaders; increase lease-duration, or reduce demotion-timeout"
+    )]
+    TooShort(Duration),
+    /// The duration exceeds the maximum.
+    #[error("must be at most {MAX_LEASE_DURATION:?}")]
+    TooLong,
+}
+
 impl LeaseTimes {
-    /// Returns a message for each violated timing constraint.
+    /// Derives the other periods from the settings `lease-duration` and `demotion-timeout`.
     ///
     /// An isolated leader stops within the renew deadline plus the demotion timeout after sending its last renewal. No
-    /// candidate observes that renewal earlier, so a longer lease duration prevents a second leader.
-    pub fn problems(&self) -> Vec<String> {
-        let mut problems = Vec::new();
-        let required = self.renew_deadline + self.demotion_timeout + self.safety_margin;
-        if required >= self.lease_duration {
-            problems.push(format!(
-                "lease-duration {:?} must be greater than renew-deadline {:?} + demotion-timeout {:?} + \
-                 lease-safety-margin {:?} = {required:?} to prevent two simultaneous leaders; increase \
-                 lease-duration or reduce the other values",
-                self.lease_duration, self.renew_deadline, self.demotion_timeout, self.safety_margin
-            ));
+    /// candidate observes that renewal earlier, so the Lease expires at least the safety margin later.
+    pub fn new(
+        lease_duration: Duration,
+        demotion_timeout: Duration,
+    ) -> Result<LeaseTimes, LeaseDurationError> {
+        let reserved = demotion_timeout + SAFETY_MARGIN;
+        let renew_deadline = lease_duration.saturating_sub(reserved);
+        if renew_deadline < MIN_RENEW_DEADLINE {
+            return Err(LeaseDurationError::TooShort(reserved + MIN_RENEW_DEADLINE));
         }
-        if self.renew_period + self.retry_period > self.renew_deadline {
-            problems.push(format!(
-                "renew-period {:?} + retry-period {:?} exceeds renew-deadline {:?}, so a single lost request \
-                 would end leadership; increase renew-deadline",
-                self.renew_period, self.retry_period, self.renew_deadline
-            ));
+        if lease_duration > MAX_LEASE_DURATION {
+            return Err(LeaseDurationError::TooLong);
         }
-        if self.lease_duration > MAX_LEASE_DURATION {
-            problems.push(format!(
-                "lease-duration {:?} exceeds the maximum of {MAX_LEASE_DURATION:?}",
-                self.lease_duration
-            ));
-        }
-        problems
+        Ok(LeaseTimes {
+            lease_duration,
+            renew_deadline,
+            renew_period: MAX_RENEW_PERIOD.min(renew_deadline / 2),
+            retry_period: renew_deadline / 5,
+            demotion_timeout,
+        })
     }
 }
 
@@ -86,48 +83,37 @@ mod tests {
 
     const S: Duration = Duration::from_secs(1);
 
-    fn times() -> LeaseTimes {
-        LeaseTimes {
-            lease_duration: 15 * S,
-            renew_deadline: 10 * S,
-            renew_period: 5 * S,
-            retry_period: 2 * S,
-            demotion_timeout: 3 * S,
-            safety_margin: S,
-        }
-    }
-
     #[test]
-    fn lease_must_exceed_deadline_demotion_and_margin() {
-        assert_eq!(times().problems(), Vec::<String>::new());
-        let equal = LeaseTimes {
-            safety_margin: 2 * S,
-            ..times()
-        };
+    fn periods_follow_lease_duration() {
+        let periods =
+            |times: LeaseTimes| [times.renew_deadline, times.renew_period, times.retry_period];
+        assert_eq!(periods(LeaseTimes::default()), [10 * S, 5 * S, 2 * S]);
         assert_eq!(
-            equal.problems(),
-            [
-                "lease-duration 15s must be greater than renew-deadline 10s + demotion-timeout 3s + \
-                 lease-safety-margin 2s = 15s to prevent two simultaneous leaders; increase lease-duration or \
-                 reduce the other values"
-            ]
+            LeaseTimes::new(60 * S, 3 * S).map(periods),
+            Ok([55 * S, 5 * S, 11 * S])
         );
     }
 
     #[test]
-    fn reports_all_violated_constraints() {
-        let bad = LeaseTimes {
-            lease_duration: 400 * S,
-            renew_period: 9 * S,
-            renew_deadline: 395 * S,
-            retry_period: 390 * S,
-            ..times()
-        };
-        assert_eq!(bad.problems().len(), 2, "{:?}", bad.problems());
-        let worse = LeaseTimes {
-            renew_deadline: 398 * S,
-            ..bad
-        };
-        assert_eq!(worse.problems().len(), 3, "{:?}", worse.problems());
+    fn leader_survives_lost_request_and_stops_before_expiry() {
+        for lease in 4..=300 {
+            for demotion in 1..=lease - 3 {
+                let times = LeaseTimes::new(lease * S, demotion * S).expect("valid times");
+                assert!(times.renew_deadline + times.demotion_timeout + S < times.lease_duration);
+                assert!(times.renew_period + 2 * times.retry_period <= times.renew_deadline);
+            }
+        }
+    }
+
+    #[test]
+    fn rejects_duration_outside_limits() {
+        assert_eq!(
+            LeaseTimes::new(15 * S, 20 * S),
+            Err(LeaseDurationError::TooShort(23 * S))
+        );
+        assert_eq!(
+            LeaseTimes::new(301 * S, S),
+            Err(LeaseDurationError::TooLong)
+        );
     }
 }

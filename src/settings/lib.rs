@@ -51,7 +51,7 @@ pub use hook::Hook;
 pub use keys::Key;
 pub use layers::{Layer, Layers, Origin, PodField, Problem, ProblemKind};
 pub use lease::{RoleLabel, is_of_other_group, lease_name};
-pub use lease_times::{LeaseTimes, OnLost};
+pub use lease_times::{LeaseDurationError, LeaseTimes};
 pub use link::{Link, OnConflict};
 pub use min_members::MinMembers;
 pub use reconfigure::{Confirmation, Credentials, Reconfigure};
@@ -60,7 +60,7 @@ pub use resolve::resolve;
 pub use rollout::{MaxUnavailable, Rollout, rollout_state_name};
 pub use supervision::{
     HealthCheck, LogFormat, OnHealthFailure, Output, POST_STOP_SHARE, RemapExit, RewriteSignals,
-    RunAs, SignalTarget, Stdin, TerminationLog,
+    RunAs, SignalTarget, TerminationLog,
 };
 
 macro_rules! settings {

@@ -19,12 +19,12 @@ use references::AcceptedReferences;
 use super::layers::{Layer, Layers, Origin, Problem, ProblemKind, Value};
 use super::rollout::max_unavailable;
 use super::supervision::{
-    HealthCheck, OnHealthFailure, Output, RemapExit, RewriteSignals, RunAs, SignalTarget, Stdin,
+    HealthCheck, OnHealthFailure, Output, RemapExit, RewriteSignals, RunAs, SignalTarget,
 };
 use super::table::table;
 use super::{
     BindingMode, Confirmation, Credentials, FileModes, Key, LogFormat, MaxUnavailable, MinMembers,
-    OnConflict, OnExit, OnLost, Reconfigure, RoleLabel, Rollout, Settings, Topology,
+    OnConflict, OnExit, Reconfigure, RoleLabel, Rollout, Settings, Topology,
 };
 
 /// Resolves the layers, with the Pod's layer between `below_pod` and `above_pod`.
@@ -120,9 +120,6 @@ fn read(from: &mut Reader<'_>) -> Settings {
     if settings.once {
         settings.on_exit = OnExit::Exit;
         settings.rollout = Rollout::Parallel;
-    }
-    for problem in settings.lease.problems() {
-        from.problem(Key::LeaseDuration, problem);
     }
     if let Some((key, reason)) = confirmation_conflict(&settings) {
         from.problem(key, reason.to_owned());

@@ -197,15 +197,6 @@ pub enum Output {
     Inherit,
 }
 
-/// The standard input of the main process.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Stdin {
-    /// kubesup's own stdin.
-    Inherit,
-    /// Empty input.
-    Null,
-}
-
 /// The format of output from child processes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum LogFormat {

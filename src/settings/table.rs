@@ -39,15 +39,10 @@ macro_rules! table {
                  applied. Use a directory that survives container restarts, such as an emptyDir volume. \
                  Local mode has no cache."
                 { cache: CacheSettings = cache() };
-            OfflineTimeout ["offline-timeout" "DURATION" Local Is("10s")]
-                "Time to wait for a slow API server at startup before starting from the cache";
             CacheSecrets ["cache-secrets" "BOOL" Local Is("false")]
                 "Allow caching Secrets on disk. If false, Secrets are cached only if the cache directory is on a \
                  tmpfs"
                 + "An emptyDir volume with medium: Memory is a tmpfs.";
-            CacheMaxSize ["cache-max-size" "SIZE" Local Is("32Mi")]
-                "Maximum size of the cached state. A larger state is not cached"
-                + "Specify a number of bytes with an optional Ki, Mi or Gi suffix.";
             ListenHttp ["listen-http" "ADDR" Local Is("[::]:9631")]
                 "Port or address for the HTTP API, such as 9631 or 127.0.0.1:9631, or \"none\" to disable"
                 + "[::]:9631, :9631 and 9631 listen on IPv4 and IPv6, or only on IPv4 if IPv6 is unavailable. In \
@@ -152,9 +147,6 @@ macro_rules! table {
                 "Time that the program must stay healthy after a change before the change becomes stable"
                 + "During this time, the health check runs every 2 seconds."
                 { stability_window: Duration = positive() };
-            Rollback ["rollback" "BOOL" Pod Is("true")]
-                "Return to the stable ConfigMaps if a change makes the program fail"
-                { rollback: bool = boolean() };
             StartTimeout ["start-timeout" "DURATION" Pod Is("60s")]
                 "Time that a task waits for its configuration before kubesup exits with an error"
                 + "A task is a Job, an ordinary init container, or a command that runs with once."
@@ -192,17 +184,9 @@ macro_rules! table {
                  cannot roll the change back, and only the check setting can validate it."
                 { watch: Vec<PathBuf> = watched_paths() };
             ReconfigureTimeout ["reconfigure-timeout" "DURATION" Pod Is("60s")]
-                "Timeout for the reconfigure hook or the method in the reconfigure setting, including the \
-                 confirmation"
+                "Timeout for the reconfigure and file-updated hooks or the method in the reconfigure setting, \
+                 including the confirmation"
                 { reconfigure_timeout: Duration = positive() };
-            FileUpdatedTimeout ["file-updated-timeout" "DURATION" Pod Is("60s")]
-                "Timeout for the file-updated hook"
-                { file_updated_timeout: Duration = positive() };
-            RestartInterval ["restart-interval" "DURATION" Pod Is("15s")]
-                "Minimum time between the waves in which members restart to apply a change"
-                + "Each wave contains 25% of the members, and at least one. kubesup waits longer if the readiness \
-                 probe needs more time to reveal a restart. With 0s, all members restart together."
-                { restart_interval: Duration = duration_or_zero() };
             SuitabilityInterval ["suitability-interval" "DURATION" Pod Is("10s")]
                 "Interval between runs of the suitability hook"
                 { suitability_interval: Duration = positive() };
@@ -274,11 +258,6 @@ macro_rules! table {
                  directly to kubesup's stdout and stderr)"
                 + "With \"pipe\", kubesup retains the last lines of output."
                 { output: Output = one_of(&[("pipe", Output::Pipe), ("inherit", Output::Inherit)]).unwrap_or_default() };
-            Stdin ["stdin" "MODE" Pod Unset("inherit")]
-                "Standard input of the program: \"inherit\" (kubesup's stdin) or \"null\" (no input) \
-                 [default: inherit if --output is inherit or if --once runs a command, otherwise null]"
-                + "To attach a terminal, use tty. Hooks receive no input."
-                { stdin: Option<Stdin> = one_of(&[("inherit", Stdin::Inherit), ("null", Stdin::Null)]) };
             LogFormat ["log-format" "FORMAT" Pod Is("plain")]
                 "Output format: \"plain\" (program output unmodified), \"habitat\" (prefixed lines) or \"json\""
                 + "With \"plain\", hook output is prefixed with the hook's name. With \"json\", every line is a \
@@ -306,12 +285,6 @@ macro_rules! table {
                 "Action when failed health checks reach the threshold: \"ignore\" or \"restart\""
                 { on_health_failure: OnHealthFailure =
                     one_of(&[("ignore", OnHealthFailure::Ignore), ("restart", OnHealthFailure::Restart)]).unwrap_or_default() };
-            PostRunTimeout ["post-run-timeout" "DURATION" Pod Unset("5m")]
-                "Timeout for the post-run hook [default: no timeout]"
-                { post_run_timeout: Option<Duration> = duration() };
-            InitTimeout ["init-timeout" "DURATION" Pod Unset("5m")]
-                "Timeout for the init and install hooks [default: no timeout]"
-                { init_timeout: Option<Duration> = duration() };
             DrainDelay ["drain-delay" "DURATION" Pod Is("3s")]
                 "Time to keep the program running after the Pod is removed from the Service's endpoints, before a \
                  shutdown or a planned restart"
@@ -323,24 +296,11 @@ macro_rules! table {
                 { drain_timeout: Option<Duration> = duration() };
             LeaseDuration ["lease-duration" "DURATION" Pod Is("15s")]
                 "Time without an observed renewal after which the Lease expires"
-                + "Must be greater than renew-deadline + demotion-timeout + lease-safety-margin. Use the same \
-                 Lease timing settings for all members of a group."
+                + "A higher value tolerates a longer API server outage, but delays a failover. Must be at least 3 seconds \
+                 more than demotion-timeout. Use the same value for all members of a group."
                 { lease: LeaseTimes = lease() };
-            RenewDeadline ["renew-deadline" "DURATION" Pod Is("10s")]
-                "Time since the last successful renewal after which the leader loses leadership";
-            RenewPeriod ["renew-period" "DURATION" Pod Is("5s")]
-                "Interval between Lease renewals";
-            RetryPeriod ["retry-period" "DURATION" Pod Is("2s")]
-                "Interval between retries of a failed Lease renewal, and the timeout for each attempt";
             DemotionTimeout ["demotion-timeout" "DURATION" Pod Is("3s")]
                 "Time allowed for reconfiguring the leader as a follower before kubesup kills the program";
-            LeaseSafetyMargin ["lease-safety-margin" "DURATION" Pod Is("1s")]
-                "Allowance for process pauses, kill latency and clock drift within one lease duration";
-            OnLostLease ["on-lost-lease" "ACTION" Pod Is("demote")]
-                "Action on the program when leadership is lost: \"demote\" or \"kill\""
-                + "With \"demote\", kubesup renders and applies the follower configuration, and kills the program \
-                 only if that exceeds demotion-timeout."
-                { on_lost_lease: OnLost = one_of(&[("demote", OnLost::Demote), ("kill", OnLost::Kill)]).unwrap_or_default() };
             RoleLabel ["role-label" "BOOL" Pod Is("false")]
                 "Set this Pod's kubesup.dev/role label to \"leader\" or \"follower\""
                 + "A Service can use the label to select the leader. Requires permission to patch Pods (see \
@@ -353,10 +313,8 @@ macro_rules! table {
                 { events: bool = boolean() };
             Debounce ["debounce" "DURATION" Pod Is("50ms")]
                 "Time to wait for further changes before applying a change"
+                + "Continuous changes delay the first change by at most ten times this value."
                 { debounce: Duration = duration_or_zero() };
-            DebounceMax ["debounce-max" "DURATION" Pod Is("500ms")]
-                "Maximum time that debouncing can delay a change"
-                { debounce_max: Duration = duration_or_zero() };
             Rollout ["rollout" "STRATEGY" Pod Is("parallel")]
                 "How the members of a group apply a ConfigMap edit: \"parallel\" (all together) or \"canary\" \
                  (one canary first, with automatic rollback)"

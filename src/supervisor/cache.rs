@@ -253,9 +253,7 @@ mod tests {
         let dir = tempfile::tempdir().expect("a directory");
         let cache = Cache::of(&CacheSettings {
             directory: Some(dir.path().to_owned()),
-            offline_timeout: Duration::ZERO,
             secrets: Secrets::InMemory,
-            max_bytes: 1 << 20,
         });
         (CacheWriter::start(cache, None, None, Metrics::new()), dir)
     }

@@ -53,7 +53,7 @@ pub enum CacheWriteError {
         directory: PathBuf,
     },
     /// The state exceeds the size limit.
-    #[error("the state exceeds {0} bytes; increase cache-max-size")]
+    #[error("the state exceeds {0} bytes; use fewer or smaller ConfigMaps")]
     TooLarge(u64),
     /// An I/O error.
     #[error("{path}: {source}", path = .path.display())]
@@ -65,13 +65,16 @@ pub enum CacheWriteError {
     },
 }
 
+/// The maximum size of the cached state, which can be in memory. At the limit, the state is not cached.
+const MAX_BYTES: u64 = 32 << 20;
+
 impl Cache {
     /// Creates the cache from the settings. Returns `None` if caching is disabled.
     pub fn of(settings: &CacheSettings) -> Option<Cache> {
         Some(Cache {
             directory: settings.directory.clone()?,
             secrets: settings.secrets,
-            max_size: settings.max_bytes,
+            max_size: MAX_BYTES,
         })
     }
 
@@ -232,7 +235,7 @@ fn read(path: &Path, max_size: u64) -> io::Result<Vec<u8>> {
         return Err(io::Error::other("another user can write to the directory"));
     }
     if found.len() > max_size {
-        return Err(io::Error::other("the file is larger than cache-max-size"));
+        return Err(io::Error::other("the file is too large"));
     }
     let mut bytes = Vec::new();
     file.take(max_size).read_to_end(&mut bytes)?;

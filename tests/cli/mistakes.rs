@@ -81,7 +81,7 @@ const CLUSTER: &[Mistake] = &[
     Mistake {
         description: "A duration has no unit.",
         scenario: InPod(Setup {
-            annotations: &[("init-timeout", "30")],
+            annotations: &[("check-timeout", "30")],
             ..Setup::GOOD
         }),
         cause: "is not a valid duration",

@@ -215,14 +215,13 @@ fn unresponsive_api_server_delays_start_by_offline_timeout() {
     let container = Container::with_config();
     let root = container.ran();
     container.proxy.pause();
-    let kubesup = container.kubesup(root).flag("--offline-timeout", "2s");
-    let kubesup = kubesup.start();
+    let kubesup = container.kubesup(root).start();
     kubesup.wait_ready();
     let log = kubesup.log();
     let serves = logged_at(&log, "serving HTTP");
     let waited = logged_at(&log, "starting from state cached at").duration_since(serves);
-    // The default timeout is 10 s.
-    assert!((1..9).contains(&waited.as_secs()), "{log}");
+    // The timeout is 10 s.
+    assert!((9..17).contains(&waited.as_secs()), "{log}");
     container.proxy.unpause();
     kubesup.wait_readyz("[+]watches ok");
 }

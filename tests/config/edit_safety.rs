@@ -484,7 +484,7 @@ fn deleted_secret_is_not_restored_from_cache() {
     let package = greeter();
     let builder = || {
         let builder = with_cache(&namespace, kubesup(&namespace, &package));
-        builder.args(&["--cache-secrets", "true", "--offline-timeout", "3s"])
+        builder.args(&["--cache-secrets", "true"])
     };
     let mut first = start(builder(), "revoked");
     wait_cached(&first);
@@ -494,7 +494,7 @@ fn deleted_secret_is_not_restored_from_cache() {
 
     let mut second = builder().root(first.into_root()).start();
     // Let the offline timeout pass.
-    assert!(!second.exits_within(Duration::from_secs(5)));
+    assert!(!second.exits_within(Duration::from_secs(12)));
     rotate(&namespace, "new");
 
     second.wait_printed("new\n");

@@ -129,7 +129,6 @@ fn rapid_edits_are_debounced_and_last_wins() {
         .kubesup()
         .package(package.path())
         .flag("--debounce", "300ms")
-        .flag("--debounce-max", "3s")
         .start();
     kubesup.wait_ready();
 

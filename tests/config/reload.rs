@@ -224,13 +224,12 @@ fn failing_endpoint_is_reported_and_retried() {
     let dir = demo_package();
     let kubesup = local(&dir)
         .flag("--reconfigure", &format!("http://:{port}/-/reload"))
-        // Otherwise, the second failure would roll the edit back.
-        .flag("--rollback", "false")
         .start();
     kubesup.wait_ready();
     let pid = kubesup.main_pid();
 
-    configure(&dir, "two");
+    // The second failure would roll back an edit to a ConfigMap.
+    dir.write("config/app.conf", "two");
     let unavailable = "503 Service Unavailable";
     let request_line = reply(&listener, unavailable, "line 7: odd\n");
     assert_eq!(request_line, "POST /-/reload HTTP/1.1");

@@ -98,10 +98,7 @@ impl Fixture {
                 };
                 // Use the default timing, because this API server runs at normal priority and all pages run
                 // concurrently.
-                let times = json!({
-                    "kubesup.dev/lease-duration": "15s", "kubesup.dev/renew-deadline": "10s", "kubesup.dev/renew-period": "5s",
-                    "kubesup.dev/retry-period": "2s", "kubesup.dev/demotion-timeout": "3s", "kubesup.dev/lease-safety-margin": "1s",
-                });
+                let times = json!({"kubesup.dev/lease-duration": "15s", "kubesup.dev/demotion-timeout": "3s"});
                 let fixture = Fixture::new(pair_in(namespace, &[], &times));
                 account::make(&fixture.namespace);
                 fixture

@@ -21,7 +21,7 @@ fn census(member: &Member) -> Value {
 }
 
 fn all_agree(count: u8) {
-    // Ten simultaneous starts can prevent the leader from renewing a 3 s Lease.
+    // Ten simultaneous starts can prevent the leader from renewing a short Lease.
     let group = Group::new(Timing::Defaults);
     for number in 0..count {
         group.pod(number);

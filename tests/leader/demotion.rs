@@ -110,7 +110,7 @@ fn resumed_after(pause: Duration) {
 #[test]
 #[ignore = "needs an API server: run make test"]
 fn resume_after_renew_deadline_demotes_program_first() {
-    resumed_after(Duration::from_secs(2));
+    resumed_after(Duration::from_millis(2500));
 }
 
 #[test]
@@ -152,7 +152,7 @@ fn program_without_reconfigure_exits_before_next_leader() {
 /// Starts `worker_count` workers with the `run` hook script in `work`. Asserts that all workers stop before another
 /// member becomes the leader.
 fn assert_killed_before_failover(worker_count: usize, work: &str) {
-    let group = Group::new(Timing::Relaxed);
+    let group = Group::new(Timing::Short);
     group.namespace.role_of(User::Second, super::group::rules());
     group.hook(
         "run",
@@ -193,7 +193,7 @@ fn assert_killed_before_failover(worker_count: usize, work: &str) {
     });
     let took = promotion.at.saturating_sub(at);
     assert!(
-        took < Timing::Relaxed.lease() + Duration::from_secs(2),
+        took < Timing::Short.lease() + Duration::from_secs(2),
         "{took:?}"
     );
     group.wait_any(&first, "is a follower", |entry| {

@@ -26,10 +26,8 @@ pub const STOP: i32 = 19;
 /// A preset for the Lease timing settings.
 #[derive(Debug, Clone, Copy)]
 pub enum Timing {
-    /// A lease duration of 3 s.
+    /// A lease duration of 5 s.
     Short,
-    /// Like `Short`, but with a lease duration of 6 s, because a kill can be late on a loaded machine.
-    Relaxed,
     /// The default settings, with a lease duration of 15 s.
     Defaults,
 }
@@ -37,8 +35,7 @@ pub enum Timing {
 impl Timing {
     pub fn lease(self) -> Duration {
         match self {
-            Timing::Short => Duration::from_secs(3),
-            Timing::Relaxed => Duration::from_secs(6),
+            Timing::Short => Duration::from_secs(5),
             Timing::Defaults => Duration::from_secs(15),
         }
     }
@@ -46,11 +43,6 @@ impl Timing {
     fn annotations(self) -> Value {
         match self {
             Timing::Short => fast_election_annotations(),
-            Timing::Relaxed => {
-                let mut annotations = fast_election_annotations();
-                annotations["kubesup.dev/lease-duration"] = json!("6s");
-                annotations
-            }
             Timing::Defaults => json!({"kubesup.dev/topology": "leader"}),
         }
     }
@@ -73,6 +65,7 @@ pub struct Group {
     pub package: TestDir,
     pub(super) journal: Journal,
     annotations: Value,
+    readiness_probe: Value,
 }
 
 impl Group {
@@ -89,8 +82,10 @@ impl Group {
 
     /// Like `new`, but a restart that waits for the second wave outlasts every wait in the test.
     pub fn with_distant_waves() -> Group {
-        let interval = json!({"kubesup.dev/restart-interval": "10m"});
-        Group::with(Timing::Defaults, &interval)
+        Group {
+            readiness_probe: json!({"tcpSocket": {"port": 80}, "periodSeconds": 200}),
+            ..Group::new(Timing::Defaults)
+        }
     }
 
     /// Like `with`, but uses the given API server.
@@ -109,6 +104,7 @@ impl Group {
             package: TestDir::new(),
             journal: Journal::new(),
             annotations,
+            readiness_probe: Value::Null,
         };
         group.package.write("config/role", ROLE);
         group.hook(
@@ -139,7 +135,8 @@ impl Group {
 
     /// Creates the Pod of a member. Call this method before the member's first start.
     pub fn pod(&self, number: u8) -> Pod {
-        self.namespace.member(number, self.annotations.clone())
+        self.namespace
+            .probed_member(number, self.annotations.clone(), &self.readiness_probe)
     }
 
     /// Starts kubesup in an existing Pod.

@@ -2,12 +2,15 @@
 //!
 //! The group must elect a single leader again, in a higher term.
 
+use std::time::Duration;
+
 use k8s_openapi::api::coordination::v1::Lease;
 use serde_json::{Value, json};
 
 use super::group::{Group, LEASE, Member, Timing};
 use crate::support::namespace::minimal_rules;
-use crate::support::{wait_for, wait_until};
+use crate::support::tcp_proxy::TcpProxy;
+use crate::support::{block_on, wait_for, wait_until};
 
 /// Starts a group whose members also have permission to create the Lease.
 fn start_group() -> (Group, Vec<Member>) {
@@ -163,4 +166,34 @@ fn shell_syntax_in_lease_is_never_rendered() {
             assert!(!log.contains("$(id)") && !log.contains("`id`"), "{log}");
         }
     }
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn long_lease_duration_outlasts_api_server_outage() {
+    let group = Group::with(
+        Timing::Defaults,
+        &json!({"kubesup.dev/lease-duration": "60s"}),
+    );
+    let proxy = TcpProxy::to(group.namespace.server);
+    group.pod(0);
+    let leader = group.start_with(0, group.namespace.kubesup_via(&proxy));
+    group.wait(&leader, "starts leads 1");
+    let _follower = group.more(1..2);
+
+    proxy.close();
+    // The duration of the outage, in which a default Lease would expire.
+    std::thread::sleep(Duration::from_secs(20));
+    let renewed_at = || {
+        block_on(group.namespace.api::<Lease>().get(LEASE))
+            .ok()?
+            .spec?
+            .renew_time
+    };
+    let before = renewed_at();
+    proxy.open();
+
+    wait_until("the Lease is renewed", renewed_at, |at| *at > before);
+    assert_eq!(group.holder().1, 1);
+    assert_eq!(group.entries(&leader).len(), 1, "{:#?}", group.journal());
 }

@@ -18,8 +18,6 @@ fn group(topology: &str, startup: u32) -> Group {
         &json!({
             "kubesup.dev/topology": topology,
             "kubesup.dev/env": "env",
-            // The interval is shorter than a restart, so the members must also wait for each other.
-            "kubesup.dev/restart-interval": "4s",
             "kubesup.dev/drain-delay": "500ms",
             "kubesup.dev/drain-timeout": "10s",
             "kubesup.dev/health-check-interval": "500ms",
@@ -116,7 +114,8 @@ fn restart_of(pod: &str) -> [String; 4] {
 #[test]
 #[ignore = "needs an API server: run make test"]
 fn members_restart_one_at_a_time_without_write_permission() {
-    let group = group("standalone", 8);
+    // The interval between waves is shorter than a restart, so the members must also wait for each other.
+    let group = group("standalone", 18);
     group.namespace.role(minimal_rules(&[read_config_maps()]));
     let members = group.more(0..3);
     assert_eq!(

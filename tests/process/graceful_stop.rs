@@ -358,7 +358,6 @@ fn stop_during_debounce_exits_without_writing() {
     let mut kubesup = Kubesup::builder()
         .manifests(package.path())
         .flag("--debounce", "1h")
-        .flag("--debounce-max", "1h")
         .start();
     kubesup.wait_ready();
     kubesup.wait_printed("up\n");

@@ -40,12 +40,7 @@ fn run(dir: &TestDir, flags: &[&str], command: &[&str]) -> String {
 fn command_inherits_stdin_depending_on_settings() {
     let stdout_with = |flags: &[&str]| run(&TestDir::new(), flags, &["cat"]);
     assert_eq!(stdout_with(&["--once"]), "x\n");
-    assert_eq!(stdout_with(&["--once", "--stdin", "null"]), "");
     assert_eq!(stdout_with(&["--on-exit", "exit"]), "");
-    assert_eq!(
-        stdout_with(&["--on-exit", "exit", "--stdin", "inherit"]),
-        "x\n"
-    );
     assert_eq!(
         stdout_with(&["--on-exit", "exit", "--output", "inherit"]),
         "x\n"
@@ -61,9 +56,10 @@ fn only_run_hook_can_inherit_stdin() {
     dir.write("package/hooks/run", "#!/bin/sh\necho run: $(cat)\n");
     let package = dir.path().join("package").display().to_string();
     let stdout_with = |flags: &[&str]| run(&dir, &[&["--package", &package], flags].concat(), &[]);
-    assert_eq!(
-        stdout_with(&["--once", "--stdin", "inherit"]),
-        "hook[init]: init:\nrun: x\n"
-    );
+    // The program's output bypasses kubesup, so the order of the lines varies.
+    let output = stdout_with(&["--once", "--output", "inherit"]);
+    let mut lines: Vec<_> = output.lines().collect();
+    lines.sort_unstable();
+    assert_eq!(lines, ["hook[init]: init:", "run: x"]);
     assert_eq!(stdout_with(&["--once"]), "hook[init]: init:\nrun:\n");
 }

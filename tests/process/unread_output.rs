@@ -103,7 +103,7 @@ impl BlockedKubesup {
                 "--termination-log",
                 "none",
             ])
-            .args(["--debounce", "0s", "--debounce-max", "0s", "--name", "demo"])
+            .args(["--debounce", "0s", "--name", "demo"])
             .args(flags)
             .arg("--root")
             .arg(&root)

@@ -27,7 +27,7 @@ const INVALID: [(&str, &str); 14] = [
     ("reconfigure", "signal:s3cr3t"),
     ("reconfigure", "reload --password s3cr3t"),
     ("topology", "s3cr3t"),
-    ("init-timeout", "s3cr3t"),
+    ("check-timeout", "s3cr3t"),
     ("stop-signal", "s3cr3t"),
     ("file-modes", "s3cr3t"),
     ("group", "s3cr3t/"),

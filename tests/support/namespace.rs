@@ -136,11 +136,17 @@ impl<'a> Namespace<'a> {
 
     /// Like `pod`, for any member of the Service `demo`. For example, `demo-3` has the IP 10.1.0.4.
     pub fn member(&self, number: u8, annotations: Value) -> Pod {
+        self.probed_member(number, annotations, &Value::Null)
+    }
+
+    /// Like `member`, with this readiness probe.
+    pub fn probed_member(&self, number: u8, annotations: Value, probe: &Value) -> Pod {
         let name = format!("{SERVICE}-{number}");
         self.put::<Pod>(json!({
             "metadata": {"name": name, "labels": {"app.kubernetes.io/name": "demo"}, "annotations": annotations},
             // The API server applies a grace period only to Pods that are assigned to a node.
-            "spec": {"nodeName": "node", "hostname": name, "subdomain": SERVICE, "containers": [{"name": "demo", "image": "demo"}]},
+            "spec": {"nodeName": "node", "hostname": name, "subdomain": SERVICE,
+                "containers": [{"name": "demo", "image": "demo", "readinessProbe": probe}]},
         }));
         self.address(&name, &format!("10.1.0.{}", number + 1))
     }

@@ -1,4 +1,4 @@
-//! A service group of two Pods, `demo-0` and `demo-1`, that elect a leader with a 3 s Lease.
+//! A service group of two Pods, `demo-0` and `demo-1`, that elect a leader with a 5 s Lease.
 
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Pod;
@@ -46,16 +46,12 @@ pub fn released_lease(namespace: &Namespace<'_>) {
     namespace.put::<Lease>(json!({"metadata": {"name": LEASE, "annotations": released}}));
 }
 
-/// Returns the annotations for a leader election with short timings and a 3 s Lease.
+/// Returns the annotations for a leader election with short timings and a 5 s Lease.
 pub fn fast_election_annotations() -> Value {
     json!({
         "kubesup.dev/topology": "leader",
-        "kubesup.dev/lease-duration": "3s",
-        "kubesup.dev/renew-deadline": "1500ms",
-        "kubesup.dev/renew-period": "500ms",
-        "kubesup.dev/retry-period": "300ms",
+        "kubesup.dev/lease-duration": "5s",
         "kubesup.dev/demotion-timeout": "1s",
-        "kubesup.dev/lease-safety-margin": "200ms",
     })
 }
 

@@ -16,6 +16,7 @@ use kubesup_cluster::client::{self, Access, ClientError};
 use kubesup_cluster::freshness::Freshness;
 use kubesup_cluster::prerequisites::{self, Unmet};
 use kubesup_cluster::timeouts::Timeouts;
+use kubesup_settings::cache::OFFLINE_TIMEOUT;
 use kubesup_settings::{Layer, Layers, Rollout, Settings};
 use kubesup_state::{LocalPod, PodIdentity, WatchError, WatchUpdate, pod};
 use kubesup_supervisor::Handle;
@@ -129,7 +130,7 @@ impl Injected {
         tasks.spawn_until("cluster", async move {
             let fallback = CancellationToken::new();
             let reading_volumes = async {
-                let _elapsed = timeout(settings.cache.offline_timeout, fallback.cancelled()).await;
+                let _elapsed = timeout(OFFLINE_TIMEOUT, fallback.cancelled()).await;
                 fallback.cancel();
                 volumes.await;
             };

@@ -74,25 +74,25 @@ pub(super) fn heading(key: Key) -> &'static str {
         Key::Package | Key::ConfigFrom | Key::Root | Key::UserToml | Key::FileModes | Key::Link | Key::LinkReplace | Key::Watch
         | Key::Strict | Key::Config | Key::Secrets | Key::Hooks | Key::Templates | Key::Files | Key::Env
             => "Package and files",
-        Key::Cache | Key::OfflineTimeout | Key::CacheSecrets | Key::CacheMaxSize
+        Key::Cache | Key::CacheSecrets
             => "API server outages",
         Key::ListenHttp | Key::Key | Key::Certs | Key::CaCerts
             => "HTTP API",
         Key::Name | Key::Group | Key::Org | Key::BindingMode | Key::Bind | Key::Service | Key::MinMembers
         | Key::ClusterDomain
             => "Service group",
-        Key::Topology | Key::SuitabilityInterval | Key::SuitabilityTimeout | Key::LeaseDuration | Key::RenewDeadline
-        | Key::RenewPeriod | Key::RetryPeriod | Key::DemotionTimeout | Key::LeaseSafetyMargin | Key::OnLostLease | Key::RoleLabel
+        Key::Topology | Key::SuitabilityInterval | Key::SuitabilityTimeout | Key::LeaseDuration
+        | Key::DemotionTimeout | Key::RoleLabel
             => "Leader election",
-        Key::Check | Key::CheckTimeout | Key::Reconfigure | Key::ReconfigureTimeout | Key::FileUpdatedTimeout | Key::Debounce
-        | Key::DebounceMax | Key::RestartInterval | Key::StabilityWindow | Key::Rollback
+        Key::Check | Key::CheckTimeout | Key::Reconfigure | Key::ReconfigureTimeout | Key::Debounce
+        | Key::StabilityWindow
         | Key::Rollout | Key::RolloutMaxUnavailable | Key::RolloutTimeout
         | Key::ReconfigureConfirm | Key::ReconfigureCredentials
             => "Configuration changes",
         Key::HealthCheck | Key::HealthCheckInterval | Key::HealthCheckTimeout | Key::HealthCheckThreshold
         | Key::HealthCheckStartDelay | Key::OnHealthFailure
             => "Health checks",
-        Key::Once | Key::Tty | Key::Stdin | Key::User | Key::InitTimeout | Key::PostRunTimeout | Key::OnExit
+        Key::Once | Key::Tty | Key::User | Key::OnExit
         | Key::ServiceMinBackoffPeriod | Key::ServiceMaxBackoffPeriod | Key::ServiceRestartCooldownPeriod
         | Key::RestartBudget | Key::StartTimeout
             => "Startup and restarts",

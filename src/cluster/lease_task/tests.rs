@@ -5,7 +5,7 @@ use kubesup_election::{
     self as election, Candidate, Directive, Input, LeaderElector, Moment, Output,
 };
 use kubesup_os::clock;
-use kubesup_settings::{LeaseTimes, OnLost};
+use kubesup_settings::LeaseTimes;
 use serde_json::{Value, json};
 
 use super::*;
@@ -31,9 +31,7 @@ fn election_config() -> ElectionConfig {
             renew_period: 5 * second,
             retry_period: 2 * second,
             demotion_timeout: 3 * second,
-            safety_margin: second,
         },
-        on_lost: OnLost::Demote,
         manages_role_label: true,
     }
 }
@@ -62,11 +60,7 @@ async fn elect(
     directives: watch::Sender<Directive>,
 ) {
     let election_config = election_config();
-    let mut election = LeaderElector::new(
-        election_config.me.clone(),
-        election_config.times,
-        election_config.on_lost,
-    );
+    let mut election = LeaderElector::new(election_config.me.clone(), election_config.times);
     requests
         .send(LeaseRequest::Watch(election_config))
         .await

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::write_tracker::version_of;
 use super::{LeaderElector, State};
 use crate::leadership::HeldLease;
-use crate::{LeadershipEndReason, Lease, Leaving, Moment, Notice, OnLost, Output, Purpose};
+use crate::{LeadershipEndReason, Lease, Leaving, Moment, Notice, Output, Purpose};
 
 /// How the observed Lease relates to this member's leadership.
 enum Relation {
@@ -150,11 +150,6 @@ impl LeaderElector {
             outputs.push(Output::Notify(Notice::Demoting { term, reason }));
         }
         held.lose(reason, now.boot, &self.times);
-        if self.on_lost == OnLost::Kill
-            && let Some(demotion) = &mut held.demotion
-        {
-            demotion.kill_at = Some(now.boot);
-        }
     }
 
     /// Completes a confirmed demotion, or kills the program if the demotion has timed out.

@@ -23,7 +23,7 @@ fn play(forged: &Record, events: &[u8]) {
     };
     let mut cluster = SimCluster::new(Bounds {
         candidates: 3,
-        times: times(12, 6, 2, 2, 2, 3),
+        times: times(12, 6, 2, 2, 2),
         delay: 2,
         hooks: false,
         faults: Faults {

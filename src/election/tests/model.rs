@@ -56,7 +56,7 @@ impl Model for ElectionModel {
 fn bounds(faults: Faults) -> Bounds {
     Bounds {
         candidates: 2,
-        times: times(6, 3, 1, 2, 1, 1),
+        times: times(6, 3, 1, 2, 1),
         delay: 1,
         hooks: false,
         faults,
@@ -67,7 +67,7 @@ fn bounds(faults: Faults) -> Bounds {
 /// Returns the tightest safe timing. With a shorter lease or a later deadline, a pause of one tick breaks safety.
 fn tight(faults: Faults) -> Bounds {
     Bounds {
-        times: times(5, 3, 1, 2, 1, 0),
+        times: times(5, 3, 1, 2, 1),
         ..bounds(faults)
     }
 }
@@ -346,7 +346,7 @@ fn pause_without_margin_causes_two_leaders() {
     assert_caught(
         "one leader",
         Bounds {
-            times: times(4, 3, 1, 2, 1, 0),
+            times: times(4, 3, 1, 2, 1),
             ..bounds(LOSS_AND_PAUSE)
         },
     );
@@ -358,7 +358,7 @@ fn demotion_without_kill_causes_two_leaders() {
     assert_caught(
         "one leader",
         Bounds {
-            times: times(6, 3, 1, 2, 100, 1),
+            times: times(6, 3, 1, 2, 100),
             ..bounds(Faults { losses: 1, ..NONE })
         },
     );

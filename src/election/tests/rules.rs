@@ -11,8 +11,7 @@ use std::time::Duration;
 use crate::LeaseTimes;
 use crate::{
     Candidate, Directive, HolderIdentity, Input, LeaderElector, Lease, Leaving, Moment, Notice,
-    ObservedBy, OnLost, Output, Progress, Purpose, Record, Suitability, Transfer, Write,
-    WriteOutcome,
+    ObservedBy, Output, Progress, Purpose, Record, Suitability, Transfer, Write, WriteOutcome,
 };
 
 const S: Duration = Duration::from_secs(1);
@@ -36,22 +35,21 @@ struct Test {
 
 impl Test {
     /// Creates an elector without a rank delay.
-    fn new(on_lost: OnLost) -> Test {
-        Test::with_step(on_lost, Duration::ZERO)
+    fn new() -> Test {
+        Test::with_step(Duration::ZERO)
     }
 
-    fn with_step(on_lost: OnLost, step: Duration) -> Test {
+    fn with_step(step: Duration) -> Test {
         let times = LeaseTimes {
             lease_duration: 15 * S,
             renew_deadline: 10 * S,
             renew_period: 5 * S,
             retry_period: 2 * S,
             demotion_timeout: 3 * S,
-            safety_margin: S,
         };
         let me = HolderIdentity::parse(ME).expect("an identity");
         let mut test = Test {
-            election: LeaderElector::new(me, times, on_lost).with_step(step),
+            election: LeaderElector::new(me, times).with_step(step),
             now: 1000 * S,
             candidate: Candidate::default(),
             writes: Vec::new(),
@@ -65,11 +63,7 @@ impl Test {
 
     /// Creates an elector that became the leader in term 4 at 1,000 s.
     fn leading() -> Test {
-        Test::leading_with(OnLost::Demote)
-    }
-
-    fn leading_with(on_lost: OnLost) -> Test {
-        let mut test = Test::new(on_lost);
+        let mut test = Test::new();
         test.listed(released(3));
         let write = test.take_write();
         assert_eq!((write.purpose, write.record.term), (Purpose::Acquire, 4));

@@ -58,7 +58,7 @@ proptest! {
         let mut cluster = SimCluster::new(Bounds {
             candidates,
             // The deadline, demotion timeout and margin add up to 11 of the lease's 12 ticks.
-            times: times(12, 6, 2, 2, 2, 3),
+            times: times(12, 6, 2, 2, 2),
             delay,
             hooks,
             faults: Faults {

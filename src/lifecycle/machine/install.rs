@@ -26,7 +26,7 @@ impl Lifecycle {
         self.decide_start(commands);
         if self.has_hook(Hook::Install) && !is_installed {
             commands.push(Command::Restore);
-            self.begin(Hook::Install, self.init_deadline(now), now, commands);
+            self.begin(Hook::Install, None, now, commands);
         } else {
             self.start(now, commands);
         }

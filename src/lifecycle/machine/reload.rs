@@ -71,10 +71,7 @@ impl Lifecycle {
             step: ReloadStep::Notifying,
         });
         self.hook_begins();
-        let timeout = match hook {
-            Hook::FileUpdated => self.policy.settings.file_updated_timeout,
-            _ => self.policy.settings.reconfigure_timeout,
-        };
+        let timeout = self.policy.settings.reconfigure_timeout;
         self.begin(hook, Some(now.mono + timeout), now, commands);
     }
 

@@ -108,9 +108,7 @@ impl Lifecycle {
         if let Some(process) = &mut self.process {
             process.post_run_at = None;
         }
-        let timeout = self.policy.settings.post_run_timeout;
-        let kill_at = timeout.map(|time| now.mono + time);
-        self.begin(Hook::PostRun, kill_at, now, commands);
+        self.begin(Hook::PostRun, None, now, commands);
     }
 
     /// Handles a `health-check` hook that was added or removed while the program is running.

@@ -178,9 +178,9 @@ impl Intake {
     /// Returns when the debounce period ends. The first render is not debounced.
     pub(super) fn deadline(&self, gate: StartGate, settings: &Settings) -> Option<Duration> {
         if gate.is_first() {
-            self.debouncer.due(Duration::ZERO, Duration::ZERO)
+            self.debouncer.due(Duration::ZERO)
         } else {
-            self.debouncer.due(settings.debounce, settings.debounce_max)
+            self.debouncer.due(settings.debounce)
         }
     }
 

@@ -54,7 +54,7 @@ pub(super) struct Elector {
 impl Elector {
     pub(super) fn new(config: ElectionConfig, namespace: String) -> Elector {
         Elector {
-            election: LeaderElector::new(config.me.clone(), config.times, config.on_lost),
+            election: LeaderElector::new(config.me.clone(), config.times),
             config,
             namespace,
             reported: Candidate::default(),

@@ -11,7 +11,7 @@ use kubesup_settings::Hook;
 
 use crate::{Input, LeaseEvent, LeaseRequest, Output};
 
-/// The sum of the default `renew-deadline` and `demotion-timeout`.
+/// The sum of the default renew deadline and `demotion-timeout`.
 const GRANTED: Duration = Duration::from_secs(13);
 
 /// How a program learns whether it is the leader.

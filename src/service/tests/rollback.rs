@@ -308,14 +308,6 @@ fn unverified_failures_do_not_use_restart_budget() {
 }
 
 #[test]
-fn rollback_false_keeps_failing_revision() {
-    let mut pod = Pod::verified(true, &[(Key::Rollback, "false")]);
-    pod.edit(Edit::Unhealthy);
-    pod.run(60);
-    assert_eq!(pod.running(), "Unhealthy-1");
-}
-
-#[test]
 fn restart_request_retries_with_single_restart() {
     let mut pod = Pod::verified(false, &[]);
     pod.edit(Edit::Good);

@@ -40,14 +40,15 @@ impl Reader<'_> {
     }
 
     pub(super) fn lease(&mut self, key: Key) -> LeaseTimes {
-        LeaseTimes {
-            lease_duration: self.positive(key),
-            renew_deadline: self.positive(Key::RenewDeadline),
-            renew_period: self.positive(Key::RenewPeriod),
-            retry_period: self.positive(Key::RetryPeriod),
-            demotion_timeout: self.positive(Key::DemotionTimeout),
-            safety_margin: self.positive(Key::LeaseSafetyMargin),
-        }
+        let (duration, demotion_timeout) =
+            (self.positive(key), self.positive(Key::DemotionTimeout));
+        LeaseTimes::new(duration, demotion_timeout).unwrap_or_else(|error| {
+            // `positive` has already reported a value that it returns as zero.
+            if !duration.is_zero() {
+                self.problem(key, error.to_string());
+            }
+            LeaseTimes::default()
+        })
     }
 }
 

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use super::reader::Reader;
-use crate::cache::{self, CacheSettings, Secrets};
+use crate::cache::{CacheSettings, Secrets};
 use crate::{Key, Listen, TlsFiles};
 
 impl Reader<'_> {
@@ -48,14 +48,7 @@ impl Reader<'_> {
         } else {
             Secrets::InMemory
         };
-        CacheSettings {
-            directory,
-            offline_timeout: self.duration_or_zero(Key::OfflineTimeout),
-            secrets,
-            max_bytes: self
-                .parsed(Key::CacheMaxSize, cache::size)
-                .unwrap_or_default(),
-        }
+        CacheSettings { directory, secrets }
     }
 
     pub(super) fn tls(&mut self, private: Key) -> Option<TlsFiles> {

@@ -176,14 +176,14 @@ fn configured_command(job: Hook, settings: &Settings) -> Option<&[String]> {
     }
 }
 
-/// Selects the stdin of a job. If kubesup acts as a transparent wrapper, the program inherits stdin by default.
+/// Selects the stdin of a job. If kubesup acts as a transparent wrapper, the program inherits stdin.
 fn stdin(job: Hook, run: Run<'_>, settings: &Settings) -> Stdin {
     let is_wrapper =
         settings.output == Output::Inherit || settings.once && matches!(run, Run::Command(_));
-    match (job, settings.stdin) {
-        (Hook::Run, Some(settings::Stdin::Inherit)) => Stdin::Inherit,
-        (Hook::Run, None) if is_wrapper => Stdin::Inherit,
-        _ => Stdin::Null,
+    if job == Hook::Run && is_wrapper {
+        Stdin::Inherit
+    } else {
+        Stdin::Null
     }
 }
 

@@ -144,12 +144,8 @@ impl Group {
         let mut metadata = template["metadata"].clone();
         metadata["name"] = json!(name(number));
         for (setting, time) in [
-            ("lease-duration", "5s"),
-            ("renew-deadline", "1500ms"),
-            ("renew-period", "500ms"),
-            ("retry-period", "300ms"),
+            ("lease-duration", "7s"),
             ("demotion-timeout", "3s"),
-            ("lease-safety-margin", "200ms"),
             ("health-check-interval", "2s"),
         ] {
             metadata["annotations"][format!("kubesup.dev/{setting}")] = json!(time);

@@ -94,7 +94,6 @@ pub(in super::super) fn times(
     renew: u32,
     retry: u32,
     demotion: u32,
-    safety_margin: u32,
 ) -> LeaseTimes {
     LeaseTimes {
         lease_duration: TICK * lease,
@@ -102,6 +101,5 @@ pub(in super::super) fn times(
         renew_period: TICK * renew,
         retry_period: TICK * retry,
         demotion_timeout: TICK * demotion,
-        safety_margin: TICK * safety_margin,
     }
 }

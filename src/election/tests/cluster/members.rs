@@ -7,8 +7,8 @@ use super::bounds::{Bounds, STUCK, TICK};
 use super::{Reply, Request, RequestBody, ResponseBody, SimCluster};
 use crate::tests::Flaw;
 use crate::{
-    Candidate, Directive, HolderIdentity, Input, LeaderElector, Lease, Moment, ObservedBy, OnLost,
-    Output, ProgramHealth, Suitability, WriteOutcome,
+    Candidate, Directive, HolderIdentity, Input, LeaderElector, Lease, Moment, ObservedBy, Output,
+    ProgramHealth, Suitability, WriteOutcome,
 };
 
 /// One Pod: a candidate and its program.
@@ -276,7 +276,7 @@ pub(super) fn election(index: usize, run: u32, bounds: &Bounds) -> LeaderElector
     };
     // With bids, the rank delay covers one message. Without bids, all candidates write simultaneously.
     let step = if bounds.hooks { TICK } else { Duration::ZERO };
-    let election = LeaderElector::new(me, bounds.times, OnLost::Demote);
+    let election = LeaderElector::new(me, bounds.times);
     let mut election = election.with_step(step).stuck_for(TICK * STUCK);
     election.flaw = bounds.flaw;
     election

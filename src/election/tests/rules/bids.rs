@@ -4,7 +4,7 @@ use super::*;
 
 #[test]
 fn bid_rank_determines_acquisition_time() {
-    let mut test = Test::with_step(OnLost::Demote, ms(150));
+    let mut test = Test::with_step(ms(150));
     test.candidate(|candidate| candidate.suitability = Suitability::Value(7));
     test.listed(released(3));
     let bid = test.take_write();
@@ -34,7 +34,7 @@ fn bid_rank_determines_acquisition_time() {
 
 #[test]
 fn candidate_does_not_write_equal_bid() {
-    let mut test = Test::with_step(OnLost::Demote, ms(150));
+    let mut test = Test::with_step(ms(150));
     test.candidate(|candidate| candidate.suitability = Suitability::Value(7));
     test.listed(Record {
         bids: "4 7@db-1/db/u-1/x".parse().expect("infallible"),

@@ -4,7 +4,7 @@ use super::*;
 
 #[test]
 fn acquires_released_lease_within_rank_delay() {
-    let mut test = Test::with_step(OnLost::Demote, ms(150));
+    let mut test = Test::with_step(ms(150));
     test.listed(released(3));
     test.advance_to(test.now + ms(150));
     let write = test.take_write();
@@ -37,7 +37,7 @@ fn acquires_released_lease_within_rank_delay() {
 
 #[test]
 fn follower_does_not_write_while_holder_renews() {
-    let mut test = Test::new(OnLost::Demote);
+    let mut test = Test::new();
     test.listed(held("a", 3, "10"));
     for renewal in 1..100 {
         test.advance_to(test.now + 5 * S);
@@ -53,7 +53,7 @@ fn follower_does_not_write_while_holder_renews() {
 
 #[test]
 fn acquires_after_lease_expires() {
-    let mut test = Test::new(OnLost::Demote);
+    let mut test = Test::new();
     test.listed(held("a", 3, "10"));
     test.advance_to_just_before(test.now + 15 * S);
     assert_eq!(test.writes, []);
@@ -71,7 +71,7 @@ fn acquires_after_lease_expires() {
 
 #[test]
 fn cleared_or_missing_lease_must_expire() {
-    let mut test = Test::new(OnLost::Demote);
+    let mut test = Test::new();
     test.listed(Record {
         version: "5".into(),
         ..Record::default()
@@ -94,7 +94,7 @@ fn ineligible_candidate_does_not_acquire() {
         |candidate| candidate.leaving = Some(Leaving::Stopping),
     ];
     for change in ineligible {
-        let mut test = Test::new(OnLost::Demote);
+        let mut test = Test::new();
         test.candidate(change);
         test.listed(released(3));
         test.advance_to(test.now + 60 * S);
@@ -104,7 +104,7 @@ fn ineligible_candidate_does_not_acquire() {
 
 #[test]
 fn unhealthy_member_without_data_waits_one_lease_duration() {
-    let mut test = Test::new(OnLost::Demote);
+    let mut test = Test::new();
     test.candidate(|candidate| candidate.health = crate::tests::UNHEALTHY);
     test.listed(released(3));
     test.advance_to(test.now + 14 * S);
@@ -115,7 +115,7 @@ fn unhealthy_member_without_data_waits_one_lease_duration() {
 
 #[test]
 fn restart_releases_previous_lease_then_acquires() {
-    let mut test = Test::new(OnLost::Demote);
+    let mut test = Test::new();
     test.listed(held("db-0/db/u-0/before", 3, "10"));
     let write = test.take_write();
     assert_eq!(write.purpose, Purpose::Release);
@@ -131,7 +131,7 @@ fn restart_releases_previous_lease_then_acquires() {
 
 #[test]
 fn late_acquisition_does_not_start_leadership() {
-    let mut test = Test::new(OnLost::Demote);
+    let mut test = Test::new();
     test.listed(released(3));
     let write = test.take_write();
     test.feed(Input::Written(write.id, WriteOutcome::Unknown));
@@ -146,7 +146,7 @@ fn late_acquisition_does_not_start_leadership() {
 
 #[test]
 fn expired_deadline_fires_immediately_and_once() {
-    let mut test = Test::with_step(OnLost::Demote, ms(150));
+    let mut test = Test::with_step(ms(150));
     test.listed(released(3));
     assert_eq!(test.writes, [], "the candidate waits for its delay");
     // The deadline expires before the caller starts to sleep.

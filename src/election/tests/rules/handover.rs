@@ -142,10 +142,10 @@ fn transfer_target_acquires_first() {
         }),
         ..released(3)
     };
-    let mut test = Test::new(OnLost::Demote);
+    let mut test = Test::new();
     test.listed(requested("db-0"));
     assert_eq!(test.take_write().purpose, Purpose::Acquire);
-    let mut test = Test::new(OnLost::Demote);
+    let mut test = Test::new();
     test.listed(requested("db-1"));
     test.advance_to_just_before(test.now + 2 * S);
     assert_eq!(test.writes, []);
@@ -161,7 +161,7 @@ fn second_transfer_waits_one_lease_duration() {
             to: "db-2".into(),
         })
     };
-    let mut test = Test::new(OnLost::Demote);
+    let mut test = Test::new();
     test.listed(Record {
         transfer: Some(Transfer {
             term: 3,

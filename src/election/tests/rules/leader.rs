@@ -69,13 +69,6 @@ fn paused_leader_demotes_without_extra_time() {
 }
 
 #[test]
-fn on_lost_lease_kill_does_not_wait() {
-    let mut test = Test::leading_with(OnLost::Kill);
-    test.advance_to(1010 * S);
-    assert_eq!(test.election.directive(), Directive::Kill { term: 4 });
-}
-
-#[test]
 fn new_holder_ends_leadership_immediately() {
     let mut test = Test::leading();
     test.changed(held("db-1/db/u-1/x", 5, "12"));
@@ -135,7 +128,7 @@ fn ignores_watch_events_older_than_own_write() {
 
 #[test]
 fn conflict_waits_for_watch_event() {
-    let mut test = Test::new(OnLost::Demote);
+    let mut test = Test::new();
     test.listed(released(3));
     let write = test.take_write();
     test.feed(Input::Written(write.id, WriteOutcome::Conflict));
@@ -191,7 +184,7 @@ fn lagging_watch_after_read_keeps_leadership() {
 
 #[test]
 fn watch_event_supersedes_read_in_flight() {
-    let mut test = Test::new(OnLost::Demote);
+    let mut test = Test::new();
     test.listed(released(3));
     let write = test.take_write();
     test.feed(Input::Written(write.id, WriteOutcome::Conflict));
@@ -205,7 +198,7 @@ fn watch_event_supersedes_read_in_flight() {
 
 #[test]
 fn create_conflict_triggers_read() {
-    let mut test = Test::new(OnLost::Demote);
+    let mut test = Test::new();
     test.feed(Input::Observed(Lease::Absent, ObservedBy::Listed));
     test.advance_to(test.now + 15 * S);
     let write = test.take_write();
@@ -217,7 +210,7 @@ fn create_conflict_triggers_read() {
 
 /// Returns a new leader whose watch has not delivered the acquiring write yet.
 fn just_acquired() -> (Test, Record) {
-    let mut test = Test::new(OnLost::Demote);
+    let mut test = Test::new();
     test.listed(released(3));
     let write = test.take_write();
     test.ok(&write, "11");
@@ -312,7 +305,7 @@ fn releases_renewal_confirmed_after_outage() {
 
 #[test]
 fn recognizes_acquisition_delivered_twice() {
-    let mut test = Test::new(OnLost::Demote);
+    let mut test = Test::new();
     test.listed(released(3));
     let write = test.take_write();
     test.feed(Input::Written(write.id, WriteOutcome::Conflict));

@@ -7,11 +7,11 @@ const LAST: u64 = 2_147_483_647;
 
 #[test]
 fn does_not_acquire_after_maximum_term() {
-    let mut test = Test::new(OnLost::Demote);
+    let mut test = Test::new();
     test.listed(released(LAST));
     test.advance_to(test.now + 60 * S);
     assert_eq!(test.writes, []);
-    let mut test = Test::new(OnLost::Demote);
+    let mut test = Test::new();
     test.listed(released(LAST - 1));
     assert_eq!(
         test.take_write().record.term,
@@ -23,7 +23,7 @@ fn does_not_acquire_after_maximum_term() {
 #[test]
 fn does_not_release_forged_own_identity() {
     for name in [ME, "db-0/db/u-0/before"] {
-        let mut test = Test::new(OnLost::Demote);
+        let mut test = Test::new();
         test.listed(held("db-1/db/u-1/x", 4, "11"));
         test.changed(held(name, 5, "12"));
         test.advance_to_just_before(1015 * S);
@@ -40,7 +40,7 @@ fn does_not_release_forged_own_identity() {
 
 #[test]
 fn relist_with_new_version_restarts_expiry() {
-    let mut test = Test::new(OnLost::Demote);
+    let mut test = Test::new();
     test.listed(held("", 4, "11"));
     test.advance_to(1014 * S);
     test.listed(held("", 4, "19"));
@@ -89,7 +89,7 @@ fn recreating_lease_resets_exhausted_terms() {
         uid: uid.into(),
         ..record
     };
-    let mut test = Test::new(OnLost::Demote);
+    let mut test = Test::new();
     test.listed(of("l", released(LAST - 1)));
     let write = test.take_write();
     test.ok(&write, "11");

@@ -66,13 +66,3 @@ fn failed_install_is_not_retried_after_deletion() {
     assert_eq!(life.after(60 * S), [""; 0]);
     assert_eq!(life.stop(), ["finish 0"]);
 }
-
-#[test]
-fn install_timeout_kills_and_retries() {
-    let mut life = Harness::new(policy().with(|settings| settings.init_timeout = Some(5 * S)));
-    assert_eq!(life.rendered(&[RUN, INSTALL]), ["start install"]);
-    assert_eq!(life.next(), ["kill install"]);
-    assert_eq!(life.now, 5 * S);
-    assert_eq!(life.ended(Hook::Install, 137), [""; 0]);
-    assert_eq!(life.next(), ["start install"]);
-}

@@ -112,16 +112,6 @@ fn failure_within_one_second_is_startup_failure() {
 }
 
 #[test]
-fn init_timeout_kills_and_counts_as_failure() {
-    let mut life = Harness::new(policy().with(|settings| settings.init_timeout = Some(5 * S)));
-    life.rendered(&[RUN, ("hooks/init", "")]);
-    assert_eq!(life.next(), ["kill init"]);
-    assert_eq!(life.now, 5 * S);
-    assert_eq!(life.ended(Hook::Init, 137), [""; 0]);
-    assert_eq!(life.machine.status().phase, Phase::BackingOff);
-}
-
-#[test]
 fn post_run_is_retried_with_backoff() {
     let mut life = Harness::new(policy());
     assert_eq!(
@@ -138,16 +128,6 @@ fn post_run_is_retried_with_backoff() {
     assert!(delays[0] <= S && delays[7] >= 30 * S, "{delays:?}");
     assert_eq!(life.ended(Hook::PostRun, 0), [""; 0]);
     assert_eq!(life.machine.next_deadline(), None);
-}
-
-#[test]
-fn post_run_timeout_kills_and_retries() {
-    let mut life = Harness::new(policy().with(|settings| settings.post_run_timeout = Some(5 * S)));
-    life.rendered(&[RUN, ("hooks/post-run", "")]);
-    assert_eq!(life.next(), ["kill post-run"]);
-    assert_eq!(life.now, 5 * S);
-    assert_eq!(life.ended(Hook::PostRun, 137), [""; 0]);
-    assert_eq!(life.next(), ["start post-run"]);
 }
 
 #[test]
