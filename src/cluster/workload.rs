@@ -125,7 +125,7 @@ impl Workloads {
             while let Some(update) = receiver.recv().await {
                 let owner = match update {
                     WatchUpdate::Changed { change, .. } => {
-                        Some(self.owner(reference, change).await)
+                        Some(self.owner(reference, change, reported.as_ref()).await)
                     }
                     WatchUpdate::Error {
                         error: Some(error), ..
@@ -147,7 +147,12 @@ impl Workloads {
         futures::future::join(watching, reporting).await;
     }
 
-    async fn owner(&self, reference: &WorkloadRef, change: Change) -> Owner {
+    async fn owner(
+        &self,
+        reference: &WorkloadRef,
+        change: Change,
+        previous: Option<&Owner>,
+    ) -> Owner {
         let object = match change {
             Change::Deployments(delta) => current(delta),
             Change::StatefulSets(delta) => current(delta),
@@ -155,7 +160,7 @@ impl Workloads {
             _ => None,
         };
         match object {
-            Some(object) => Owner::Known(self.confirm_update(object).await.workload),
+            Some(object) => Owner::Known(self.confirm_update(object).await.after(previous)),
             None => Owner::Unreadable(self.missing(reference)),
         }
     }

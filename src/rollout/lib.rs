@@ -27,8 +27,9 @@
 //!    before it was ever healthy, it next starts with the other revision, which proves nothing for the group. A Pod of
 //!    a new template uses the stable revision only in place of a failed revision.
 //! 3. **Kubernetes rolls out a release that changes the Pod template.** During the workload's update, only a failing
-//!    member of the new template applies an edit. If that template is undone, the running members never apply the edit.
-//!    Each edit waits five seconds for an update to begin. A return to the own copy does not wait.
+//!    member of the new template applies an edit. If that template is undone, the edit is [held](Event::Held) until
+//!    [`State::retry`] or the next edit. Each edit waits five seconds for an update to begin. A return to the own copy
+//!    does not wait.
 //! 4. **One canary goes first,** and also tries each edit that arrives before it has finished. Members delay their
 //!    writes, so that it is an available follower if possible. An available member can replace a canary that was down.
 //!    If the edit repairs such a canary, the other members that are down follow immediately.
@@ -50,6 +51,7 @@
 //!    arrives in that window. A revision that is the own copy of all members also becomes stable. In each case, a
 //!    program must have [confirmed](Outcome::Confirmed) the revision. Until then, the target is only
 //!    [delivered](Stage::Delivered): running programs return to it from a later edit, but new programs do not.
+//!    With [`Control::Files`], the window is sufficient. It does not run during a rolling update or after an undo.
 //! 9. **A Secret or a watched file takes a slot too,** unless the member is down. If fewer Pods work afterward, no
 //!    working member loads a Secret or an edit until the group has recovered. A working Pod that a rolling update is
 //!    about to replace loads no Secret.
@@ -95,7 +97,8 @@
 //! # Commands
 //!
 //! - `kubesup rollout status` prints a [`Summary`]. With `--wait`, it builds a [`ConfigMapSnapshot`] of
-//!   [`Group::config_maps`], and waits while [`Summary::phase_of`] its revision is `Progressing`.
+//!   [`Group::config_maps`], and waits while [`Summary::phase_of`] its revision is `Progressing`. It fails if that
+//!   revision [is held](Summary::is_held).
 //! - `kubesup rollout retry` and `promote` call [`State::retry`] or [`State::promote`], and send [`Patch::new`]. After
 //!   a conflict, they read the state and start again.
 

@@ -141,7 +141,11 @@ impl Member {
 
     /// Processes an input at the time `now` on a monotonic clock.
     pub fn step(&mut self, input: Input, now: Duration) -> Vec<Output> {
+        let was_held = self.held_target().is_some();
         let mut events = self.record(input, now);
+        if !was_held && !self.local.terminating {
+            events.extend(self.held_target().map(Event::Held));
+        }
         self.track_conditions(now);
         if !self.local.terminating {
             self.track_copies(now);
@@ -495,11 +499,22 @@ impl Member {
         }
     }
 
+    /// Returns the target if it waits for the user, because its release was undone.
+    fn held_target(&self) -> Option<SnapshotId> {
+        let group = self.group()?;
+        let is_waiting = group.phase() == Phase::Progressing && !self.is_workload_updating();
+        (is_waiting && self.is_undone()).then_some(group.target)
+    }
+
     /// Returns the target if it only has to pass the last stability window.
     fn spread_target(&self) -> Option<SnapshotId> {
         let group = self.group()?;
+        let is_edit =
+            group.target != group.stable && !self.is_workload_updating() && !self.is_undone();
         let is_open = match group.stage {
-            Stage::Proven => group.target != group.stable && !self.is_workload_updating(),
+            // Files wait for no canary, so their first window is also the last.
+            Stage::Canary => is_edit && self.config.control == Control::Files,
+            Stage::Proven => is_edit,
             Stage::Promoted => true,
             _ => false,
         };

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     ConfigMapSnapshot, Failure, Owner, Patch, Peer, PodId, RolloutError, Settings, SnapshotError,
-    SnapshotId, State, StateError, TemplateHash,
+    SnapshotId, State, StateError, TemplateHash, Wait,
 };
 
 /// The fixed properties of a member. If one changes, create a new member.
@@ -325,6 +325,8 @@ pub enum Event {
     Complete(SnapshotId),
     /// This target has reached all members, but no program has confirmed it.
     Delivered(SnapshotId),
+    /// This member holds this target back, because the rolling update with which it arrived was undone.
+    Held(SnapshotId),
     /// A planned restart or a Secret proceeds, because it has waited too long for a slot.
     SlotTimeout,
     /// This member loads the stored copy of this stable revision.
@@ -339,6 +341,7 @@ impl Event {
             Event::Failed(..) => "RolloutFailed",
             Event::Complete(_) => "RolloutComplete",
             Event::Delivered(_) => "RolloutUnconfirmed",
+            Event::Held(_) => "RolloutHeld",
             Event::SlotTimeout => "RolloutSlotTimeout",
             Event::StoredCopy(_) => "RolloutStoredCopy",
         }
@@ -346,7 +349,10 @@ impl Event {
 
     /// Returns whether the event is a warning.
     pub fn is_warning(&self) -> bool {
-        matches!(self, Event::Failed(..) | Event::SlotTimeout)
+        matches!(
+            self,
+            Event::Failed(..) | Event::Held(_) | Event::SlotTimeout
+        )
     }
 }
 
@@ -362,6 +368,7 @@ impl fmt::Display for Event {
                 f,
                 "revision {revision} is delivered, but becomes stable only after a container has started with it"
             ),
+            Event::Held(revision) => write!(f, "revision {revision} is {}", Wait::Undone),
             Event::SlotTimeout => {
                 f.write_str("proceeding without a slot, because rollout-timeout has expired")
             }

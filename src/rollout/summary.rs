@@ -128,8 +128,8 @@ impl fmt::Display for Wait {
                  the edit to the old Pods"
             ),
             Wait::Undone => f.write_str(
-                "a revert of the ConfigMap, because the Pod template that the edit arrived with was undone; to apply \
-                 the edit anyway, run kubesup rollout retry",
+                "a decision, because the edit arrived during a rolling update that was undone; run kubesup rollout \
+                 retry to apply the edit, or revert the ConfigMap",
             ),
             Wait::Newcomers(pods) => write!(f, "{} to become healthy and join", Names(pods)),
             Wait::Slots(pods) => write!(f, "{} to finish updating or restarting", Names(pods)),
@@ -230,6 +230,12 @@ impl Summary {
             waiting,
             problems: problems(group, peers.len()),
         }
+    }
+
+    /// Returns whether the revision of the live ConfigMaps waits for the user, because its release was undone.
+    pub fn is_held(&self, live: SnapshotId) -> bool {
+        self.waiting == Some(Wait::Undone)
+            && self.group.as_ref().is_some_and(|it| it.target == live)
     }
 
     /// Returns the outcome for the revision of the live ConfigMaps. It is `Complete` only if that revision is stable,

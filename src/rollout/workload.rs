@@ -29,7 +29,7 @@ pub struct Workload {
     pub replicas: usize,
     /// `spec.minReadySeconds`.
     pub min_ready: Duration,
-    /// `Some` while the status is outdated, or counts Pods of another template.
+    /// `Some` while the status may be older than the template, or counts Pods of another template.
     pub update: Option<Update>,
 }
 

@@ -110,7 +110,7 @@ fn files_arrive_unchanged_with_items_and_modes() {
 }
 
 #[test]
-fn rejected_edit_never_reaches_program() {
+fn rejected_edit_never_reaches_running_program() {
     let (mut pod, mut secret) = (checked_pod("first"), Volume::new(&[("tls", b"old")]));
     pod.container["watch"] = json!([secret.path()]);
     let kubesup = start(&pod);
@@ -119,12 +119,17 @@ fn rejected_edit_never_reaches_program() {
     // The renewal causes a reload, and another check of the edit.
     secret.update(&[("tls", b"new")]);
     kubesup.wait_printed("first\nfirst\n");
-
-    let kubesup = run(&pod, next_container(&pod, kubesup), PROGRAM);
-    kubesup.wait_printed("first\n");
-    kubesup.wait_readyz("the check command");
     pod.source.update(&[("app", b"fixed")]);
-    kubesup.wait_printed("first\nfixed\n");
+    kubesup.wait_printed("first\nfirst\nfixed\n");
+}
+
+#[test]
+fn next_container_starts_without_check() {
+    let mut pod = checked_pod("first");
+    let next = next_container(&pod, start(&pod));
+    pod.dir.write("reject", "");
+    pod.source.update(&[("app", b"fixed")]);
+    run(&pod, next, PROGRAM).wait_printed("fixed\n");
 }
 
 #[test]
@@ -141,7 +146,7 @@ fn watch_setting_adds_to_watched_mounts() {
 }
 
 #[test]
-fn restart_during_check_ends_container_and_keeps_previous_files() {
+fn restart_during_check_ends_container_and_keeps_fallback() {
     let mut pod = pod("first");
     pod.annotations["kubesup.dev/check"] =
         json!("sh -c '! grep typo $DIR/config/app || { touch $DIR/checking; sleep 3; false; }'");
@@ -155,6 +160,8 @@ fn restart_during_check_ends_container_and_keeps_previous_files() {
     kubesup.run_subcommand(&["restart"]);
     kubesup.wait_exit();
     assert_eq!(kubesup.output(), "first\n");
+    let mut kubesup = run(&pod, pod.kubesup_in(kubesup.into_root()), PROGRAM);
+    assert_eq!(kubesup.wait_exit(), 1);
     run(&pod, pod.kubesup_in(kubesup.into_root()), PROGRAM).wait_printed("first\n");
 }
 

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use arguments::{Action, Arguments};
 use kubesup_cluster::rollout::ErrorKind;
-use kubesup_rollout::{CommandError, Patch, Phase, State};
+use kubesup_rollout::{CommandError, Event, Patch, Phase, State};
 use kubesup_settings::printable;
 use progress::{POLL_INTERVAL, print_new};
 use report::{Owner, Report};
@@ -133,6 +133,10 @@ async fn poll(
                 print_new(report.lines(), printed)?;
                 if let Some(problem) = report.fatal_problem() {
                     return Err(Failure::Query(problem.to_string()));
+                }
+                let latest = report.latest.revision();
+                if report.summary.is_held(latest) && !is_early {
+                    return Err(Failure::Unsuccessful(Event::Held(latest).to_string()));
                 }
                 // The condition can be left from an earlier release, because an edit does not restart the deadline
                 // as a new checksum would.

@@ -8,7 +8,7 @@ use k8s_openapi::api::apps::v1::{DaemonSet, Deployment, StatefulSet, StatefulSet
 use k8s_openapi::api::core::v1::{Pod, PodTemplateSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
 use kube::core::Selector;
-use kubesup_rollout::{TemplateId, Update, Workload, WorkloadKind, WorkloadRef};
+use kubesup_rollout::{Owner, TemplateId, Update, Workload, WorkloadKind, WorkloadRef};
 
 /// The label of a StatefulSet's Pod that contains the name of its `ControllerRevision`.
 const REVISION_LABEL: &str = "controller-revision-hash";
@@ -26,6 +26,23 @@ pub struct WorkloadObject {
     pub exceeded_deadline: Option<Duration>,
     /// The label selector of the Pods with another template, if the status does not prove that such a Pod exists.
     pub(super) outdated_pods: Option<String>,
+    /// Whether the status describes the current spec.
+    is_observed: bool,
+}
+
+impl WorkloadObject {
+    /// Returns the facts, given those of the previous version of the object.
+    ///
+    /// Any change of the spec, such as scaling, outdates the status, but only a new template begins an update.
+    pub(super) fn after(mut self, previous: Option<&Owner>) -> Workload {
+        if let Some(Owner::Known(previous)) = previous
+            && previous.template == self.workload.template
+            && !self.is_observed
+        {
+            self.workload.update = previous.update;
+        }
+        self.workload
+    }
 }
 
 /// The fields that all three kinds have.
@@ -47,7 +64,8 @@ struct Fields {
 
 impl From<Fields> for WorkloadObject {
     fn from(fields: Fields) -> WorkloadObject {
-        let update = if fields.observed_generation < fields.metadata.generation {
+        let is_observed = fields.observed_generation >= fields.metadata.generation;
+        let update = if !is_observed {
             Some(Update::Progressing)
         } else if fields.updated_pods.unwrap_or_default() < fields.pods
             // Users pause a Deployment to collect the changes of a release.
@@ -84,6 +102,7 @@ impl From<Fields> for WorkloadObject {
             pod,
             exceeded_deadline: None,
             outdated_pods: None,
+            is_observed,
         }
     }
 }
@@ -153,7 +172,6 @@ impl From<StatefulSet> for WorkloadObject {
         let status = set.status.unwrap_or_default();
         let strategy = spec.update_strategy.unwrap_or_default();
         let partition = strategy.rolling_update.and_then(|update| update.partition);
-        let is_observed = status.observed_generation >= set.metadata.generation;
         let mut template = spec.template;
         // The controller sets the subdomain, which is the default of the setting `service`.
         template.spec.get_or_insert_default().subdomain = spec.service_name;
@@ -178,7 +196,7 @@ impl From<StatefulSet> for WorkloadObject {
         });
         // `replicas` includes terminating Pods, but `updatedReplicas` does not. A scale-down or a Pod on a lost node
         // therefore looks like an update.
-        if is_observed
+        if object.is_observed
             && object.workload.update.is_some()
             && !counts_previous_template(&status)
             && let Some(revision) = &status.update_revision

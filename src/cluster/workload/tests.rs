@@ -41,6 +41,34 @@ fn deployment_updates_until_old_pods_are_gone() {
 }
 
 #[test]
+fn outdated_status_begins_update_only_with_new_template() {
+    for convert in [
+        convert::<Deployment>,
+        convert::<StatefulSet>,
+        convert::<DaemonSet>,
+    ] {
+        let object = |number: u32, image: &str, observed: u32| {
+            let template = json!({"spec": {"containers": [{"name": "web", "image": image}]}});
+            let spec = json!({"replicas": number, "minReadySeconds": number, "template": template});
+            convert(spec, json!({"observedGeneration": observed}))
+        };
+        let mut previous = None;
+        for (object, update) in [
+            (object(3, "web:1", 1), Some(Update::Progressing)),
+            (object(3, "web:1", 2), None),
+            (object(4, "web:1", 1), None),
+            (object(4, "web:2", 1), Some(Update::Progressing)),
+            (object(5, "web:2", 1), Some(Update::Progressing)),
+            (object(5, "web:2", 2), None),
+        ] {
+            let workload = object.after(previous.as_ref());
+            assert_eq!(workload.update, update, "{workload:?}");
+            previous = Some(Owner::Known(workload));
+        }
+    }
+}
+
+#[test]
 fn new_node_is_no_daemon_set_update() {
     let status = |current, updated| json!({"desiredNumberScheduled": 4, "currentNumberScheduled": current, "updatedNumberScheduled": updated});
     let workload = convert::<DaemonSet>(json!({}), status(3, 3)).workload;

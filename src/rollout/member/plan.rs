@@ -522,7 +522,8 @@ impl Member {
         let mut rows = group.rows.iter();
         let may_be_confirmed = rows
             .any(|(id, row)| row.outcome == Outcome::Confirmed && self.roster.is_available(*id));
-        if is_confirmed || group.target == group.stable {
+        // A program that reads its files without a reload never confirms them, and must not return to older files.
+        if is_confirmed || self.config.control == Control::Files || group.target == group.stable {
             group.set_stable(group.target);
             group.begin();
         } else if !may_be_confirmed {

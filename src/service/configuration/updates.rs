@@ -194,7 +194,8 @@ impl Configuration {
     fn needs_check_in_place(&self, update: &DiskUpdate, write: &Write) -> bool {
         let (Some(written), Some(current)) = (self.applier.written(), self.current.service())
         else {
-            return true;
+            // The command can read a copy that the entrypoint of the previous container made, and so reject a fix.
+            return write.settings.injection.is_none();
         };
         // The files of a leader must reach the disk only through a write that a demotion knows about.
         let is_promotion = update.is_leader() && !written.is_leader();

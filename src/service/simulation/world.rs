@@ -274,6 +274,12 @@ impl World {
         self.summary().phase_of(live.revision())
     }
 
+    /// Returns whether `kubesup rollout status --wait` fails because of an undo.
+    pub fn is_held(&self) -> bool {
+        let live = self.latest().snapshot(self.spec.template.name);
+        self.summary().is_held(live.revision())
+    }
+
     /// Returns whether the Pod's program can serve requests now.
     fn works(&self, pod: &Pod) -> bool {
         self.is_intact(pod) && self.has_needed_peers(pod)

@@ -6,7 +6,7 @@ use k8s_openapi::api::apps::v1::{Deployment, StatefulSet};
 use k8s_openapi::api::core::v1::{ConfigMap, Pod};
 use kube::ResourceExt as _;
 use kube::api::PatchParams;
-use kubesup_rollout::{Failure, PodId, Slot, Stage};
+use kubesup_rollout::{Failure, PodId, Slot, StableTemplate, Stage, TemplateHash};
 use serde_json::{Value, json};
 
 use super::{CONFIG, Group, Record, STATE, record, revision, uid, workload_spec};
@@ -395,6 +395,34 @@ fn wait_names_missing_permission_for_renamed_config_map() {
         0,
         "waiting for the workload's rolling update",
     );
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn wait_fails_while_undo_holds_edit() {
+    let group = Group::new();
+    let object = block_on(group.workloads(User::Admin).read(&super::deployment()));
+    group.store(Record {
+        stage: Stage::Canary,
+        is_release: true,
+        stable_template: Some(StableTemplate {
+            hash: TemplateHash::of("old"),
+            id: object.expect("found").workload.template,
+        }),
+        ..record("old", "new", &[OLD; 3])
+    });
+    let wait = |timeout| group.run(&["status", "--wait", timeout]);
+    // A rollback has also restored the ConfigMap, which the members have yet to notice.
+    assert_outcome(&wait("--timeout=4s"), 1, "did not finish");
+    group.edit("new");
+    assert_outcome(&group.run(&["status"]), 0, "run kubesup rollout retry");
+    let held = format!(
+        "kubesup: revision {} is waiting for a decision",
+        revision("new")
+    );
+    assert_outcome(&wait("--timeout=60s"), 1, &held);
+    assert_outcome(&group.run(&["retry"]), 0, "retrying");
+    assert_outcome(&group.run(&["status"]), 0, "to start updating");
 }
 
 #[test]

@@ -52,6 +52,8 @@ fn watch_reports_only_changes_of_owner() {
         other => panic!("{other:?}"),
     };
     assert_eq!(next_update(), None);
+    group.deploy(4, json!({}));
+    assert_eq!(next_update(), None, "scaling is no update");
     group.updated(1, 4);
     assert_eq!(next_update(), Some(Update::Progressing));
     group.updated(2, 4);

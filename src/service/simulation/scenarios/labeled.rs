@@ -1,6 +1,6 @@
 //! Runs the scenarios of labeled Pods, whose programs only the kubelet restarts, and those of Secrets.
 
-use super::faults::group;
+use super::faults::{group, success};
 use crate::world::Edit::{
     New, Newer, Old, OutOfMemory, Rejected, StartOnly, Typo, Unhealthy, Unready,
 };
@@ -67,6 +67,148 @@ fn files_follow_without_slot_or_state() {
         world.run(7);
         assert_eq!(world.log.selectors(New).len(), 3);
         world.assert_settles(Unconfirmed, Old);
+    }
+}
+
+#[test]
+fn stale_check_does_not_keep_revert_from_new_container() {
+    for (replicas, has_canary) in [(1, true), (3, true), (1, false)] {
+        let mut world = World::new(Setup {
+            replicas,
+            has_canary,
+            is_labeled: true,
+            ..SETUP
+        });
+        world.change(Change::Edit(New));
+        world.settle();
+        world.pods[0].fails_check = true;
+        world.change(Change::Crash(0));
+        world.change(Change::Edit(Old));
+        world.within(60, |it| it.all_run(Old));
+        world.settle();
+    }
+}
+
+#[test]
+fn restart_after_rejected_edit_recovers() {
+    for has_canary in [true, false] {
+        let mut world = World::new(Setup {
+            has_canary,
+            is_labeled: true,
+            ..SETUP
+        });
+        world.change(Change::Edit(Rejected));
+        world.run(20);
+        world.change(Change::Crash(0));
+        world.within(60, |it| it.all_run(Old));
+        world.settle();
+        assert_eq!(world.pods[0].crashes, if has_canary { 1 } else { 2 });
+    }
+}
+
+#[test]
+fn stalled_release_keeps_files_of_earlier_edits() {
+    let mut world = labeled(3, Reload::None);
+    for edit in [New, Newer] {
+        world.change(Change::Edit(edit));
+        world.run(40);
+        assert_eq!(world.group().stable, edit.snapshot(0).revision());
+        assert_eq!(world.gate(), Unconfirmed);
+    }
+    world.change(Change::Release(Typo, Image::Missing));
+    world.run(100);
+    world.change(Change::Crash(0));
+    world.within(15, |it| it.pods[0].loaded() == Some(Newer));
+    world.change(Change::Image(Image::V1));
+    world.change(Change::Scale(4));
+    world.within(15, |it| it.working().count() == 4);
+    assert!(world.working().all(|pod| pod.files() == Some(Newer)));
+    assert!(world.log.selectors(Old).is_empty());
+}
+
+#[test]
+fn files_of_slow_release_never_become_stable() {
+    let mut world = labeled(3, Reload::None);
+    world.change(Change::Edit(Typo));
+    world.run(20);
+    for image in [Image::V2, Image::V1] {
+        world.change(Change::Image(image));
+        world.run(200);
+        assert_eq!(world.group().stable, Old.snapshot(0).revision());
+    }
+    assert_eq!(world.summary().waiting, Some(Wait::Undone));
+}
+
+#[test]
+fn hold_after_undo_names_retry() {
+    let (edit, stall) = (Change::Edit(New), Change::Image(Image::Missing));
+    for reload in [Reload::None, Reload::Confirming] {
+        for (first, seconds, second) in [(stall, 60, edit), (edit, 1, stall)] {
+            let mut world = labeled(3, reload);
+            world.change(first);
+            world.run(seconds);
+            world.change(second);
+            world.run(60);
+            assert_eq!(world.log.reasons(), ["RolloutStarted"]);
+            world.change(Change::Image(Image::V1));
+            world.within(2, World::is_held);
+            world.run(600);
+            assert_eq!(world.log.reasons()[1..], ["RolloutHeld"; 3]);
+            let status = world.container(0).service.snapshot().rollout.unwrap();
+            let waiting = status.body.waiting.as_ref().unwrap();
+            for text in [waiting, &world.log.events[1].text] {
+                assert!(text.contains("kubesup rollout retry"), "{text}");
+            }
+            assert!(world.log.selectors(New).is_empty());
+            world.change(Change::Retry);
+            world.within(80, |it| it.gate() == success(reload));
+            assert_eq!(world.log.selectors(New).len(), 3);
+        }
+    }
+}
+
+#[test]
+fn gate_waits_for_rollback_of_whole_release() {
+    for (reload, edit, image) in [
+        (Reload::None, New, Image::V2),
+        (Reload::None, Typo, Image::V2),
+        (Reload::Confirming, New, Image::V1),
+        (Reload::Confirming, New, Image::V2),
+        (Reload::Confirming, New, Image::Missing),
+        (Reload::Confirming, Unhealthy, Image::V1),
+    ] {
+        for seconds in [3, 8, 25, 50, 200] {
+            let mut world = labeled(3, reload);
+            world.change(Change::Release(edit, image));
+            world.run(seconds);
+            world.change(Change::Edit(Old));
+            world.change(Change::Image(Image::V1));
+            world.within(100, |it| it.is_held() || it.gate() != Progressing);
+            assert_eq!(world.gate(), Complete);
+            assert!(world.working().all(|pod| pod.loaded() == Some(Old)));
+            assert!(!world.log.reasons().contains(&"RolloutHeld"));
+        }
+    }
+}
+
+#[test]
+fn scaling_does_not_restart_window() {
+    for sizes in [[4, 3, 4, 3, 4], [2, 3, 2, 3, 2], [4, 5, 6, 7, 8]] {
+        for mut world in [
+            labeled(3, Reload::None),
+            labeled(3, Reload::Signal),
+            labeled(3, Reload::Confirming),
+            group(3, Reload::Confirming),
+            group(3, Reload::Restart),
+        ] {
+            world.change(Change::Edit(New));
+            world.run(10);
+            for replicas in sizes {
+                world.change(Change::Scale(replicas));
+                world.run(25);
+            }
+            assert_eq!(world.gate(), success(world.setup.reload), "{sizes:?}");
+        }
     }
 }
 

@@ -201,8 +201,6 @@ impl World {
         }
         if self.spec.template != spec.template {
             self.track_template(spec.template);
-        }
-        if self.spec != spec {
             self.spec.is_outdated = true;
         }
         self.propagate();

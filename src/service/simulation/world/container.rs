@@ -241,7 +241,8 @@ impl World {
                 if is_rejected {
                     self.log.selections.push((index, Edit::Rejected));
                 }
-                Input::Checked(Ok(ended(Hook::Check, is_rejected.into())))
+                let fails = is_rejected || self.pods[index].fails_check;
+                Input::Checked(Ok(ended(Hook::Check, fails.into())))
             }
             Output::Write(write) => {
                 let content = container.content(&write);

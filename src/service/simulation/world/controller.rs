@@ -24,7 +24,7 @@ pub enum Strategy {
 pub struct Spec {
     pub template: Template,
     pub replicas: usize,
-    /// Whether the controller has yet to observe a change.
+    /// Whether the controller has yet to observe a new template.
     pub is_outdated: bool,
     pub is_readable: bool,
 }

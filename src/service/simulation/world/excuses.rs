@@ -29,6 +29,8 @@ pub enum Excuse {
     OverdueRestart,
     /// The program ignores a signal, and kubesup cannot detect that.
     UnconfirmedReload,
+    /// kubesup only writes files, and a bad edit arrives without a new Pod template.
+    NoChecksum,
     /// New Pods have started with an edit that the other Pods cannot reload.
     StartOnlyEdit,
     /// A revision passes kubesup's checks at first, so it can be the rollback target although it is harmful.
@@ -65,6 +67,7 @@ const EXCUSES: &[(Excuse, usize, &[Guarantee])] = &[
     (Excuse::LostCanary, 4, &[OneCanary]),
     (Excuse::OverdueSecret, 3, &[Budget, Floor]),
     (Excuse::OverdueRestart, 1, &[Floor]),
+    (Excuse::NoChecksum, 35, &[RollsBack, StableWorks]),
     (Excuse::UnconfirmedReload, 5, &[RollsBack, UpToDate]),
     (Excuse::StartOnlyEdit, 1, &[Converges, UpToDate]),
     (Excuse::UndetectedHarm, 14, &[RollsBack, StableWorks]),
@@ -157,6 +160,11 @@ impl World {
                 .active()
                 .any(|(_, pod)| self.is_disrupted(pod) && self.has_overdue_secret(pod)),
             Excuse::OverdueRestart => pod.is_some_and(|it| self.has_overdue_restart(it)),
+            Excuse::NoChecksum => {
+                setup.has_canary
+                    && setup.reload == Reload::None
+                    && history.unloaded.iter().any(|it| !self.is_good(*it))
+            }
             // In a rollout, an unconfirmed edit does not become stable, but leaves a broken program as it is.
             Excuse::UnconfirmedReload if setup.has_canary && guarantee == RollsBack => {
                 (self.is_ignored(latest) || setup.reload == Reload::None)

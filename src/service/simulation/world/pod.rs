@@ -42,6 +42,8 @@ pub struct Pod {
     pub is_broken: bool,
     /// Whether the program exits at startup with any edit.
     pub is_crashing: bool,
+    /// Whether the check fails with any edit, as if it read a bad copy that a previous container has left.
+    pub fails_check: bool,
     pub is_lost: bool,
     /// Whether the Pod cannot reach the Lease.
     pub is_isolated: bool,
@@ -116,6 +118,7 @@ impl World {
             last_exit: None,
             is_broken: false,
             is_crashing: false,
+            fails_check: false,
             is_lost: false,
             is_isolated: false,
             // The last Pod of a new group becomes its first leader.
