@@ -28,16 +28,9 @@ root: /kubesup
 # container restarts, such as an emptyDir volume. Local mode has no cache. Not available as an annotation.
 # cache: /kubesup/cache
 
-# Time to wait for a slow API server at startup before starting from the cache. Not available as an annotation.
-offline-timeout: 10s
-
 # Allow caching Secrets on disk. If false, Secrets are cached only if the cache directory is on a tmpfs. An emptyDir
 # volume with medium: Memory is a tmpfs. Not available as an annotation.
 cache-secrets: false
-
-# Maximum size of the cached state. A larger state is not cached. Specify a number of bytes with an optional Ki, Mi or
-# Gi suffix. Not available as an annotation.
-cache-max-size: 32Mi
 
 # Port or address for the HTTP API, such as 9631 or 127.0.0.1:9631, or "none" to disable. [::]:9631, :9631 and 9631
 # listen on IPv4 and IPv6, or only on IPv4 if IPv6 is unavailable. In local mode and in a labeled Pod, the default is
@@ -108,8 +101,8 @@ cluster-domain: cluster.local
 # templates: web-templates
 
 # ConfigMaps (NAME) or Secrets (secret/NAME) whose keys are written unchanged to files/. A trailing ? marks an object as
-# optional, NAME=DIR puts the files in a subdirectory, and label:KEY=VALUE selects ConfigMaps by label. Not available as
-# a flag or environment variable. Changes to the annotation apply while kubesup runs.
+# optional, and NAME=DIR puts the files in a subdirectory. Not available as a flag or environment variable. Changes to
+# the annotation apply while kubesup runs.
 # files: secret/web-tls
 
 # ConfigMaps (NAME) or Secrets (secret/NAME) whose keys become environment variables. PREFIX_=NAME adds a prefix, and
@@ -142,9 +135,6 @@ check-timeout: 60s
 # check runs every 2 seconds.
 stability-window: 30s
 
-# Return to the stable ConfigMaps if a change makes the program fail.
-rollback: true
-
 # Time that a task waits for its configuration before kubesup exits with an error. A task is a Job, an ordinary init
 # container, or a command that runs with once.
 start-timeout: 60s
@@ -176,16 +166,9 @@ start-timeout: 60s
 # the check setting can validate it.
 # watch: /etc/app,/etc/tls
 
-# Timeout for the reconfigure hook or the method in the reconfigure setting, including the confirmation.
+# Timeout for the reconfigure and file-updated hooks or the method in the reconfigure setting, including the
+# confirmation.
 reconfigure-timeout: 60s
-
-# Timeout for the file-updated hook.
-file-updated-timeout: 60s
-
-# Minimum time between the waves in which members restart to apply a change. Each wave contains 25% of the members, and
-# at least one. kubesup waits longer if the readiness probe needs more time to reveal a restart. With 0s, all members
-# restart together.
-restart-interval: 15s
 
 # Interval between runs of the suitability hook.
 suitability-interval: 10s
@@ -250,10 +233,6 @@ tty: false
 # and stderr). With "pipe", kubesup retains the last lines of output.
 output: pipe
 
-# Standard input of the program: "inherit" (kubesup's stdin) or "null" (no input) [default: inherit if --output is
-# inherit or if --once runs a command, otherwise null]. To attach a terminal, use tty. Hooks receive no input.
-# stdin: inherit
-
 # Output format: "plain" (program output unmodified), "habitat" (prefixed lines) or "json". With "plain", hook output is
 # prefixed with the hook's name. With "json", every line is a JSON object, including kubesup's own logs.
 log-format: plain
@@ -277,12 +256,6 @@ health-check-start-delay: 0s
 # Action when failed health checks reach the threshold: "ignore" or "restart".
 on-health-failure: ignore
 
-# Timeout for the post-run hook [default: no timeout].
-# post-run-timeout: 5m
-
-# Timeout for the init and install hooks [default: no timeout].
-# init-timeout: 5m
-
 # Time to keep the program running after the Pod is removed from the Service's endpoints, before a shutdown or a planned
 # restart. The delay gives kube-proxy and load balancers time to stop sending traffic.
 drain-delay: 3s
@@ -291,28 +264,13 @@ drain-delay: 3s
 # or longer if a planned restart must wait for the readiness probe].
 # drain-timeout: 10s
 
-# Time without an observed renewal after which the Lease expires. Must be greater than renew-deadline + demotion-timeout
-# + lease-safety-margin. Use the same Lease timing settings for all members of a group.
+# Time without an observed renewal after which the Lease expires. A higher value tolerates a longer API server outage,
+# but delays a failover. Must be at least 3 seconds more than demotion-timeout. Use the same value for all members of a
+# group.
 lease-duration: 15s
-
-# Time since the last successful renewal after which the leader loses leadership.
-renew-deadline: 10s
-
-# Interval between Lease renewals.
-renew-period: 5s
-
-# Interval between retries of a failed Lease renewal, and the timeout for each attempt.
-retry-period: 2s
 
 # Time allowed for reconfiguring the leader as a follower before kubesup kills the program.
 demotion-timeout: 3s
-
-# Allowance for process pauses, kill latency and clock drift within one lease duration.
-lease-safety-margin: 1s
-
-# Action on the program when leadership is lost: "demote" or "kill". With "demote", kubesup renders and applies the
-# follower configuration, and kills the program only if that exceeds demotion-timeout.
-on-lost-lease: demote
 
 # Set this Pod's kubesup.dev/role label to "leader" or "follower". A Service can use the label to select the leader.
 # Requires permission to patch Pods (see manifests/components/role-label).
@@ -322,11 +280,9 @@ role-label: false
 # request at each startup. The annotation takes effect only after kubesup has read the Pod.
 events: true
 
-# Time to wait for further changes before applying a change.
+# Time to wait for further changes before applying a change. Continuous changes delay the first change by at most ten
+# times this value.
 debounce: 50ms
-
-# Maximum time that debouncing can delay a change.
-debounce-max: 500ms
 
 # How the members of a group apply a ConfigMap edit: "parallel" (all together) or "canary" (one canary first, with
 # automatic rollback). "canary" requires a Service and the ConfigMap kubesup.SERVICE.GROUP.rollout (see

@@ -158,7 +158,7 @@ pub struct RolloutMemberBody {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(!default))]
 #[serde(default)]
 pub struct RevisionBody {
-    /// The hash of the named ConfigMaps. If there are Secrets or selected ConfigMaps, `-` and their hash follow.
+    /// The hash of the named ConfigMaps. If there are Secrets, `-` and their hash follow.
     pub id: String,
     /// The time at which it reached this state, in Unix seconds. For `rejected` and `failed`, the time of `latest`.
     pub since: u64,

@@ -34,7 +34,7 @@ fn replacement_pod_with_same_name_is_never_patched() {
     namespace.pod(annotations.clone());
     let package = demo_package();
     package.write("hooks/reconfigure", RECONFIGURE);
-    let kubesup = namespace.kubesup().package(package.path()).start();
+    let mut kubesup = namespace.kubesup().package(package.path()).start();
     let role = || {
         let pod = block_on(namespace.api::<Pod>().get(POD)).expect("the Pod");
         pod.metadata.labels?.remove("kubesup.dev/role")
@@ -44,24 +44,17 @@ fn replacement_pod_with_same_name_is_never_patched() {
     });
     let pid = kubesup.main_pid();
 
-    // Otherwise, kubesup could write the label before the new Pod exists.
-    let (stop, resume) = (19, 18);
-    kubesup.signal(stop);
     namespace.delete::<Pod>(POD);
     namespace.pod(annotations);
-    kubesup.signal(resume);
-    let log = wait_until(
-        "kubesup stops updating the label",
+    wait_until(
+        "leadership ends",
         || kubesup.log(),
-        |log| log.contains("cannot update the label kubesup.dev/role"),
+        |log| log.contains("ending leadership"),
     );
-    assert!(!log.contains("the API server rejected"), "{log}");
-    assert!(
-        log.contains("the Pod was replaced by another Pod with the same name (metadata.uid"),
-        "{log}"
-    );
-    assert_eq!(role(), None);
     assert_eq!(kubesup.main_pid(), pid);
+    kubesup.signal(15);
+    kubesup.wait_exit();
+    assert_eq!(role(), None);
 }
 
 #[test]

@@ -96,8 +96,6 @@ const COMMANDS: &[(&str, Mode)] = &[
     ("kubectl create serviceaccount ", Mode::Cluster),
     ("kubectl create configmap ", Mode::Cluster),
     ("kubectl create secret ", Mode::Cluster),
-    ("kubectl annotate configmap ", Mode::Cluster),
-    ("kubectl label configmap ", Mode::Cluster),
     ("kubectl delete pod ", Mode::Cluster),
     ("kubectl edit ", Mode::Cluster),
     ("kubectl get pods -L kubesup.dev/role --watch", Mode::Watch),

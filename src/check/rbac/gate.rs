@@ -20,7 +20,6 @@ pub fn gate(kind: &str, pod: &PodSpec, subject: &Subject, image: &str) -> String
             "name": peer_service(name),
             "namespace": (!subject.namespace.is_empty()).then_some(&subject.namespace),
             "annotations": {
-                // Argo CD treats a Helm hook as its own. An Argo CD annotation would disable the chart's other hooks.
                 "helm.sh/hook": "post-install,post-upgrade,post-rollback",
                 "helm.sh/hook-delete-policy": "before-hook-creation,hook-succeeded",
                 "kustomize.toolkit.fluxcd.io/force": "enabled",

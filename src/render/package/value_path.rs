@@ -40,7 +40,7 @@ pub fn dotted(pointer: &str) -> String {
 }
 
 /// Splits a pointer into its first token, unescaped, and the rest.
-pub(super) fn split(pointer: &str) -> Option<(String, &str)> {
+fn split(pointer: &str) -> Option<(String, &str)> {
     let path = pointer.strip_prefix('/')?;
     let (first, rest) = path.split_at(path.find('/').unwrap_or(path.len()));
     Some((key(first), rest))

@@ -96,6 +96,7 @@ fn examples_print_no_undefined_values() {
 
 #[test]
 fn config_map_errors_name_file_object_and_key() {
+    let defaults = "greeting = 'hello'\nport = 80\nserver.port = 8080";
     for (setting, data, expected) in [
         ("hooks", r##"{run: "#!/bin/sh\n{{toJsn cfg}}"}"##, "run, 2"),
         ("hooks", "{run: sleep 1}", "run"),
@@ -106,7 +107,7 @@ fn config_map_errors_name_file_object_and_key() {
         ("env", r#"{A: "\0"}"#, "A"),
     ] {
         let manifests = GOOD.replace("config: demo-config", &format!("{setting}: more"));
-        let dir = package(&manifests, "default.toml", "port = 80");
+        let dir = package(&manifests, "default.toml", defaults);
         let more =
             format!("apiVersion: v1\nkind: ConfigMap\nmetadata: {{name: more}}\ndata: {data}\n");
         dir.write("more.yaml", &more);

@@ -35,7 +35,7 @@ pub(in crate::commands) struct RbacFlags {
     /// rejects those Pods, or warns if they are labeled and need only the canary
     #[arg(long)]
     force: bool,
-    /// Also print a hook Job for each canary, which fails a Helm, Argo CD or Flux release if its edit fails
+    /// Also print a hook Job for each canary, which fails a Helm or Flux release if its edit fails
     #[arg(long)]
     gate: bool,
     /// kubesup image for the Job

@@ -8,9 +8,8 @@ use serde_json::{Map, Value};
 use super::tables::merge_unchecked;
 use super::{Layer, Layers, Origin};
 use crate::package::document::as_table;
-use crate::package::location::Location;
 use crate::package::redaction::SecretPaths;
-use crate::package::value_path::{ValuePath, dotted, split};
+use crate::package::value_path::ValuePath;
 
 /// One leaf of the configuration: a scalar, an array, a TOML datetime or an empty table.
 #[derive(Debug, Clone, PartialEq)]
@@ -51,17 +50,6 @@ impl Layers {
             explain(cfg, &tables, &ValuePath::default(), limit, &mut leaves);
         }
         leaves
-    }
-
-    /// Returns the highest layer with a value at this pointer. Returns `None` for the root or a missing value.
-    pub fn origin_of(&self, pointer: &str) -> Option<Location> {
-        let (first, rest) = split(pointer)?;
-        let has = |layer: &&Layer| {
-            let value = layer.table.get(&first);
-            value.and_then(|value| value.pointer(rest)).is_some()
-        };
-        let layer = self.stack.iter().rev().find(has)?;
-        Some(layer.origin.locate(&dotted(pointer)))
     }
 
     /// Merges only the ConfigMap and Secret layers. Returns `None` if no such layer exists.
