@@ -5,7 +5,7 @@ kind: Job
 metadata:
   name: {{ .Release.Name }}-kubesup
   annotations:
-    helm.sh/hook: post-install,post-upgrade,post-rollback
+    helm.sh/hook: post-install,post-upgrade
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
     kustomize.toolkit.fluxcd.io/force: enabled
 spec:

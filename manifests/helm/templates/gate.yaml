@@ -7,7 +7,7 @@ kind: Job
 metadata:
   name: {{ trunc 55 $workload | trimSuffix "-" }}-kubesup
   annotations:
-    helm.sh/hook: post-install,post-upgrade,post-rollback
+    helm.sh/hook: post-install,post-upgrade
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
     kustomize.toolkit.fluxcd.io/force: enabled
 spec:

@@ -20,7 +20,8 @@ pub fn gate(kind: &str, pod: &PodSpec, subject: &Subject, image: &str) -> String
             "name": peer_service(name),
             "namespace": (!subject.namespace.is_empty()).then_some(&subject.namespace),
             "annotations": {
-                "helm.sh/hook": "post-install,post-upgrade,post-rollback",
+                // A failed post-rollback hook would leave the release pending, and Helm would refuse the next upgrade.
+                "helm.sh/hook": "post-install,post-upgrade",
                 "helm.sh/hook-delete-policy": "before-hook-creation,hook-succeeded",
                 "kustomize.toolkit.fluxcd.io/force": "enabled",
             },
