@@ -12,11 +12,10 @@ use kubesup_manifests::inject::LABEL;
 use kubesup_manifests::inject::filter::{Filtered, filter};
 use kubesup_manifests::{Files, Piped, yaml};
 use kubesup_render::package::problems::Problems;
-use kubesup_settings::Rollout;
 use serde_json::Value;
 
 use super::inspect::{Inspected, load_manifests, print};
-use super::rbac::injected::is_in_chart;
+use super::rbac::injected::warn_about_external_config_maps;
 use super::rbac::{self, warn};
 use super::{DEFAULT_IMAGE, check};
 use crate::{ProcessEnv, StartError, inputs};
@@ -149,25 +148,6 @@ fn additions(filtered: &Filtered, arguments: &Arguments) -> Result<Vec<String>, 
     let mut documents = rbac::documents(&input, arguments.force, None)?;
     documents.retain(|document| !is_in(document, &filtered.others, arguments.namespace.as_deref()));
     Ok(documents)
-}
-
-/// Warns about each ConfigMap that the canary manages although the release does not define it.
-fn warn_about_external_config_maps(user: &Inspected, input: &rbac::Input) {
-    let Some(settings) = &user.resolved.settings else {
-        return;
-    };
-    for mount in settings.mounts() {
-        let name = &mount.config_map.name;
-        if settings.rollout == Rollout::Canary
-            && !is_in_chart(&input.objects.config_maps, name, user)
-        {
-            warn(&format!(
-                "{}: ConfigMap {name} is not in the input, and a failed release would also block its edits; if \
-                 another tool edits it, add {} to the annotation kubesup.dev/watch",
-                user.subject.object, mount.mount_path
-            ));
-        }
-    }
 }
 
 /// Returns whether one of the objects has the kind, the name and the namespace of the document.

@@ -46,6 +46,9 @@ pub async fn rbac(arguments: Arguments, process_env: ProcessEnv) -> Result<i32, 
     };
     let documents = documents(&input, arguments.force, arguments.gate.as_deref())?;
     for user in &input.users {
+        if !arguments.run.manifests.is_empty() {
+            injected::warn_about_external_config_maps(user, &input);
+        }
         if !documents.is_empty() && injected::omits_namespace(user, &input) {
             print_error(&format!(
                 "the manifest of {} has no namespace; apply the output in the namespace of the release",

@@ -158,6 +158,7 @@ fn external_config_map_warns_unless_watched() {
         0,
         &["ConfigMap ca is not in the input", fix],
     );
+    assert_outcome(&run(&["rbac"], &chart), 0, &[fix]);
     let watched = inject(&annotate(&chart, "kubesup.dev/watch: /etc/tls"));
     assert_outcome(&watched, 0, &[]);
     assert!(!watched.log.contains("not in the input"), "{watched:#?}");

@@ -9,8 +9,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use kube::ResourceExt;
 use kubesup_check::rbac::{self, ACCOUNT, MANAGED_BY, ROLLOUT_WRITES, Rule};
 use kubesup_manifests::inject::{LABEL, label};
-use kubesup_settings::Settings;
 use kubesup_settings::injection::peer_service;
+use kubesup_settings::{Rollout, Settings};
 use serde::Deserialize as _;
 use serde_json::Value;
 
@@ -111,7 +111,7 @@ pub(super) fn generated_service(settings: &Settings) -> Option<String> {
 }
 
 /// Returns whether the input defines an object, other than as earlier output of this command.
-pub(crate) fn is_in_chart<K: ResourceExt>(objects: &[K], name: &str, user: &Inspected) -> bool {
+fn is_in_chart<K: ResourceExt>(objects: &[K], name: &str, user: &Inspected) -> bool {
     let (key, value) = MANAGED_BY;
     objects.iter().any(|object| {
         object.name_any() == name
@@ -146,6 +146,25 @@ fn selector(
     }
     selector.extend(label(LABEL.to_owned()));
     Some(selector)
+}
+
+/// Warns about each ConfigMap that the canary manages although the release does not define it.
+pub(crate) fn warn_about_external_config_maps(user: &Inspected, input: &Input) {
+    let Some(settings) = &user.resolved.settings else {
+        return;
+    };
+    for mount in settings.mounts() {
+        let name = &mount.config_map.name;
+        if settings.rollout == Rollout::Canary
+            && !is_in_chart(&input.objects.config_maps, name, user)
+        {
+            warn(&format!(
+                "{}: ConfigMap {name} is not in the input, and a failed release would also block its edits; if \
+                 another tool edits it, add {} to the annotation kubesup.dev/watch",
+                user.subject.object, mount.mount_path
+            ));
+        }
+    }
 }
 
 fn warn_about_account(user: &Inspected, input: &Input, rules: &[Rule], force: bool) {
