@@ -51,7 +51,7 @@
 //!    arrives in that window. A revision that is the own copy of all members also becomes stable. In each case, a
 //!    program must have [confirmed](Outcome::Confirmed) the revision. Until then, the target is only
 //!    [delivered](Stage::Delivered): running programs return to it from a later edit, but new programs do not.
-//!    With [`Control::Files`], the window is sufficient. It does not run during a rolling update or after an undo.
+//!    [`Control::Files`] needs no confirmation. The window does not run during a rolling update or after an undo.
 //! 9. **A Secret or a watched file takes a slot too,** unless the member is down. If fewer Pods work afterward, no
 //!    working member loads a Secret or an edit until the group has recovered. A working Pod that a rolling update is
 //!    about to replace loads no Secret.

@@ -112,6 +112,7 @@ impl Member {
         if let Some(latest) = self.latest()
             && self.client.confirmed_revision() == Some(latest)
         {
+            self.keep_delivered_files(group, latest);
             has_begun |= group.propose(latest);
         }
         self.record_release(group, now);
@@ -128,6 +129,22 @@ impl Member {
         }
         if has_begun && group.target != group.stable {
             events.push(Event::Started(group.target));
+        }
+    }
+
+    /// Makes the target stable if all members have its files and `latest` ends its window. Otherwise, frequent edits
+    /// would leave the stable revision far behind.
+    fn keep_delivered_files(&self, group: &mut Group, latest: SnapshotId) {
+        let is_delivered = self.spread_target() == Some(group.target)
+            && self.permitted() == Some(group.target)
+            && self.ready_since().is_some();
+        let is_next_edit = latest != group.target && latest != group.stable;
+        if self.config.control == Control::Files
+            && is_delivered
+            && is_next_edit
+            && !group.is_release
+        {
+            group.set_stable(group.target);
         }
     }
 

@@ -127,6 +127,19 @@ fn stalled_release_keeps_files_of_earlier_edits() {
 }
 
 #[test]
+fn frequent_edits_of_files_become_stable() {
+    let mut world = labeled(3, Reload::None);
+    for edit in [New, Newer, StartOnly] {
+        world.change(Change::Edit(edit));
+        world.run(15);
+    }
+    world.change(Change::Release(Typo, Image::Missing));
+    world.run(100);
+    world.change(Change::Crash(0));
+    world.within(15, |it| it.pods[0].loaded() == Some(StartOnly));
+}
+
+#[test]
 fn files_of_slow_release_never_become_stable() {
     let mut world = labeled(3, Reload::None);
     world.change(Change::Edit(Typo));
@@ -137,6 +150,9 @@ fn files_of_slow_release_never_become_stable() {
         assert_eq!(world.group().stable, Old.snapshot(0).revision());
     }
     assert_eq!(world.summary().waiting, Some(Wait::Undone));
+    world.change(Change::Edit(New));
+    world.run(10);
+    assert_eq!(world.group().stable, Old.snapshot(0).revision());
 }
 
 #[test]

@@ -160,14 +160,10 @@ impl World {
                 .active()
                 .any(|(_, pod)| self.is_disrupted(pod) && self.has_overdue_secret(pod)),
             Excuse::OverdueRestart => pod.is_some_and(|it| self.has_overdue_restart(it)),
-            Excuse::NoChecksum => {
-                setup.has_canary
-                    && setup.reload == Reload::None
-                    && history.unloaded.iter().any(|it| !self.is_good(*it))
-            }
+            Excuse::NoChecksum => self.has_unloaded_bad_edit(),
             // In a rollout, an unconfirmed edit does not become stable, but leaves a broken program as it is.
             Excuse::UnconfirmedReload if setup.has_canary && guarantee == RollsBack => {
-                (self.is_ignored(latest) || setup.reload == Reload::None)
+                self.is_ignored(latest)
                     && pod.is_some_and(|it| {
                         it.files() == Some(latest) && it.loaded().is_some_and(|edit| edit != latest)
                     })
@@ -258,6 +254,12 @@ impl World {
         }
     }
 
+    fn has_unloaded_bad_edit(&self) -> bool {
+        self.setup.has_canary
+            && self.setup.reload == Reload::None
+            && self.history.unloaded.iter().any(|it| !self.is_good(*it))
+    }
+
     fn has_overdue_restart(&self, pod: &Pod) -> bool {
         let written_at = pod.history.written_at;
         pod.program().is_some_and(|it| it.loaded_at < written_at)
@@ -277,7 +279,7 @@ impl World {
     fn starts_unfinished_release(&self, pod: &Pod) -> bool {
         let history = &self.history;
         self.setup.has_canary
-            && matches!(self.setup.reload, Reload::Signal | Reload::None)
+            && self.setup.reload == Reload::Signal
             && pod.history.proven.is_none()
             && history
                 .templates

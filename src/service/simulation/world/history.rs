@@ -28,7 +28,8 @@ pub struct History {
     pub updating_since: Option<Duration>,
     /// The last time at which the members could observe a rolling update.
     updated_at: Duration,
-    /// The edits that a working program has had on disk, but not loaded, for a stability window without such an update.
+    /// The edits that a working program has had on disk, but not loaded, until the next edit or for a stability
+    /// window without such an update.
     pub unloaded: BTreeSet<Edit>,
     /// The last time at which the number of available or desired Pods changed for another reason than a restart.
     pub resized_at: Duration,
@@ -218,6 +219,7 @@ impl World {
 
     fn track_program(&mut self, index: usize) {
         let (now, setup, pod) = (self.now, self.setup, &self.pods[index]);
+        let latest = self.edits[pod.template.name];
         let (works, files, loaded, is_available) = (
             self.works(pod),
             pod.files(),
@@ -232,7 +234,10 @@ impl World {
                 self.history.targets.insert(edit);
             }
             let quiet_since = since.max(self.history.updated_at);
-            if quiet_since + setup.window <= now + secs(6) && loaded != Some(edit) {
+            let is_superseded = edit != latest;
+            if (is_superseded || quiet_since + setup.window <= now + secs(6))
+                && loaded != Some(edit)
+            {
                 self.history.unloaded.insert(edit);
             }
             if since + setup.long() <= now && loaded == Some(edit) {
