@@ -67,10 +67,11 @@ test_label() {
     renew_certificate good "while an edit is rejected"
 
     for pod in "${pods[@]}"; do kill_container "$pod"; done
-    k wait pods --all '--for=jsonpath={.status.containerStatuses[0].restartCount}=1' --timeout=120s >/dev/null
+    # A container starts without the check, so its program exits once with the typo.
+    k wait pods --all '--for=jsonpath={.status.containerStatuses[0].restartCount}=2' --timeout=120s >/dev/null
     recorded=$(containers)
     await_serving good
-    await_latest rejected
+    await_latest failed
     for pod in "${pods[@]}"; do await_success "$pod is healthy" prints ' OK ' status "$pod"; done
     assert_same_containers
     pass "restarted containers serve the previous configuration"

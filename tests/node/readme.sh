@@ -39,7 +39,7 @@ test_example() {
 
 # Runs the README's two uses of the label, and then lets Helm roll back a typo and a good edit.
 check_helm() { # NAMESPACE ROLLBACK_FLAG
-  local before
+  local before gate
   start_load "$1"
   trap 'kill $load 2>/dev/null || true' EXIT
   expect 0 "${commands[0]}"
@@ -57,14 +57,14 @@ check_helm() { # NAMESPACE ROLLBACK_FLAG
   before=$(web_containers)
   expect 1 "${reload_commands[1]}" 'hooks failed'
   expect 1 "${reload_commands[2]}" "$nginx_error"
-  expect 0 "kubectl logs job/web-kubesup" 'The edit to ConfigMap web failed'
   pass "$1: with a reload, the gate fails the README's typo"
 
   expect 1 "${reload_commands[0]} --set status=typo $2" 'has been rolled back'
   expect 0 "kubectl get configmap web -o yaml" 'return 200'
-  await "the rollback's gate is deleted" 60 '[ -z "$(each_pod "{.metadata.name}" --selector=job-name)" ]'
+  expect 0 "kubectl logs job/web-kubesup" 'The edit to ConfigMap web failed'
+  gate=$(each_pod '{.metadata.name}' --selector=job-name)
   expect 0 "${reload_commands[0]} --set greeting=Bonjour $2" &
-  await "the next gate runs" 90 'each_pod "{.status.phase}" --selector=job-name | grep Running'
+  await "the next gate runs" 90 'each_pod "{.metadata.name} {.status.phase}" --selector=job-name | grep -v "$gate" | grep Running'
   kubectl delete pods --selector=job-name >/dev/null
   wait $! || exit 1
   assert_serving Bonjour
@@ -73,9 +73,10 @@ check_helm() { # NAMESPACE ROLLBACK_FLAG
   pass "$1: Helm rolls a typo back, and the next edit is served although the gate's Pod is deleted. $(count_requests)"
 
   expect 0 "helm rollback web --wait"
+  expect 0 "kubesup rollout status deployment/web --wait"
   assert_serving Hello
   assert_only_successes
-  pass "$1: helm rollback returns when every Pod has the revert"
+  pass "$1: after helm rollback, kubesup waits until every Pod has the revert"
 
   kill $load
   expect 0 "${reload_commands[0]} --set replicaCount=0 $2"
