@@ -150,16 +150,11 @@ async fn is_allowed(
     verb: &str,
     name: Option<&str>,
 ) -> Result<bool, AccessError> {
-    let (resource, subresource) = match rule.permission.resource.split_once('/') {
-        Some((resource, subresource)) => (resource, Some(subresource.to_owned())),
-        None => (rule.permission.resource, None),
-    };
     let review = SelfSubjectAccessReview {
         spec: SelfSubjectAccessReviewSpec {
             resource_attributes: Some(ResourceAttributes {
                 group: Some(rule.permission.group.to_owned()),
-                resource: Some(resource.to_owned()),
-                subresource,
+                resource: Some(rule.permission.resource.to_owned()),
                 verb: Some(verb.to_owned()),
                 name: name.map(ToOwned::to_owned),
                 namespace: Some(namespace.to_owned()),

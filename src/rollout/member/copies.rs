@@ -58,7 +58,7 @@ impl Member {
         copies.any(|copy| copy.revision() == revision)
     }
 
-    /// Returns whether rollbacks are enabled, and the own copy is another revision.
+    /// Returns whether this member can roll back, and the own copy is another revision.
     pub(super) fn can_return_from(&self, revision: SnapshotId) -> bool {
         match self.config.scope {
             Scope::Alone {
