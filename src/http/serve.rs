@@ -14,7 +14,7 @@ use std::time::Duration;
 use futures::future::{AbortHandle, AbortRegistration, Abortable, BoxFuture};
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, StreamExt as _};
-use http::{Method, Request, StatusCode, Uri};
+use http::{Method, Request, StatusCode};
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
@@ -346,7 +346,7 @@ impl hyper::service::Service<Request<Incoming>> for ConnectionService {
         }
         self.slot.request_received(Instant::now());
         // A HEAD response has no stream and does not count against the stream limit, so it must stay evictable.
-        let streaming = request.method() == Method::GET && is_streaming(request.uri());
+        let streaming = request.method() == Method::GET && request.uri().path() == stream::PATH;
         let waits = self.slot.has_responded() || !self.queue.admits(request.uri().path());
         ResponseFuture {
             waiting: waits.then(|| Arc::clone(&self.queue).wait().boxed()),
@@ -356,11 +356,6 @@ impl hyper::service::Service<Request<Incoming>> for ConnectionService {
             streaming,
         }
     }
-}
-
-/// Returns whether the URI requests a streaming response.
-fn is_streaming(uri: &Uri) -> bool {
-    uri.path() == stream::PATH
 }
 
 /// A pending response. Each connection sends at most one response per iteration and is charged for the time, so

@@ -194,7 +194,6 @@ fn success(number: u64, request: ControlRequest, lifecycle: &Lifecycle) -> Outpu
 
 #[cfg(test)]
 mod tests {
-
     use kubesup_settings::Hook;
     use serde_json::json;
 

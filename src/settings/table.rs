@@ -296,8 +296,8 @@ macro_rules! table {
                 { drain_timeout: Option<Duration> = duration() };
             LeaseDuration ["lease-duration" "DURATION" Pod Is("15s")]
                 "Time without an observed renewal after which the Lease expires"
-                + "A higher value tolerates a longer API server outage, but delays a failover. Must be at least 3 seconds \
-                 more than demotion-timeout. Use the same value for all members of a group."
+                + "A higher value tolerates a longer API server outage, but delays a failover. Must be at least \
+                 3 seconds more than demotion-timeout. Use the same value for all members of a group."
                 { lease: LeaseTimes = lease() };
             DemotionTimeout ["demotion-timeout" "DURATION" Pod Is("3s")]
                 "Time allowed for reconfiguring the leader as a follower before kubesup kills the program";

@@ -95,8 +95,7 @@ fn invalid_keys_warning(source: &str, keys: &[&str]) -> Option<String> {
     };
     (!keys.is_empty()).then(|| {
         format!(
-            "{}: skipping keys that are not valid environment variable names: {}{more}",
-            source,
+            "{source}: skipping keys that are not valid environment variable names: {}{more}",
             names.join(", ")
         )
     })
