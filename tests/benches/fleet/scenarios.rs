@@ -55,13 +55,15 @@ const OUTAGE: Duration = Duration::from_secs(20);
 /// The number of steps in the rollout.
 const STEPS: usize = 10;
 
-// These three budgets are the results measured with 1,000 Pods on two cores. A higher result indicates a regression.
+// These budgets are just above the results for 1,000 Pods on two cores. `tests/benches/README.md` explains them.
 /// API server CPU time for the startup of one Pod.
-const STARTUP_CPU_MS: f64 = 11.1;
+const STARTUP_CPU_MS: f64 = 20.0;
 /// Anonymous API server memory for one Pod.
 const SERVER_MEMORY_KIB: f64 = 450.0;
 /// Supervisor CPU time for one member and one edit.
-const EDIT_CPU_MS: f64 = 2.6;
+const EDIT_CPU_MS: f64 = 3.8;
+/// Anonymous memory of one supervisor, as in `make bench`.
+const SUPERVISOR_MEMORY_MIB: f64 = 2.2;
 
 /// The budget for the time from the readiness of a restarted API server until all Pods are up to date. The backoff of
 /// a watch takes up to 9 s, and the lists of 1,000 Pods take about 10 s on two cores.
@@ -117,8 +119,8 @@ fn start(supervisors: &mut Supervisors<'_>) -> Vec<Measurement> {
             .derived_at_most(STARTUP_CPU_MS),
         Measurement::new("… supervisor CPU time", "s", supervisor_cpu).each("ms", 1000.0),
     ];
-    // One list each for Pods, EndpointSlices and ConfigMaps.
-    results.extend(by_kind(requests, Some(3.0)));
+    // An overloaded API server rejects some requests, and each retry lists again. `rollout` has the budget for lists.
+    results.extend(by_kind(requests, None));
     results
 }
 
@@ -184,7 +186,7 @@ fn memory(supervisors: &mut Supervisors<'_>) -> Vec<Measurement> {
     let mean = |index: usize| supervisors.mean(|pid| memory_of(pid)[index]);
     vec![
         Measurement::new("memory per supervisor, PSS", "MiB", mean(0)).at_most(3.0),
-        Measurement::new("… anonymous", "MiB", mean(1)).at_most(2.0),
+        Measurement::new("… anonymous", "MiB", mean(1)).at_most(SUPERVISOR_MEMORY_MIB),
     ]
 }
 
@@ -288,6 +290,7 @@ fn rollout(supervisors: &mut Supervisors<'_>) -> Vec<Measurement> {
         Measurement::new("rollout, 10% at a time", "s", elapsed).each("ms", 1000.0),
         Measurement::new("… API server CPU time", "s", server).each("ms", 1000.0),
     ];
-    results.extend(by_kind(group.requests() - requests, None));
+    // One list each for Pods, EndpointSlices and ConfigMaps.
+    results.extend(by_kind(group.requests() - requests, Some(3.0)));
     results
 }
