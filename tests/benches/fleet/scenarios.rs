@@ -55,13 +55,13 @@ const OUTAGE: Duration = Duration::from_secs(20);
 /// The number of steps in the rollout.
 const STEPS: usize = 10;
 
-// These budgets are just above the results for 1,000 Pods on two cores. `tests/benches/README.md` explains them.
+// These budgets come from earlier results for 1,000 Pods on two cores. `tests/benches/README.md` explains them.
 /// API server CPU time for the startup of one Pod.
-const STARTUP_CPU_MS: f64 = 20.0;
+const STARTUP_CPU_MS: f64 = 11.1;
 /// Anonymous API server memory for one Pod.
 const SERVER_MEMORY_KIB: f64 = 450.0;
 /// Supervisor CPU time for one member and one edit.
-const EDIT_CPU_MS: f64 = 3.8;
+const EDIT_CPU_MS: f64 = 2.6;
 /// Anonymous memory of one supervisor, as in `make bench`.
 const SUPERVISOR_MEMORY_MIB: f64 = 2.2;
 
