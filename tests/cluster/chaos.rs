@@ -107,6 +107,8 @@ impl Chaos {
         let group = Group::on(server, Timing::Short, &annotations);
         let mut permissions = rules().as_array().expect("rules").clone();
         permissions.push(json!({"apiGroups": [""], "resources": ["configmaps", "secrets"], "resourceNames": [CONFIG, SECRET], "verbs": ["list", "watch"]}));
+        // A renewal can arrive while the Lease is deleted. `kubesup rbac` also grants this verb.
+        permissions.push(json!({"apiGroups": ["coordination.k8s.io"], "resources": ["leases"], "verbs": ["create"]}));
         group.namespace.role(permissions.into());
         account::make(&group.namespace);
         let lock = group.package.path().join("lock").display().to_string();

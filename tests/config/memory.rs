@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use crate::support::kubesup::Kubesup;
 use crate::support::namespace::Namespace;
 use crate::support::package::{TestDir, demo_package};
-use crate::support::wait_until;
+use crate::support::{WAIT_TIMEOUT, wait_for, wait_until};
 
 /// The most memory that a ConfigMap may add, in bytes.
 pub const MEMORY_LIMIT: u64 = 64 << 20;
@@ -129,7 +129,14 @@ fn config_map_with_80000_keys_uses_limited_memory() {
     for suffix in ["..x", ".toml"] {
         let keys = (0..80_000).map(|number| format!("  k{number}{suffix}: '='\n"));
         write(&keys.collect::<Vec<_>>().concat());
-        kubesup.wait_readyz("[-]config failed");
+        // A debug build needs about 9 seconds of CPU time to parse the file.
+        wait_for("the edit is rejected", 5 * WAIT_TIMEOUT, || {
+            let readyz = kubesup.readyz();
+            readyz
+                .contains("[-]config failed")
+                .then_some(())
+                .ok_or(readyz)
+        });
         write("  greeting: valid\n");
         kubesup.wait_readyz("[+]config ok");
     }

@@ -256,6 +256,7 @@ fn signal_is_reported_as_unconfirmed() {
 fn page_shows_revision_and_progress_of_each_member() {
     let mut group = Group::new(1);
     let stable = group.latest.clone();
+    group.annotations["checksum/config"] = json!("new");
     group.deploy(2);
     group.edit("new");
     let latest = Value::from(group.latest.clone());
