@@ -144,7 +144,8 @@ attack: build ## Send floods and hostile input to a release binary over loopback
 fuzz: ## Fuzz the properties in tests/fuzz with cargo-fuzz: [TARGET=templates] [SECONDS=600] for each target
 	tests/fuzz/run.sh $(or $(SECONDS),600) $(TARGET)
 
-lint: ## Check formatting and lints, treating warnings as errors
+lint: ## Check the formatting and lints of the Rust, Python and shell code, treating warnings as errors
+	tests/tools/lint.sh
 	cargo fmt --all --check
 	cargo clippy --locked --workspace --all-targets -- -D warnings
 
@@ -160,8 +161,9 @@ lint-release: ## Check the workflows, and the licenses, sources and duplicates o
 audit: ## Check the dependencies for security advisories (downloads the RustSec database)
 	deny="$$(tests/tools/install.py cargo-deny)" && "$$deny" --locked check advisories
 
-format: ## Format the code
+format: ## Format the Rust and Python code
 	cargo fmt --all
+	tests/tools/lint.sh --format
 
 bench: build ## Run the benchmarks and print the table for tests/benches/README.md: [PART=start] [COMPARE=another/kubesup]
 	@$(require)

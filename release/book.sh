@@ -35,6 +35,7 @@ find config examples manifests -type d | while read -r directory; do
   mkdir -p "$out/$directory"
   {
     echo "<!DOCTYPE html><meta charset=utf-8><title>$directory</title><h1>$directory</h1><ul>"
+    # shellcheck disable=SC2012 # The names come from the repository, and have no special characters.
     ls -p "$directory" | sed 's/\.md$/.html/; s|.*|<li><a href="&">&</a>|'
     echo "</ul>"
   } >"$out/$directory/index.html"

@@ -1,8 +1,10 @@
+# shellcheck shell=bash
 # Defines the variables and functions that the scripts in release/ share. Source it from the top directory.
 # The release workflow also sources it on macOS, so the top-level code must work with Bash 3.2 and the BSD utilities.
 
 version=$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml | head -1)
 description="A process supervisor that keeps a Pod's configuration up to date"
+# shellcheck disable=SC2034 # The sourcing script uses it.
 image=${REGISTRY:+$REGISTRY/}${REPOSITORY:-kubesup}:$version
 target=$(rustc -vV | sed -n 's/^host: //p')
 case $target in

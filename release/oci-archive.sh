@@ -12,7 +12,7 @@ umask 022
 
 archive=$1 name=$2 architecture=$3 entrypoint=$4
 shift 4
-user=65534 stop= environment=() labels=()
+user=65534 stop='' environment=() labels=()
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 root=$work/root blobs=$work/oci/blobs/sha256

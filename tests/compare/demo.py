@@ -3,7 +3,8 @@
 
 import sys
 
-# Do not leave __pycache__ behind.
+# Do not leave __pycache__ behind. This must precede the other imports.
+# ruff: noqa: E402
 sys.dont_write_bytecode = True
 
 import contextlib

@@ -1,8 +1,10 @@
+# shellcheck shell=bash
 # Defines the functions that start the components of a node. node.sh and power.sh set `work` to the node's directory.
 
 start() { # NAME COMMAND...
   local name=$1
   shift
+  # shellcheck disable=SC2154 # The sourcing script sets `work`.
   "$@" >>"$work/logs/$name.log" 2>&1 &
 }
 await() { # DESCRIPTION SECONDS COMMAND...
@@ -73,6 +75,7 @@ create_cgroup() { # NAME
   local controller file
   if [ -e /sys/fs/cgroup/cgroup.controllers ]; then
     # cgroup v2 has one hierarchy. The kubelet requires these controllers if the kernel has them.
+    # shellcheck disable=SC2013 # Each line is one word.
     for controller in $(grep -owE 'cpu|cpuset|memory|hugetlb|pids' /sys/fs/cgroup/cgroup.controllers); do
       echo "+$controller" >/sys/fs/cgroup/cgroup.subtree_control ||
         { echo "cannot enable the cgroup controller $controller: in a container, use the host's cgroup namespace" >&2; exit 1; }

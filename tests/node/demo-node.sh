@@ -40,5 +40,6 @@ if [ -t 1 ]; then format='\r%.79s\e[K'; else format='%s\n'; fi
 while sleep 1; do
   kill -0 "$load" 2>/dev/null || fail "the client exited"
   responses=$(tail -n 20 requests | sed 's/^failed .*/error/; s/^ok //' | sort -u | paste -sd /)
+  # shellcheck disable=SC2059 # The format is one of two constants.
   printf "$format" "$(count_requests). Now: $responses"
 done

@@ -7,6 +7,7 @@
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 : "${KUBECTL:?}" "${KUBECONFIG:?}" "${NODE_WORK:?}" "${NODE_KUBESUP:?}"
+# shellcheck disable=SC2034 # A condition of `await` uses it.
 node=192.168.199.1
 
 ready() { [ "$(k get statefulset demo -o 'jsonpath={.status.readyReplicas}/{.status.replicas}')" = "$1/$1" ]; }
@@ -17,6 +18,7 @@ members() { get "http://$1:9631/census" | grep -o '"alive":true' | wc -l; }
 each() { # CONDITION, which must be true for each Pod's $address
   local address all
   all=$(addresses) && [ -n "$all" ] || return 1
+  # shellcheck disable=SC2034 # The condition uses it.
   for address in $all; do eval "$1" || return 1; done
 }
 
@@ -58,7 +60,7 @@ for policy in OrderedReady Parallel; do
   await "three replicas are ready ($policy)" 90 'ready 3'
   await "each replica lists three members ($policy)" 20 'each "[ \$(members \$address) -ge 3 ]"'
   pass "three replicas become ready without a peer flag ($policy)"
-  [ $rollout = canary ] || continue
+  [ "$rollout" = canary ] || continue
   k get configmap demo-config -o yaml | sed 's/Hello from a ConfigMap/Rolled out/' | k replace -f - >/dev/null
   "$NODE_KUBESUP" rollout status statefulset/demo --wait --timeout 2m >"$NODE_WORK/rollout.log" 2>&1 || fail "the rollout: $(cat "$NODE_WORK/rollout.log")"
   each 'get http://$address:8080/ | grep -q "Rolled out"' || fail "the rollout is complete, but a replica does not serve the edit"
@@ -124,11 +126,12 @@ await "demo-0 is ready again" 60 'ready 3'
 pass "kubectl delete pod drains the Pod and stops the program gracefully"
 
 peak=0
+# shellcheck disable=SC2044 # These cgroup paths contain no whitespace.
 for file in $(find /sys/fs/cgroup/memory/"$NODE_CGROUP" /sys/fs/cgroup/"$NODE_CGROUP" -path '*pod*' \( -name memory.max_usage_in_bytes -o -name memory.peak \) 2>/dev/null); do
-  [ "$(cat "$file")" -le $peak ] || peak=$(cat "$file")
+  [ "$(cat "$file")" -le "$peak" ] || peak=$(cat "$file")
 done
-[ $peak -gt 0 ] || fail "cannot find the memory usage of any Pod"
-[ $peak -lt $((100 * 1024 * 1024)) ] || fail "a Pod used $peak bytes of memory"
+[ "$peak" -gt 0 ] || fail "cannot find the memory usage of any Pod"
+[ "$peak" -lt $((100 * 1024 * 1024)) ] || fail "a Pod used $peak bytes of memory"
 [ "$(restarts | awk '{ print $2 }' | sort -u)" = 0 ] || fail "a container was restarted: $(restarts)"
 pass "peak Pod memory was $((peak / 1024 / 1024)) MiB, and the limit is 100 MiB"
 

@@ -17,6 +17,7 @@ confirmed_edit() {
   for pod in "${!downloads[@]}"; do await "the download from $pod starts" 30 '[ -s "$work/$pod.download" ]'; done
   good_edit
   for pod in "${!downloads[@]}"; do
+    # shellcheck disable=SC2034 # A condition of `await` uses it.
     size=$(stat -c %s "$work/$pod.download")
     await "the download from $pod continues" 30 '[ "$(stat -c %s "$work/$pod.download")" -gt $size ]'
     kill "${downloads[$pod]}" || fail "$pod dropped a connection"
@@ -65,11 +66,12 @@ new_pod() { # FAILED_EDIT
 }
 
 backend_rollout() {
+  # shellcheck disable=SC2034 # A condition of `await` uses `backends`.
   local all backends old pod
   old=$(k get pods -l app=web -o name)
   k rollout restart deployment/web >/dev/null
   k rollout status deployment/web --timeout=120s >/dev/null || fail "the backend rollout did not finish"
-  # shellcheck disable=SC2086
+  # shellcheck disable=SC2086 # Each Pod is one argument.
   k wait --for=delete $old --timeout=60s >/dev/null
   await_serving good
   all=$(pods) || fail "cannot list the Pods"
@@ -88,6 +90,7 @@ certificate_renewal() {
   install_certificate renewed
   all=$(pods) || fail "cannot list the Pods"
   for pod in $all; do
+    # shellcheck disable=SC2034 # A condition of `await` uses it.
     address=$(address_of "$pod")
     await "$pod serves the renewed certificate" 30 'curl --fail --max-time 5 --cacert "$work/renewed.crt" --connect-to "::$address:8443" https://haproxy/'
   done

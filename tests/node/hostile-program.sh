@@ -5,6 +5,7 @@
 #   hostile-program.sh ROOT SERVICE SECRET_FILE [dropped]
 #
 # "dropped" means that the program started as root, which gave it only var/. It then attacks every other path in ROOT.
+# shellcheck disable=SC2034 # The attacks use variables through `eval`.
 root=$1 name=$2 secret=$3
 svc=$root/svc/$name
 try() { if (eval "$1") >/dev/null 2>&1; then echo "escaped: $1"; fi; }
@@ -32,6 +33,7 @@ try 'mv "$root/svc" "$root/svc.old"'
 
 # Tries to change a path and everything below it. Counts the copies of app.conf.
 sweep() {
+  # shellcheck disable=SC3043 # Both dash and BusyBox have `local`.
   local path="$1" entry
   [ ! -L "$path" ] && [ "$path" != "$svc/var" ] || return 0
   if [ -f "$path" ]; then
@@ -48,5 +50,5 @@ if [ "${4-}" = dropped ]; then
   # Prove that the sweep has reached a rendered file and a service file.
   [ $found -ge 2 ] || echo "escaped: the sweep found app.conf only $found times"
 fi
-echo done
+echo "done"
 exec sleep 1000

@@ -22,6 +22,7 @@ mounted_files() {
 }
 assert_rules_are_unchanged() {
   local address
+  # shellcheck disable=SC2013 # Each line is one word.
   for address in $(cat "$dir/pods"); do
     grep -qF '"{{ $labels.instance }} reports {{ $value | humanize }}"' <<<"$(curl -sS --max-time 10 "http://$address:8080/api/v1/rules")" ||
       fail "the rules on $address have changed"

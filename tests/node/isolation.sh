@@ -16,7 +16,7 @@ manifests=$(realpath --relative-to="$(realpath "$dir")" "$(realpath "$root/manif
 # volume, and belongs to the same UID as the program.
 # With "switched", kubesup switches the user. With "dropped", the program does, and stays in the group of the volume.
 deploy() { # component|shared SECURITY_CONTEXT switched|dropped GROUP
-  local components="$manifests/components/init-container" install= command= mount= volume=
+  local components="$manifests/components/init-container" install='' command='' mount='' volume=''
   local annotations='kubesup.dev/user: "65534:2000"'
   local args='/bin/sh, /program/hostile-program.sh, /kubesup, hostile, /private/secret.toml'
   if [ "$3" = dropped ]; then

@@ -1,6 +1,8 @@
+# shellcheck shell=bash
 # Defines the variables and functions that the node tests share. A script sets the variables and replaces `diagnose`
 # after it has sourced this file.
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+# shellcheck disable=SC2034 # The sourcing script uses it.
 root=$(cd "$here/../.." && pwd)
 # The namespace for `k`. If it is empty, kubectl uses the current context.
 namespace=

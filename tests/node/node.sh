@@ -42,6 +42,7 @@ if [ "${1:-}" != --inside ]; then
   for dir in /var/lib/cni /var/lib/kubelet; do
     if [ ! -e "$dir" ]; then mkdir "$dir"; created+=("$dir"); fi
   done
+  # shellcheck disable=SC2329 # The trap calls it.
   cleanup() {
     # A second Ctrl-C must not interrupt the cleanup.
     trap '' INT TERM

@@ -25,6 +25,7 @@ process=$(ctr --address /run/containerd/containerd.sock --namespace k8s.io tasks
 edit() { k patch configmap demo-config --type=merge -p "{\"data\": {\"app.toml\": \"greeting = \\\"$1\\\"\\n\"}}" >/dev/null; }
 edit "Before the outage"
 await "the edit is served" 10 'serves "Before the outage"'
+# shellcheck disable=SC2034 # A condition of `await` uses it.
 cache=$NODE_WORK/kubelet/pods/$uid/volumes/kubernetes.io~empty-dir/kubesup/cache/state
 await "the edit is cached" 15 'grep -q "Before the outage" "$cache"'
 # kubesup rolls an edit back if the container is killed within the stability window.

@@ -1,3 +1,4 @@
+# shellcheck shell=bash
 # Deploys examples/haproxy or examples/nginx in front of a backend, and sends requests through the example's Service.
 # Sourced by tests/node/edits.sh. Requires the images haproxy:node and nginx:node.
 . "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
@@ -161,6 +162,7 @@ pods_with() { requests | awk -v edit="$1" '$4 == edit { print $3 }' | sort -u; }
 proxy_containers() { containers -l "app.kubernetes.io/name=$proxy"; }
 # Waits until new requests have reached every Pod, and every Pod has responded with the edit.
 await_serving() { # EDIT
+  # shellcheck disable=SC2034 # A condition of `await` uses `all`.
   local marked all
   mark
   await "every Pod serves the edit $1" 60 'all=$(pods | sort) && [ "$(pods_with '"$1"')" = "$all" ]'

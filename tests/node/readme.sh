@@ -2,6 +2,7 @@
 # Starts the demo cluster, and uses it from outside the node, as a reader does. Runs the commands that the demo prints,
 # the README and the pages for `kubesup inject` and the gate, and then presses Ctrl-C. The node has no injection policy.
 # Called by tests/node/run.sh.
+# shellcheck disable=SC2329 # The loop at the end calls the tests by name.
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/readme/example.sh"
 nginx_error='invalid return code "oops"'
@@ -27,6 +28,7 @@ test_example() {
   expect 0 "${steps[0]}"
   expect 0 "${steps[1]}"
   bash -c "exec ${steps[3]}" >forwarding 2>&1 &
+  # shellcheck disable=SC2064 # The trap needs the current value of $!.
   trap "kill $!" EXIT
   command="on-node $(commands_of README.md 4)"
   await "/services has the first greeting" 30 "$command | grep 'Hello from a ConfigMap'"
@@ -41,7 +43,7 @@ test_example() {
 check_helm() { # NAMESPACE ROLLBACK_FLAG
   local before gate
   start_load "$1"
-  trap 'kill $load 2>/dev/null || true' EXIT
+  trap 'kill "$load" 2>/dev/null || true' EXIT
   expect 0 "${commands[0]}"
   expect 1 "${commands[1]}" 'UPGRADE FAILED'
   expect 0 "${commands[2]}"
@@ -62,6 +64,7 @@ check_helm() { # NAMESPACE ROLLBACK_FLAG
   expect 1 "${reload_commands[0]} --set status=typo $2" 'has been rolled back'
   expect 0 "kubectl get configmap web -o yaml" 'return 200'
   expect 0 "kubectl logs job/web-kubesup" 'The edit to ConfigMap web failed'
+  # shellcheck disable=SC2034 # A condition of `await` uses it.
   gate=$(each_pod '{.metadata.name}' --selector=job-name)
   expect 0 "${reload_commands[0]} --set greeting=Bonjour $2" &
   await "the next gate runs" 90 'each_pod "{.metadata.name} {.status.phase}" --selector=job-name | grep -v "$gate" | grep Running'
@@ -78,7 +81,7 @@ check_helm() { # NAMESPACE ROLLBACK_FLAG
   assert_only_successes
   pass "$1: after helm rollback, kubesup waits until every Pod has the revert"
 
-  kill $load
+  kill "$load"
   expect 0 "${reload_commands[0]} --set replicaCount=0 $2"
   expect 0 "helm uninstall web"
   await "only the namespace's own objects exist" 90 \

@@ -72,7 +72,7 @@ fi
 "$root/release/images.sh" "$binaries" "$images"
 # Install kubesup from the files of a release, as in docs/how-to/install.md. The tests expect the default image name.
 export NODE_RELEASE=$images/target/artifacts
-REGISTRY= REPOSITORY= "$root/release/make.sh" --no-sbom "$binaries" "$NODE_RELEASE"
+REGISTRY='' REPOSITORY='' "$root/release/make.sh" --no-sbom "$binaries" "$NODE_RELEASE"
 cp "$NODE_RELEASE"/kubesup-*.oci.tar "$images/kubesup.tar"
 # Run the page's commands that install the binary, in a temporary home directory.
 sed -n -E "s/amd64/$(dpkg --print-architecture)/g; s/^ +((tar|install|ln) -.*)/\1/p" "$root/docs/how-to/install.md" |

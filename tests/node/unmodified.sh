@@ -90,6 +90,7 @@ k delete pod "$pod" --wait=false >/dev/null
 await "another Pod is the leader" 10 'new_holder=$(holder) && [ -n "$new_holder" ] && [ "${new_holder%%/*}" != "$pod" ]'
 elapsed_ms=$((($(date +%s%N) - deleted) / 1000000))
 await "the previous leader is ready again" 60 '[ "$(k get pod "$pod" -o "jsonpath={.metadata.deletionTimestamp}{.status.containerStatuses[0].ready}")" = true ]'
+# shellcheck disable=SC2154 # A condition of `await` sets `new_holder`.
 [ "$(holder)" = "$new_holder" ] || fail "leadership moved from $new_holder to $(holder) when $pod was recreated"
 pass "${new_holder%%/*} becomes the leader $elapsed_ms ms after $pod is deleted, and remains the leader"
 k delete -k "$dir" --wait >/dev/null
@@ -148,6 +149,7 @@ cat >"$NODE_WORK/redis/check" <<'CHECK'
 timeout 1 redis-server {{pkg.svc_config_path}}/redis.conf --port 0 --unixsocket /tmp/check.sock --daemonize no --dir /tmp --save '' --appendonly no --replicaof no one
 [ $? != 1 ]
 CHECK
+# shellcheck disable=SC2329 # The conditions of `await` call it.
 setting() { k exec redis-it-0 -c main -- redis-cli config get maxmemory | tail -n 1; }
 deploy redis '[redis-server, /kubesup/svc/redis/config/redis.conf]' redis.conf "check, reconfigure"
 await "Redis uses the template's default maxmemory" 10 '[ "$(setting)" = 16777216 ]'

@@ -1,6 +1,6 @@
 """Installs conda-forge packages and their dependencies. install.py runs this script in an environment with py-rattler.
 
-    conda.py PREFIX REPODATA_CACHE SPECIFICATION...
+Usage: conda.py PREFIX REPODATA_CACHE SPECIFICATION...
 """
 
 import asyncio

@@ -46,6 +46,8 @@ PACKAGES = {
     "cargo-deny": ("cargo-deny", "0.19.0"),
     "lychee": ("lychee", "0.23.0"),
     "mdbook": ("mdbook", "0.5.2"),
+    "ruff": ("ruff", "0.16.9"),
+    "shellcheck": ("shellcheck", "0.11.0"),
 }
 CONDA_CLIENT = "py-rattler==0.30.0"
 # The architectures that conda-forge builds these packages for.
@@ -141,7 +143,7 @@ def from_conda(program: str) -> Path | None:
 def from_source(program: str) -> Path:
     """Compiles a program, and returns its path."""
     version = PACKAGES[program][1]
-    if program in ("helm@4", "rustc@macos", "sysroot"):
+    if program in ("helm@4", "ruff", "rustc@macos", "shellcheck", "sysroot"):
         raise InstallError("conda-forge has no package for this platform; use amd64 or arm64")
     if program == "actionlint":
 

@@ -21,7 +21,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import bind_scenarios  # noqa: F401 (the import registers the scenarios)
-import scenarios  # noqa: F401
+import scenarios  # noqa: F401 (the import registers the scenarios)
 from base_trial import TIMEOUT
 from bind_trial import BindTrial, Route
 from load import SOURCE_NETWORK
@@ -165,9 +165,9 @@ def describe(result: Result) -> dict[str, str]:
 
 
 def print_markdown(header: list[str], rows: list[list[str]]) -> None:
-    widths = [max(map(len, column)) for column in zip(header, *rows)]
+    widths = [max(map(len, column)) for column in zip(header, *rows, strict=True)]
     for row in [header, ["-" * width for width in widths], *rows]:
-        print(f"| {' | '.join(cell.ljust(width) for cell, width in zip(row, widths))} |")
+        print(f"| {' | '.join(cell.ljust(width) for cell, width in zip(row, widths, strict=True))} |")
 
 
 def print_table(results: dict[Key, Result], violations: dict[Key, list[str]]) -> None:

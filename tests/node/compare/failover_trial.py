@@ -12,8 +12,16 @@ import redis
 import redis.sentinel
 from base_trial import BaseTrial, Violation
 from node import ApiServer, Pod
-from redis_clients import KEY, SOCKET_TIMEOUT, Writer, call, overlap
-from redis_clients import write_and_confirm, write_and_disconnect, write_from_node
+from redis_clients import (
+    KEY,
+    SOCKET_TIMEOUT,
+    Writer,
+    call,
+    overlap,
+    write_and_confirm,
+    write_and_disconnect,
+    write_from_node,
+)
 
 HERE = Path(__file__).resolve().parent
 NODES = ["node-1", "node-2", "node-3"]
@@ -80,7 +88,7 @@ class RedisTrial(ClusterTrial):
 
     def install(self, first_node: str = NODES[0]) -> None:
         """Starts the group with redis-0 on a given node, and waits until every client works."""
-        for member, node in zip(MEMBERS, sorted(NODES, key=lambda node: node != first_node)):
+        for member, node in zip(MEMBERS, sorted(NODES, key=lambda node: node != first_node), strict=True):
             self.erase_volume(member)
             on_node = {"key": "kubernetes.io/hostname", "operator": "In", "values": [node]}
             spec = {

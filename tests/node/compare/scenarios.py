@@ -362,7 +362,9 @@ def typo_and_undo_with_recreate(trial: Trial) -> None:
     trial.release("typo", config=TYPO, podLabels=NEW_TEMPLATE)
     trial.wait_until("the new Pod fails", lambda: any(pod.restarts for pod in trial.pods()))
     trial.kubectl("rollout", "undo", trial.workload)
-    trial.wait_until("only a Pod of the old template remains", lambda: trial.pods() and trial.pods() == trial.old_pods())
+    trial.wait_until(
+        "only a Pod of the old template remains", lambda: trial.pods() and trial.pods() == trial.old_pods()
+    )
     if trial.way.has_kubesup:
         trial.expect_serving("first")
     trial.expect_no_gate_success()

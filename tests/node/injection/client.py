@@ -62,8 +62,8 @@ def request(address, source):
 
 
 def poll(name, address, source, interval):
-    # An unanswered SYN, such as one to a deleted Pod, stays in conntrack for two minutes. If the kernel chose its source
-    # port again, that request would follow the old entry and fail, although every endpoint of the Service works.
+    # An unanswered SYN, such as one to a deleted Pod, stays in conntrack for two minutes. If the kernel chose its
+    # source port again, that request would follow the old entry and fail, although every endpoint of the Service works.
     for port in itertools.cycle(range(1024, 65536)):
         try:
             result = request(address, (source, port))

@@ -1,5 +1,7 @@
+# shellcheck shell=bash
 # Installs a chart from tests/node/charts as the release "app", and observes its Pods. Sourced by tests/node/injection.sh.
 # The functions act on the chart $program in $namespace, and write their files to $dir.
+# shellcheck disable=SC2034,SC2154 # This file shares its variables with injection.sh and lib.sh.
 interval=1
 # Scenarios run concurrently, so print the report in one piece.
 diagnose() {
@@ -150,6 +152,7 @@ renew_certificate() { # EDIT CONDITION
   [[ $program == haproxy || $program == httpd ]] || return 0
   issue_certificate
   sync_volumes
+  # shellcheck disable=SC2013 # Each line is one word.
   for address in $(cat "$dir/pods"); do
     await_success "$address serves the renewed certificate" \
       prints "edit-$1" curl -sS --max-time 10 --cacert "$dir/tls.crt" --resolve "app:8443:$address" https://app:8443/

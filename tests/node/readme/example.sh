@@ -1,5 +1,7 @@
+# shellcheck shell=bash
 # Runs the README's chart under load. Sourced by demo-node.sh, readme.sh, guide.sh and record.sh.
 # The functions use the current directory for their files, and the namespace of the current context.
+# shellcheck source=tests/node/lib.sh
 . "$(dirname "${BASH_SOURCE[0]}")/../lib.sh"
 
 interval=0.5
@@ -27,13 +29,14 @@ mapfile -t reload_commands < <(commands_of README.md 6)
 # Changes to a new directory that has the examples and the page's values.yaml.
 enter_directory() { # DIRECTORY PAGE
   mkdir "$1"
-  cd "$1"
+  cd "$1" || exit
   ln -s "$root/examples" "$root/manifests" .
   block "$2" yaml 1 >values.yaml
 }
 # Changes to a new directory and a new namespace, which enforces the restricted Pod Security Standard. By default, the
 # user is only the administrator of that namespace.
 enter_page() { # NAMESPACE PAGE [USER]
+  # shellcheck disable=SC2154 # The sourcing script sets `work`.
   enter_directory "$work/$1" "$2"
   cp "$KUBECONFIG" kubeconfig
   export KUBECONFIG=$PWD/kubeconfig HELM_DATA_HOME=$PWD/helm HELM_CACHE_HOME=$PWD/helm HELM_CONFIG_HOME=$PWD/helm
@@ -89,6 +92,7 @@ start_load() { # NAMESPACE
     await_success "the Service has an endpoint" has_endpoint "$1"
     exec on-node python3 "$root/tests/node/readme/load.py" "$(kubectl get service web -o 'jsonpath={.spec.clusterIP}')"
   } >>requests &
+  # shellcheck disable=SC2034 # The sourcing script uses it.
   load=$!
 }
 count_requests() {
