@@ -136,10 +136,12 @@ soak: ## Run the soak tests: ten-minute runs, hundreds of rounds and larger mode
 	@$(install) $(control_plane)
 	TEST_SOAK=1 cargo test --locked --workspace --profile bench --no-fail-fast -- --include-ignored
 
+attack: tests := cargo test --locked --workspace --test capabilities -- --include-ignored attack::
 attack: build ## Send floods and hostile input to a release binary over loopback, for a minute each (`make test` runs a short version)
 	@$(require)
 	@$(install) $(control_plane)
-	KUBESUP_ATTACK=1 KUBESUP_BINARY="$(CURDIR)/target/$(host)/release/kubesup" cargo test --locked --workspace --test capabilities -- --include-ignored attack:: --test-threads=1
+	@list=$$($(tests) --list) || exit; grep -q ': test$$' <<<"$$list" || { echo "cannot run make $@: no test matches; correct the filter in the Makefile" >&2; exit 1; }
+	KUBESUP_ATTACK=1 KUBESUP_BINARY="$(CURDIR)/target/$(host)/release/kubesup" $(tests) --test-threads=1
 
 fuzz: ## Fuzz the properties in tests/fuzz with cargo-fuzz: [TARGET=templates] [SECONDS=600] for each target
 	tests/fuzz/run.sh $(or $(SECONDS),600) $(TARGET)

@@ -212,6 +212,7 @@ fn selected_seeds() -> Option<Range<u64>> {
 #[expect(clippy::print_stdout, reason = "the counts are part of the result")]
 fn assert_schedules(seeds: Range<u64>) {
     let seeds: Vec<_> = selected_seeds().unwrap_or(seeds).collect();
+    assert!(!seeds.is_empty(), "TEST_SIMULATION_SEEDS selects no seed");
     let mut outcomes = map_in_parallel(&seeds, |seed| outcome(*seed));
     outcomes.sort();
     let (mut excused, mut violated) = (BTreeMap::<_, Vec<_>>::new(), BTreeMap::<_, Vec<_>>::new());

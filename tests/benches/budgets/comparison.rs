@@ -13,6 +13,8 @@ const TIME: Duration = Duration::from_secs(60);
 
 /// Prints the results of `others` and of the current build, with ratios to the first binary.
 pub fn compare(others: Vec<PathBuf>, parts: impl Iterator<Item = fn() -> Vec<Row>>) {
+    let parts: Vec<_> = parts.collect();
+    assert!(!parts.is_empty(), "cannot compare this part: omit COMPARE");
     let paths: Vec<PathBuf> = others.into_iter().chain([binary()]).collect();
     // Copy every binary, because resident memory depends on how the file entered the page cache.
     let dir = crate::support::package::TestDir::new();
