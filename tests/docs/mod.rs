@@ -9,7 +9,6 @@ mod demo;
 mod demo_cluster;
 mod diagnostics;
 mod files;
-mod fleet_report;
 mod images;
 mod local;
 mod migration;

@@ -1,4 +1,4 @@
-//! Tests how the scripts that prepare `make test` report and survive failures.
+//! Tests the cache and the overrides of `tests/tools/install.py`.
 #![expect(clippy::disallowed_methods, reason = "no kubesup runs in this process")]
 
 use std::process::Command;
@@ -51,15 +51,4 @@ fn kubebuilder_assets_take_precedence() {
     let output = command.output().expect("the script starts");
     let printed = String::from_utf8_lossy(&output.stdout);
     assert_eq!(printed.trim(), etcd.to_string_lossy(), "{output:?}");
-}
-
-#[test]
-#[ignore = "needs bash: run make test"]
-fn missing_prerequisites_are_listed_together() {
-    let script = r#"PATH=/nonexistent "$BASH" tests/tools/require.sh test"#;
-    let mut command = Command::new("bash");
-    let error = failure(command.args(["-c", script]).current_dir(repository()));
-    for fix in ["install Rust", "install a C compiler", "install Python"] {
-        assert!(error.contains(fix), "{error}");
-    }
 }

@@ -17,12 +17,12 @@ const DESCRIPTORS: u64 = 1000;
 #[derive(Debug, Clone, Copy)]
 pub struct Machine {
     /// The hard limit of open files for each process. The API server has a connection to every supervisor.
-    pub descriptors: u64,
-    pub processes: u64,
+    descriptors: u64,
+    processes: u64,
     /// Each supervisor needs one instance. Without inotify, a supervisor polls files every two seconds and is never
     /// idle.
-    pub inotify_instances: u64,
-    pub available_kib: u64,
+    inotify_instances: u64,
+    available_kib: u64,
 }
 
 impl Machine {

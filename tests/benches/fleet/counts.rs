@@ -3,7 +3,7 @@
 use std::ops::Sub;
 
 /// The API server's request counts by kind.
-#[derive(Debug, Default, Clone, Copy, PartialEq)]
+#[derive(Debug, Default, Clone, Copy)]
 pub struct Requests {
     pub lists: f64,
     /// Finished and open watches. The API server's request counter includes a watch only when the watch ends.
