@@ -1,6 +1,6 @@
 //! Black-box tests that use the real binary, real processes and, where needed, a real API server.
 //!
-//! Each directory covers one subject, and each file in it covers one feature. CONTRIBUTING.md lists the directories.
+//! Each directory covers one subject, and each file in it covers one feature. README.md lists the directories.
 #![expect(unreachable_pub, reason = "a test binary has no public API")]
 #![expect(
     clippy::panic,

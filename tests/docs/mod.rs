@@ -1,4 +1,4 @@
-//! Tests every command and file shown in README.md, CONTRIBUTING.md, the documentation and the examples.
+//! Tests every command and file shown in the Markdown files that `blocks` lists.
 //!
 //! The `rules` module defines how each is tested, or why it cannot be tested.
 
