@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use kubesup_render::revision::RenderedConfig;
+use kubesup_render::renderer::RenderedConfig;
 use kubesup_settings::{Hook, Key, Settings};
 use kubesup_state::ClusterState;
 

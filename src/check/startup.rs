@@ -4,7 +4,7 @@ use kubesup_render::error::{ConfigError, ConfigErrorKind, ConfigErrors};
 use kubesup_render::package::error::{DirectoryError, DirectoryWarning};
 use kubesup_render::package::shebang::shebang;
 use kubesup_render::package::{Package, binds};
-use kubesup_render::revision::{RenderedConfig, Renderer};
+use kubesup_render::renderer::{RenderedConfig, Renderer};
 use kubesup_render::warning::RenderWarning;
 use kubesup_settings::Key;
 use kubesup_settings::keys::ANNOTATION_PREFIX;

@@ -14,7 +14,7 @@ use kubesup_election::{
 use kubesup_service::snapshot::Snapshot;
 use kubesup_service::{LeaseEvent, LeaseRequest, LeaseSnapshot};
 use kubesup_state::rbac::{LEASE_WRITES, Need, Rule};
-use kubesup_state::{Change, Delta, PodIdentity, WatchKey, WatchUpdate};
+use kubesup_state::{Delta, PodIdentity, TypedDelta, WatchKey, WatchUpdate};
 use tokio::sync::{mpsc, watch};
 use tracing::{debug, info, warn};
 
@@ -201,7 +201,7 @@ impl Task {
     fn handle_update(&mut self, update: WatchUpdate) -> Option<LeaseEvent> {
         let (lease, observed_by) = match update {
             WatchUpdate::Changed {
-                change: Change::Leases(delta),
+                change: TypedDelta::Leases(delta),
                 ..
             } => match delta {
                 Delta::Reset(all) => (all.into_iter().next(), ObservedBy::Listed),

@@ -6,7 +6,7 @@ use kube::api::{ListParams, VersionMatch};
 use kube::core::PartialObjectMeta;
 use kube::{Api, Client};
 use kubesup_settings::{Settings, rollout_state_name};
-use kubesup_state::{Change, Delta, PodIdentity, Selector, WatchKey, WatchUpdate};
+use kubesup_state::{Delta, PodIdentity, Selector, TypedDelta, WatchKey, WatchUpdate};
 
 use super::access::Object;
 use super::rollout::{ErrorKind, RolloutError, call};
@@ -68,8 +68,8 @@ pub async fn read(
         }
     }
     Ok([
-        WatchKey::Pod.update(Change::Pods(Delta::Reset(pods))),
-        peers.update(Change::EndpointSlices(Delta::Reset(slices))),
+        WatchKey::Pod.update(TypedDelta::Pods(Delta::Reset(pods))),
+        peers.update(TypedDelta::EndpointSlices(Delta::Reset(slices))),
     ])
 }
 

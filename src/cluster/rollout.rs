@@ -11,15 +11,15 @@ use kube::core::{ObjectMeta, PartialObjectMeta};
 use kube::{Api, Client};
 use kubesup_os::blocking::Blocking;
 use kubesup_rollout::{
-    ConfigMapSnapshot, Contents, Patch, Peer, STATE_ANNOTATION, SnapshotError, SnapshotId, State,
-    StateError, snapshot_key,
+    ConfigMapRevision, ConfigMapRevisionId, Contents, Patch, Peer, RolloutState, STATE_ANNOTATION,
+    StateError, StoredCopyError, stored_copy_key,
 };
 pub use kubesup_rollout::{ErrorKind, RolloutError};
 use kubesup_settings::names::SERVICE_LABEL;
 use kubesup_state::rbac::{
     CONFIG_MAPS, ENDPOINT_SLICES, Permission, ROLLOUT_STATE, ROLLOUT_WRITES,
 };
-use kubesup_state::{Change, Delta, PodIdentity, WatchError, WatchKey, WatchUpdate};
+use kubesup_state::{Delta, PodIdentity, TypedDelta, WatchError, WatchKey, WatchUpdate};
 use tokio::sync::{mpsc, watch};
 
 use super::access::{AccessError, Object, classify_error};
@@ -40,14 +40,14 @@ pub struct StoredState {
     /// The `resourceVersion`, which is the precondition for the next patch.
     pub version: String,
     /// The parsed state annotation.
-    pub state: Result<State, StateError>,
+    pub state: Result<RolloutState, StateError>,
 }
 
 impl StoredState {
     fn new(metadata: &ObjectMeta) -> StoredState {
         StoredState {
             version: metadata.resource_version.clone().unwrap_or_default(),
-            state: State::parse(annotation(metadata)),
+            state: RolloutState::parse(annotation(metadata)),
         }
     }
 }
@@ -95,7 +95,7 @@ impl GroupRollout {
         format!("ConfigMap {}/{}", self.namespace, self.name)
     }
 
-    /// Watches the metadata of the state object until the stream is dropped. Snapshots are not transferred.
+    /// Watches the metadata of the state object until the stream is dropped. The stored copy is not transferred.
     pub fn watch(
         &self,
         connection: Connection,
@@ -119,7 +119,7 @@ impl GroupRollout {
     fn convert(&self, update: WatchUpdate) -> Option<StateUpdate> {
         let object = match update {
             WatchUpdate::Changed {
-                change: Change::ConfigMaps(delta),
+                change: TypedDelta::ConfigMaps(delta),
                 ..
             } => match delta {
                 Delta::Reset(all) => all.into_iter().next(),
@@ -133,7 +133,7 @@ impl GroupRollout {
         Some(StateUpdate::Seen(stored.ok_or_else(|| self.missing())))
     }
 
-    /// Reads the state without the snapshots.
+    /// Reads the state without the stored copy.
     ///
     /// # RBAC
     ///
@@ -143,18 +143,18 @@ impl GroupRollout {
         Ok(StoredState::new(&object.metadata))
     }
 
-    /// Reads the snapshot of a stable revision, and verifies its hash. Also returns the `resourceVersion`.
-    pub async fn read_snapshot(
+    /// Reads the stored copy of a stable revision, and verifies its hash. Also returns the `resourceVersion`.
+    pub async fn read_stored_copy(
         &self,
-        revision: SnapshotId,
-    ) -> Result<(String, Result<ConfigMapSnapshot, SnapshotError>), RolloutError> {
+        revision: ConfigMapRevisionId,
+    ) -> Result<(String, Result<ConfigMapRevision, StoredCopyError>), RolloutError> {
         let object: ConfigMap = self.read_object().await?;
         let bytes = object
             .binary_data
             .unwrap_or_default()
-            .remove(&snapshot_key(revision));
+            .remove(&stored_copy_key(revision));
         let decode =
-            move || ConfigMapSnapshot::decode(&bytes.ok_or(SnapshotError::Missing)?.0, revision);
+            move || ConfigMapRevision::decode(&bytes.ok_or(StoredCopyError::Missing)?.0, revision);
         let version = object.metadata.resource_version.unwrap_or_default();
         Ok((version, compute(decode).await?))
     }
@@ -163,7 +163,7 @@ impl GroupRollout {
     pub async fn read_config_maps(
         &self,
         names: &[String],
-    ) -> Result<ConfigMapSnapshot, RolloutError> {
+    ) -> Result<ConfigMapRevision, RolloutError> {
         let mut contents = Contents::new();
         for name in names {
             if let Some(object) = self.read_named::<ConfigMap>(name, &CONFIG_MAPS).await? {
@@ -181,7 +181,7 @@ impl GroupRollout {
                 contents.insert(name.clone(), data.collect());
             }
         }
-        compute(|| ConfigMapSnapshot::new(contents)).await
+        compute(|| ConfigMapRevision::new(contents)).await
     }
 
     /// Reads the members from the EndpointSlices of the peer Service.
@@ -284,7 +284,7 @@ async fn compute<T: Send + 'static>(
     let result = Blocking::spawn_or_run("rollout", work).wait().await;
     result.and_then(Result::ok).ok_or_else(|| RolloutError {
         kind: ErrorKind::Unknown,
-        message: "internal error: processing a snapshot panicked; please report this bug"
+        message: "internal error: processing a stored copy panicked; please report this bug"
             .to_owned(),
     })
 }
@@ -337,7 +337,7 @@ mod tests {
         let server = Server::start().await;
         let client = server.connect(short_timeouts()).await.client();
         let rollout = GroupRollout::new(client, "shop", "demo", "default");
-        let patch = Patch::new("7", &State::default(), State::new(None));
+        let patch = Patch::new("7", &RolloutState::default(), RolloutState::new(None));
         let other =
             json!({"metadata": {"resourceVersion": "8", "annotations": {STATE_ANNOTATION: "{}"}}});
         let (written, ()) = tokio::join!(rollout.patch(&patch), async {

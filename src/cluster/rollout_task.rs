@@ -83,16 +83,16 @@ async fn send(
             Err(error) => return Err(error),
         },
         // Without a required ConfigMap, the result differs from the latest revision of every member.
-        Request::ConfigMaps => Response::ConfigMaps(Some(
-            rollout.read_config_maps(config_maps).await?.revision(),
-        )),
+        Request::ConfigMaps => {
+            Response::ConfigMaps(Some(rollout.read_config_maps(config_maps).await?.id()))
+        }
         Request::Pods => {
             let peers = rollout.read_peers().await?;
             Response::Pods(peers.iter().map(|peer| peer.id).collect())
         }
-        Request::Snapshot(revision) => {
-            let (version, snapshot) = rollout.read_snapshot(revision).await?;
-            Response::Snapshot(version, snapshot)
+        Request::StoredCopy(revision) => {
+            let (version, copy) = rollout.read_stored_copy(revision).await?;
+            Response::StoredCopy(version, copy)
         }
     })
 }

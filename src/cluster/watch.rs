@@ -16,7 +16,7 @@ use futures::stream::FuturesUnordered;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::core::PartialObjectMeta;
 use kubesup_rollout::WorkloadKind;
-use kubesup_state::{Change, Delta, DesiredWatches, PodIdentity, WatchKey, WatchUpdate};
+use kubesup_state::{Delta, DesiredWatches, PodIdentity, TypedDelta, WatchKey, WatchUpdate};
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use tracing::{Instrument as _, info_span};
@@ -155,22 +155,24 @@ impl Watches {
     fn watch(&self, key: &WatchKey, stop: CancellationToken) -> BoxFuture<'static, ()> {
         let watch = key.clone();
         match key {
-            WatchKey::Pod => self.run_watcher(watch, Change::Pods, stop),
+            WatchKey::Pod => self.run_watcher(watch, TypedDelta::Pods, stop),
             WatchKey::EndpointSlices { .. } | WatchKey::BoundSlices { .. } => {
-                self.run_watcher(watch, Change::EndpointSlices, stop)
+                self.run_watcher(watch, TypedDelta::EndpointSlices, stop)
             }
-            WatchKey::ConfigMap { .. } => self.run_watcher(watch, Change::ConfigMaps, stop),
-            WatchKey::Secret { .. } => self.run_watcher(watch, Change::Secrets, stop),
-            WatchKey::BoundService { .. } => self.run_watcher(watch, Change::Services, stop),
-            WatchKey::StatefulSet { .. } => self.run_watcher(watch, Change::StatefulSets, stop),
+            WatchKey::ConfigMap { .. } => self.run_watcher(watch, TypedDelta::ConfigMaps, stop),
+            WatchKey::Secret { .. } => self.run_watcher(watch, TypedDelta::Secrets, stop),
+            WatchKey::BoundService { .. } => self.run_watcher(watch, TypedDelta::Services, stop),
+            WatchKey::StatefulSet { .. } => self.run_watcher(watch, TypedDelta::StatefulSets, stop),
             WatchKey::Lease { .. } | WatchKey::BoundLease { .. } => {
-                self.run_watcher(watch, Change::Leases, stop)
+                self.run_watcher(watch, TypedDelta::Leases, stop)
             }
             WatchKey::RolloutState { .. } => self.run_watcher(watch, without_data, stop),
             WatchKey::Workload(reference) => match reference.kind {
-                WorkloadKind::Deployment => self.run_watcher(watch, Change::Deployments, stop),
-                WorkloadKind::StatefulSet => self.run_watcher(watch, Change::StatefulSets, stop),
-                WorkloadKind::DaemonSet => self.run_watcher(watch, Change::DaemonSets, stop),
+                WorkloadKind::Deployment => self.run_watcher(watch, TypedDelta::Deployments, stop),
+                WorkloadKind::StatefulSet => {
+                    self.run_watcher(watch, TypedDelta::StatefulSets, stop)
+                }
+                WorkloadKind::DaemonSet => self.run_watcher(watch, TypedDelta::DaemonSets, stop),
             },
         }
     }
@@ -178,7 +180,7 @@ impl Watches {
     fn run_watcher<K: watcher::Watched>(
         &self,
         key: WatchKey,
-        change: fn(Delta<K>) -> Change,
+        change: fn(Delta<K>) -> TypedDelta,
         stop: CancellationToken,
     ) -> BoxFuture<'static, ()> {
         let target = Target::new(key.clone(), &self.identity, self.connection.server());
@@ -195,12 +197,12 @@ impl Watches {
 }
 
 /// Converts a change from a metadata-only watch to ConfigMaps without data.
-fn without_data(delta: Delta<PartialObjectMeta<ConfigMap>>) -> Change {
+fn without_data(delta: Delta<PartialObjectMeta<ConfigMap>>) -> TypedDelta {
     let convert = |object: PartialObjectMeta<ConfigMap>| ConfigMap {
         metadata: object.metadata,
         ..ConfigMap::default()
     };
-    Change::ConfigMaps(match delta {
+    TypedDelta::ConfigMaps(match delta {
         Delta::Reset(all) => Delta::Reset(all.into_iter().map(convert).collect()),
         Delta::Apply(object) => Delta::Apply(Box::new(convert(*object))),
         Delta::Delete(object) => Delta::Delete(Box::new(convert(*object))),

@@ -11,7 +11,7 @@ use kube::{Api, Client};
 use kubesup_rollout::{ErrorKind, Owner, RolloutError, WorkloadKind, WorkloadRef};
 use kubesup_settings::keys::ANNOTATION_PREFIX;
 use kubesup_state::{
-    Change, Delta, PodIdentity, WatchError, WatchErrorKind, WatchKey, WatchUpdate, rbac,
+    Delta, PodIdentity, TypedDelta, WatchError, WatchErrorKind, WatchKey, WatchUpdate, rbac,
 };
 use tokio::sync::{mpsc, watch};
 
@@ -150,13 +150,13 @@ impl Workloads {
     async fn owner(
         &self,
         reference: &WorkloadRef,
-        change: Change,
+        change: TypedDelta,
         previous: Option<&Owner>,
     ) -> Owner {
         let object = match change {
-            Change::Deployments(delta) => current(delta),
-            Change::StatefulSets(delta) => current(delta),
-            Change::DaemonSets(delta) => current(delta),
+            TypedDelta::Deployments(delta) => current(delta),
+            TypedDelta::StatefulSets(delta) => current(delta),
+            TypedDelta::DaemonSets(delta) => current(delta),
             _ => None,
         };
         match object {

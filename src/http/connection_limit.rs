@@ -77,7 +77,7 @@ impl ConnectionLimits {
 
 /// The state of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Stage {
+enum SlotState {
     /// The TLS handshake is in progress.
     Handshaking,
     /// No request has arrived yet.
@@ -94,8 +94,8 @@ pub(super) struct Slot {
     peer: IpAddr,
     begin: Instant,
     handle: AbortHandle,
-    /// The [`Stage`], as an integer.
-    stage: AtomicU8,
+    /// The [`SlotState`], as an integer.
+    state: AtomicU8,
     /// The time of the last handshake or complete request headers, in microseconds since `begin`. Partial data does not
     /// count.
     last_progress: AtomicU64,
@@ -106,17 +106,17 @@ pub(super) struct Slot {
 }
 
 impl Slot {
-    fn stage(&self) -> Stage {
-        match self.stage.load(Ordering::Relaxed) {
-            0 => Stage::Handshaking,
-            1 => Stage::New,
-            2 => Stage::Requested,
-            _ => Stage::Streaming,
+    fn state(&self) -> SlotState {
+        match self.state.load(Ordering::Relaxed) {
+            0 => SlotState::Handshaking,
+            1 => SlotState::New,
+            2 => SlotState::Requested,
+            _ => SlotState::Streaming,
         }
     }
 
-    fn enter(&self, stage: Stage, now: Instant) {
-        self.stage.store(stage as u8, Ordering::Relaxed);
+    fn enter(&self, state: SlotState, now: Instant) {
+        self.state.store(state as u8, Ordering::Relaxed);
         let since = now.saturating_duration_since(self.begin).as_micros();
         let since = u64::try_from(since).unwrap_or(u64::MAX);
         self.last_progress.store(since, Ordering::Relaxed);
@@ -124,22 +124,22 @@ impl Slot {
 
     /// Records a completed TLS handshake.
     pub(super) fn handshake_done(&self, now: Instant) {
-        self.enter(Stage::New, now);
+        self.enter(SlotState::New, now);
     }
 
     /// Records complete request headers.
     pub(super) fn request_received(&self, now: Instant) {
-        self.enter(Stage::Requested, now);
+        self.enter(SlotState::Requested, now);
     }
 
     /// Marks the connection as a stream. Streams have a separate limit.
     pub(super) fn start_streaming(&self, now: Instant) {
-        self.enter(Stage::Streaming, now);
+        self.enter(SlotState::Streaming, now);
     }
 
     /// Returns the start time of the current request, or `None` for a stream.
     pub(super) fn requested_at(&self) -> Option<Instant> {
-        (self.stage() != Stage::Streaming).then(|| self.last_progress_at())
+        (self.state() != SlotState::Streaming).then(|| self.last_progress_at())
     }
 
     fn last_progress_at(&self) -> Instant {
@@ -154,7 +154,7 @@ impl Slot {
     /// Returns whether the connection is new and the server has not yet read all its data.
     fn is_unserved(&self) -> bool {
         !self.idle.load(Ordering::Relaxed)
-            && matches!(self.stage(), Stage::Handshaking | Stage::New)
+            && matches!(self.state(), SlotState::Handshaking | SlotState::New)
     }
 
     /// Starts a new iteration for this connection.
@@ -210,9 +210,9 @@ impl ConnectionSlots {
             peer: peer_key(peer),
             begin: now,
             handle,
-            stage: AtomicU8::new(match begin {
-                FirstStep::Handshake => Stage::Handshaking as u8,
-                FirstStep::Headers => Stage::New as u8,
+            state: AtomicU8::new(match begin {
+                FirstStep::Handshake => SlotState::Handshaking as u8,
+                FirstStep::Headers => SlotState::New as u8,
             }),
             last_progress: AtomicU64::new(0),
             idle: AtomicBool::new(false),
@@ -230,7 +230,7 @@ impl ConnectionSlots {
     /// Evicts the longest-idle connection of the peer with the most connections. Returns whether a connection was
     /// evicted.
     pub(super) fn evict_one(&mut self) -> bool {
-        let busiest_peers = self.busiest_peers(|slot| slot.stage() != Stage::Streaming);
+        let busiest_peers = self.busiest_peers(|slot| slot.state() != SlotState::Streaming);
         let longest_idle = self.longest_idle(|slot| busiest_peers.contains(&slot.peer));
         let Some(index) = longest_idle else {
             return false;
@@ -256,7 +256,7 @@ impl ConnectionSlots {
     /// Returns the connection to evict for `new`, if a limit is exceeded.
     fn eviction_candidate(&self, new: &Arc<Slot>) -> Option<usize> {
         let old = |slot: &Slot| !std::ptr::eq(slot, &raw const **new);
-        let is_handshaking = |slot: &Slot| slot.stage() == Stage::Handshaking;
+        let is_handshaking = |slot: &Slot| slot.state() == SlotState::Handshaking;
         let of_peer = |slot: &Slot| slot.peer == new.peer;
         let count = |which: &dyn Fn(&Slot) -> bool| {
             let found = self.occupied.iter().filter(|slot| which(slot));
@@ -270,7 +270,7 @@ impl ConnectionSlots {
                 old(slot) && is_handshaking(slot) && busiest_peers.contains(&slot.peer)
             })
         } else if self.occupied.len() > self.limits.all {
-            let busiest_peers = self.busiest_peers(|slot| slot.stage() != Stage::Streaming);
+            let busiest_peers = self.busiest_peers(|slot| slot.state() != SlotState::Streaming);
             self.longest_idle(|slot| old(slot) && busiest_peers.contains(&slot.peer))
         } else {
             None
@@ -292,7 +292,7 @@ impl ConnectionSlots {
     fn longest_idle(&self, which: impl Fn(&Slot) -> bool) -> Option<usize> {
         let candidates = self.occupied.iter().enumerate();
         candidates
-            .filter(|(_, slot)| slot.stage() != Stage::Streaming && which(slot))
+            .filter(|(_, slot)| slot.state() != SlotState::Streaming && which(slot))
             .min_by_key(|(_, slot)| (slot.is_unserved(), slot.last_progress_at()))
             .map(|(index, _)| index)
     }

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use kubesup_service::history::{Change, Decision, History};
+use kubesup_service::history::{Change, ChangeAction, History};
 use kubesup_settings::duration;
 use kubesup_settings::printable;
 use serde::de::value::{Error as Unknown, StrDeserializer};
@@ -21,7 +21,7 @@ pub(super) struct HistoryBody<'a> {
 pub(super) struct HistoryQuery {
     limit: usize,
     /// The actions to include. An empty list matches all actions.
-    actions: Vec<Decision>,
+    actions: Vec<ChangeAction>,
     /// The earliest time to include, in Unix seconds.
     since: u64,
 }
@@ -55,7 +55,7 @@ impl HistoryQuery {
                 "action" => {
                     for word in text.split(',') {
                         let word = StrDeserializer::<Unknown>::new(word);
-                        let action = Decision::deserialize(word);
+                        let action = ChangeAction::deserialize(word);
                         let action = action.map_err(|error| invalid(&error.to_string()))?;
                         parsed.actions.push(action);
                     }
@@ -121,7 +121,7 @@ mod tests {
         ];
         let parsed = HistoryQuery {
             limit: 3,
-            actions: vec![Decision::Reject, Decision::Restart],
+            actions: vec![ChangeAction::Reject, ChangeAction::Restart],
             since: 9000,
         };
         assert_eq!(parse(&all), Ok(parsed));

@@ -11,7 +11,7 @@ use kubesup_lifecycle::status::{Health, Phase};
 use kubesup_service::history::Change;
 use kubesup_service::snapshot::{RevisionInfo, Snapshot};
 use kubesup_service::status_body::{
-    CheckBody, Configuration, LeaderBody, RevisionBody, RevisionsBody, StatusBody, WatchBody,
+    CheckBody, ConfigurationBody, LeaderBody, RevisionBody, RevisionsBody, StatusBody, WatchBody,
 };
 use kubesup_settings::truncate;
 use kubesup_state::Leader;
@@ -137,7 +137,7 @@ pub(super) fn body(
         pid: status.pid,
         stopping: status.stopping,
         restart_count: status.total_restarts,
-        configuration: Configuration {
+        configuration: ConfigurationBody {
             generation: service.map_or(0, |service| service.generation),
             revision: written.map(|written| written.id.to_string()),
             rejections: truncate::lines(&snapshot.rejections),

@@ -18,7 +18,7 @@ use crate::status::TerminationReason;
 pub(crate) const RELOAD_HOOKS: [Hook; 2] = [Hook::FileUpdated, Hook::Reconfigure];
 
 /// A set of keys of [`Files`].
-pub(crate) type Paths = BTreeSet<String>;
+pub(crate) type PathSet = BTreeSet<String>;
 
 /// The last applied version of each file.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -28,7 +28,7 @@ pub struct Applied {
     /// The environment that the program started with.
     environment: EnvironmentDigest,
     /// The files of which the program may have any version, because a reload failed or a write overlapped with a read.
-    unknown: Paths,
+    unknown: PathSet,
     /// Whether `reconfigure` must run even if no file changed.
     reconfigures: bool,
     /// Whether only a restart can apply the change. The flag persists, because a later run of the hook that requested
@@ -73,7 +73,7 @@ impl Applied {
     }
 
     /// Records that these files count as changed until they are applied, whatever their content.
-    pub(crate) fn mark_unknown(&mut self, paths: Paths) {
+    pub(crate) fn mark_unknown(&mut self, paths: PathSet) {
         self.unknown.extend(paths);
     }
 
@@ -87,7 +87,7 @@ impl Applied {
     }
 
     /// Returns the changed configuration and service files that this hook delivers.
-    pub(crate) fn changed_for(&self, hook: Hook, rendered: &Files) -> Paths {
+    pub(crate) fn changed_for(&self, hook: Hook, rendered: &Files) -> PathSet {
         let paths = self.changed(rendered);
         let paths = paths.filter(|path| is_data(path) && part(path).hook(rendered) == Some(hook));
         paths.cloned().collect()
@@ -206,13 +206,13 @@ fn hooks_for(changed: &BTreeSet<Part>, rendered: &Files, by: ReconfigureKind) ->
 
 /// Returns the configuration and service files that differ. Hooks are excluded, because a hook is read only when it
 /// starts.
-pub(crate) fn differing_data(before: &Files, after: &Files) -> Paths {
+pub(crate) fn differing_data(before: &Files, after: &Files) -> PathSet {
     let paths = differing(before, after);
     paths.filter(|path| is_data(path)).cloned().collect()
 }
 
 /// Returns the differing files that can have a lasting effect on a running program.
-pub(crate) fn possibly_loaded(known: &Files, stray: &Files) -> Paths {
+pub(crate) fn possibly_loaded(known: &Files, stray: &Files) -> PathSet {
     let paths = differing(known, stray).filter(|path| part(path) != Part::Other);
     paths.cloned().collect()
 }

@@ -21,7 +21,7 @@ pub struct DecisionRecord {
     /// The decision ID.
     pub id: DecisionId,
     /// The event that caused the decision.
-    pub cause: Cause,
+    pub cause: DecisionCause,
     /// The required action.
     pub action: LifecycleAction,
     /// Why the main process exits or exited.
@@ -30,7 +30,7 @@ pub struct DecisionRecord {
 
 /// The cause of a decision.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Cause {
+pub enum DecisionCause {
     /// New files were rendered.
     Rendered {
         /// The ID of the history entry, if any.
@@ -65,24 +65,24 @@ pub enum Cause {
     Deleted,
 }
 
-impl fmt::Display for Cause {
+impl fmt::Display for DecisionCause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Cause::Rendered { .. } => write!(f, "rendered files changed"),
-            Cause::UnknownConfig => write!(
+            DecisionCause::Rendered { .. } => write!(f, "rendered files changed"),
+            DecisionCause::UnknownConfig => write!(
                 f,
                 "the program's configuration may differ from the files on disk"
             ),
-            Cause::Ended { notice, .. } => write!(f, "{notice}"),
-            Cause::Unhealthy { failures } => {
+            DecisionCause::Ended { notice, .. } => write!(f, "{notice}"),
+            DecisionCause::Unhealthy { failures } => {
                 let failures = *failures;
                 write!(f, "{}", Notice::Unhealthy { failures })
             }
-            Cause::HookRequest(hook) => Notice::RestartRequested(*hook).fmt(f),
-            Cause::Control(request) => write!(f, "requested by {request}"),
-            Cause::DemotionTimeout => write!(f, "demotion timed out"),
-            Cause::Stop { signal } => write!(f, "received {}", signal::display(*signal)),
-            Cause::Deleted => write!(f, "this Pod is terminating"),
+            DecisionCause::HookRequest(hook) => Notice::RestartRequested(*hook).fmt(f),
+            DecisionCause::Control(request) => write!(f, "requested by {request}"),
+            DecisionCause::DemotionTimeout => write!(f, "demotion timed out"),
+            DecisionCause::Stop { signal } => write!(f, "received {}", signal::display(*signal)),
+            DecisionCause::Deleted => write!(f, "this Pod is terminating"),
         }
     }
 }

@@ -45,7 +45,7 @@ use kubesup_settings::Hook;
 pub use kubesup_settings::{Files, RemainingProcesses};
 pub use machine::Lifecycle;
 pub use message::{
-    Command, Delivery, DeliveryKind, Event, Now, RestartPermit, Scope, Verification,
+    CleanupScope, Command, Delivery, DeliveryKind, Event, Now, RestartPermit, Verification,
 };
 pub use notice::{Drained, EXITED_CLEANLY, Notice};
 pub use policy::{CheckKind, Drain, Policy, ReconfigureKind};

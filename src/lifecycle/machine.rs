@@ -16,13 +16,13 @@ use super::restart::{Jitter, Restarts};
 use super::status::{Ended, Health, LastProcess, Phase, Status, TerminationReason};
 use super::stop::{Signals, Stop};
 use super::{Command, Event, Files, Hook, Notice, Now, Policy, RestartPermit, Verification};
-use crate::action::{Applied, Paths};
+use crate::action::{Applied, PathSet};
 
 /// The lifecycle state machine.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Lifecycle {
     policy: Policy,
-    stage: Stage,
+    state: RunState,
     jitter: Jitter,
     /// The most recently rendered files on disk.
     rendered: Option<Arc<Files>>,
@@ -54,7 +54,7 @@ pub struct Lifecycle {
     restart_due: Option<(Option<RestartPermit>, TerminationReason)>,
     reconfigure: Reconfigure,
     decisions: Decisions,
-    /// The main process, from its spawn to its exit. It outlives [`Stage::Running`] during a drain and a stop.
+    /// The main process, from its spawn to its exit. It outlives [`RunState::Running`] during a drain and a stop.
     process: Option<Process>,
     health: Health,
     shutdown: Shutdown,
@@ -95,11 +95,11 @@ struct Deletion {
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 struct Stray {
     /// The files that a partly failed write may have changed, with no successful write since.
-    torn: Paths,
+    torn: PathSet,
     /// Whether a process may have read the files during or after that write.
     read: bool,
     /// The leader files whose possible effects the next demotion reverts, even if its files equal the previous render.
-    leadership: Paths,
+    leadership: PathSet,
 }
 
 impl Stray {
@@ -142,7 +142,7 @@ impl Running {
 
 /// The current stage and its data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Stage {
+enum RunState {
     /// The first start waits for files or for the `install` hook.
     Waiting {
         /// When to retry a failed `install` hook.
@@ -193,7 +193,7 @@ impl Lifecycle {
     /// Creates a lifecycle that waits for the first render.
     pub fn new(policy: Policy) -> Self {
         Lifecycle {
-            stage: Stage::Waiting { retry_at: None },
+            state: RunState::Waiting { retry_at: None },
             jitter: Jitter::new(policy.seed),
             policy,
             rendered: None,
@@ -228,15 +228,15 @@ impl Lifecycle {
     pub fn status(&self) -> Status {
         let process = self.process.as_ref();
         Status {
-            phase: match self.stage {
-                Stage::Waiting { .. } => Phase::Waiting,
-                Stage::Initializing => Phase::Initializing,
-                Stage::Running => Phase::Running,
-                Stage::Draining { .. } => Phase::Draining,
-                Stage::Stopping(_) | Stage::CleaningUp(..) => Phase::Stopping,
-                Stage::PostStop(_) => Phase::PostStop,
-                Stage::BackingOff { .. } => Phase::BackingOff,
-                Stage::Finished => Phase::Finished,
+            phase: match self.state {
+                RunState::Waiting { .. } => Phase::Waiting,
+                RunState::Initializing => Phase::Initializing,
+                RunState::Running => Phase::Running,
+                RunState::Draining { .. } => Phase::Draining,
+                RunState::Stopping(_) | RunState::CleaningUp(..) => Phase::Stopping,
+                RunState::PostStop(_) => Phase::PostStop,
+                RunState::BackingOff { .. } => Phase::BackingOff,
+                RunState::Finished => Phase::Finished,
             },
             pid: self.jobs.get(&Hook::Run).and_then(|main| main.pid),
             process_state_entered: self.pid_since,
@@ -245,8 +245,8 @@ impl Lifecycle {
             health_reason: process.and_then(|it| it.health_reason.clone()),
             restart_count: self.restarts.count,
             total_restarts: self.starts.saturating_sub(1),
-            next_restart_at: match self.stage {
-                Stage::BackingOff { wall, .. } => Some(wall),
+            next_restart_at: match self.state {
+                RunState::BackingOff { wall, .. } => Some(wall),
                 _ => None,
             },
             stopping: self.is_stopping(),
@@ -264,7 +264,7 @@ impl Lifecycle {
     /// an event makes due.
     pub fn step(&mut self, event: Event, now: Now) -> Vec<Command> {
         let mut commands = Vec::new();
-        if self.stage == Stage::Finished {
+        if self.state == RunState::Finished {
             return commands;
         }
         let is_report = matches!(
@@ -348,7 +348,7 @@ impl Lifecycle {
         self.stray.read |= self.stray.is_torn();
         commands.push(Command::Restore);
         if self.has_hook(Hook::Init) && !self.is_initialized() {
-            self.stage = Stage::Initializing;
+            self.state = RunState::Initializing;
             self.begin(Hook::Init, None, now, commands);
         } else {
             self.begin_main(now, commands);
@@ -392,7 +392,7 @@ impl Lifecycle {
         self.started(commands);
         let (has_check, has_post_run) = (self.has_check(), self.has_hook(Hook::PostRun));
         let process = self.process.insert(Process::default());
-        if self.stage != Stage::Running {
+        if self.state != RunState::Running {
             return;
         }
         // The process started from the latest `run` hook.
@@ -417,9 +417,9 @@ impl Lifecycle {
         };
         if ended.abandoned {
             // A change or the cleanup may have been waiting for this exit.
-            match self.stage {
-                Stage::Running | Stage::Draining { .. } => self.reconcile(now, commands),
-                Stage::CleaningUp(then, sweep) => self.request_cleanup(sweep, then, commands),
+            match self.state {
+                RunState::Running | RunState::Draining { .. } => self.reconcile(now, commands),
+                RunState::CleaningUp(then, sweep) => self.request_cleanup(sweep, then, commands),
                 _ => {}
             }
             return;
@@ -436,7 +436,7 @@ impl Lifecycle {
             Hook::Reconfigure | Hook::FileUpdated if self.serves() => {
                 self.reload_ended(&ended, &end, now, commands);
             }
-            Hook::PostRun if self.stage == Stage::Running => {
+            Hook::PostRun if self.state == RunState::Running => {
                 self.post_run_ended(code, now, commands);
             }
             Hook::HealthCheck

@@ -177,7 +177,7 @@ pub enum Command {
         /// The signal for the other processes.
         signal: i32,
         /// The processes to include.
-        scope: Scope,
+        scope: CleanupScope,
     },
     /// Send SIGKILL to the processes that the cleanup is still waiting for.
     KillRemaining,
@@ -198,7 +198,7 @@ pub enum Command {
 
 /// The descendants of kubesup that a process cleanup includes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Scope {
+pub enum CleanupScope {
     /// All except running hooks, their descendants and background processes of hooks. Used before a restart.
     Program,
     /// All except the hooks that are unrelated to leadership. Includes processes that other hooks started while the

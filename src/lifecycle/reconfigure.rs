@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use kubesup_settings::{Confirmation, private};
 
-use super::action::Paths;
+use super::action::PathSet;
 use super::restart::{Jitter, hook_backoff};
 use super::{Files, Hook};
 
@@ -17,9 +17,9 @@ pub(super) struct RunningReload {
     /// The files on disk when the hook started.
     pub(super) files: Arc<Files>,
     /// The files that the hook delivers.
-    pub(super) changed: Paths,
+    pub(super) changed: PathSet,
     /// The files that were written after the hook started.
-    pub(super) overwritten: Paths,
+    pub(super) overwritten: PathSet,
     /// When the hook started.
     pub(super) since: Duration,
     pub(super) step: ReloadStep,
@@ -61,7 +61,7 @@ pub(super) struct Reconfigure {
 
 impl Reconfigure {
     /// Records a write. A running hook may read either version.
-    pub(super) fn overwritten(&mut self, paths: &Paths) {
+    pub(super) fn overwritten(&mut self, paths: &PathSet) {
         if let Some(attempt) = &mut self.attempt {
             attempt.overwritten.extend(paths.iter().cloned());
         }

@@ -18,7 +18,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kubesup_settings::injection::{Injection, peer_service};
 use kubesup_settings::names::SERVICE_LABEL;
 use kubesup_state::pod::is_marked_as_self;
-use kubesup_state::{Change, Delta, MAX_KEYS, PodIdentity, Replicas, WatchKey, WatchUpdate};
+use kubesup_state::{Delta, MAX_KEYS, PodIdentity, Replicas, TypedDelta, WatchKey, WatchUpdate};
 use serde_json::Value;
 
 use super::deserialize::{self, FieldError, text};
@@ -251,39 +251,41 @@ impl Objects {
             .collect()
     }
 
-    fn change(&self, watch: &WatchKey) -> Change {
+    fn change(&self, watch: &WatchKey) -> TypedDelta {
         match watch {
-            WatchKey::Pod => Change::Pods(Delta::Reset(self.local_pod.iter().cloned().collect())),
+            WatchKey::Pod => {
+                TypedDelta::Pods(Delta::Reset(self.local_pod.iter().cloned().collect()))
+            }
             WatchKey::ConfigMap { name } => {
                 let named = self.config_maps.iter().filter(|object| {
                     object.metadata.name.as_ref() == Some(name)
                         && self.is_in(&object.metadata, None)
                 });
-                Change::ConfigMaps(Delta::Reset(named.cloned().collect()))
+                TypedDelta::ConfigMaps(Delta::Reset(named.cloned().collect()))
             }
             WatchKey::Secret { name } => {
                 let named = self.secrets.iter().filter(|object| {
                     object.metadata.name.as_ref() == Some(name)
                         && self.is_in(&object.metadata, None)
                 });
-                Change::Secrets(Delta::Reset(named.cloned().collect()))
+                TypedDelta::Secrets(Delta::Reset(named.cloned().collect()))
             }
             WatchKey::BoundLease { namespace, name } => {
                 let named = self.leases.iter().filter(|object| {
                     object.metadata.name.as_ref() == Some(name)
                         && self.is_in(&object.metadata, namespace.as_deref())
                 });
-                Change::Leases(Delta::Reset(named.cloned().collect()))
+                TypedDelta::Leases(Delta::Reset(named.cloned().collect()))
             }
-            WatchKey::StatefulSet { .. } => Change::StatefulSets(Delta::Reset(
+            WatchKey::StatefulSet { .. } => TypedDelta::StatefulSets(Delta::Reset(
                 self.stateful_set().cloned().into_iter().collect(),
             )),
             // Local mode has no rollouts and no leader election.
-            WatchKey::RolloutState { .. } => Change::ConfigMaps(Delta::Reset(Vec::new())),
-            WatchKey::Workload(_) => Change::Deployments(Delta::Reset(Vec::new())),
-            WatchKey::Lease { .. } => Change::Leases(Delta::Reset(Vec::new())),
+            WatchKey::RolloutState { .. } => TypedDelta::ConfigMaps(Delta::Reset(Vec::new())),
+            WatchKey::Workload(_) => TypedDelta::Deployments(Delta::Reset(Vec::new())),
+            WatchKey::Lease { .. } => TypedDelta::Leases(Delta::Reset(Vec::new())),
             WatchKey::EndpointSlices { service } => {
-                Change::EndpointSlices(Delta::Reset(self.slices_of(service)))
+                TypedDelta::EndpointSlices(Delta::Reset(self.slices_of(service)))
             }
             WatchKey::BoundSlices {
                 namespace,
@@ -292,14 +294,14 @@ impl Objects {
                 let slices = services
                     .iter()
                     .flat_map(|service| self.bound_slices(namespace.as_deref(), service));
-                Change::EndpointSlices(Delta::Reset(slices.collect()))
+                TypedDelta::EndpointSlices(Delta::Reset(slices.collect()))
             }
             WatchKey::BoundService { namespace, service } => {
                 let named = self.services.iter().filter(|object| {
                     object.metadata.name.as_ref() == Some(service)
                         && self.is_in(&object.metadata, namespace.as_deref())
                 });
-                Change::Services(Delta::Reset(named.cloned().collect()))
+                TypedDelta::Services(Delta::Reset(named.cloned().collect()))
             }
         }
     }
@@ -614,7 +616,7 @@ mod tests {
                 name: "kubesup.pg.default".to_owned(),
             };
             match objects.change(&watch) {
-                Change::Leases(Delta::Reset(all)) => all.len(),
+                TypedDelta::Leases(Delta::Reset(all)) => all.len(),
                 other => panic!("{other:?}"),
             }
         };
@@ -628,7 +630,7 @@ mod tests {
         assert_eq!(
             seen,
             [WatchKey::ConfigMap { name: "a".into() }
-                .update(Change::ConfigMaps(Delta::Reset(vec![])))]
+                .update(TypedDelta::ConfigMaps(Delta::Reset(vec![])))]
         );
     }
 }

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::{
-    ConfigMapSnapshot, Event, Patch, PodId, Problem, Request, Response, RolloutError,
-    RolloutWatchUpdate, SnapshotError, SnapshotId, State,
+    ConfigMapRevision, ConfigMapRevisionId, Event, Patch, PodId, Problem, Request, Response,
+    RolloutError, RolloutState, RolloutWatchUpdate, StoredCopyError,
 };
 
 /// The delay before a write is repeated for the same `resourceVersion`. It doubles up to five times.
@@ -30,8 +30,8 @@ pub enum Watch {
 /// A change of the state, and the events to report if it succeeds.
 #[derive(Debug)]
 pub struct Write {
-    pub next: State,
-    pub store: Option<ConfigMapSnapshot>,
+    pub next: RolloutState,
+    pub store: Option<ConfigMapRevision>,
     pub events: Vec<Event>,
 }
 
@@ -61,7 +61,7 @@ struct Version {
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 struct Reads {
     sent: Vec<Request>,
-    latest: Option<SnapshotId>,
+    latest: Option<ConfigMapRevisionId>,
     pods: Option<BTreeSet<PodId>>,
     expiry: Option<Duration>,
 }
@@ -79,10 +79,10 @@ struct InFlight {
 pub struct Client {
     watch: Watch,
     /// The last readable state.
-    state: State,
+    state: RolloutState,
     version: Version,
-    /// The result of reading the stable revision's snapshot.
-    stored: Option<Result<ConfigMapSnapshot, SnapshotError>>,
+    /// The result of reading the stable revision's stored copy.
+    stored: Option<Result<ConfigMapRevision, StoredCopyError>>,
     in_flight: Option<InFlight>,
     /// The end of the delay for this member's rank.
     due: Option<Duration>,
@@ -95,7 +95,7 @@ impl Client {
         &self.watch
     }
 
-    pub fn state(&self) -> &State {
+    pub fn state(&self) -> &RolloutState {
         &self.state
     }
 
@@ -109,7 +109,7 @@ impl Client {
     }
 
     /// Returns the revision of the ConfigMaps, if a consistent read has followed the state.
-    pub fn confirmed_revision(&self) -> Option<SnapshotId> {
+    pub fn confirmed_revision(&self) -> Option<ConfigMapRevisionId> {
         self.version.reads.latest
     }
 
@@ -119,7 +119,7 @@ impl Client {
     }
 
     /// Returns the stored copy of the stable revision, or `None` if it has not been read.
-    pub fn stored(&self) -> Option<&Result<ConfigMapSnapshot, SnapshotError>> {
+    pub fn stored(&self) -> Option<&Result<ConfigMapRevision, StoredCopyError>> {
         self.stored.as_ref()
     }
 
@@ -199,10 +199,10 @@ impl Client {
             Ok(Response::Pods(pods)) if is_current && pods.contains(&me) => {
                 version.reads.pods = Some(pods);
             }
-            Ok(Response::Snapshot(id, result)) => {
-                // In a newer version, the snapshot may be missing because another revision has become stable.
+            Ok(Response::StoredCopy(id, result)) => {
+                // In a newer version, the stored copy may be missing because another revision has become stable.
                 let applies = match &result {
-                    Ok(snapshot) => self.state.stored_revision() == Some(snapshot.revision()),
+                    Ok(copy) => self.state.stored_revision() == Some(copy.id()),
                     Err(_) => is_current && version.id == Some(id),
                 };
                 if applies {
@@ -253,7 +253,7 @@ impl Client {
             return None;
         }
         if let Urgency::After(delay) = urgency
-            && !matches!(read, Some(Request::Snapshot(_)))
+            && !matches!(read, Some(Request::StoredCopy(_)))
         {
             let due = self.due.map_or(now + delay, |due| due.min(now + delay));
             self.due = Some(due);

@@ -47,11 +47,11 @@ impl TryFrom<String> for Digest {
 }
 
 /// The hash of the ConfigMaps that a Pod's annotations name. See
-/// [`ConfigMapSnapshot::revision`](crate::ConfigMapSnapshot::revision).
+/// [`ConfigMapRevision::id`](crate::ConfigMapRevision::id).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct SnapshotId(pub(crate) Digest);
+pub struct ConfigMapRevisionId(pub(crate) Digest);
 
-impl fmt::Display for SnapshotId {
+impl fmt::Display for ConfigMapRevisionId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:?}", self.0)
     }

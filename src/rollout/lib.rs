@@ -7,9 +7,9 @@
 //!
 //! | Part | Content | Read with |
 //! |---|---|---|
-//! | [`STATE_ANNOTATION`] | The [`Group`] | [`State::parse`] |
-//! | [`PHASE_ANNOTATION`] | The [`Phase`], for `kubectl wait` | |
-//! | `binaryData` | The ConfigMaps of the stable revision, under [`snapshot_key`] | [`ConfigMapSnapshot::decode`] |
+//! | [`STATE_ANNOTATION`] | The [`Group`] | [`RolloutState::parse`] |
+//! | [`PHASE_ANNOTATION`] | The [`RolloutPhase`], for `kubectl wait` | |
+//! | `binaryData` | The ConfigMaps of the stable revision, under [`stored_copy_key`] | [`ConfigMapRevision::decode`] |
 //!
 //! Every write is a [`Patch`]: one JSON merge patch with a `resourceVersion` precondition. An idle group writes nothing.
 //!
@@ -28,7 +28,7 @@
 //!    a new template uses the stable revision only in place of a failed revision.
 //! 3. **Kubernetes rolls out a release that changes the Pod template.** During the workload's update, only a failing
 //!    member of the new template applies an edit. If that template is undone, the edit is [held](Event::Held) until
-//!    [`State::retry`] or the next edit. Each edit waits five seconds for an update to begin. A return to the own copy
+//!    [`RolloutState::retry`] or the next edit. Each edit waits five seconds for an update to begin. A return to the own copy
 //!    does not wait.
 //! 4. **One canary goes first,** and also tries each edit that arrives before it has finished. Members delay their
 //!    writes, so that it is an available follower if possible. An available member can replace a canary that was down.
@@ -79,12 +79,12 @@
 //! - **Use only the named ConfigMaps that [`Member::grant`] allows,** and report them in [`Local::written`]. Validation,
 //!   rendering and the `check` hook apply as usual. Do not roll them back or retry them. While it allows nothing, the
 //!   service may start from its offline cache.
-//! - **Report the [`Progress`] of each [`Permission::attempt`]**, whether or not the program worked before, and also
+//! - **Report the [`AttemptProgress`] of each [`Permission::attempt`]**, whether or not the program worked before, and also
 //!   after the stability window. The member decides whether a failure counts.
 //! - **Ask before every planned restart**, including one that applies the permitted revision: set
 //!   [`Local::wants_restart`], and wait for [`Member::may_restart`]. Then step down if necessary, drain and restart,
 //!   even if the permission ends. A restart after an exit, or for a change of leadership, needs no permission.
-//! - **Ask before loading a Secret or a watched file:** report [`Secrets::Waiting`], and wait for
+//! - **Ask before loading a Secret or a watched file:** report [`SecretProgress::Waiting`], and wait for
 //!   [`Member::may_load_secrets`].
 //! - **Cache [`Grant::own_copy`] and [`Member::handover`]** for the next container.
 //! - **Send [`Input::Tick`]** at [`Member::next_deadline`].
@@ -92,14 +92,14 @@
 //! - **Keep stepping while the Pod terminates**, so that the member can remove its row.
 //!
 //! A step takes time in proportion to the number of members, but not to the size of the ConfigMaps. Call
-//! [`ConfigMapSnapshot::decode`] and [`Patch::to_json`] outside the supervising thread.
+//! [`ConfigMapRevision::decode`] and [`Patch::to_json`] outside the supervising thread.
 //!
 //! # Commands
 //!
-//! - `kubesup rollout status` prints a [`Summary`]. With `--wait`, it builds a [`ConfigMapSnapshot`] of
+//! - `kubesup rollout status` prints a [`Summary`]. With `--wait`, it builds a [`ConfigMapRevision`] of
 //!   [`Group::config_maps`], and waits while [`Summary::phase_of`] its revision is `Progressing`. It fails if that
 //!   revision [is held](Summary::is_held).
-//! - `kubesup rollout retry` and `promote` call [`State::retry`] or [`State::promote`], and send [`Patch::new`]. After
+//! - `kubesup rollout retry` and `promote` call [`RolloutState::retry`] or [`RolloutState::promote`], and send [`Patch::new`]. After
 //!   a conflict, they read the state and start again.
 
 mod blob;
@@ -109,9 +109,9 @@ mod id;
 mod member;
 mod message;
 mod patch;
+mod revision;
 mod roster;
 mod settings;
-mod snapshot;
 mod state;
 mod summary;
 #[cfg(test)]
@@ -120,25 +120,27 @@ mod workload;
 
 pub use blob::Blob;
 pub use error::{ErrorKind, RolloutError};
-pub use id::{PodId, SnapshotId, TemplateHash, TemplateId};
+pub use id::{ConfigMapRevisionId, PodId, TemplateHash, TemplateId};
 pub use kubesup_settings::MaxUnavailable;
 pub use member::Member;
 pub use message::{
-    Cause, Control, Edits, Event, Grant, Handover, Health, Input, Local, MemberConfig, Output,
-    Permission, Progress, Request, Response, RolloutWatchUpdate, Scope, Secrets,
+    AttemptProgress, Cause, Control, Edits, Event, Grant, Handover, Input, Local, MemberConfig,
+    MemberHealth, Output, Permission, Request, Response, RolloutWatchUpdate, Scope, SecretProgress,
 };
 pub use patch::Patch;
-pub use settings::Settings;
-pub use snapshot::{ConfigMapSnapshot, Contents, MAX_SNAPSHOT_BYTES, SnapshotError, snapshot_key};
+pub use revision::{
+    ConfigMapRevision, Contents, MAX_STORED_BYTES, StoredCopyError, stored_copy_key,
+};
+pub use settings::RolloutSettings;
 pub use state::{
-    Canary, CommandError, Failure, Group, Outcome, Phase, Row, Slot, StableTemplate, Stage, State,
-    StateError,
+    Canary, CommandError, Failure, Group, Outcome, RolloutPhase, RolloutState, Row, Slot,
+    StableTemplate, Stage, StateError,
 };
 pub use summary::{MAX_MEMBERS, MemberSummary, Peer, Problem, Summary, Wait};
 pub use workload::{Owner, Update, Workload, WorkloadKind, WorkloadRef};
 
-/// The annotation that contains the [`State`].
+/// The annotation that contains the [`RolloutState`].
 pub const STATE_ANNOTATION: &str = "kubesup.dev/rollout-state";
 
-/// The annotation that contains the [`Phase`].
+/// The annotation that contains the [`RolloutPhase`].
 pub const PHASE_ANNOTATION: &str = "kubesup.dev/rollout-phase";

@@ -24,13 +24,13 @@ use std::time::Duration;
 use self::choose::Decision;
 use self::copies::Copies;
 use self::retry::Retries;
-use self::state::{Attempt, Baseline, Condition, ContainerHistory, MemberState, Milestone};
+use self::state::{Attempt, Baseline, ContainerHistory, MemberState, PodMilestone, Readiness};
 use crate::client::{Client, Watch};
 use crate::roster::Roster;
 use crate::{
-    Cause, ConfigMapSnapshot, Control, Edits, Event, Failure, Grant, Group, Handover, Health,
-    Input, Local, MemberConfig, Output, Owner, Permission, Phase, Problem, Progress, Row, Scope,
-    Secrets, Slot, SnapshotId, Stage, Summary, TemplateId, Workload,
+    AttemptProgress, Cause, ConfigMapRevision, ConfigMapRevisionId, Control, Edits, Event, Failure,
+    Grant, Group, Handover, Input, Local, MemberConfig, MemberHealth, Output, Owner, Permission,
+    Problem, RolloutPhase, Row, Scope, SecretProgress, Slot, Stage, Summary, TemplateId, Workload,
 };
 
 /// The delay between an edit and its first slot.
@@ -65,14 +65,14 @@ pub struct Member {
     baseline: Baseline,
     copies: Copies,
     /// The last revision with which the program of this Pod could not start.
-    failed_start: Option<SnapshotId>,
+    failed_start: Option<ConfigMapRevisionId>,
     /// The revision that the previous container was trying or had failed, until [`Member::fail`] has handled it.
-    interrupted: Option<(SnapshotId, Cause)>,
+    interrupted: Option<(ConfigMapRevisionId, Cause)>,
     /// A failure on this member that no state object shows.
-    failed: Option<(SnapshotId, Failure)>,
+    failed: Option<(ConfigMapRevisionId, Failure)>,
     retries: Retries,
     /// A revision that this member could not apply, because its restart would have left too few members available.
-    needs_restart: Option<SnapshotId>,
+    needs_restart: Option<ConfigMapRevisionId>,
     /// Whether the planned restart or the Secret may proceed without a slot.
     is_overdue: bool,
     since: Since,
@@ -92,7 +92,7 @@ struct Since {
     /// A planned restart is waiting.
     restart: Option<Duration>,
     /// Every available member has this target.
-    spread: Option<(SnapshotId, Duration)>,
+    spread: Option<(ConfigMapRevisionId, Duration)>,
 }
 
 /// Records when a condition began, or that it has ended.
@@ -105,7 +105,7 @@ impl Member {
     /// [handover](Member::handover) of its predecessor.
     pub fn new(
         config: MemberConfig,
-        own_copy: Option<ConfigMapSnapshot>,
+        own_copy: Option<ConfigMapRevision>,
         handover: Handover,
     ) -> Member {
         let (edits, interrupted) = match config.scope {
@@ -181,7 +181,7 @@ impl Member {
 
     /// Returns the revision that this member returns to if an edit fails: the last stable revision that it ran, or else
     /// the revision with which it first became healthy and available. The service caches it for the next container.
-    fn own_copy(&self) -> Option<&ConfigMapSnapshot> {
+    fn own_copy(&self) -> Option<&ConfigMapRevision> {
         self.copies.own()
     }
 
@@ -194,7 +194,7 @@ impl Member {
             caches_only_own_copy: self.decision.caches_only_own_copy,
             own_copy: self.own_copy().cloned(),
             may_return: self.permitted().is_some_and(|it| self.can_return_from(it)),
-            is_watching: phase == Some(Phase::Progressing) || self.since.slot.is_some(),
+            is_watching: phase == Some(RolloutPhase::Progressing) || self.since.slot.is_some(),
         }
     }
 
@@ -300,7 +300,7 @@ impl Member {
         }
         if self.config.control != Control::Full
             && let (Some(latest), Some(permission)) = (&self.local.latest, self.permission())
-            && self.has_failed(latest.revision())
+            && self.has_failed(latest.id())
         {
             let (before, after) = (permission.config_maps.contents(), latest.contents());
             let mut edited = self.config.config_maps.clone();
@@ -309,7 +309,7 @@ impl Member {
                 problems.push(Problem::HeldTogether(edited));
             }
         }
-        if self.local.secrets == Secrets::Waiting && self.is_being_replaced() {
+        if self.local.secrets == SecretProgress::Waiting && self.is_being_replaced() {
             problems.push(Problem::SecretHeld);
         }
         if let Some(group) = &self.client.state().group {
@@ -317,7 +317,7 @@ impl Member {
                 problems.push(Problem::OtherConfigMaps(group.config_maps.clone()));
             }
             if let Some(Err(error)) = self.client.stored() {
-                problems.push(Problem::Snapshot(group.stable, *error));
+                problems.push(Problem::StoredCopy(group.stable, *error));
             }
         }
         problems
@@ -374,7 +374,7 @@ impl Member {
             ContainerHistory::Verified
         } else if !self.is_down() {
             ContainerHistory::Available
-        } else if self.local.health == Health::Healthy {
+        } else if self.local.health == MemberHealth::Healthy {
             ContainerHistory::Healthy
         } else {
             ContainerHistory::New
@@ -383,7 +383,7 @@ impl Member {
         self.track_retries(now);
         track(
             &mut self.since.secrets,
-            self.local.secrets != Secrets::Settled,
+            self.local.secrets != SecretProgress::Settled,
             now,
         );
 
@@ -393,7 +393,7 @@ impl Member {
             self.baseline = self.next_baseline();
         }
         track(&mut self.since.slot, has_slot, now);
-        if !self.local.wants_restart && self.local.secrets == Secrets::Settled {
+        if !self.local.wants_restart && self.local.secrets == SecretProgress::Settled {
             self.is_overdue = false;
         }
         track(&mut self.since.restart, self.local.wants_restart, now);
@@ -407,30 +407,30 @@ impl Member {
     fn track_attempt(&mut self, now: Duration) {
         let is_healthy = matches!(
             self.progress(),
-            Some(Progress::Healthy | Progress::Verified)
+            Some(AttemptProgress::Healthy | AttemptProgress::Verified)
         );
         let has_error = self.cause().is_some();
         let is_loaded = is_healthy || (self.local.confirmed == self.permitted() && !has_error);
-        let condition = if is_healthy && !self.is_down() {
-            Condition::Ready
+        let readiness = if is_healthy && !self.is_down() {
+            Readiness::Ready
         } else if is_loaded && !self.local.wants_restart && self.is_seen_unready() {
-            Condition::Unready
-        } else if has_error && self.local.health == Health::Failing {
-            Condition::Failing
+            Readiness::Unready
+        } else if has_error && self.local.health == MemberHealth::Failing {
+            Readiness::Failing
         } else {
-            Condition::Pending
+            Readiness::Pending
         };
-        let reached = match condition {
-            Condition::Ready if self.has_passed_window(now) => Milestone::Verified,
-            Condition::Ready => Milestone::Worked,
-            _ => Milestone::Selected,
+        let reached = match readiness {
+            Readiness::Ready if self.has_passed_window(now) => PodMilestone::Verified,
+            Readiness::Ready => PodMilestone::Worked,
+            _ => PodMilestone::Selected,
         };
         let Some(attempt) = self.state.attempt_mut() else {
             return;
         };
         attempt.milestone = attempt.milestone.max(reached);
-        if attempt.condition != condition {
-            (attempt.condition, attempt.condition_since) = (condition, now);
+        if attempt.readiness != readiness {
+            (attempt.readiness, attempt.readiness_since) = (readiness, now);
         }
         if is_loaded {
             attempt.loaded_at.get_or_insert(now);
@@ -440,7 +440,7 @@ impl Member {
     /// Makes the transitions that keep the permitted revision.
     fn settle(&mut self) {
         let is_new = self.history == ContainerHistory::New;
-        let is_stable = self.permitted() == self.own_copy().map(ConfigMapSnapshot::revision);
+        let is_stable = self.permitted() == self.own_copy().map(ConfigMapRevision::id);
         let is_lifted =
             self.recorded_failure().is_none() && (self.is_alone() || self.group().is_some());
         let awaits_reload = self.config.control != Control::Files
@@ -479,7 +479,7 @@ impl Member {
         let has_lasted =
             |since: Option<Duration>| since.is_some_and(|at| at.saturating_add(window) <= now);
         let has_stayed_ready = has_lasted(self.ready_since()) && has_lasted(self.since.live);
-        self.progress() == Some(&Progress::Verified) && (self.is_alone() || has_stayed_ready)
+        self.progress() == Some(&AttemptProgress::Verified) && (self.is_alone() || has_stayed_ready)
     }
 
     /// Returns when a labeled Pod that has not recovered from a failed edit needs a new container.
@@ -500,14 +500,14 @@ impl Member {
     }
 
     /// Returns the target if it waits for the user, because its release was undone.
-    fn held_target(&self) -> Option<SnapshotId> {
+    fn held_target(&self) -> Option<ConfigMapRevisionId> {
         let group = self.group()?;
-        let is_waiting = group.phase() == Phase::Progressing && !self.is_workload_updating();
+        let is_waiting = group.phase() == RolloutPhase::Progressing && !self.is_workload_updating();
         (is_waiting && self.is_undone()).then_some(group.target)
     }
 
     /// Returns the target if it only has to pass the last stability window.
-    fn spread_target(&self) -> Option<SnapshotId> {
+    fn spread_target(&self) -> Option<ConfigMapRevisionId> {
         let group = self.group()?;
         let is_edit =
             group.target != group.stable && !self.is_workload_updating() && !self.is_undone();
@@ -549,7 +549,7 @@ impl Member {
     /// Members time out one after another, because they usually start waiting together.
     fn slot_deadline(&self) -> Option<Duration> {
         let is_waiting = (self.local.wants_restart && !self.may_restart())
-            || (self.local.secrets == Secrets::Waiting
+            || (self.local.secrets == SecretProgress::Waiting
                 && !self.may_load_secrets()
                 && !self.is_being_replaced());
         if !is_waiting || self.can_claim() {
@@ -573,16 +573,16 @@ impl Member {
             .min()
     }
 
-    fn latest(&self) -> Option<SnapshotId> {
-        self.local.latest.as_ref().map(ConfigMapSnapshot::revision)
+    fn latest(&self) -> Option<ConfigMapRevisionId> {
+        self.local.latest.as_ref().map(ConfigMapRevision::id)
     }
 
-    fn permitted(&self) -> Option<SnapshotId> {
+    fn permitted(&self) -> Option<ConfigMapRevisionId> {
         self.state.attempt().map(Attempt::revision)
     }
 
-    fn written(&self) -> Option<SnapshotId> {
-        self.local.written.as_ref().map(ConfigMapSnapshot::revision)
+    fn written(&self) -> Option<ConfigMapRevisionId> {
+        self.local.written.as_ref().map(ConfigMapRevision::id)
     }
 
     fn is_alone(&self) -> bool {
@@ -595,19 +595,19 @@ impl Member {
     }
 
     /// Returns when the Pod entered this condition, if it is in it.
-    fn condition_since(&self, condition: Condition) -> Option<Duration> {
+    fn readiness_since(&self, readiness: Readiness) -> Option<Duration> {
         let attempt = self.state.attempt()?;
-        (attempt.condition == condition).then_some(attempt.condition_since)
+        (attempt.readiness == readiness).then_some(attempt.readiness_since)
     }
 
     fn ready_since(&self) -> Option<Duration> {
-        self.condition_since(Condition::Ready)
+        self.readiness_since(Readiness::Ready)
     }
 
     /// Returns the kind of the error that the service reports for the permitted revision.
     fn cause(&self) -> Option<Cause> {
         match self.progress()? {
-            Progress::Failed(cause, _) => Some(*cause),
+            AttemptProgress::Failed(cause, _) => Some(*cause),
             _ => None,
         }
     }
@@ -632,7 +632,7 @@ impl Member {
     }
 
     /// Returns the progress of the permitted revision.
-    fn progress(&self) -> Option<&Progress> {
+    fn progress(&self) -> Option<&AttemptProgress> {
         let (number, progress) = self.local.progress.as_ref()?;
         (*number == self.permission()?.attempt).then_some(progress)
     }
@@ -659,13 +659,13 @@ impl Member {
     }
 
     fn is_down(&self) -> bool {
-        self.local.health != Health::Healthy || !self.is_available()
+        self.local.health != MemberHealth::Healthy || !self.is_available()
     }
 
     /// Returns whether the program is failing, or its Pod has never been available.
     fn needs_fix(&self) -> bool {
         let is_listed = self.roster.get(self.config.id).is_some();
-        self.local.health == Health::Failing
+        self.local.health == MemberHealth::Failing
             || (is_listed && self.history < ContainerHistory::Available)
     }
 
@@ -675,7 +675,7 @@ impl Member {
             // Only a member that has been available can create the group.
             return self.needs_fix();
         }
-        self.local.health == Health::Failing && !self.can_claim()
+        self.local.health == MemberHealth::Failing && !self.can_claim()
     }
 
     /// Returns whether this member holds a slot, and worked before the change that the slot is for.
@@ -685,10 +685,10 @@ impl Member {
 
     /// Returns the baseline of a change that begins now. A member that is down only for its previous change still works.
     fn next_baseline(&self) -> Baseline {
-        let is_changing = self.worked_before_slot() && self.local.health != Health::Failing;
+        let is_changing = self.worked_before_slot() && self.local.health != MemberHealth::Failing;
         if is_changing || !self.is_down() {
             Baseline::Working
-        } else if self.local.health == Health::Healthy {
+        } else if self.local.health == MemberHealth::Healthy {
             Baseline::Unready
         } else {
             Baseline::Unhealthy

@@ -7,8 +7,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    ConfigMapSnapshot, Failure, Owner, Patch, Peer, PodId, RolloutError, Settings, SnapshotError,
-    SnapshotId, State, StateError, TemplateHash, Wait,
+    ConfigMapRevision, ConfigMapRevisionId, Failure, Owner, Patch, Peer, PodId, RolloutError,
+    RolloutSettings, RolloutState, StateError, StoredCopyError, TemplateHash, Wait,
 };
 
 /// The fixed properties of a member. If one changes, create a new member.
@@ -21,7 +21,7 @@ pub struct MemberConfig {
     /// The names of the ConfigMaps that the Pod's annotations name, including optional ones.
     pub config_maps: Vec<String>,
     /// This member's settings.
-    pub settings: Settings,
+    pub settings: RolloutSettings,
     /// This Pod's revision hash label.
     pub template_hash: Option<TemplateHash>,
     /// What kubesup can do with the program.
@@ -48,9 +48,9 @@ pub enum Scope {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Handover {
     /// The revision with which the program could not start, if the container exits now.
-    pub unproven_start: Option<SnapshotId>,
+    pub unproven_start: Option<ConfigMapRevisionId>,
     /// The revision that has failed, if the container exits now. A group records this in its state instead.
-    pub failed: Option<(SnapshotId, Cause)>,
+    pub failed: Option<(ConfigMapRevisionId, Cause)>,
     /// How often a failure of the latest revision has expired.
     pub expiries: u32,
 }
@@ -82,7 +82,7 @@ pub enum Input {
     Observed(RolloutWatchUpdate),
     /// The request completed or timed out. A write that reported an error may still take effect.
     Response(Result<Response, RolloutError>),
-    /// A user wants to try the failed revision again. A group ignores this, because it has [`State::retry`].
+    /// A user wants to try the failed revision again. A group ignores this, because it has [`RolloutState::retry`].
     Retry,
     /// Time has passed. See [`Member::next_deadline`](crate::Member::next_deadline).
     Tick,
@@ -93,21 +93,21 @@ pub enum Input {
 pub struct Local {
     /// The latest revision, after the debounce period and whether or not it is valid. `None` until the watches have
     /// synced. In a group, also `None` while a required ConfigMap does not exist.
-    pub latest: Option<ConfigMapSnapshot>,
+    pub latest: Option<ConfigMapRevision>,
     /// The revision on disk. After an offline start, the member adopts it as its first [`Permission`].
-    pub written: Option<ConfigMapSnapshot>,
+    pub written: Option<ConfigMapRevision>,
     /// The likely cause of the previous container's exit, such as `it was OOM-killed`.
     pub exit_cause: Option<String>,
     /// The permitted revision, if the program started with it or confirmed its reload.
-    pub confirmed: Option<SnapshotId>,
+    pub confirmed: Option<ConfigMapRevisionId>,
     /// The progress of a change to the Secrets or the watched files.
-    pub secrets: Secrets,
+    pub secrets: SecretProgress,
     /// The number of changes to the Secrets and the watched files that this container has observed.
     pub secret_changes: u64,
     /// A [`Permission::attempt`] and its progress. The member ignores the progress of an earlier attempt.
-    pub progress: Option<(u64, Progress)>,
+    pub progress: Option<(u64, AttemptProgress)>,
     /// The program's health.
-    pub health: Health,
+    pub health: MemberHealth,
     /// Whether a planned restart is waiting or draining. Clear this when `health` changes to `Starting`.
     pub wants_restart: bool,
     /// Whether this member is the leader.
@@ -118,7 +118,7 @@ pub struct Local {
 
 /// The progress of a change to the Secrets or the watched files.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum Secrets {
+pub enum SecretProgress {
     /// No change is waiting. The last one has passed a health check, or was rejected.
     #[default]
     Settled,
@@ -136,7 +136,7 @@ pub struct Grant {
     /// The edits that need no permission.
     pub edits: Edits,
     /// The ConfigMaps that the member returns to after a failure.
-    pub own_copy: Option<ConfigMapSnapshot>,
+    pub own_copy: Option<ConfigMapRevision>,
     /// Whether the cache must have the own copy instead of the revision on disk. In a group, the next container starts
     /// with the cached revision if it cannot reach the API server.
     pub caches_only_own_copy: bool,
@@ -155,7 +155,7 @@ pub enum Edits {
     /// Every edit.
     All,
     /// Every edit except this failed revision.
-    AllExcept(SnapshotId),
+    AllExcept(ConfigMapRevisionId),
 }
 
 impl Grant {
@@ -173,7 +173,7 @@ impl Grant {
     }
 
     /// Returns the ConfigMaps to validate and write if these are the latest, or `None` if the member has not decided.
-    pub fn resolve<'a>(&'a self, latest: &'a ConfigMapSnapshot) -> Option<&'a ConfigMapSnapshot> {
+    pub fn resolve<'a>(&'a self, latest: &'a ConfigMapRevision) -> Option<&'a ConfigMapRevision> {
         if self.allows(latest) {
             return Some(latest);
         }
@@ -181,14 +181,14 @@ impl Grant {
     }
 
     /// Returns the ConfigMaps that must replace these without validation, if the member has rolled them back.
-    pub fn rollback_of(&self, config_maps: &ConfigMapSnapshot) -> Option<&ConfigMapSnapshot> {
+    pub fn rollback_of(&self, config_maps: &ConfigMapRevision) -> Option<&ConfigMapRevision> {
         let permission = self.permission.as_ref()?;
         (permission.rollback.is_some() && !self.allows(config_maps))
             .then_some(&permission.config_maps)
     }
 
     /// Returns whether these ConfigMaps may be on disk.
-    pub fn allows(&self, config_maps: &ConfigMapSnapshot) -> bool {
+    pub fn allows(&self, config_maps: &ConfigMapRevision) -> bool {
         let is_permitted = self
             .permission
             .as_ref()
@@ -196,7 +196,7 @@ impl Grant {
         match self.edits {
             Edits::Coordinated => is_permitted,
             Edits::All => true,
-            Edits::AllExcept(failed) => is_permitted || config_maps.revision() != failed,
+            Edits::AllExcept(failed) => is_permitted || config_maps.id() != failed,
         }
     }
 }
@@ -205,8 +205,8 @@ impl Grant {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Permission {
     /// The content of the ConfigMaps that the annotations name.
-    pub config_maps: ConfigMapSnapshot,
-    /// A number that changes with each selection. The service then reports a new [`Progress`].
+    pub config_maps: ConfigMapRevision,
+    /// A number that changes with each selection. The service then reports a new [`AttemptProgress`].
     pub attempt: u64,
     /// Whether the program must restart if its reload reports no result, because it never worked with the previous
     /// revision and may not handle signals yet.
@@ -219,7 +219,7 @@ pub struct Permission {
 
 /// The progress of the permitted revision on this member.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Progress {
+pub enum AttemptProgress {
     /// The service is validating or applying the revision, or is waiting for a health check. The progress returns to
     /// this value while the check reports a new warning.
     Applying,
@@ -242,13 +242,13 @@ pub enum Cause {
     Reload,
     /// The program exited.
     Exit,
-    /// The program is unhealthy, or did not become healthy within [`Settings::timeout`].
+    /// The program is unhealthy, or did not become healthy within [`RolloutSettings::timeout`].
     Health,
 }
 
 /// The health of the program.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum Health {
+pub enum MemberHealth {
     /// The program has not become healthy since kubesup started or since a planned restart, and has not failed.
     #[default]
     Starting,
@@ -266,8 +266,8 @@ pub enum RolloutWatchUpdate {
     Present {
         /// The `resourceVersion`, which is compared only for equality.
         version: String,
-        /// The result of [`State::parse`].
-        state: Result<State, StateError>,
+        /// The result of [`RolloutState::parse`].
+        state: Result<RolloutState, StateError>,
     },
     /// The object does not exist, or the watch is forbidden.
     Unusable(RolloutError),
@@ -295,8 +295,8 @@ pub enum Request {
     ConfigMaps,
     /// List the EndpointSlices of the peer Service. Respond with [`Response::Pods`].
     Pods,
-    /// Read this revision's snapshot from the state object. Respond with [`Response::Snapshot`].
-    Snapshot(SnapshotId),
+    /// Read this revision's stored copy from the state object. Respond with [`Response::StoredCopy`].
+    StoredCopy(ConfigMapRevisionId),
 }
 
 /// The result of a [`Request`].
@@ -307,30 +307,30 @@ pub enum Response {
     /// The state object has another `resourceVersion`.
     Conflict,
     /// The revision of the ConfigMaps, computed in the same way as [`Local::latest`].
-    ConfigMaps(Option<SnapshotId>),
+    ConfigMaps(Option<ConfigMapRevisionId>),
     /// The Pods in the EndpointSlices, whatever their conditions are.
     Pods(BTreeSet<PodId>),
-    /// The `resourceVersion` of the state object, and the result of [`ConfigMapSnapshot::decode`] or `Missing`.
-    Snapshot(String, Result<ConfigMapSnapshot, SnapshotError>),
+    /// The `resourceVersion` of the state object, and the result of [`ConfigMapRevision::decode`] or `Missing`.
+    StoredCopy(String, Result<ConfigMapRevision, StoredCopyError>),
 }
 
 /// An event. Only the member whose write caused a change of the phase reports that change.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Event {
     /// This revision became the target.
-    Started(SnapshotId),
+    Started(ConfigMapRevisionId),
     /// This target failed.
-    Failed(SnapshotId, Failure),
+    Failed(ConfigMapRevisionId, Failure),
     /// This revision became the stable revision.
-    Complete(SnapshotId),
+    Complete(ConfigMapRevisionId),
     /// This target has reached all members, but no program has confirmed it.
-    Delivered(SnapshotId),
+    Delivered(ConfigMapRevisionId),
     /// This member holds this target back, because the rolling update with which it arrived was undone.
-    Held(SnapshotId),
+    Held(ConfigMapRevisionId),
     /// A planned restart or a Secret proceeds, because it has waited too long for a slot.
     SlotTimeout,
     /// This member loads the stored copy of this stable revision.
-    StoredCopy(SnapshotId),
+    StoredCopy(ConfigMapRevisionId),
 }
 
 impl Event {

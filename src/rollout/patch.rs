@@ -5,21 +5,22 @@ use base64::engine::general_purpose::STANDARD;
 use serde_json::{Map, Value, json};
 
 use crate::{
-    ConfigMapSnapshot, PHASE_ANNOTATION, STATE_ANNOTATION, SnapshotId, State, snapshot_key,
+    ConfigMapRevision, ConfigMapRevisionId, PHASE_ANNOTATION, RolloutState, STATE_ANNOTATION,
+    stored_copy_key,
 };
 
-/// A compare-and-swap of the state object, which changes the state and the snapshot together.
+/// A compare-and-swap of the state object, which changes the state and the stored copy together.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Patch {
     pub(crate) version: String,
-    pub(crate) state: Box<State>,
-    pub(crate) store: Option<ConfigMapSnapshot>,
-    pub(crate) remove: Option<SnapshotId>,
+    pub(crate) state: Box<RolloutState>,
+    pub(crate) store: Option<ConfigMapRevision>,
+    pub(crate) remove: Option<ConfigMapRevisionId>,
 }
 
 impl Patch {
     /// Returns the patch that replaces `previous`, which was read at the `resourceVersion` `version`, with `next`.
-    pub fn new(version: &str, previous: &State, next: State) -> Patch {
+    pub fn new(version: &str, previous: &RolloutState, next: RolloutState) -> Patch {
         let stored = previous.stored_revision();
         let remove = stored.filter(|old| Some(*old) != next.stored_revision());
         Patch {
@@ -30,7 +31,7 @@ impl Patch {
         }
     }
 
-    /// Returns the body of an `application/merge-patch+json` request. The duration depends on the snapshot's size.
+    /// Returns the body of an `application/merge-patch+json` request. The duration depends on the stored copy's size.
     pub fn to_json(&self) -> Value {
         let phase = self
             .state
@@ -41,14 +42,14 @@ impl Patch {
         let metadata = json!({"resourceVersion": self.version, "annotations": annotations});
         let removed = self.remove.iter();
         let mut data: Map<_, _> = removed
-            .map(|old| (snapshot_key(*old), Value::Null))
+            .map(|old| (stored_copy_key(*old), Value::Null))
             .collect();
-        if let Some(snapshot) = &self.store {
-            let encoded = STANDARD.encode(snapshot.encode());
-            data.insert(snapshot_key(snapshot.revision()), encoded.into());
+        if let Some(copy) = &self.store {
+            let encoded = STANDARD.encode(copy.encode());
+            data.insert(stored_copy_key(copy.id()), encoded.into());
         }
         if self.state.group.is_none() {
-            // After a reset, the keys of the old snapshots are unknown.
+            // After a reset, the keys of the old stored copies are unknown.
             json!({"metadata": metadata, "binaryData": null})
         } else if data.is_empty() {
             json!({"metadata": metadata})

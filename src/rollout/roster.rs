@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::{Group, Peer, PodId, Row, Slot, SnapshotId, Stage};
+use crate::{ConfigMapRevisionId, Group, Peer, PodId, Row, Slot, Stage};
 
 /// How long health failures are still ignored after another member's restart.
 ///
@@ -18,7 +18,7 @@ pub struct Roster {
     /// Each slot holder's row, and the time at which the slot expires.
     slots: BTreeMap<PodId, (Row, Duration)>,
     /// The canary and its target, and the time at which another member can replace it.
-    canary: Option<(PodId, SnapshotId, Duration)>,
+    canary: Option<(PodId, ConfigMapRevisionId, Duration)>,
     is_restarting: bool,
     recovers_at: Option<Duration>,
 }

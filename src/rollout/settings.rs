@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 /// A member's rollout settings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Settings {
+pub struct RolloutSettings {
     /// The `rollout-max-unavailable` setting.
     pub max_unavailable: MaxUnavailable,
     /// The `stability-window` setting, or the longer window that the member's readiness probe requires.
@@ -18,7 +18,7 @@ pub struct Settings {
     pub timeout: Duration,
 }
 
-impl fmt::Display for Settings {
+impl fmt::Display for RolloutSettings {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,

@@ -8,8 +8,8 @@ use serde_json::{Value, json};
 
 use crate::id::Digest;
 use crate::{
-    Cause, Peer, PodId, STATE_ANNOTATION, Settings, SnapshotId, TemplateHash, TemplateId, Workload,
-    WorkloadRef,
+    Cause, ConfigMapRevisionId, Peer, PodId, RolloutSettings, STATE_ANNOTATION, TemplateHash,
+    TemplateId, Workload, WorkloadRef,
 };
 
 /// The version of the JSON format.
@@ -17,7 +17,7 @@ const VERSION: u64 = 3;
 
 /// The content of the state annotation.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct State {
+pub struct RolloutState {
     /// The rollout, or `None` until the first member has joined.
     pub group: Option<Group>,
     /// Whether the annotation exists.
@@ -35,13 +35,14 @@ pub struct Group {
     /// The names of the ConfigMaps that make up a revision, including optional ones.
     pub config_maps: Vec<String>,
     /// The revision that a new Pod starts with if the target has failed.
-    pub stable: SnapshotId,
+    pub stable: ConfigMapRevisionId,
     /// The Pod template with which `stable` is known to work.
     pub stable_template: Option<StableTemplate>,
-    /// The size of the stable revision's snapshot in bytes, or `None` if no snapshot is stored.
-    pub snapshot_size: Option<usize>,
+    /// The size of the stable revision's stored copy in bytes, or `None` if it has none.
+    #[serde(rename = "snapshotSize")]
+    pub stored_size: Option<usize>,
     /// The latest revision, as recorded for the group.
-    pub target: SnapshotId,
+    pub target: ConfigMapRevisionId,
     /// Which members may apply the target.
     pub stage: Stage,
     /// The member that tries the target first, or that retries it after a failure.
@@ -108,7 +109,7 @@ pub struct Failure {
 #[serde(rename_all = "camelCase")]
 pub struct Row {
     /// The revision that the member runs, or applies with its slot.
-    pub revision: SnapshotId,
+    pub revision: ConfigMapRevisionId,
     /// The member's slot.
     pub slot: Option<Slot>,
     /// What the program has made of `revision`.
@@ -122,7 +123,7 @@ pub struct Row {
     /// The Pod's revision hash label.
     pub template_hash: Option<TemplateHash>,
     /// The member's settings.
-    pub settings: Settings,
+    pub settings: RolloutSettings,
 }
 
 /// What a program has made of the revision in its row.
@@ -151,7 +152,7 @@ pub enum Slot {
 
 /// The progress of a rollout.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Phase {
+pub enum RolloutPhase {
     /// The target is neither stable nor failed.
     Progressing,
     /// The target is the stable revision.
@@ -162,7 +163,7 @@ pub enum Phase {
     Failed,
 }
 
-impl fmt::Display for Phase {
+impl fmt::Display for RolloutPhase {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Debug::fmt(self, f)
     }
@@ -197,14 +198,14 @@ pub enum CommandError {
     NoMembers,
     /// The target has not failed.
     #[error("revision {0} has not failed")]
-    NotFailed(SnapshotId),
+    NotFailed(ConfigMapRevisionId),
 }
 
-impl State {
+impl RolloutState {
     /// Parses the value of the state annotation. A missing or empty annotation is a state without a group.
-    pub fn parse(annotation: Option<&str>) -> Result<State, StateError> {
+    pub fn parse(annotation: Option<&str>) -> Result<RolloutState, StateError> {
         let Some(text) = annotation.filter(|text| !text.trim().is_empty()) else {
-            return Ok(State::default());
+            return Ok(RolloutState::default());
         };
         // The messages of serde can quote the input, so report only the position.
         let document: Value = serde_json::from_str(text).map_err(|error| {
@@ -214,7 +215,7 @@ impl State {
         match document.get("version").and_then(Value::as_u64) {
             Some(VERSION) => {}
             // The members rebuild the state of an older release from their own copies.
-            Some(1..VERSION) => return Ok(State::default()),
+            Some(1..VERSION) => return Ok(RolloutState::default()),
             Some(version) if version > VERSION => return Err(StateError::Newer(version)),
             _ => return Err(unreadable("the version is missing or invalid")),
         }
@@ -223,12 +224,12 @@ impl State {
             return Err(StateError::Edited);
         }
         let group = Option::deserialize(group).map_err(|_| unreadable("the group is invalid"))?;
-        Ok(State::new(group))
+        Ok(RolloutState::new(group))
     }
 
     /// Returns a state with this group.
-    pub fn new(group: Option<Group>) -> State {
-        State {
+    pub fn new(group: Option<Group>) -> RolloutState {
+        RolloutState {
             group,
             initialized: true,
         }
@@ -241,7 +242,7 @@ impl State {
     }
 
     /// Returns the state after `kubesup rollout retry`, which gives a failed or undone target a canary.
-    pub fn retry(&self) -> Result<State, CommandError> {
+    pub fn retry(&self) -> Result<RolloutState, CommandError> {
         let mut group = self.group.clone().ok_or(CommandError::NoMembers)?;
         if group.failure().is_some() {
             group.begin();
@@ -249,23 +250,23 @@ impl State {
             return Err(CommandError::NotFailed(group.target));
         }
         group.is_release = false;
-        Ok(State::new(Some(group)))
+        Ok(RolloutState::new(Some(group)))
     }
 
     /// Returns the state after `kubesup rollout promote`. The members apply the target without slots or rollback, even
     /// during a rolling update, and load the Secrets and perform the restarts that are waiting for a slot.
-    pub fn promote(&self) -> Result<State, CommandError> {
+    pub fn promote(&self) -> Result<RolloutState, CommandError> {
         let mut group = self.group.clone().ok_or(CommandError::NoMembers)?;
         group.begin();
         group.stage = Stage::Promoted;
         (group.is_release, group.secret_floor) = (false, None);
-        Ok(State::new(Some(group)))
+        Ok(RolloutState::new(Some(group)))
     }
 
-    /// Returns the revision whose snapshot is in the state object.
-    pub(crate) fn stored_revision(&self) -> Option<SnapshotId> {
+    /// Returns the revision that is stored in the state object.
+    pub(crate) fn stored_revision(&self) -> Option<ConfigMapRevisionId> {
         let group = self.group.as_ref()?;
-        group.snapshot_size.map(|_| group.stable)
+        group.stored_size.map(|_| group.stable)
     }
 }
 
@@ -276,18 +277,18 @@ fn checksum(group: &Value) -> Value {
 
 impl Group {
     /// Returns the phase of the target.
-    pub fn phase(&self) -> Phase {
+    pub fn phase(&self) -> RolloutPhase {
         match self.stage {
-            Stage::Failed(_) => Phase::Failed,
-            Stage::Delivered => Phase::Unconfirmed,
-            _ if self.target != self.stable => Phase::Progressing,
-            _ if self.has_outcome(self.target, Outcome::Unconfirmed) => Phase::Unconfirmed,
-            _ => Phase::Complete,
+            Stage::Failed(_) => RolloutPhase::Failed,
+            Stage::Delivered => RolloutPhase::Unconfirmed,
+            _ if self.target != self.stable => RolloutPhase::Progressing,
+            _ if self.has_outcome(self.target, Outcome::Unconfirmed) => RolloutPhase::Unconfirmed,
+            _ => RolloutPhase::Complete,
         }
     }
 
     /// Returns whether a member has this outcome with the revision.
-    pub(crate) fn has_outcome(&self, revision: SnapshotId, outcome: Outcome) -> bool {
+    pub(crate) fn has_outcome(&self, revision: ConfigMapRevisionId, outcome: Outcome) -> bool {
         let mut rows = self.rows.values();
         rows.any(|row| row.revision == revision && row.outcome == outcome)
     }
@@ -302,7 +303,7 @@ impl Group {
 
     /// Makes `latest` the target, and returns whether the target has changed. The caller must have read `latest` after
     /// it observed this state.
-    pub fn propose(&mut self, latest: SnapshotId) -> bool {
+    pub fn propose(&mut self, latest: ConfigMapRevisionId) -> bool {
         if self.target == latest {
             return false;
         }
@@ -341,7 +342,7 @@ impl Group {
     }
 
     /// Returns whether `revision` has passed its canary, or the user has promoted it.
-    pub(crate) fn has_accepted(&self, revision: SnapshotId) -> bool {
+    pub(crate) fn has_accepted(&self, revision: ConfigMapRevisionId) -> bool {
         let has_passed = matches!(
             self.stage,
             Stage::Proven | Stage::Delivered | Stage::Promoted
@@ -350,14 +351,14 @@ impl Group {
     }
 
     /// Returns whether a member can still fail `revision`.
-    pub(crate) fn can_fail(&self, revision: SnapshotId) -> bool {
+    pub(crate) fn can_fail(&self, revision: ConfigMapRevisionId) -> bool {
         revision == self.target
-            && self.phase() == Phase::Progressing
+            && self.phase() == RolloutPhase::Progressing
             && self.stage != Stage::Promoted
     }
 
     /// Returns the revision that all members run, if no member holds a slot.
-    pub(crate) fn common_revision(&self) -> Option<SnapshotId> {
+    pub(crate) fn common_revision(&self) -> Option<ConfigMapRevisionId> {
         let revision = self.rows.values().next()?.revision;
         let mut rows = self.rows.values();
         rows.all(|row| row.revision == revision && row.slot.is_none())
@@ -365,16 +366,16 @@ impl Group {
     }
 
     /// Makes `revision` stable.
-    pub(crate) fn set_stable(&mut self, revision: SnapshotId) {
+    pub(crate) fn set_stable(&mut self, revision: ConfigMapRevisionId) {
         if self.stable != revision {
-            (self.stable, self.snapshot_size) = (revision, None);
+            (self.stable, self.stored_size) = (revision, None);
         }
         self.is_release &= revision != self.target;
         self.end_trial(revision);
     }
 
     /// Records that the members that run `revision` can no longer fail it, and return to it from later edits.
-    pub(crate) fn end_trial(&mut self, revision: SnapshotId) {
+    pub(crate) fn end_trial(&mut self, revision: ConfigMapRevisionId) {
         for row in self.rows.values_mut() {
             if row.revision == revision {
                 (row.is_own_copy, row.exit_fails) = (true, false);

@@ -3,8 +3,8 @@
 use std::fmt;
 
 use crate::{
-    Group, Outcome, Phase, PodId, RolloutError, Row, Settings, SnapshotError, SnapshotId, Stage,
-    State, StateError, Update, Workload,
+    ConfigMapRevisionId, Group, Outcome, PodId, RolloutError, RolloutPhase, RolloutSettings,
+    RolloutState, Row, Stage, StateError, StoredCopyError, Update, Workload,
 };
 
 /// The maximum number of members in a group that uses `rollout: canary`.
@@ -168,11 +168,11 @@ pub enum Problem {
     /// A request failed.
     #[error(transparent)]
     Request(RolloutError),
-    /// The snapshot of the stable revision cannot be used.
+    /// The stored copy of the stable revision cannot be used.
     #[error(
-        "cannot use the snapshot of stable revision {0}: {1}; new Pods start with the latest revision until a rollout stores a new snapshot"
+        "cannot use the stored copy of stable revision {0}: {1}; new Pods start with the latest revision until a rollout stores a new copy"
     )]
-    Snapshot(SnapshotId, SnapshotError),
+    StoredCopy(ConfigMapRevisionId, StoredCopyError),
     /// The state describes these ConfigMaps, and this member's annotations name others.
     #[error(
         "cannot join the rollout: the other members use different ConfigMaps ({}); this Pod joins when they are replaced",
@@ -197,7 +197,7 @@ pub enum Problem {
     #[error(
         "members have different rollout settings ({0}, and {1}), so the lowest rollout-max-unavailable applies; use the same settings in all Pods"
     )]
-    Settings(Settings, Settings),
+    Settings(RolloutSettings, RolloutSettings),
     /// The group has this many members.
     #[error(
         "cannot roll out edits to {0} members: the limit is {MAX_MEMBERS}; split the group, or set rollout to parallel"
@@ -206,9 +206,9 @@ pub enum Problem {
 }
 
 impl Summary {
-    /// Describes `state`. A caller that has read `binaryData` should also check the stable revision's snapshot, and add
-    /// a [`Problem::Snapshot`] if [`Group::snapshot_size`] is set and the snapshot is missing or cannot be decoded.
-    pub fn new(state: &State, peers: &[Peer], workload: Option<&Workload>) -> Summary {
+    /// Describes `state`. A caller that has read `binaryData` should also check the stable revision's stored copy, and add
+    /// a [`Problem::StoredCopy`] if [`Group::stored_size`] is set and the stored copy is missing or cannot be decoded.
+    pub fn new(state: &RolloutState, peers: &[Peer], workload: Option<&Workload>) -> Summary {
         let group = state.group.as_ref();
         let mut members: Vec<_> = peers
             .iter()
@@ -233,23 +233,23 @@ impl Summary {
     }
 
     /// Returns whether the revision of the live ConfigMaps waits for the user, because its release was undone.
-    pub fn is_held(&self, live: SnapshotId) -> bool {
+    pub fn is_held(&self, live: ConfigMapRevisionId) -> bool {
         self.waiting == Some(Wait::Undone)
             && self.group.as_ref().is_some_and(|it| it.target == live)
     }
 
     /// Returns the outcome for the revision of the live ConfigMaps. It is `Complete` only if that revision is stable,
     /// no update is in progress, and the desired number of Pods is available and has confirmed the revision.
-    pub fn phase_of(&self, live: SnapshotId) -> Phase {
+    pub fn phase_of(&self, live: ConfigMapRevisionId) -> RolloutPhase {
         let Some(group) = self.group.as_ref().filter(|group| group.target == live) else {
-            return Phase::Progressing;
+            return RolloutPhase::Progressing;
         };
         match (group.phase(), &self.waiting) {
             // A failed edit is tried again with the new Pod template.
-            (_, Some(Wait::Update(..))) => Phase::Progressing,
-            (Phase::Failed, _) => Phase::Failed,
+            (_, Some(Wait::Update(..))) => RolloutPhase::Progressing,
+            (RolloutPhase::Failed, _) => RolloutPhase::Failed,
             (phase, None) => phase,
-            (_, Some(_)) => Phase::Progressing,
+            (_, Some(_)) => RolloutPhase::Progressing,
         }
     }
 }
@@ -270,10 +270,10 @@ fn wait(
         if let Some(update) = workload.update {
             return Some(Wait::Update(update, unavailable));
         }
-        if group.template != Some(workload.template) && group.phase() == Phase::Failed {
+        if group.template != Some(workload.template) && group.phase() == RolloutPhase::Failed {
             return Some(Wait::Update(Update::Progressing, unavailable));
         }
-        if group.is_undone(workload) && group.phase() == Phase::Progressing {
+        if group.is_undone(workload) && group.phase() == RolloutPhase::Progressing {
             return Some(Wait::Undone);
         }
     }
@@ -282,7 +282,7 @@ fn wait(
     let desired = workload.map_or(members.len().max(1), |workload| workload.replicas);
     let outcome = |member: &MemberSummary| member.row.map(|row| row.outcome);
     let holders = names(&|member| member.row.is_some_and(|row| row.slot.is_some()));
-    if group.phase() == Phase::Failed {
+    if group.phase() == RolloutPhase::Failed {
         let affected = names(&|member| has_target(member) == Some(true));
         if !affected.is_empty() {
             return Some(Wait::Rollback(affected));
@@ -319,7 +319,7 @@ fn wait(
     } else if !pending.is_empty() {
         Some(Wait::Load(pending))
     } else {
-        (group.phase() == Phase::Progressing).then_some(Wait::Completion)
+        (group.phase() == RolloutPhase::Progressing).then_some(Wait::Completion)
     }
 }
 
@@ -338,8 +338,8 @@ pub(crate) fn problems(group: Option<&Group>, peers: usize) -> Vec<Problem> {
     {
         problems.push(Problem::Settings(low, high));
     }
-    if group.snapshot_size.is_none() {
-        problems.push(Problem::Snapshot(group.stable, SnapshotError::TooLarge));
+    if group.stored_size.is_none() {
+        problems.push(Problem::StoredCopy(group.stable, StoredCopyError::TooLarge));
     }
     problems
 }

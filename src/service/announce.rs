@@ -14,7 +14,7 @@ use kubesup_settings::private::Audience;
 pub use warnings::WarningTracker;
 
 use crate::history::leadership::LeadershipEvent;
-use crate::history::{Change, Decision, Difference, History, LeadershipChange, State};
+use crate::history::{Change, ChangeAction, ChangeState, Difference, History, LeadershipChange};
 use crate::snapshot::Snapshot;
 
 /// An Event for this Pod.
@@ -39,7 +39,7 @@ pub struct EventTracker {
     sequence: u64,
     /// The sequence number of the last rollout Event.
     rollout: u64,
-    reported: BTreeMap<u64, (Decision, State)>,
+    reported: BTreeMap<u64, (ChangeAction, ChangeState)>,
 }
 
 /// The number of history entries whose last reported state is tracked.
@@ -97,7 +97,7 @@ fn exit_event(change: &Change) -> Option<PodEvent> {
     if run.is_some_and(|run| run.exit_code == Some(0)) {
         return Some(match change.action {
             // A task completed.
-            Decision::Stop => reported(false, "ProgramCompleted", change.cause.clone()),
+            ChangeAction::Stop => reported(false, "ProgramCompleted", change.cause.clone()),
             _ => reported(
                 true,
                 "ProgramFailed",
@@ -145,15 +145,15 @@ fn change_event(change: &Change) -> Option<PodEvent> {
     };
     let applied = |text| revision("applied", text);
     Some(match (change.action, change.result.state) {
-        (Decision::Reject, _) => {
+        (ChangeAction::Reject, _) => {
             let errors = revision("rejected", errors);
             reported(true, "ConfigurationRejected", errors)
         }
-        (Decision::RollBack, _) => reported(true, "RolledBack", errors),
-        (Decision::Start, State::Applied) => {
+        (ChangeAction::RollBack, _) => reported(true, "RolledBack", errors),
+        (ChangeAction::Start, ChangeState::Applied) => {
             reported(false, "ProgramStarted", applied(description))
         }
-        (Decision::Restart, State::Applied) => {
+        (ChangeAction::Restart, ChangeState::Applied) => {
             // After a failure, the description already states the reason.
             let reason = change
                 .reason
@@ -165,21 +165,21 @@ fn change_event(change: &Change) -> Option<PodEvent> {
                 applied(format!("{description}{}", reason.unwrap_or_default())),
             )
         }
-        (Decision::Reconfigure, State::Applied) => {
+        (ChangeAction::Reconfigure, ChangeState::Applied) => {
             reported(false, "Reconfigured", applied(description))
         }
-        (Decision::RenderOnly, State::Signaled) => {
+        (ChangeAction::RenderOnly, ChangeState::Signaled) => {
             let description = revision("signaled", description);
             reported(false, "ConfigurationAccepted", description)
         }
-        (Decision::Reconfigure, State::Signaled) => {
+        (ChangeAction::Reconfigure, ChangeState::Signaled) => {
             reported(false, "Reconfigured", revision("signaled", description))
         }
-        (Decision::Reconfigure, State::Failed) => {
+        (ChangeAction::Reconfigure, ChangeState::Failed) => {
             let errors = revision("not applied", errors);
             reported(true, "ReconfigureFailed", errors)
         }
-        (Decision::RenderOnly, State::Applied) => {
+        (ChangeAction::RenderOnly, ChangeState::Applied) => {
             // The program may be down, so the message claims no state.
             let description = match &change.revision {
                 Some(revision) => format!("wrote the files of revision {revision}: {description}"),
@@ -187,7 +187,7 @@ fn change_event(change: &Change) -> Option<PodEvent> {
             };
             reported(false, "ConfigurationAccepted", description)
         }
-        (Decision::Stop, State::Pending) if change.reason.is_none() => {
+        (ChangeAction::Stop, ChangeState::Pending) if change.reason.is_none() => {
             reported(false, "Stopping", description)
         }
         _ => return None,

@@ -1,9 +1,9 @@
-//! Converts between the named ConfigMaps of a revision and the protocol's snapshots.
+//! Converts between the sources of a revision and its [`ConfigMapRevision`].
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use kubesup_rollout::ConfigMapSnapshot;
+use kubesup_rollout::ConfigMapRevision;
 use kubesup_settings::ObjectKind;
 use kubesup_state::{Object, ObservedState, Part, References, Sources};
 
@@ -23,11 +23,11 @@ pub(crate) fn names(references: &References) -> Vec<String> {
     sorted.into_iter().map(str::to_owned).collect()
 }
 
-/// Returns the ConfigMaps. The snapshot shares their values.
-pub(crate) fn snapshot(sources: &Sources) -> ConfigMapSnapshot {
+/// Returns the ConfigMaps. The result shares their values.
+pub(crate) fn revision(sources: &Sources) -> ConfigMapRevision {
     let contents =
         config_maps(sources).map(|(name, object)| (name.clone(), object.content.clone()));
-    ConfigMapSnapshot::new(contents.collect())
+    ConfigMapRevision::new(contents.collect())
 }
 
 /// Returns whether all ConfigMaps exist. A required ConfigMap keeps its content after its deletion.
@@ -38,15 +38,15 @@ pub(crate) fn exist(sources: &Sources, observed: &ObservedState) -> bool {
     })
 }
 
-/// Replaces the ConfigMaps with those of the snapshot. Reuses `known` objects, because a snapshot has no metadata.
+/// Replaces the ConfigMaps with those of `revision`. Reuses `known` objects, because `revision` has no metadata.
 pub(crate) fn replace(
     sources: &mut Sources,
-    snapshot: &ConfigMapSnapshot,
+    revision: &ConfigMapRevision,
     known: &[Option<&Sources>],
 ) {
     let objects = &mut sources.objects;
     objects.retain(|part, _| !matches!(part, Part::ConfigMap(_)));
-    for (name, data) in snapshot.contents() {
+    for (name, data) in revision.contents() {
         let part = Part::ConfigMap(name.clone());
         let known = known.iter().filter_map(|it| (*it)?.objects.get(&part));
         let known = known.into_iter().find(|it| it.content == *data).cloned();

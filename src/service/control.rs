@@ -28,7 +28,7 @@ pub(super) type Pending = (u64, ControlRequest);
 
 /// The first step of a new request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Admission {
+pub(super) enum FirstStep {
     /// The request has its response.
     Refused,
     /// The request waits for a retry of the failed changes, so that the program restarts or reloads only once.
@@ -55,7 +55,7 @@ impl PendingRequests {
         is_stopping: bool,
         has_failures: bool,
         outputs: &mut Vec<Output>,
-    ) -> Admission {
+    ) -> FirstStep {
         let action = match request {
             ControlRequest::Restart => "restart the program",
             ControlRequest::Reconfigure => "reload the program",
@@ -71,13 +71,13 @@ impl PendingRequests {
         };
         if let Some(reason) = rejection {
             outputs.push(refusal(number, reason));
-            return Admission::Refused;
+            return FirstStep::Refused;
         }
         if has_failures || !self.deferred.is_empty() {
             self.deferred.push((number, request));
-            return Admission::Deferred;
+            return FirstStep::Deferred;
         }
-        Admission::Ready
+        FirstStep::Ready
     }
 
     /// Removes the requests that waited for a retry and returns them.
@@ -199,7 +199,7 @@ mod tests {
 
     use super::super::Input;
     use super::*;
-    use crate::history::{Decision, State};
+    use crate::history::{ChangeAction, ChangeState};
     use crate::test_support::simulator::Simulator;
 
     impl Simulator {
@@ -230,8 +230,8 @@ mod tests {
         let history = shell.service.history();
         let change = history.changes().last().expect("a change");
         assert_eq!(change.cause, "requested by kubesup restart");
-        assert_eq!(change.action, Decision::Restart);
-        assert_eq!(change.result.state, State::Applied);
+        assert_eq!(change.action, ChangeAction::Restart);
+        assert_eq!(change.result.state, ChangeState::Applied);
         assert_eq!(
             shell
                 .logged("received a request to restart the program")

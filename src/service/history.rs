@@ -13,7 +13,7 @@ mod retention;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-pub use change::{Change, Decision, Edited, HookRun, Outcome, State};
+pub use change::{Change, ChangeAction, ChangeResult, ChangeState, Edited, HookRun};
 pub use difference::{Difference, Kind, title};
 use kubesup_settings::truncate;
 pub use leadership::LeadershipChange;
@@ -94,12 +94,12 @@ impl History {
             files: Vec::new(),
             leadership: None,
             health: None,
-            action: Decision::None,
+            action: ChangeAction::None,
             decided: None,
             reason: None,
             hooks: Vec::new(),
-            result: Outcome {
-                state: State::Pending,
+            result: ChangeResult {
+                state: ChangeState::Pending,
                 errors: Vec::new(),
                 check_output: None,
                 rollback_reason: None,

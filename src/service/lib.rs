@@ -60,7 +60,7 @@ use kubesup_election::{self as election, ElectionConfig, Moment};
 use kubesup_lifecycle::control::{ControlRequest, ControlResponse};
 use kubesup_lifecycle::{Command, Event, Files, Now};
 use kubesup_render::package::{BasePackage, UserToml};
-use kubesup_render::revision::RenderedConfig;
+use kubesup_render::renderer::RenderedConfig;
 pub use kubesup_rollout::{ErrorKind as RolloutErrorKind, RolloutError};
 pub use kubesup_settings::log_record::{Level, LogRecord};
 use kubesup_settings::paths::Paths;
@@ -69,7 +69,7 @@ use kubesup_state::{ClusterState, LocalPod, Store, WatchUpdate};
 pub use leadership::{ElectionMode, LeaseEvent, LeaseSnapshot};
 pub use paths::{paths, user_toml};
 pub use recorder::MetricUpdate;
-pub use request::{RenderResult, Request};
+pub use request::{RenderRequest, RenderResult};
 pub use rollout::{RolloutEvent, RolloutRequest, RolloutStatus};
 pub use router::Service;
 
@@ -171,7 +171,7 @@ pub struct WriteError {
 #[derive(Debug)]
 pub enum Output {
     /// Render on a separate thread and respond with [`Input::Rendered`]. Only one render runs at a time.
-    Render(Box<Request>),
+    Render(Box<RenderRequest>),
     /// Cancel the running render. The render may stop early, but must still respond.
     CancelRender,
     /// Stage the files in a separate directory, run the `check` hook there, and respond with [`Input::Checked`]. Only
@@ -242,7 +242,7 @@ pub enum LeaseRequest {
 #[derive(Debug, Clone)]
 pub struct Write {
     /// The rendered files and their package.
-    pub revision: Arc<RenderedConfig>,
+    pub config: Arc<RenderedConfig>,
     /// The cluster state, which contains the service files.
     pub cluster_state: Arc<ClusterState>,
     /// The settings, which name the user that runs the service.

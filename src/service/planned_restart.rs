@@ -39,7 +39,7 @@ const VISIBILITY_DELAY: Duration = Duration::from_secs(10);
 
 /// The group from this member's point of view.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Group {
+struct WavePosition {
     /// This member's wave, starting at 0.
     wave: u32,
     /// The number of waves.
@@ -52,8 +52,8 @@ struct Group {
     has_ready_peer: bool,
 }
 
-impl Group {
-    fn of(state: &ClusterState, leader: Option<&Leader>) -> Group {
+impl WavePosition {
+    fn of(state: &ClusterState, leader: Option<&Leader>) -> WavePosition {
         let id = state.pod.member_id();
         let me = state.members.get(id.as_str());
         let others = || {
@@ -67,7 +67,7 @@ impl Group {
         let wave_size = ((peers().count() + 1) * WAVE_PERCENT / 100).max(1);
         let own_key = me.map(|me| sort_key(me, leader));
         let earlier = peers().filter(|peer| Some(sort_key(peer, leader)) < own_key);
-        Group {
+        WavePosition {
             wave: u32::try_from(earlier.count() / wave_size).unwrap_or(u32::MAX),
             wave_count: u32::try_from(peers().count() / wave_size + 1).unwrap_or(u32::MAX),
             is_degraded: state
@@ -122,7 +122,7 @@ impl Waves {
         }
     }
 
-    fn decide(&mut self, group: Group, interval: Duration, now: Duration) -> WaveDecision {
+    fn decide(&mut self, group: WavePosition, interval: Duration, now: Duration) -> WaveDecision {
         while !group.is_degraded && self.begun <= group.wave && self.next_at <= now {
             self.begun += 1;
             self.next_at = now.saturating_add(interval);
@@ -216,7 +216,7 @@ pub(super) struct RestartGate {
     /// The waves of this member's previous restart, until the other members have had their turns.
     previous_waves: Option<Waves>,
     /// The group, cached with its inputs because its cost depends on the number of members.
-    group: Option<(Arc<ClusterState>, Option<Leader>, Group)>,
+    group: Option<(Arc<ClusterState>, Option<Leader>, WavePosition)>,
     /// The last wait that was logged.
     logged: Option<&'static str>,
     due: Option<Duration>,
@@ -337,7 +337,7 @@ impl RestartGate {
     }
 
     /// Returns the group if a restart would take an available member from it.
-    fn disrupted_group(&mut self, situation: &Situation<'_>) -> Option<Group> {
+    fn disrupted_group(&mut self, situation: &Situation<'_>) -> Option<WavePosition> {
         let is_healthy = situation.program.status().health.is_passing();
         if !is_healthy || self.leader_changed || situation.drains == DrainMode::No {
             return None;
@@ -345,7 +345,7 @@ impl RestartGate {
         self.group(situation).filter(|group| group.is_serving)
     }
 
-    fn group(&mut self, situation: &Situation<'_>) -> Option<Group> {
+    fn group(&mut self, situation: &Situation<'_>) -> Option<WavePosition> {
         let rendered = &situation.configuration.current()?.cluster_state;
         let state = situation.observed.state.as_ref().unwrap_or(rendered);
         let leader = &rendered.election.leader;
@@ -356,7 +356,7 @@ impl RestartGate {
                 *group
             }
             _ => {
-                let group = Group::of(state, leader.as_ref());
+                let group = WavePosition::of(state, leader.as_ref());
                 self.group = Some((Arc::clone(state), leader.clone(), group));
                 group
             }
@@ -364,7 +364,7 @@ impl RestartGate {
         Some(group)
     }
 
-    fn has_wave_begun(&mut self, group: Group, situation: &mut Situation<'_>) -> bool {
+    fn has_wave_begun(&mut self, group: WavePosition, situation: &mut Situation<'_>) -> bool {
         let decision = if let Some(until) = self.follow_previous_waves(situation) {
             WaveDecision::Wait(until)
         } else {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use kubesup_election::LeadershipEndReason;
 use kubesup_lifecycle::decision::{
-    Cause, DecisionId, DecisionState, DecisionUpdate, LifecycleAction,
+    DecisionCause, DecisionId, DecisionState, DecisionUpdate, LifecycleAction,
 };
 use kubesup_lifecycle::status::TerminationReason;
 use kubesup_lifecycle::{Command, Event, Files, Now};
@@ -300,12 +300,12 @@ impl Recorder {
                         LifecycleAction::Restart => "restart",
                         LifecycleAction::Stop => "stop",
                     };
-                    if let Cause::Rendered { .. } = decided.cause {
+                    if let DecisionCause::Rendered { .. } = decided.cause {
                         updates.push(MetricUpdate::Action(action));
                     }
                     let label = match decided.cause {
                         // Habitat has no termination reason for a manual restart.
-                        Cause::Control(_) => Some("manual"),
+                        DecisionCause::Control(_) => Some("manual"),
                         _ => decided.reason.map(TerminationReason::as_str),
                     };
                     if let (LifecycleAction::Restart, Some(label)) = (decided.action, label) {

@@ -6,14 +6,14 @@ use std::sync::Arc;
 
 use kubesup_render::error::ConfigErrors;
 use kubesup_render::package::BasePackage;
-use kubesup_render::revision::{RenderedConfig, Renderer, ReplicaUse};
+use kubesup_render::renderer::{RenderedConfig, Renderer, ReplicaUse};
 use kubesup_settings::Settings;
 use kubesup_settings::paths::Paths;
 use kubesup_state::{BoundLeader, ClusterState, Replicas};
 
 /// The inputs of a render.
 #[derive(Debug, Clone)]
-pub struct Request {
+pub struct RenderRequest {
     /// The cluster state.
     pub cluster_state: Arc<ClusterState>,
     /// The package with the local layers.
@@ -30,7 +30,7 @@ pub struct Request {
 #[derive(Debug)]
 pub struct RenderResult {
     /// The rendered configuration or all errors. `None` if a Lease or the StatefulSet must be read first.
-    pub revision: Option<Result<RenderedConfig, ConfigErrors>>,
+    pub config: Option<Result<RenderedConfig, ConfigErrors>>,
     /// Whether the templates read the leaders of bound groups. `None` if no binds exist or the templates are invalid.
     pub reads_leaders: Option<bool>,
     /// Whether the package needs the replica count. `None` if the Pod has no StatefulSet or the templates are invalid.
@@ -50,10 +50,10 @@ pub enum Purpose {
     Rollback,
 }
 
-impl Request {
+impl RenderRequest {
     /// Merges, validates and renders the configuration.
     pub fn execute(&self, renderer: &mut Renderer) -> RenderResult {
-        let Request {
+        let RenderRequest {
             cluster_state,
             base,
             settings,
@@ -64,7 +64,7 @@ impl Request {
             Ok(base) => base,
             Err(errors) => {
                 return RenderResult {
-                    revision: Some(Err(errors.clone())),
+                    config: Some(Err(errors.clone())),
                     reads_leaders: None,
                     reads_replicas: None,
                 };
@@ -90,13 +90,13 @@ impl Request {
         let waits =
             may_wait && (lacks_replicas || (reads_leaders == Some(true) && has_unread_leader()));
         RenderResult {
-            revision: (!waits).then(|| {
-                let revision = renderer.make(cluster_state, base, settings, paths)?;
+            config: (!waits).then(|| {
+                let config = renderer.make(cluster_state, base, settings, paths)?;
                 match purpose {
                     Purpose::Change | Purpose::Binds => {
-                        renderer.stage(revision, cluster_state, settings, paths)
+                        renderer.stage(config, cluster_state, settings, paths)
                     }
-                    Purpose::Demotion(_) | Purpose::Rollback => Ok(revision),
+                    Purpose::Demotion(_) | Purpose::Rollback => Ok(config),
                 }
             }),
             reads_leaders,

@@ -10,9 +10,9 @@ use std::time::Duration;
 
 use kubesup_lifecycle::status::{Condition, Phase};
 use kubesup_rollout::{
-    self as protocol, Cause, ErrorKind, Grant, Handover, Health, Local, Member, MemberConfig,
-    Owner, PodId, Progress, Request, Response, RolloutError, RolloutWatchUpdate, Scope, SnapshotId,
-    TemplateHash, WorkloadRef,
+    self as protocol, AttemptProgress, Cause, ConfigMapRevisionId, ErrorKind, Grant, Handover,
+    Local, Member, MemberConfig, MemberHealth, Owner, PodId, Request, Response, RolloutError,
+    RolloutWatchUpdate, Scope, TemplateHash, WorkloadRef,
 };
 use kubesup_settings::{Settings, private};
 use kubesup_state::{ClusterState, Members, ObservedState, References, WatchError, WatchErrorKind};
@@ -80,11 +80,11 @@ pub(super) struct Rollout {
     /// The annotations that were last compared with the member's ConfigMaps.
     references: Option<Arc<References>>,
     /// The latest named ConfigMaps, even if one of them was deleted.
-    latest: Option<SnapshotId>,
+    latest: Option<ConfigMapRevisionId>,
     /// The decisions that the configuration last received.
     grant: Grant,
     /// The error with which this member left its previous revision, until the state shows it.
-    failure: Option<(SnapshotId, RevisionError)>,
+    failure: Option<(ConfigMapRevisionId, RevisionError)>,
     /// The last rollback, for the status.
     rollback: Option<Rollback>,
     /// The record of the previous container.
@@ -223,7 +223,7 @@ impl Rollout {
             return None;
         }
         let is_new_member = self.follow_names(configuration, latest, state, facts);
-        self.latest = Some(latest.config_maps.revision());
+        self.latest = Some(latest.config_maps.id());
         let progress = configuration.progress();
         if self.has_joined {
             self.report_peers(state, facts, outputs);
@@ -279,7 +279,7 @@ impl Rollout {
         }
         let own_copy = match configuration.stable() {
             Some(stable) if config_maps::names(&stable.sources.references) == names => {
-                Some(config_maps::snapshot(&stable.sources))
+                Some(config_maps::revision(&stable.sources))
             }
             _ => None,
         };
@@ -304,7 +304,7 @@ impl Rollout {
             id: PodId::of(&state.pod.member_id()),
             name: state.pod.name.clone(),
             config_maps: names,
-            settings: protocol::Settings {
+            settings: protocol::RolloutSettings {
                 max_unavailable: configuration.settings().rollout_max_unavailable,
                 stability_window,
                 timeout,
@@ -353,7 +353,7 @@ impl Rollout {
         // The health of a failing member does not show its restart.
         let is_restarting = self.local.wants_restart
             && facts.program.is_restart_permitted()
-            && health != Health::Starting;
+            && health != MemberHealth::Starting;
         let (secrets, secret_changes) = configuration.secrets();
         Local {
             latest: is_known.then(|| latest.config_maps.clone()),
@@ -370,17 +370,17 @@ impl Rollout {
         }
     }
 
-    fn health(&self, configuration: &Configuration, facts: &Facts<'_>) -> Health {
+    fn health(&self, configuration: &Configuration, facts: &Facts<'_>) -> MemberHealth {
         let is_serving = facts.program.status().phase == Phase::Running
             && !facts.program.is_restart_permitted()
             && !facts.is_ending;
         match configuration.program_condition(facts) {
-            Condition::Healthy if is_serving => Health::Healthy,
-            _ if self.local.health == Health::Failing => Health::Failing,
-            _ if configuration.is_failing(facts) => Health::Failing,
+            Condition::Healthy if is_serving => MemberHealth::Healthy,
+            _ if self.local.health == MemberHealth::Failing => MemberHealth::Failing,
+            _ if configuration.is_failing(facts) => MemberHealth::Failing,
             // Failures below the threshold change nothing.
             Condition::Failing(_) if is_serving => self.local.health,
-            _ => Health::Starting,
+            _ => MemberHealth::Starting,
         }
     }
 
@@ -395,7 +395,7 @@ impl Rollout {
         if previous != grant.permission {
             self.failure = None;
             if let (Some(previous), Some(Report::Failed(error))) = (previous, report) {
-                self.failure = Some((previous.config_maps.revision(), error));
+                self.failure = Some((previous.config_maps.id(), error));
             }
             self.refresh_status();
         }
@@ -449,11 +449,11 @@ impl Rollout {
     }
 }
 
-fn to_progress(report: &Report) -> Progress {
+fn to_progress(report: &Report) -> AttemptProgress {
     let error = match report {
-        Report::Applying => return Progress::Applying,
-        Report::Healthy => return Progress::Healthy,
-        Report::Verified => return Progress::Verified,
+        Report::Applying => return AttemptProgress::Applying,
+        Report::Healthy => return AttemptProgress::Healthy,
+        Report::Verified => return AttemptProgress::Verified,
         Report::Failed(error) => error,
     };
     let cause = match error {
@@ -465,5 +465,5 @@ fn to_progress(report: &Report) -> Progress {
         _ => Cause::Exit,
     };
     // Other Pods read the reason, so it must not quote the output of a hook.
-    Progress::Failed(cause, private::omit(&error.to_string()))
+    AttemptProgress::Failed(cause, private::omit(&error.to_string()))
 }

@@ -34,7 +34,7 @@ pub(super) struct KnownSecrets {
 impl Write {
     /// Returns the Secret values that this write exposes to hooks.
     pub(super) fn secrets(&self) -> Secrets {
-        let (revision, inputs) = (&self.revision, &self.cluster_state.inputs);
+        let (revision, inputs) = (&self.config, &self.cluster_state.inputs);
         Secrets::of(
             &revision.secret_paths,
             &revision.cfg,

@@ -17,7 +17,7 @@ use kubesup_settings::paths::Paths;
 use kubesup_state::{ClusterState, ObservedState, RevisionId};
 
 use crate::RolloutStatus;
-use crate::history::{Decision, History};
+use crate::history::{ChangeAction, History};
 use crate::status_body::FailureBody;
 
 /// The state of the service at one point in time. Cloning is cheap.
@@ -102,8 +102,9 @@ impl Snapshot {
             return true;
         }
         let mut actions = self.history.changes().rev().map(|change| change.action);
-        let last = actions.find(|action| matches!(action, Decision::Reject | Decision::RollBack));
-        last == Some(Decision::RollBack)
+        let last =
+            actions.find(|action| matches!(action, ChangeAction::Reject | ChangeAction::RollBack));
+        last == Some(ChangeAction::RollBack)
     }
 
     /// Returns whether both snapshots are the same. Pointer comparison is sufficient, because unchanged parts are

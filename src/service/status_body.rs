@@ -43,7 +43,7 @@ pub struct StatusBody<C> {
     /// The number of restarts of the main process, including planned restarts.
     pub restart_count: u64,
     /// The state of the configuration.
-    pub configuration: Configuration,
+    pub configuration: ConfigurationBody,
     /// The revision in each state.
     pub revisions: RevisionsBody,
     /// The rollout. Absent unless `rollout: canary` is in effect.
@@ -168,9 +168,9 @@ pub struct RevisionBody {
 
 /// The state of the configuration.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(!default))]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(!default, rename = "Configuration"))]
 #[serde(default)]
-pub struct Configuration {
+pub struct ConfigurationBody {
     /// The number of accepted configurations.
     pub generation: u64,
     /// The ID of the revision whose files are on disk.

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::fmt::{self, Write as _};
 
-use kubesup_rollout::SnapshotId;
+use kubesup_rollout::ConfigMapRevisionId;
 use ring::digest::{Context, SHA256};
 use serde::{Deserialize, Serialize, Serializer};
 
@@ -46,7 +46,7 @@ impl Serialize for Inputs {
 
 /// Identifies inputs by content. Equal content has the same ID on every member and at any time.
 ///
-/// Users see the rollout's [`SnapshotId`] of the named ConfigMaps, such as `3f9ac0ffee12`. If there are Secrets,
+/// Users see the rollout's [`ConfigMapRevisionId`] of the named ConfigMaps, such as `3f9ac0ffee12`. If there are Secrets,
 /// their hash follows, as in `3f9ac0ffee12-a41b07`. The ID is public, so the hashes
 /// include the UIDs of Secrets to prevent brute-force attacks on short passwords.
 ///
@@ -75,7 +75,7 @@ impl RevisionId {
             let keys = keys.map(|(key, value)| (key.as_str(), value.digest()));
             Some((name.as_str(), keys))
         });
-        let config_maps = SnapshotId::of_hashes(named);
+        let config_maps = ConfigMapRevisionId::of_hashes(named);
         self.name = match suffix(sources) {
             Some(suffix) => format!("{config_maps}-{suffix}"),
             None => config_maps.to_string(),
@@ -227,7 +227,7 @@ mod tests {
     use std::collections::BTreeSet;
     use std::sync::Arc;
 
-    use kubesup_rollout::ConfigMapSnapshot;
+    use kubesup_rollout::ConfigMapRevision;
 
     use super::*;
     use crate::Object;
@@ -316,10 +316,10 @@ mod tests {
     }
 
     #[test]
-    fn revision_id_starts_with_snapshot_id() {
+    fn revision_id_starts_with_id_of_config_maps() {
         let data = [("key".to_owned(), b"1".as_slice().into())].into();
-        let snapshot = ConfigMapSnapshot::new([("app".to_owned(), data)].into());
-        let expected = snapshot.revision().to_string();
+        let config_maps = ConfigMapRevision::new([("app".to_owned(), data)].into());
+        let expected = config_maps.id().to_string();
         assert_eq!(id_of("1", None), expected);
         let with_secret = id_of("1", Some(("uid", "password")));
         let (config_maps, suffix) = with_secret.split_once('-').expect("a suffix");

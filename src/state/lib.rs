@@ -1,4 +1,4 @@
-//! Builds immutable snapshots of the cluster ([`ClusterState`]) from watch updates.
+//! Builds the immutable [`ClusterState`] from watch updates.
 //!
 //! The [`Store`] receives [`WatchUpdate`]s from the API server or from local manifests. It produces an
 //! [`ObservedState`] and the set of required watches. The result does not depend on the order of updates: the same
@@ -62,7 +62,7 @@ pub enum Delta<K> {
 
 /// A [`Delta`] for any watched resource type.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Change {
+pub enum TypedDelta {
     /// A change to Pods.
     Pods(Delta<Pod>),
     /// A change to EndpointSlices.
@@ -91,7 +91,7 @@ pub enum WatchUpdate {
         /// The watch that reported the change.
         watch: WatchKey,
         /// The change.
-        change: Change,
+        change: TypedDelta,
     },
     /// A watch failed or recovered. Previously received data stays valid.
     Error {
@@ -169,7 +169,7 @@ pub enum WatchKey {
 
 impl WatchKey {
     /// Wraps a change from this watch in a [`WatchUpdate`].
-    pub fn update(self, change: Change) -> WatchUpdate {
+    pub fn update(self, change: TypedDelta) -> WatchUpdate {
         WatchUpdate::Changed {
             watch: self,
             change,
@@ -196,8 +196,8 @@ pub struct PodIdentity {
     pub container: Option<String>,
 }
 
-/// An immutable snapshot of the inputs, this Pod, the members, the binds and the leader. A render depends only on this
-/// snapshot and the package.
+/// The inputs, this Pod, the members, the binds and the leader. A render depends only on this
+/// immutable value and the package.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 pub struct ClusterState {
     /// This Pod.
@@ -205,7 +205,7 @@ pub struct ClusterState {
     /// All members of the group by `member_id`, including terminating members. Always contains this member.
     #[serde(with = "members::serialize")]
     pub members: Arc<Members>,
-    /// The content of the ConfigMaps and Secrets. Snapshots with equal content share the allocation.
+    /// The content of the ConfigMaps and Secrets. Cluster states with equal content share the allocation.
     pub inputs: Arc<Inputs>,
     /// The bound groups, by bind name.
     pub binds: BTreeMap<String, BoundGroup>,
@@ -401,7 +401,7 @@ impl fmt::Debug for Variable {
 /// The cluster state, once synced, together with any errors and warnings.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct ObservedState {
-    /// The snapshot, or `None` until all required objects have been read once.
+    /// The cluster state, or `None` until all required objects have been read once.
     pub state: Option<Arc<ClusterState>>,
     /// The settings resolved with this Pod's current annotations, or `None` until the Pod has been read.
     pub settings: Option<Arc<Settings>>,
@@ -428,7 +428,7 @@ pub struct ObservedState {
     pub warnings: Vec<Warning>,
     /// Set if this Pod is terminating or deleted.
     pub termination: Option<PodTermination>,
-    /// This Pod's `kubesup.dev/role` label. kubesup writes the label, so it is excluded from the snapshot and never
+    /// This Pod's `kubesup.dev/role` label. kubesup writes the label, so it is excluded from `state` and never
     /// triggers a render.
     pub role: Option<String>,
 }

@@ -89,7 +89,7 @@ pub const BOUND_SERVICES: Permission = permission(Feature::Bind, "", "services",
 /// Watch the leaders of bound Services.
 pub const BOUND_LEASES: Permission =
     permission(Feature::Bind, "coordination.k8s.io", "leases", WATCH);
-/// Watch the group's rollout state, and read its snapshots.
+/// Watch the group's rollout state, and read its stored copy.
 pub const ROLLOUT_STATE: Permission = permission(Feature::Rollout, "", "configmaps", WATCH);
 /// Update the group's rollout state.
 pub const ROLLOUT_WRITES: Permission = permission(Feature::Rollout, "", "configmaps", &["patch"]);

@@ -27,8 +27,8 @@ use super::members::{Members, Slice};
 use super::pod::ContainerError;
 use super::validate::InvalidValues;
 use super::{
-    Change, ClusterState, DesiredWatches, LocalPod, ObservedState, Part, PodIdentity,
-    PodTermination, Problem, References, Replicas, Warning, WarningKind, WatchError, WatchKey,
+    ClusterState, DesiredWatches, LocalPod, ObservedState, Part, PodIdentity, PodTermination,
+    Problem, References, Replicas, TypedDelta, Warning, WarningKind, WatchError, WatchKey,
     WatchUpdate,
 };
 
@@ -153,10 +153,10 @@ impl Store {
         let is_peer_update = matches!(
             update,
             WatchUpdate::Changed {
-                change: Change::EndpointSlices(_)
-                    | Change::Services(_)
-                    | Change::Leases(_)
-                    | Change::StatefulSets(_),
+                change: TypedDelta::EndpointSlices(_)
+                    | TypedDelta::Services(_)
+                    | TypedDelta::Leases(_)
+                    | TypedDelta::StatefulSets(_),
                 ..
             }
         );

@@ -18,7 +18,7 @@ use kubesup_os::files::{FilesError, Links, Owner, Secrecy, ServiceFiles};
 use kubesup_os::process::{Ids, users};
 use kubesup_render::mounts::MountedFiles;
 use kubesup_render::package::PackageMetadata;
-use kubesup_render::revision::RenderedConfig;
+use kubesup_render::renderer::RenderedConfig;
 use kubesup_service::{DiskError, Write, WriteError, WriteReport};
 use kubesup_settings::Hook;
 use kubesup_settings::Settings;
@@ -157,9 +157,9 @@ impl Disk {
     }
 
     fn try_write(&mut self, write: &Write) -> Result<WriteReport, Vec<DiskError>> {
-        let revision = &write.revision;
+        let config = &write.config;
         self.prepare(write)?;
-        self.put_in_place(write, &revision.files)?;
+        self.put_in_place(write, &config.files)?;
         self.is_staged_in_place = false;
         if write.settings.check.is_some() {
             self.accepted = Some(write.clone());
@@ -169,7 +169,7 @@ impl Disk {
             self.copy_run();
         }
         Ok(WriteReport {
-            installed: self.is_installed(&revision.package.metadata),
+            installed: self.is_installed(&config.package.metadata),
             drifted: self.all_drifted(),
         })
     }
@@ -180,7 +180,7 @@ impl Disk {
         let uploaded = &write.cluster_state.inputs.files;
         let has_changed = self.stale || self.on_disk != *rendered || *self.uploaded != *uploaded;
         if has_changed
-            && let Err(error) = self.sync_files(rendered, uploaded, secrecy(&write.revision))
+            && let Err(error) = self.sync_files(rendered, uploaded, secrecy(&write.config))
         {
             self.mark_uncertain(rendered, uploaded);
             return Err(failed(error));
@@ -192,13 +192,13 @@ impl Disk {
     /// Opens the service directory and checks that the hooks of the revision can be started.
     fn prepare(&mut self, write: &Write) -> Result<(), Vec<DiskError>> {
         let Write {
-            revision,
+            config,
             settings,
             paths,
             ..
         } = write;
         if self.files.is_none() {
-            let metadata = &revision.package.metadata;
+            let metadata = &config.package.metadata;
             self.user = user(settings, metadata).map_err(|error| vec![DiskError::User(error)])?;
             self.protect(write)?;
             let owner = self.user.as_ref().map(|ids| Owner {
@@ -213,7 +213,7 @@ impl Disk {
             // Remove staged files left by a crash.
             self.unstage();
         }
-        let errors = self.start_errors(revision);
+        let errors = self.start_errors(config);
         if errors.is_empty() {
             Ok(())
         } else {
@@ -296,8 +296,8 @@ impl Disk {
     }
 }
 
-fn secrecy(revision: &RenderedConfig) -> Secrecy {
-    if revision.secret_paths.is_empty() {
+fn secrecy(config: &RenderedConfig) -> Secrecy {
+    if config.secret_paths.is_empty() {
         Secrecy::Open
     } else {
         Secrecy::Secret
@@ -344,7 +344,7 @@ mod tests {
     use std::path::Path;
 
     use kubesup_render::package::{Package, Source};
-    use kubesup_render::revision::Renderer;
+    use kubesup_render::renderer::Renderer;
     use kubesup_service::paths;
     use kubesup_service::test_support::{empty_state, settings};
     use kubesup_settings::Hook;
@@ -371,7 +371,7 @@ mod tests {
         let (state, paths) = (empty_state(), paths(&settings, None));
         let rendered = Renderer::default().make(&state, &package, &settings, &paths);
         Write {
-            revision: Arc::new(rendered.expect("a revision")),
+            config: Arc::new(rendered.expect("a revision")),
             cluster_state: Arc::new(state),
             settings: Arc::new(settings),
             paths,

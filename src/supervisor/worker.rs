@@ -10,8 +10,8 @@ use std::sync::mpsc;
 use std::thread;
 
 use kubesup_render::error::{ConfigErrorKind, ConfigErrors};
-use kubesup_render::revision::Renderer;
-use kubesup_service::{RenderResult, Request};
+use kubesup_render::renderer::Renderer;
+use kubesup_service::{RenderRequest, RenderResult};
 use tokio::sync::oneshot;
 
 /// Stack size of the render thread, in bytes.
@@ -20,7 +20,7 @@ use tokio::sync::oneshot;
 /// use no memory.
 const STACK_BYTES: usize = 8 * 1024 * 1024;
 
-type QueuedRender = (Box<Request>, oneshot::Sender<RenderResult>);
+type QueuedRender = (Box<RenderRequest>, oneshot::Sender<RenderResult>);
 
 /// A handle to the render thread and its pending result.
 pub(super) struct Worker {
@@ -59,7 +59,7 @@ impl Worker {
     }
 
     /// Starts a render. No other render may be in progress.
-    pub(super) fn submit(&mut self, request: Box<Request>) {
+    pub(super) fn submit(&mut self, request: Box<RenderRequest>) {
         debug_assert!(self.response.is_none(), "a render is already in progress");
         self.cancel.store(false, Ordering::Relaxed);
         let (response, next_result) = oneshot::channel();
@@ -101,7 +101,7 @@ fn thread_exited() -> RenderResult {
 
 fn failed(reason: &str) -> RenderResult {
     RenderResult {
-        revision: Some(Err(ConfigErrors::of(ConfigErrorKind::Internal, [reason]))),
+        config: Some(Err(ConfigErrors::of(ConfigErrorKind::Internal, [reason]))),
         reads_leaders: None,
         reads_replicas: None,
     }

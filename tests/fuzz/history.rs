@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use kubesup_lifecycle::Now;
-use kubesup_service::history::{Change, History, RenderRecord, State};
+use kubesup_service::history::{Change, ChangeState, History, RenderRecord};
 
 use super::assert_single_line;
 
@@ -24,7 +24,7 @@ pub fn check_invariants(input: &[u8]) {
         "the history must round-trip"
     );
     for change in history.changes() {
-        assert!(change.previous_container && change.result.state != State::Pending);
+        assert!(change.previous_container && change.result.state != ChangeState::Pending);
         for hook in &change.hooks {
             assert_single_line(hook.hook);
         }

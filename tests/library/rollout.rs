@@ -17,8 +17,9 @@ use kubesup_cluster::rollout::{ErrorKind, GroupRollout, StateUpdate};
 use kubesup_cluster::timeouts::Timeouts;
 use kubesup_cluster::workload::Workloads;
 use kubesup_rollout::{
-    ConfigMapSnapshot, Group as Record, MaxUnavailable, Patch, PodId, Row, Settings, Slot,
-    SnapshotError, SnapshotId, Stage, State, WorkloadKind, WorkloadRef, snapshot_key,
+    ConfigMapRevision, ConfigMapRevisionId, Group as Record, MaxUnavailable, Patch, PodId,
+    RolloutSettings, RolloutState, Row, Slot, Stage, StoredCopyError, WorkloadKind, WorkloadRef,
+    stored_copy_key,
 };
 use serde_json::{Value, json};
 
@@ -38,14 +39,14 @@ fn uid(member: usize) -> String {
     format!("0000000{member}-aaaa-bbbb-cccc-dddddddddddd")
 }
 
-/// Returns the snapshot of the ConfigMap with this greeting.
-fn snapshot(greeting: &str) -> ConfigMapSnapshot {
+/// Returns the revision of the ConfigMap with this greeting.
+fn config_maps(greeting: &str) -> ConfigMapRevision {
     let data = [("greeting".to_owned(), greeting.as_bytes().into())];
-    ConfigMapSnapshot::new([(CONFIG.to_owned(), data.into())].into())
+    ConfigMapRevision::new([(CONFIG.to_owned(), data.into())].into())
 }
 
-fn revision(greeting: &str) -> SnapshotId {
-    snapshot(greeting).revision()
+fn revision(greeting: &str) -> ConfigMapRevisionId {
+    config_maps(greeting).id()
 }
 
 fn deployment() -> WorkloadRef {
@@ -68,7 +69,7 @@ fn workload_spec(annotations: &Value) -> Value {
 
 /// Returns a group's record with a row for each member. Revisions are given by their greetings.
 fn record(stable: &str, target: &str, rows: &[(&str, Option<Slot>)]) -> Record {
-    let settings = Settings {
+    let settings = RolloutSettings {
         max_unavailable: MaxUnavailable::Count(1),
         stability_window: Duration::from_secs(30),
         timeout: Duration::from_secs(300),
@@ -91,7 +92,7 @@ fn record(stable: &str, target: &str, rows: &[(&str, Option<Slot>)]) -> Record {
         template: None,
         config_maps: vec![CONFIG.to_owned()],
         stable: revision(stable),
-        snapshot_size: Some(snapshot(stable).size()),
+        stored_size: Some(config_maps(stable).size()),
         target: revision(target),
         stage: Stage::Proven,
         secret_floor: None,
@@ -128,7 +129,7 @@ impl Group {
         ]));
         let (member, stale) = (
             self.member(),
-            Patch::new("1", &State::default(), State::default()),
+            Patch::new("1", &RolloutState::default(), RolloutState::default()),
         );
         let is_rejected = |kind: Option<ErrorKind>| kind == Some(ErrorKind::Rejected);
         let denied = || {
@@ -214,16 +215,19 @@ impl Group {
         block_on(api.patch(STATE, &PatchParams::default(), &patch)).expect("patched");
     }
 
-    /// Stores a record for the current Pod template, and the snapshots of both greetings that the tests use.
+    /// Stores a record for the current Pod template, and the stored copies of both greetings that the tests use.
     fn store(&self, mut record: Record) {
         let object = block_on(self.workloads(User::Admin).read(&deployment()));
         record.template = Some(object.expect("the Deployment").workload.template);
-        let snapshots = ["old", "new"].map(|greeting| {
-            let bytes = k8s_openapi::ByteString(snapshot(greeting).encode());
-            (snapshot_key(revision(greeting)), bytes)
+        let copies = ["old", "new"].map(|greeting| {
+            let bytes = k8s_openapi::ByteString(config_maps(greeting).encode());
+            (stored_copy_key(revision(greeting)), bytes)
         });
-        let annotations = json!({"kubesup.dev/rollout-state": State::new(Some(record)).to_json()});
-        self.merge(json!({"metadata": {"annotations": annotations}, "binaryData": BTreeMap::from(snapshots)}));
+        let annotations =
+            json!({"kubesup.dev/rollout-state": RolloutState::new(Some(record)).to_json()});
+        self.merge(
+            json!({"metadata": {"annotations": annotations}, "binaryData": BTreeMap::from(copies)}),
+        );
     }
 
     fn object(&self) -> ConfigMap {
@@ -238,9 +242,9 @@ fn only_one_patch_per_resource_version_succeeds() {
     let member = group.member();
     let empty = block_on(member.read()).expect("the state");
     let patch = |target| {
-        let next = State::new(Some(record("old", target, &[])));
+        let next = RolloutState::new(Some(record("old", target, &[])));
         (
-            Patch::new(&empty.version, &State::default(), next.clone()),
+            Patch::new(&empty.version, &RolloutState::default(), next.clone()),
             next,
         )
     };
@@ -273,19 +277,19 @@ fn only_one_patch_per_resource_version_succeeds() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn member_reads_snapshots_config_maps_and_peers() {
+fn member_reads_stored_copy_config_maps_and_peers() {
     let group = Group::new();
     let member = group.member();
     let read = |greeting| {
-        block_on(member.read_snapshot(revision(greeting)))
+        block_on(member.read_stored_copy(revision(greeting)))
             .expect("the object")
             .1
     };
-    assert_eq!(read("old"), Err(SnapshotError::Missing));
+    assert_eq!(read("old"), Err(StoredCopyError::Missing));
     group.store(record("old", "old", &[]));
     assert_eq!(
-        read("old").expect("a snapshot").contents(),
-        snapshot("old").contents()
+        read("old").expect("a stored copy").contents(),
+        config_maps("old").contents()
     );
 
     let names = [CONFIG.to_owned()];

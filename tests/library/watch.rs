@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use kubesup_cluster::client;
 use kubesup_cluster::timeouts::Timeouts;
-use kubesup_state::{Change, Delta, DesiredWatches, PodIdentity, WatchKey, WatchUpdate};
+use kubesup_state::{Delta, DesiredWatches, PodIdentity, TypedDelta, WatchKey, WatchUpdate};
 use serde_json::json;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
@@ -82,11 +82,11 @@ impl Watch {
             let update = self.next(WAIT_TIMEOUT);
             let object = match update.unwrap_or_else(|| panic!("no {greeting} after {errors:?}")) {
                 WatchUpdate::Changed {
-                    change: Change::ConfigMaps(Delta::Reset(mut all)),
+                    change: TypedDelta::ConfigMaps(Delta::Reset(mut all)),
                     ..
                 } => all.remove(0),
                 WatchUpdate::Changed {
-                    change: Change::ConfigMaps(Delta::Apply(object)),
+                    change: TypedDelta::ConfigMaps(Delta::Apply(object)),
                     ..
                 } => *object,
                 WatchUpdate::Error { error, .. } => {

@@ -19,7 +19,7 @@ pub fn revision(name: &str, text: &str) -> String {
 }
 
 /// Returns the stored copy of a ConfigMap with this name and text, as a value of `binaryData`.
-pub fn snapshot(name: &str, text: &str) -> String {
+pub fn stored_copy(name: &str, text: &str) -> String {
     let mut bytes = b"kubesup-snapshot 1\n".to_vec();
     bytes.extend(fields(&[name, KEY, text, ""].map(str::as_bytes)));
     base64::engine::general_purpose::STANDARD.encode(bytes)

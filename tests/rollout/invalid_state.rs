@@ -19,9 +19,9 @@ impl Group {
     /// Replaces the stable revision and its stored copy, and marks the latest revision as failed.
     fn forge(&self, greeting: &str) -> String {
         let text = format::config(greeting);
-        let (revision, snapshot) = (
+        let (revision, stored_copy) = (
             format::revision("demo-config", &text),
-            format::snapshot("demo-config", &text),
+            format::stored_copy("demo-config", &text),
         );
         let mut state = self.state();
         state["stable"] = json!(revision);
@@ -29,7 +29,7 @@ impl Group {
             json!({"failed": {"pod": "demo-0", "reason": "a forged failure", "cause": "exit"}});
         self.merge(json!({
             "metadata": {"annotations": {ANNOTATION: format::annotation(&state)}},
-            "binaryData": {format!("snapshot-{revision}"): snapshot},
+            "binaryData": {format!("snapshot-{revision}"): stored_copy},
         }));
         revision
     }
@@ -138,12 +138,12 @@ fn new_pod_starts_latest_revision_without_usable_stored_copy() {
     group.fail(&["* new demo-0"]);
     group.edit("new");
     group.settle("Failed", "old");
-    let other = format::snapshot("demo-config", &format::config("forged"));
-    for (number, (snapshot, error)) in (1..).zip([
+    let other = format::stored_copy("demo-config", &format::config("forged"));
+    for (number, (stored_copy, error)) in (1..).zip([
         (json!(other), "it is damaged or was edited"),
         (Value::Null, "it is missing"),
     ]) {
-        group.merge(json!({"binaryData": {&key: snapshot}}));
+        group.merge(json!({"binaryData": {&key: stored_copy}}));
         group.expect_start(number, "new");
         group.expect_error(number, error);
         group.remove(number);

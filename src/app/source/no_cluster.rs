@@ -8,7 +8,7 @@ use k8s_openapi::api::core::v1::{
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kubesup_settings::{POST_STOP_SHARE, Settings};
 use kubesup_state::{
-    Change, DEFAULT_GRACE_SECONDS, Delta, PodIdentity, WatchKey, WatchUpdate, stable_id,
+    DEFAULT_GRACE_SECONDS, Delta, PodIdentity, TypedDelta, WatchKey, WatchUpdate, stable_id,
 };
 use tokio::sync::mpsc;
 
@@ -89,7 +89,7 @@ pub(super) fn container(name: String) -> Container {
 
 /// Sends the Pod to the supervisor. Never returns, because a closed channel stops the service.
 pub(super) async fn publish(pod: Pod, updates: mpsc::Sender<WatchUpdate>) {
-    let update = WatchKey::Pod.update(Change::Pods(Delta::Reset(vec![pod])));
+    let update = WatchKey::Pod.update(TypedDelta::Pods(Delta::Reset(vec![pod])));
     let _service_stopped = updates.send(update).await;
     std::future::pending::<()>().await;
 }

@@ -11,7 +11,7 @@ use kubesup_os::files::{FilesError, Secrecy, export};
 use kubesup_render::package::location::Location;
 use kubesup_render::package::redaction::SecretPaths;
 use kubesup_render::package::{Package, Source};
-use kubesup_render::revision::{RenderedConfig, Renderer};
+use kubesup_render::renderer::{RenderedConfig, Renderer};
 use kubesup_render::template::Limits;
 use kubesup_render::template::mock::Mock;
 use kubesup_render::template::{self, Strictness, mock, undefined};

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use arguments::{Action, Arguments};
 use kubesup_cluster::rollout::ErrorKind;
-use kubesup_rollout::{CommandError, Event, Patch, Phase, State};
+use kubesup_rollout::{CommandError, Event, Patch, RolloutPhase, RolloutState};
 use kubesup_settings::printable;
 use progress::{POLL_INTERVAL, print_new};
 use report::{Owner, Report};
@@ -54,8 +54,8 @@ async fn execute(arguments: &Arguments, process_env: &ProcessEnv) -> Result<i32,
     let done = match arguments.action {
         Action::Status(output) => status(&group, output).await,
         Action::Wait(timeout) => wait(&group, started, timeout).await,
-        Action::Retry => change(&group, State::retry, "retrying").await,
-        Action::Promote => change(&group, State::promote, "promoted").await,
+        Action::Retry => change(&group, RolloutState::retry, "retrying").await,
+        Action::Promote => change(&group, RolloutState::promote, "promoted").await,
     };
     done.map_err(|failure| group.target.name_server(failure))
 }
@@ -72,7 +72,7 @@ async fn status(group: &SelectedGroup<'_>, output: Output) -> Result<i32, Failur
         }
         Output::Json | Output::Yaml => document(&report.to_json().to_string(), output)?,
     }
-    Ok(if report.phase() == Phase::Failed {
+    Ok(if report.phase() == RolloutPhase::Failed {
         EXIT_FAILURE
     } else {
         0
@@ -106,7 +106,7 @@ async fn wait(
         return Ok(EXIT_FAILURE);
     }
     print_new(report.lines(), &mut printed)?;
-    Ok(if report.phase() == Phase::Unconfirmed {
+    Ok(if report.phase() == RolloutPhase::Unconfirmed {
         EXIT_UNCONFIRMED
     } else {
         0
@@ -129,12 +129,12 @@ async fn poll(
                 owner: Owner::Forbidden(error),
                 ..
             }) => return Err(error.into()),
-            Ok(report) if report.phase() == Phase::Progressing => {
+            Ok(report) if report.phase() == RolloutPhase::Progressing => {
                 print_new(report.lines(), printed)?;
                 if let Some(problem) = report.fatal_problem() {
                     return Err(Failure::Query(problem.to_string()));
                 }
-                let latest = report.latest.revision();
+                let latest = report.latest.id();
                 if report.summary.is_held(latest) && !is_early {
                     return Err(Failure::Unsuccessful(Event::Held(latest).to_string()));
                 }
@@ -176,7 +176,7 @@ async fn poll(
 /// Applies a command to the state, and starts again after a conflict.
 async fn change(
     group: &SelectedGroup<'_>,
-    command: fn(&State) -> Result<State, CommandError>,
+    command: fn(&RolloutState) -> Result<RolloutState, CommandError>,
     done: &str,
 ) -> Result<i32, Failure> {
     let rollout = &group.rollout;
@@ -187,7 +187,7 @@ async fn change(
         let mut proposed = state.clone();
         if let Some(recorded) = &mut proposed.group {
             let latest = rollout.read_config_maps(&recorded.config_maps).await?;
-            recorded.propose(latest.revision());
+            recorded.propose(latest.id());
         }
         let next = match command(&proposed) {
             Ok(next) => next,

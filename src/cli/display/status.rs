@@ -439,7 +439,7 @@ pub fn restart_preview(status: &Status) -> String {
 
 #[cfg(test)]
 mod tests {
-    use kubesup_service::status_body::{Configuration, FailureBody};
+    use kubesup_service::status_body::{ConfigurationBody, FailureBody};
     use serde_json::json;
 
     use super::*;
@@ -574,7 +574,7 @@ mod tests {
     fn restart_preview_announces_retry_only_without_canary() {
         let preview = |pod: Option<&str>| {
             let mut status = status("demo-0", "bbb");
-            status.configuration = Configuration {
+            status.configuration = ConfigurationBody {
                 revision: Some("bbb".into()),
                 rejections: vec!["revision ccc failed".into()],
                 failures: vec![FailureBody {
@@ -582,7 +582,7 @@ mod tests {
                     reason: None,
                     pod: pod.map(str::to_owned),
                 }],
-                ..Configuration::default()
+                ..ConfigurationBody::default()
             };
             restart_preview(&status)
         };
@@ -601,12 +601,12 @@ mod tests {
     fn restart_preview_lists_applied_and_skipped_changes() {
         let mut status = status("demo-1", "bbb");
         status.revisions.applied = None;
-        status.configuration = Configuration {
+        status.configuration = ConfigurationBody {
             revision: Some("bbb".into()),
             rejections: vec!["a typo".into()],
             pending_settings: vec!["group".into()],
             drifted: vec!["config/app.conf".into()],
-            ..Configuration::default()
+            ..ConfigurationBody::default()
         };
         insta::assert_snapshot!(restart_preview(&status), @r"
         would stop the main process (pid 42) and start the program again

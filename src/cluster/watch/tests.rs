@@ -37,7 +37,7 @@ impl Harness {
         }
         match next {
             WatchUpdate::Changed {
-                change: Change::ConfigMaps(delta),
+                change: TypedDelta::ConfigMaps(delta),
                 ..
             } => summarize(delta),
             WatchUpdate::Error {

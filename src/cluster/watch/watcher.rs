@@ -11,7 +11,7 @@ use futures::StreamExt as _;
 use kube::core::{NamespaceResourceScope, ObjectMeta};
 use kube::runtime::watcher::{Config, Event, watcher};
 use kube::{Api, Resource, ResourceExt as _};
-use kubesup_state::{Change, Delta, Selector, WatchError, WatchErrorKind, WatchUpdate, edit};
+use kubesup_state::{Delta, Selector, TypedDelta, WatchError, WatchErrorKind, WatchUpdate, edit};
 use serde::de::DeserializeOwned;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
@@ -56,7 +56,7 @@ impl<K> Watched for K where
 pub(super) struct Watcher<K: Watched> {
     target: Target,
     connection: Connection,
-    change: fn(Delta<K>) -> Change,
+    change: fn(Delta<K>) -> TypedDelta,
     recorder: Recorder,
     updates: mpsc::Sender<WatchUpdate>,
     /// The error that the receiver of the updates last received.
@@ -68,7 +68,7 @@ impl<K: Watched> Watcher<K> {
     pub(super) fn new(
         target: Target,
         connection: Connection,
-        change: fn(Delta<K>) -> Change,
+        change: fn(Delta<K>) -> TypedDelta,
         recorder: Recorder,
         updates: mpsc::Sender<WatchUpdate>,
     ) -> Watcher<K> {

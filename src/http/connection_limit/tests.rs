@@ -188,7 +188,7 @@ proptest! {
             let begin = if action == 0 { FirstStep::Handshake } else { FirstStep::Headers };
             let slot = table.connect_with(&index.to_string(), &format!("10.0.0.{peer}"), millis, begin);
             prop_assert!(!slot.handle.is_aborted());
-            let following = table.slots.occupied.iter().filter(|slot| slot.stage() == Stage::Streaming);
+            let following = table.slots.occupied.iter().filter(|slot| slot.state() == SlotState::Streaming);
             if action == 1 && following.count() < table.slots.limits.streams(16) {
                 slot.start_streaming(table.at(millis));
             } else if action == 2 {

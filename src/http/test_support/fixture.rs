@@ -6,12 +6,12 @@ use std::sync::Arc;
 
 use kubesup_lifecycle::status::{Health, Phase, Status};
 use kubesup_render::package::{Package, Source, binds, service_files};
-use kubesup_render::revision::Renderer;
+use kubesup_render::renderer::Renderer;
 use kubesup_service::snapshot::{CurrentConfig, Snapshot};
 use kubesup_settings::Hook;
 use kubesup_settings::paths::Paths;
 use kubesup_settings::{Key, Layer, Layers, Origin, load};
-use kubesup_state::{Change, Delta, Document, ObservedState, PodIdentity, Store, WatchKey};
+use kubesup_state::{Delta, Document, ObservedState, PodIdentity, Store, TypedDelta, WatchKey};
 use serde_json::{Value, json};
 
 /// A builder for the cluster state and the service status.
@@ -108,12 +108,12 @@ impl Fixture {
         });
         let mut store = Store::new(identity, layers);
         let pod = serde_json::from_value(pod).expect("a Pod");
-        store.apply(WatchKey::Pod.update(Change::Pods(Delta::Reset(vec![pod]))));
+        store.apply(WatchKey::Pod.update(TypedDelta::Pods(Delta::Reset(vec![pod]))));
         store.apply(
             WatchKey::EndpointSlices {
                 service: "demo".to_owned(),
             }
-            .update(Change::EndpointSlices(Delta::Reset(vec![
+            .update(TypedDelta::EndpointSlices(Delta::Reset(vec![
                 serde_json::from_value(slice).expect("a slice"),
             ]))),
         );
@@ -128,7 +128,7 @@ impl Fixture {
         let has_endpoints = !self.bound.is_empty();
         match &watch {
             WatchKey::BoundSlices { .. } if !has_endpoints => {
-                store.apply(watch.update(Change::EndpointSlices(Delta::Reset(Vec::new()))));
+                store.apply(watch.update(TypedDelta::EndpointSlices(Delta::Reset(Vec::new()))));
             }
             WatchKey::BoundSlices { services, .. } => {
                 let slices = services.iter().map(|service| {
@@ -141,14 +141,14 @@ impl Fixture {
                     serde_json::from_value(slice).expect("a slice")
                 });
                 let delta = Delta::Reset(slices.collect());
-                store.apply(watch.update(Change::EndpointSlices(delta)));
+                store.apply(watch.update(TypedDelta::EndpointSlices(delta)));
             }
             WatchKey::BoundService { service, .. } => {
                 let object = json!({"metadata": {"name": service, "annotations": {"kubesup.dev/export.user": "\"app\""}}});
                 let object =
                     has_endpoints.then(|| serde_json::from_value(object).expect("a Service"));
                 let delta = Delta::Reset(object.into_iter().collect());
-                store.apply(watch.update(Change::Services(delta)));
+                store.apply(watch.update(TypedDelta::Services(delta)));
             }
             _ => {}
         }

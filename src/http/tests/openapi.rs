@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use http::Method;
 use kubesup_render::package::values::Values;
-use kubesup_service::history::{Change, Decision};
+use kubesup_service::history::{Change, ChangeAction};
 use kubesup_service::snapshot::Snapshot;
 use kubesup_service::status_body::StatusBody;
 use kubesup_settings::Key;
@@ -221,7 +221,7 @@ fn native_routes(builder: &mut DocumentBuilder) {
     builder.route("/v1/status", summary, &[], &[status]);
     let history = builder.json::<HistoryBody<'static>>();
     let error = builder.json::<ErrorBody<'static>>();
-    let decision = builder.schemas.subschema_for::<Decision>();
+    let decision = builder.schemas.subschema_for::<ChangeAction>();
     let ago = json!({"type": "string", "pattern": "^[0-9]{1,9}(s|m|h)$"});
     let query = [
         (

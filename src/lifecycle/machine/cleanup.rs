@@ -8,8 +8,8 @@ use kubesup_settings::signal::KILL;
 
 use super::super::notice::{EXITED_CLEANLY, daemonized};
 use super::super::stop;
-use super::super::{Command, Notice, Now, RemainingProcesses, Scope};
-use super::{CleanupMode, Lifecycle, NextStep, Running, Stage};
+use super::super::{CleanupScope, Command, Notice, Now, RemainingProcesses};
+use super::{CleanupMode, Lifecycle, NextStep, RunState, Running};
 
 /// The grace period for the processes that remain after the program exits on its own.
 ///
@@ -96,7 +96,7 @@ impl Lifecycle {
     ) {
         let is_last = matches!(then, NextStep::Finish(_));
         let signal = self.initiating_signal();
-        self.stage = Stage::CleaningUp(then, cleanup);
+        self.state = RunState::CleaningUp(then, cleanup);
         commands.push(Command::Cleanup {
             signaled: cleanup.signaled.filter(|_| !cleanup.killed),
             signal: match (cleanup.killed, is_last) {
@@ -105,9 +105,9 @@ impl Lifecycle {
                 (false, false) => self.stop_signal(signal),
             },
             scope: match (is_last, self.cleanup_mode) {
-                (true, _) => Scope::All,
-                (false, CleanupMode::Immediate) => Scope::Leadership,
-                (false, CleanupMode::Graceful) => Scope::Program,
+                (true, _) => CleanupScope::All,
+                (false, CleanupMode::Immediate) => CleanupScope::Leadership,
+                (false, CleanupMode::Graceful) => CleanupScope::Program,
             },
         });
     }
@@ -119,13 +119,13 @@ impl Lifecycle {
         commands.push(Command::Cleanup {
             signaled: None,
             signal: KILL,
-            scope: Scope::All,
+            scope: CleanupScope::All,
         });
     }
 
     /// Marks the remaining processes as a possible daemon.
     pub(super) fn suspect_daemon(&mut self) {
-        if let Stage::CleaningUp(_, cleanup) = &mut self.stage {
+        if let RunState::CleaningUp(_, cleanup) = &mut self.state {
             cleanup.daemon = true;
         }
     }
@@ -137,13 +137,15 @@ impl Lifecycle {
         now: Now,
         commands: &mut Vec<Command>,
     ) {
-        let notice = match self.stage {
-            Stage::CleaningUp(_, cleanup) if cleanup.killed => Notice::RemainingKilled(remaining),
-            Stage::CleaningUp(_, cleanup) if cleanup.daemon => {
+        let notice = match self.state {
+            RunState::CleaningUp(_, cleanup) if cleanup.killed => {
+                Notice::RemainingKilled(remaining)
+            }
+            RunState::CleaningUp(_, cleanup) if cleanup.daemon => {
                 self.hint(daemonized(&remaining));
                 Notice::Daemonized(remaining)
             }
-            Stage::CleaningUp(_, cleanup) => Notice::Remaining {
+            RunState::CleaningUp(_, cleanup) => Notice::Remaining {
                 remaining,
                 grace: cleanup.until.saturating_sub(now.mono),
             },
@@ -160,7 +162,7 @@ impl Lifecycle {
         now: Now,
         commands: &mut Vec<Command>,
     ) {
-        let Stage::CleaningUp(then, mut cleanup) = self.stage else {
+        let RunState::CleaningUp(then, mut cleanup) = self.state else {
             return;
         };
         if is_repeat {
@@ -172,7 +174,7 @@ impl Lifecycle {
             self.kill_at(now).max(now.mono + MIN_GRACE)
         });
         match then {
-            NextStep::Finish(_) => self.stage = Stage::CleaningUp(then, cleanup),
+            NextStep::Finish(_) => self.state = RunState::CleaningUp(then, cleanup),
             _ => self.request_cleanup(cleanup, NextStep::Finish(0), commands),
         }
     }
@@ -180,7 +182,7 @@ impl Lifecycle {
     /// Shortens the cleanup to meet a new deadline.
     pub(super) fn tighten_cleanup(&mut self, now: Now) {
         let kill_at = self.kill_at(now).max(now.mono + MIN_GRACE);
-        if let Stage::CleaningUp(_, cleanup) = &mut self.stage
+        if let RunState::CleaningUp(_, cleanup) = &mut self.state
             && !cleanup.killed
         {
             cleanup.until = cleanup.until.min(kill_at);
@@ -190,7 +192,7 @@ impl Lifecycle {
     /// Finishes the cleanup, unless killed hooks have yet to exit. Their exit triggers another cleanup.
     pub(super) fn on_cleaned_up(&mut self, now: Now, commands: &mut Vec<Command>) {
         let is_waiting = self.jobs.values().any(|job| job.abandoned);
-        if let Stage::CleaningUp(then, cleanup) = self.stage
+        if let RunState::CleaningUp(then, cleanup) = self.state
             && !is_waiting
         {
             let has_hint = self.last_end.as_ref().is_some_and(|end| end.hint.is_some());
@@ -204,7 +206,7 @@ impl Lifecycle {
 
     /// Handles the cleanup timeout.
     pub(super) fn on_cleanup_timeout(&mut self, now: Now, commands: &mut Vec<Command>) {
-        let Stage::CleaningUp(then, cleanup) = self.stage else {
+        let RunState::CleaningUp(then, cleanup) = self.state else {
             return;
         };
         if cleanup.killed {
@@ -222,7 +224,7 @@ impl Lifecycle {
             killed: true,
             ..cleanup
         };
-        self.stage = Stage::CleaningUp(then, killed);
+        self.state = RunState::CleaningUp(then, killed);
     }
 
     fn finish_cleanup(

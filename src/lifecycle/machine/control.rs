@@ -4,7 +4,7 @@ use super::super::control::{ControlRequest, SHUTTING_DOWN};
 use super::super::decision::{ControlAck, LifecycleAction};
 use super::super::status::TerminationReason;
 use super::super::{Command, Hook, Now, RestartPermit};
-use super::{Lifecycle, NextStep, Stage};
+use super::{Lifecycle, NextStep, RunState};
 use crate::action;
 
 const NOT_STARTED: &str = "the program has not started yet; see kubesup status for the reason";
@@ -38,9 +38,9 @@ impl Lifecycle {
     /// Restarts immediately, without a permit, drain or backoff. A request during a restart waits for that restart.
     fn handle_restart_request(&mut self, now: Now, commands: &mut Vec<Command>) -> ControlAck {
         let request = ControlRequest::Restart;
-        match self.stage {
-            Stage::Waiting { .. } => return ControlAck::Rejected(NOT_STARTED),
-            Stage::Running | Stage::Draining { .. } if self.is_up() => {
+        match self.state {
+            RunState::Waiting { .. } => return ControlAck::Rejected(NOT_STARTED),
+            RunState::Running | RunState::Draining { .. } if self.is_up() => {
                 let id = self.decide_for_request(request, LifecycleAction::Restart, commands);
                 self.set_pending(id, commands);
                 self.restart_due = Some((
@@ -49,36 +49,39 @@ impl Lifecycle {
                 ));
                 return ControlAck::Decision(id);
             }
-            Stage::Initializing => {
+            RunState::Initializing => {
                 self.restart_for_request(request, commands);
                 let rewrite = &self.policy.settings.rewrite_signal;
                 let signal = rewrite.for_program(self.initiating_signal());
                 self.stop_job(Hook::Init, signal, NextStep::Restart, now, commands);
             }
-            Stage::BackingOff { .. } => {
+            RunState::BackingOff { .. } => {
                 self.restart_for_request(request, commands);
                 self.restarts.intentional();
                 self.wait_for_files(now);
             }
-            Stage::Stopping(NextStep::RestartAfter(_)) => {
+            RunState::Stopping(NextStep::RestartAfter(_)) => {
                 self.restart_for_request(request, commands);
-                self.stage = Stage::Stopping(NextStep::Restart);
+                self.state = RunState::Stopping(NextStep::Restart);
             }
-            Stage::CleaningUp(NextStep::RestartAfter(_), sweep) => {
+            RunState::CleaningUp(NextStep::RestartAfter(_), sweep) => {
                 self.restart_for_request(request, commands);
-                self.stage = Stage::CleaningUp(NextStep::Restart, sweep);
+                self.state = RunState::CleaningUp(NextStep::Restart, sweep);
             }
-            Stage::PostStop(NextStep::RestartAfter(_)) => {
+            RunState::PostStop(NextStep::RestartAfter(_)) => {
                 self.restart_for_request(request, commands);
-                self.stage = Stage::PostStop(NextStep::Restart);
+                self.state = RunState::PostStop(NextStep::Restart);
             }
-            Stage::Stopping(NextStep::Finish(_))
-            | Stage::CleaningUp(NextStep::Finish(_), _)
-            | Stage::PostStop(NextStep::Finish(_))
-            | Stage::Draining { .. }
-            | Stage::Finished => return ControlAck::Rejected(SHUTTING_DOWN),
+            RunState::Stopping(NextStep::Finish(_))
+            | RunState::CleaningUp(NextStep::Finish(_), _)
+            | RunState::PostStop(NextStep::Finish(_))
+            | RunState::Draining { .. }
+            | RunState::Finished => return ControlAck::Rejected(SHUTTING_DOWN),
             // A restart is already in progress.
-            Stage::Running | Stage::Stopping(_) | Stage::CleaningUp(..) | Stage::PostStop(_) => {}
+            RunState::Running
+            | RunState::Stopping(_)
+            | RunState::CleaningUp(..)
+            | RunState::PostStop(_) => {}
         }
         self.starting_decision()
             .map_or(ControlAck::Rejected(NOT_UP), ControlAck::Decision)
@@ -89,7 +92,7 @@ impl Lifecycle {
             return ControlAck::Rejected(NOT_UP);
         };
         let is_delayed = self.is_reloading() || self.held_until(Hook::Reconfigure, now).is_some();
-        if self.stage != Stage::Running && !self.drains_for_restart() {
+        if self.state != RunState::Running && !self.drains_for_restart() {
             ControlAck::Rejected(NOT_UP)
         } else if self.restart_due.is_some() {
             ControlAck::Rejected(RESTART_DUE)

@@ -4,7 +4,7 @@
 
 use super::super::control::ControlRequest;
 use super::super::decision::{
-    Cause, DecisionId, DecisionRecord, DecisionState, DecisionUpdate, LifecycleAction,
+    DecisionCause, DecisionId, DecisionRecord, DecisionState, DecisionUpdate, LifecycleAction,
 };
 use super::super::status::TerminationReason;
 use super::super::{Command, Hook, Notice};
@@ -46,7 +46,7 @@ const MAX_EXIT_DECISIONS: usize = 16;
 impl Lifecycle {
     fn decide(
         &mut self,
-        cause: Cause,
+        cause: DecisionCause,
         action: LifecycleAction,
         reason: Option<TerminationReason>,
         commands: &mut Vec<Command>,
@@ -104,7 +104,7 @@ impl Lifecycle {
     ) {
         if change.is_some() {
             self.decide(
-                Cause::Rendered { change },
+                DecisionCause::Rendered { change },
                 LifecycleAction::Nothing,
                 None,
                 commands,
@@ -115,7 +115,7 @@ impl Lifecycle {
     /// Marks the undecided render as render-only. The next process to start reads its files.
     pub(super) fn decide_render_only(&mut self, commands: &mut Vec<Command>) {
         if let Some(Undecided { change }) = self.decisions.undecided.take() {
-            let cause = Cause::Rendered { change };
+            let cause = DecisionCause::Rendered { change };
             self.decide(cause, LifecycleAction::RenderOnly, None, commands);
         }
     }
@@ -126,7 +126,7 @@ impl Lifecycle {
             && let Some(Undecided { change }) = self.decisions.undecided.take()
         {
             let id = self.decide(
-                Cause::Rendered { change },
+                DecisionCause::Rendered { change },
                 LifecycleAction::Start,
                 None,
                 commands,
@@ -149,9 +149,9 @@ impl Lifecycle {
             Action::Restart(reason) => (LifecycleAction::Restart, Some(reason)),
         };
         let cause = match self.decisions.undecided.take() {
-            Some(Undecided { change }) => Cause::Rendered { change },
+            Some(Undecided { change }) => DecisionCause::Rendered { change },
             None if action.is_done() || self.decisions.pending.is_some() => return None,
-            None => Cause::UnknownConfig,
+            None => DecisionCause::UnknownConfig,
         };
         let id = self.decide(cause, action, reason, commands);
         if !action.is_done() {
@@ -209,7 +209,7 @@ impl Lifecycle {
         self.supersede_pending(commands);
         let reason = Some(TerminationReason::AppConfigUpdated);
         let id = self.decide(
-            Cause::HookRequest(hook),
+            DecisionCause::HookRequest(hook),
             LifecycleAction::Restart,
             reason,
             commands,
@@ -224,7 +224,7 @@ impl Lifecycle {
         action: LifecycleAction,
         commands: &mut Vec<Command>,
     ) -> DecisionId {
-        self.decide(Cause::Control(request), action, None, commands)
+        self.decide(DecisionCause::Control(request), action, None, commands)
     }
 
     /// Makes this decision the only pending decision.
@@ -281,7 +281,7 @@ impl Lifecycle {
     /// Records a decision to restart.
     pub(super) fn decide_restart(
         &mut self,
-        cause: Cause,
+        cause: DecisionCause,
         reason: TerminationReason,
         commands: &mut Vec<Command>,
     ) {
@@ -317,7 +317,7 @@ impl Lifecycle {
     /// Records a decision to exit kubesup.
     pub(super) fn decide_exit(
         &mut self,
-        cause: Cause,
+        cause: DecisionCause,
         reason: Option<TerminationReason>,
         commands: &mut Vec<Command>,
     ) {
@@ -329,7 +329,12 @@ impl Lifecycle {
 
     /// Records the deletion of this Pod.
     pub(super) fn record_deletion(&mut self, commands: &mut Vec<Command>) {
-        self.decide(Cause::Deleted, LifecycleAction::Nothing, None, commands);
+        self.decide(
+            DecisionCause::Deleted,
+            LifecycleAction::Nothing,
+            None,
+            commands,
+        );
     }
 
     /// Records an error on the decision that this job belongs to.

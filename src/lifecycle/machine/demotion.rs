@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use kubesup_settings::signal::KILL;
 
-use super::super::decision::Cause;
+use super::super::decision::DecisionCause;
 use super::super::status::TerminationReason;
-use super::super::{Command, Hook, Now, RestartPermit, Scope};
-use super::{CleanupMode, Lifecycle, NextStep, Stage};
+use super::super::{CleanupScope, Command, Hook, Now, RestartPermit};
+use super::{CleanupMode, Lifecycle, NextStep, RunState};
 use crate::action::Action;
 
 impl Lifecycle {
@@ -23,7 +23,7 @@ impl Lifecycle {
 
     pub(super) fn on_demotion_ended(&mut self) {
         if std::mem::take(&mut self.is_urgent)
-            && self.stage == Stage::Running
+            && self.state == RunState::Running
             && self.applied.environment() != self.environment
         {
             // The demotion postponed the restart for the new environment, so compare again.
@@ -44,44 +44,44 @@ impl Lifecycle {
         } else {
             NextStep::Restart
         };
-        let is_active = self.stage == Stage::Initializing || self.serves();
+        let is_active = self.state == RunState::Initializing || self.serves();
         if then == NextStep::Restart && is_active {
             let reason = TerminationReason::RunHookFailed;
-            self.decide_restart(Cause::DemotionTimeout, reason, commands);
+            self.decide_restart(DecisionCause::DemotionTimeout, reason, commands);
         }
-        if is_active || matches!(self.stage, Stage::Stopping(_) | Stage::CleaningUp(..)) {
+        if is_active || matches!(self.state, RunState::Stopping(_) | RunState::CleaningUp(..)) {
             self.cleanup_mode = CleanupMode::Immediate;
         }
         self.kill(Hook::Init, commands);
         self.kill(Hook::Run, commands);
-        match self.stage {
-            Stage::Initializing | Stage::Running | Stage::Draining { .. } => {
+        match self.state {
+            RunState::Initializing | RunState::Running | RunState::Draining { .. } => {
                 self.end_drain(commands);
-                self.stage = Stage::Stopping(then);
+                self.state = RunState::Stopping(then);
                 self.abandon_hooks(commands);
             }
-            Stage::CleaningUp(then, sweep) => {
+            RunState::CleaningUp(then, sweep) => {
                 self.mark_cleanup_killed(then, sweep, now);
-                if let Stage::CleaningUp(then, sweep) = self.stage {
+                if let RunState::CleaningUp(then, sweep) = self.state {
                     self.request_cleanup(sweep, then, commands);
                 }
             }
             _ => {}
         }
         if self.cleanup_mode == CleanupMode::Immediate
-            && !matches!(self.stage, Stage::CleaningUp(..))
+            && !matches!(self.state, RunState::CleaningUp(..))
         {
             commands.push(Command::Cleanup {
                 signaled: None,
                 signal: KILL,
-                scope: Scope::Leadership,
+                scope: CleanupScope::Leadership,
             });
         }
     }
 
     /// Delays starting the program until the pending files are on disk.
     pub(super) fn wait_for_files(&mut self, now: Now) {
-        self.stage = Stage::BackingOff {
+        self.state = RunState::BackingOff {
             until: now.mono,
             wall: now.wall,
         };
@@ -105,13 +105,16 @@ impl Lifecycle {
         let Some(rendered) = &self.rendered else {
             return true;
         };
-        match self.stage {
-            Stage::Waiting { .. }
-            | Stage::PostStop(_)
-            | Stage::BackingOff { .. }
-            | Stage::Finished => true,
-            Stage::CleaningUp(..) => false,
-            Stage::Initializing | Stage::Running | Stage::Draining { .. } | Stage::Stopping(_) => {
+        match self.state {
+            RunState::Waiting { .. }
+            | RunState::PostStop(_)
+            | RunState::BackingOff { .. }
+            | RunState::Finished => true,
+            RunState::CleaningUp(..) => false,
+            RunState::Initializing
+            | RunState::Running
+            | RunState::Draining { .. }
+            | RunState::Stopping(_) => {
                 self.restart_due.is_none()
                     && !self.is_reloading()
                     && matches!(self.action_for(rendered), Action::None | Action::RenderOnly)

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::super::stop;
 use super::super::{Command, Drained, Hook, Notice, Now};
-use super::{Lifecycle, Stage};
+use super::{Lifecycle, RunState};
 
 impl Lifecycle {
     /// Starts draining, unless a drain is unnecessary or no time remains.
@@ -25,7 +25,7 @@ impl Lifecycle {
         if timeout.is_zero() {
             return self.finish_drain(now, commands);
         }
-        self.stage = Stage::Draining {
+        self.state = RunState::Draining {
             until: now.mono + timeout,
             seen: false,
         };
@@ -62,7 +62,7 @@ impl Lifecycle {
             }
             None if self.has_hook(job) && self.is_up() && !timeout.is_zero() => {
                 self.end_drain(commands);
-                self.stage = Stage::Draining {
+                self.state = RunState::Draining {
                     until: now.mono + timeout,
                     seen: true,
                 };
@@ -83,7 +83,7 @@ impl Lifecycle {
 
     /// Handles the drain result.
     pub(super) fn on_drained(&mut self, drained: Drained, now: Now, commands: &mut Vec<Command>) {
-        let Stage::Draining { until, seen: false } = self.stage else {
+        let RunState::Draining { until, seen: false } = self.state else {
             return;
         };
         let linger = self
@@ -93,11 +93,11 @@ impl Lifecycle {
             .unwrap_or_default();
         commands.push(Command::Notify(Notice::Drained(drained)));
         if drained == Drained::InNoService || linger.is_zero() {
-            self.stage = Stage::Draining { until, seen: true };
+            self.state = RunState::Draining { until, seen: true };
             self.finish_drain(now, commands);
             return;
         }
-        self.stage = Stage::Draining {
+        self.state = RunState::Draining {
             until: until.min(now.mono + linger),
             seen: true,
         };
@@ -105,7 +105,7 @@ impl Lifecycle {
 
     /// Stops the endpoint watch if it is still active.
     pub(super) fn end_drain(&self, commands: &mut Vec<Command>) {
-        if matches!(self.stage, Stage::Draining { seen: false, .. }) {
+        if matches!(self.state, RunState::Draining { seen: false, .. }) {
             commands.push(Command::EndDrain);
         }
     }

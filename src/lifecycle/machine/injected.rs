@@ -2,7 +2,7 @@
 
 use kubesup_settings::{Hook, OnExit};
 
-use super::{Lifecycle, NextStep, Stage};
+use super::{Lifecycle, NextStep, RunState};
 use crate::Command;
 
 impl Lifecycle {
@@ -25,7 +25,7 @@ impl Lifecycle {
     pub(super) fn stop_injected(&mut self, signal: i32, commands: &mut Vec<Command>) {
         self.end_drain(commands);
         self.restart_due = None;
-        self.stage = Stage::Stopping(NextStep::Finish(0));
+        self.state = RunState::Stopping(NextStep::Finish(0));
         if let Some(main) = self.jobs.get_mut(&Hook::Run) {
             main.kill_at = None;
         }

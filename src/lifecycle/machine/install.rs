@@ -8,7 +8,7 @@ use super::super::restart::SPAWN_RETRY_DELAY;
 use super::super::status::TerminationReason;
 use super::cleanup::After;
 use super::exit::{JobExit, Requested};
-use super::{Command, Hook, Lifecycle, NextStep, Notice, Now, Running, Stage};
+use super::{Command, Hook, Lifecycle, NextStep, Notice, Now, RunState, Running};
 
 impl Lifecycle {
     /// Runs the `install` hook if necessary, or otherwise starts the program. A new render retries a failed hook
@@ -22,7 +22,7 @@ impl Lifecycle {
         if self.is_terminating() || self.jobs.contains_key(&Hook::Install) {
             return;
         }
-        self.stage = Stage::Waiting { retry_at: None };
+        self.state = RunState::Waiting { retry_at: None };
         self.decide_start(commands);
         if self.has_hook(Hook::Install) && !is_installed {
             commands.push(Command::Restore);
@@ -41,7 +41,7 @@ impl Lifecycle {
         commands: &mut Vec<Command>,
     ) {
         let code = end.code;
-        if !matches!(self.stage, Stage::Waiting { .. }) {
+        if !matches!(self.state, RunState::Waiting { .. }) {
             // Shutdown has begun and handles the cleanup.
             return;
         }
@@ -81,7 +81,7 @@ impl Lifecycle {
             self.decide_after(job, notice, reason, then, commands);
             commands.push(Command::Notify(Notice::BackingOff(backoff)));
             let retry_at = Some(now.mono + backoff);
-            self.stage = Stage::Waiting { retry_at };
+            self.state = RunState::Waiting { retry_at };
         } else {
             self.decide_after(job, notice, reason, NextStep::Finish(code), commands);
             self.report_budget_exhausted(job, code, commands);

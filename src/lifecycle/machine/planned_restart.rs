@@ -6,14 +6,14 @@ use std::time::Duration;
 
 use super::super::status::TerminationReason;
 use super::super::{Command, Hook, Notice, Now, RestartPermit};
-use super::{Lifecycle, Stage};
+use super::{Lifecycle, RunState};
 
 impl Lifecycle {
     /// Returns whether a planned restart is waiting for [`Event::RestartPermitted`](crate::Event::RestartPermitted).
     /// A restart for a demotion or a control request needs no permit.
     pub fn wants_restart(&self) -> bool {
         matches!(self.restart_due, Some((None, _)))
-            && self.stage == Stage::Running
+            && self.state == RunState::Running
             && !self.is_terminating()
     }
 
@@ -36,7 +36,7 @@ impl Lifecycle {
             environment,
             self.method_for(files, prefers_restart),
         );
-        self.stage == Stage::Running && matches!(action, crate::action::Action::Restart(_))
+        self.state == RunState::Running && matches!(action, crate::action::Action::Restart(_))
     }
 
     pub(super) fn schedule_restart(
@@ -62,9 +62,9 @@ impl Lifecycle {
     /// `pre-stop`.
     pub(super) fn restart_at(&self) -> Option<Duration> {
         let permit = self.restart_due?.0?;
-        let proceeds = match self.stage {
-            Stage::Running => true,
-            Stage::Draining { .. } => {
+        let proceeds = match self.state {
+            RunState::Running => true,
+            RunState::Draining { .. } => {
                 permit == RestartPermit::Immediate && (self.is_urgent || !self.runs(Hook::PreStop))
             }
             _ => false,
@@ -81,7 +81,7 @@ impl Lifecycle {
 
     /// Returns whether the drain or `pre-stop` of a restart is in progress.
     pub(super) fn drains_for_restart(&self) -> bool {
-        matches!(self.stage, Stage::Draining { .. }) && !self.is_stopping()
+        matches!(self.state, RunState::Draining { .. }) && !self.is_stopping()
     }
 
     /// Keeps the program running if it is draining for a restart. The shutdown has its own drain and `pre-stop`.
@@ -89,7 +89,7 @@ impl Lifecycle {
         if self.drains_for_restart() {
             self.end_drain(commands);
             self.abandon(Hook::PreStop, commands);
-            self.stage = Stage::Running;
+            self.state = RunState::Running;
         }
     }
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::exit::JobExit;
 use super::rendered::READ_WINDOW;
-use super::{Lifecycle, Running, Stage};
+use super::{Lifecycle, RunState, Running};
 use crate::action::{self, RELOAD_HOOKS};
 use crate::decision::DecisionState;
 use crate::exit::RESTART_EXIT_CODE;
@@ -34,9 +34,9 @@ pub(super) const SIGNAL_BURST: Duration = Duration::from_secs(5);
 impl Lifecycle {
     /// Returns whether a reload may begin. A terminating Pod serves requests until `pre-stop` or the stop signal.
     pub fn may_reload(&self) -> bool {
-        match self.stage {
-            Stage::Running => true,
-            Stage::Draining { .. } => self.is_stopping() && !self.runs(Hook::PreStop),
+        match self.state {
+            RunState::Running => true,
+            RunState::Draining { .. } => self.is_stopping() && !self.runs(Hook::PreStop),
             _ => false,
         }
     }
@@ -64,7 +64,7 @@ impl Lifecycle {
         }
         self.reconfigure.attempt = Some(RunningReload {
             changed: self.applied.changed_for(hook, &files),
-            overwritten: action::Paths::new(),
+            overwritten: action::PathSet::new(),
             hook,
             files,
             since: now.mono,

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::{Command, Files, Hook, Lifecycle, Now, Running, Stage};
-use crate::action::{self, Paths};
+use super::{Command, Files, Hook, Lifecycle, Now, RunState, Running};
+use crate::action::{self, PathSet};
 use crate::{Delivery, DeliveryKind};
 
 /// How long kubesup assumes that a newly started program is still reading its files.
@@ -65,14 +65,14 @@ impl Lifecycle {
         } else {
             self.set_rendered(delivery.files, change, now, commands);
         }
-        match (delivery.kind, self.stage) {
+        match (delivery.kind, self.state) {
             (DeliveryKind::Demotion, _) if self.serves() => self.reconcile(now, commands),
             (DeliveryKind::Demotion, _) => {}
             _ if is_unchanged => return,
-            (_, Stage::Waiting { .. }) => {
+            (_, RunState::Waiting { .. }) => {
                 self.install_or_start(delivery.is_installed, now, commands);
             }
-            (_, Stage::Running | Stage::Draining { .. }) => self.reconcile(now, commands),
+            (_, RunState::Running | RunState::Draining { .. }) => self.reconcile(now, commands),
             _ => {}
         }
         self.defer_until_startup(commands);
@@ -98,14 +98,14 @@ impl Lifecycle {
     }
 
     /// Returns the configuration and service files that differ from the last render.
-    fn differing_data(&self, files: &Files) -> Paths {
+    fn differing_data(&self, files: &Files) -> PathSet {
         let known = self.rendered.as_ref();
-        known.map_or_else(Paths::new, |known| action::differing_data(known, files))
+        known.map_or_else(PathSet::new, |known| action::differing_data(known, files))
     }
 
     /// Marks the render as render-only if the program is stopped or stopping. The next process reads the files.
     fn defer_until_startup(&mut self, commands: &mut Vec<Command>) {
-        let is_active = matches!(self.stage, Stage::Initializing | Stage::Running);
+        let is_active = matches!(self.state, RunState::Initializing | RunState::Running);
         if !is_active || (self.is_terminating() && !self.is_urgent) {
             self.decide_render_only(commands);
         }
@@ -114,9 +114,9 @@ impl Lifecycle {
     /// Returns whether `init` or a recently started main process may be reading the files.
     fn may_be_reading(&self, now: Now) -> bool {
         let is_recent = |main: &Running| now.mono.saturating_sub(main.since) < READ_WINDOW;
-        match self.stage {
-            Stage::Initializing => true,
-            Stage::Running | Stage::Draining { .. } => {
+        match self.state {
+            RunState::Initializing => true,
+            RunState::Running | RunState::Draining { .. } => {
                 self.jobs.get(&Hook::Run).is_some_and(is_recent)
             }
             _ => false,

@@ -6,7 +6,7 @@ use kubesup_election::ProgramHealth;
 use kubesup_settings::Hook;
 
 use super::super::{Command, Now, Verification};
-use super::{Lifecycle, Stage};
+use super::{Lifecycle, RunState};
 use crate::status::Condition;
 
 impl Lifecycle {
@@ -81,7 +81,7 @@ impl Lifecycle {
             return self.wait_for_files(now);
         }
         self.first_check.initialized = None;
-        self.stage = Stage::Running;
+        self.state = RunState::Running;
         self.begin(Hook::Run, None, now, commands);
     }
 
@@ -92,7 +92,7 @@ impl Lifecycle {
 
     /// Returns whether the program is neither running nor starting.
     pub fn is_down(&self) -> bool {
-        matches!(self.stage, Stage::BackingOff { .. } | Stage::Finished)
+        matches!(self.state, RunState::BackingOff { .. } | RunState::Finished)
     }
 
     /// Returns whether `init` or the main process is waiting to be spawned while its files are compared.

@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use kubesup_settings::OnHealthFailure;
 
-use super::super::decision::{Cause, DecisionState};
+use super::super::decision::{DecisionCause, DecisionState};
 use super::super::health::{self, Checked, HealthChecks};
 use super::super::restart::{SPAWN_RETRY_DELAY, hook_backoff};
 use super::super::status::{Health, TerminationReason};
 use super::super::{CheckKind, Command, Files, Hook, Notice, Now, ReconfigureKind};
 use super::exit::JobExit;
-use super::{Lifecycle, NextStep, Process, Running, Stage};
+use super::{Lifecycle, NextStep, Process, RunState, Running};
 use crate::action::{self, Action};
 
 impl Lifecycle {
@@ -180,11 +180,11 @@ impl Lifecycle {
         self.set_health(shown, reason, commands);
         if failures >= self.policy.settings.health_check_threshold
             && self.policy.settings.on_health_failure == OnHealthFailure::Restart
-            && self.stage == Stage::Running
+            && self.state == RunState::Running
             && !self.is_terminating()
         {
             commands.push(Command::Notify(Notice::Unhealthy { failures }));
-            let cause = Cause::Unhealthy { failures };
+            let cause = DecisionCause::Unhealthy { failures };
             self.decide_restart(cause, TerminationReason::RunHookFailed, commands);
             let signal = self.stop_signal(self.initiating_signal());
             self.stop_job(Hook::Run, signal, NextStep::Unhealthy, now, commands);

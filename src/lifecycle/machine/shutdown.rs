@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use super::super::decision::Cause;
+use super::super::decision::DecisionCause;
 use super::super::stop::{self, Signals, Stop};
 use super::super::{Command, Hook, Now};
 use super::cleanup::After;
-use super::{Deletion, Lifecycle, NextStep, Running, Shutdown, Stage};
+use super::{Deletion, Lifecycle, NextStep, RunState, Running, Shutdown};
 
 impl Lifecycle {
     /// Returns the deadline for a shutdown that began at `since`.
@@ -44,50 +44,50 @@ impl Lifecycle {
             },
         };
         self.shutdown = Shutdown::Begun(stop);
-        self.decide_exit(Cause::Stop { signal }, None, commands);
+        self.decide_exit(DecisionCause::Stop { signal }, None, commands);
         if self.is_injected() && self.is_up() {
             return self.stop_injected(signal, commands);
         }
-        match self.stage {
-            Stage::Waiting { .. } | Stage::BackingOff { .. } => {
+        match self.state {
+            RunState::Waiting { .. } | RunState::BackingOff { .. } => {
                 self.cleanup(NextStep::Finish(0), None, After::Follow, now, commands);
             }
-            Stage::Initializing => {
+            RunState::Initializing => {
                 let signal = self.policy.settings.rewrite_signal.for_program(stop.signal);
                 self.stop_job(Hook::Init, signal, NextStep::Finish(0), now, commands);
             }
-            Stage::Running => {
+            RunState::Running => {
                 self.restart_due = None;
                 self.drain(now, commands);
             }
             // The drain of a restart becomes the drain of the shutdown.
-            Stage::Draining { .. } if !is_repeat => {
+            RunState::Draining { .. } if !is_repeat => {
                 self.restart_due = None;
                 self.tighten_deadlines(now);
             }
             // A second signal skips the rest of the drain.
-            Stage::Draining { .. } => {
+            RunState::Draining { .. } => {
                 self.stop_main(now, commands);
                 self.forward_stop_signal(signal, is_repeat, commands);
                 self.shorten(is_repeat, now);
             }
-            Stage::Stopping(_) => {
-                self.stage = Stage::Stopping(NextStep::Finish(0));
+            RunState::Stopping(_) => {
+                self.state = RunState::Stopping(NextStep::Finish(0));
                 self.forward_stop_signal(signal, is_repeat, commands);
                 self.shorten(is_repeat, now);
             }
-            Stage::CleaningUp(..) => self.stop_during_cleanup(is_repeat, now, commands),
-            Stage::PostStop(then) => {
+            RunState::CleaningUp(..) => self.stop_during_cleanup(is_repeat, now, commands),
+            RunState::PostStop(then) => {
                 let then = if matches!(then, NextStep::Finish(_)) {
                     then
                 } else {
                     NextStep::Finish(0)
                 };
-                self.stage = Stage::PostStop(then);
+                self.state = RunState::PostStop(then);
                 self.tighten_post_stop(stop.deadline, now);
                 self.shorten(is_repeat, now);
             }
-            Stage::Finished => {}
+            RunState::Finished => {}
         }
         if let Shutdown::Begun(stop) = &mut self.shutdown {
             stop.received.insert(signal);
@@ -155,8 +155,8 @@ impl Lifecycle {
                 *at = (*at).max(latest);
             }
         }
-        if let (Stage::Draining { until, seen: false }, Some(drain)) =
-            (&mut self.stage, self.policy.drain)
+        if let (RunState::Draining { until, seen: false }, Some(drain)) =
+            (&mut self.state, self.policy.drain)
         {
             let timeout = stop::drain_time(stop.since, stop.deadline, drain.max, own, post_stop);
             *until = (*until).max(stop.since + timeout);
@@ -170,10 +170,10 @@ impl Lifecycle {
             return;
         };
         let latest = now.mono + self.time_before_signal(now);
-        match &mut self.stage {
-            Stage::Draining { until, .. } => *until = (*until).min(latest),
-            Stage::CleaningUp(..) => self.tighten_cleanup(now),
-            Stage::PostStop(_) => self.tighten_post_stop(stop.deadline, now),
+        match &mut self.state {
+            RunState::Draining { until, .. } => *until = (*until).min(latest),
+            RunState::CleaningUp(..) => self.tighten_cleanup(now),
+            RunState::PostStop(_) => self.tighten_post_stop(stop.deadline, now),
             _ => {}
         }
     }

@@ -5,14 +5,14 @@ use std::time::Duration;
 use kubesup_settings::signal::KILL;
 use kubesup_settings::{OnExit, SignalTarget};
 
-use super::super::decision::Cause;
+use super::super::decision::DecisionCause;
 use super::super::restart::SPAWN_RETRY_DELAY;
 use super::super::status::{Health, TerminationReason};
 use super::super::stop::{self, PostStop};
 use super::super::{Command, Hook, Notice, Now};
 use super::cleanup::After;
 use super::exit::{JobExit, MIN_UPTIME, Requested};
-use super::{Lifecycle, NextStep, Running, Stage};
+use super::{Lifecycle, NextStep, RunState, Running};
 
 impl Lifecycle {
     pub(super) fn init_ended(
@@ -22,13 +22,13 @@ impl Lifecycle {
         now: Now,
         commands: &mut Vec<Command>,
     ) {
-        match self.stage {
+        match self.state {
             // `init` ran with leader files, but a demotion has begun.
-            Stage::Initializing if end.code == 0 && self.awaits_demotion => {
+            RunState::Initializing if end.code == 0 && self.awaits_demotion => {
                 self.wait_for_files(now);
             }
-            Stage::Initializing if end.code == 0 => self.begin_main(now, commands),
-            Stage::Stopping(then) => self.tear_down(then, Some(ended), now, commands),
+            RunState::Initializing if end.code == 0 => self.begin_main(now, commands),
+            RunState::Stopping(then) => self.tear_down(then, Some(ended), now, commands),
             _ => self.failed(Hook::Init, ended, end, None, now, commands),
         }
     }
@@ -49,11 +49,11 @@ impl Lifecycle {
             Health::Critical
         };
         self.abandon_hooks(commands);
-        match self.stage {
-            Stage::Stopping(NextStep::Unhealthy) => {
+        match self.state {
+            RunState::Stopping(NextStep::Unhealthy) => {
                 self.failed(Hook::Run, ended, end, Some(ended), now, commands);
             }
-            Stage::Stopping(then) => {
+            RunState::Stopping(then) => {
                 let reason = self
                     .restart_due
                     .take()
@@ -161,7 +161,7 @@ impl Lifecycle {
     ) {
         self.start_failed(&notice, commands);
         let notice = Box::new(notice);
-        let cause = Cause::Ended { job, notice };
+        let cause = DecisionCause::Ended { job, notice };
         match then {
             NextStep::Finish(_) => self.decide_exit(cause, Some(reason), commands),
             _ => self.decide_restart(cause, reason, commands),
@@ -199,7 +199,7 @@ impl Lifecycle {
     /// Runs `post-stop`, if present, after all of the program's processes have exited.
     pub(super) fn after_program(&mut self, then: NextStep, now: Now, commands: &mut Vec<Command>) {
         if self.has_hook(Hook::PostStop) {
-            self.stage = Stage::PostStop(then);
+            self.state = RunState::PostStop(then);
             let until = stop::post_stop_until(
                 now.mono,
                 self.final_deadline(),
@@ -218,7 +218,7 @@ impl Lifecycle {
                 code,
             }));
         }
-        if let Stage::PostStop(then) = self.stage {
+        if let RunState::PostStop(then) = self.state {
             self.run_next_step(then, now, commands);
         }
     }
@@ -234,7 +234,7 @@ impl Lifecycle {
             NextStep::RestartAfter(backoff) if backoff.is_zero() => self.start(now, commands),
             NextStep::RestartAfter(backoff) => {
                 commands.push(Command::Notify(Notice::BackingOff(backoff)));
-                self.stage = Stage::BackingOff {
+                self.state = RunState::BackingOff {
                     until: now.mono + backoff,
                     wall: now.wall + backoff.as_secs(),
                 };
@@ -247,7 +247,7 @@ impl Lifecycle {
         for job in remaining {
             self.kill(job, commands);
         }
-        self.stage = Stage::Finished;
+        self.state = RunState::Finished;
         self.close_all_decisions(code, commands);
         commands.push(Command::Finish { code });
     }
@@ -281,7 +281,7 @@ impl Lifecycle {
         now: Now,
         commands: &mut Vec<Command>,
     ) {
-        self.stage = Stage::Stopping(then);
+        self.state = RunState::Stopping(then);
         let kill_at = self.kill_at(now);
         if let Some(running) = self.jobs.get_mut(&job) {
             running.kill_at = Some(running.kill_at.map_or(kill_at, |at| at.min(kill_at)));

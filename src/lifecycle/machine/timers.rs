@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use super::{Command, Hook, Lifecycle, NextStep, Notice, Now, Stage};
+use super::{Command, Hook, Lifecycle, NextStep, Notice, Now, RunState};
 
 /// Returns a deadline, or `None` if the timer is inactive.
 type Due = fn(&Lifecycle) -> Option<Duration>;
@@ -61,8 +61,8 @@ impl Lifecycle {
     }
 
     fn drained_at(&self) -> Option<Duration> {
-        match self.stage {
-            Stage::Draining { until, .. } => Some(until),
+        match self.state {
+            RunState::Draining { until, .. } => Some(until),
             _ => None,
         }
     }
@@ -82,34 +82,34 @@ impl Lifecycle {
     /// `post-run` does not start while a restart is pending.
     fn post_run_at(&self) -> Option<Duration> {
         let at = self.process.as_ref()?.post_run_at?;
-        let keeps_running = self.stage == Stage::Running && self.restart_due.is_none();
+        let keeps_running = self.state == RunState::Running && self.restart_due.is_none();
         (keeps_running && self.may_begin(Hook::PostRun)).then_some(at)
     }
 
     fn backed_off_at(&self) -> Option<Duration> {
-        match self.stage {
-            Stage::BackingOff { until, .. } if self.may_leave_backoff() => Some(until),
+        match self.state {
+            RunState::BackingOff { until, .. } if self.may_leave_backoff() => Some(until),
             _ => None,
         }
     }
 
     fn install_at(&self) -> Option<Duration> {
-        match self.stage {
-            Stage::Waiting { retry_at } if !self.is_terminating() => retry_at,
+        match self.state {
+            RunState::Waiting { retry_at } if !self.is_terminating() => retry_at,
             _ => None,
         }
     }
 
     fn cleanup_deadline(&self) -> Option<Duration> {
-        match self.stage {
-            Stage::CleaningUp(_, sweep) => Some(sweep.until),
+        match self.state {
+            RunState::CleaningUp(_, sweep) => Some(sweep.until),
             _ => None,
         }
     }
 
     /// Returns whether the program is serving, which includes draining.
     pub(super) fn serves(&self) -> bool {
-        matches!(self.stage, Stage::Running | Stage::Draining { .. })
+        matches!(self.state, RunState::Running | RunState::Draining { .. })
     }
 
     pub(super) fn runs(&self, job: Hook) -> bool {
@@ -132,8 +132,8 @@ impl Lifecycle {
     fn kill_overdue(&mut self, now: Now, commands: &mut Vec<Command>) {
         let late = self.kills().filter(|(_, at)| *at <= now.mono);
         for (job, _) in late.collect::<Vec<_>>() {
-            let notice = match (job, self.stage) {
-                (Hook::Init | Hook::Run, Stage::Stopping(_)) => Notice::Killed(job),
+            let notice = match (job, self.state) {
+                (Hook::Init | Hook::Run, RunState::Stopping(_)) => Notice::Killed(job),
                 _ => Notice::TimedOut(job),
             };
             self.record_error(job, &notice, commands);
@@ -147,9 +147,9 @@ impl Lifecycle {
 
     /// Returns whether kubesup exits after this job.
     fn is_last(&self, job: Hook) -> bool {
-        match (job, self.stage) {
-            (Hook::Init | Hook::Run, Stage::Stopping(then))
-            | (Hook::PostStop, Stage::PostStop(then)) => {
+        match (job, self.state) {
+            (Hook::Init | Hook::Run, RunState::Stopping(then))
+            | (Hook::PostStop, RunState::PostStop(then)) => {
                 matches!(then, NextStep::Finish(_)) || self.is_terminating()
             }
             _ => false,

@@ -5,7 +5,8 @@ use std::time::Duration;
 use super::{Attempt, ContainerHistory, Member, MemberState, WORKLOAD_TIMEOUT};
 use crate::client::Watch;
 use crate::{
-    ConfigMapSnapshot, Control, Edits, Event, Group, Health, Permission, Slot, SnapshotId, Stage,
+    ConfigMapRevision, ConfigMapRevisionId, Control, Edits, Event, Group, MemberHealth, Permission,
+    Slot, Stage,
 };
 
 /// The reason for a change of the revision, which determines the next state.
@@ -31,7 +32,7 @@ pub struct Decision {
     /// See [`Grant::caches_only_own_copy`](crate::Grant::caches_only_own_copy).
     pub caches_only_own_copy: bool,
     /// The revision of the next attempt, or `None` to continue the current attempt.
-    pub change: Option<(Choice, ConfigMapSnapshot)>,
+    pub change: Option<(Choice, ConfigMapRevision)>,
 }
 
 impl Member {
@@ -44,7 +45,7 @@ impl Member {
             (true, Some((failed, _))) => Edits::AllExcept(*failed),
         };
         let change = match self.next_revision(has_failed, now) {
-            Some((choice, next)) if Some(next.revision()) != self.permitted() => {
+            Some((choice, next)) if Some(next.id()) != self.permitted() => {
                 Some((choice, next.clone()))
             }
             _ => None,
@@ -66,7 +67,7 @@ impl Member {
         &self,
         has_failed: bool,
         now: Duration,
-    ) -> Option<(Choice, &ConfigMapSnapshot)> {
+    ) -> Option<(Choice, &ConfigMapRevision)> {
         match &self.state {
             // An offline start has already used the cache.
             MemberState::Waiting if !self.is_alone() && self.local.written.is_some() => {
@@ -100,7 +101,7 @@ impl Member {
         if self.is_alone() {
             let written = self.local.written.as_ref()?;
             return match self.own_copy() {
-                Some(own) if self.has_failed(written.revision()) => Some((Choice::Return, own)),
+                Some(own) if self.has_failed(written.id()) => Some((Choice::Return, own)),
                 Some(_) => Some((Choice::Try, written)),
                 None => Some((Choice::Follow, written)),
             };
@@ -111,9 +112,8 @@ impl Member {
         // 3 and 5: files disrupt nothing, so they only wait for a release.
         if self.config.control == Control::Files {
             let goal = self.goal()?;
-            let is_due = self.is_return(goal.revision())
-                || self.is_promoted(goal.revision())
-                || self.is_edit_due(now);
+            let is_due =
+                self.is_return(goal.id()) || self.is_promoted(goal.id()) || self.is_edit_due(now);
             return is_due.then_some((Choice::Follow, goal));
         }
         // 1: a program that has never been healthy needs no slot.
@@ -122,8 +122,8 @@ impl Member {
         }
         // 4 and 5: every other change needs a slot, unless it may be a fix and the state cannot grant one.
         let goal = self.goal()?;
-        let may_apply = self.has_slot_for(goal.revision())
-            || self.is_promoted(goal.revision())
+        let may_apply = self.has_slot_for(goal.id())
+            || self.is_promoted(goal.id())
             || self.may_fix_without_slot();
         may_apply.then_some((Choice::Try, goal))
     }
@@ -132,12 +132,12 @@ impl Member {
     pub(super) fn begin(
         &mut self,
         choice: Choice,
-        config_maps: ConfigMapSnapshot,
+        config_maps: ConfigMapRevision,
         now: Duration,
     ) -> Option<Event> {
-        let revision = config_maps.revision();
+        let revision = config_maps.id();
         // A program that has never worked may not handle signals yet, and a restart costs nothing.
-        let is_stuck = self.local.health != Health::Healthy
+        let is_stuck = self.local.health != MemberHealth::Healthy
             && self.state.attempt().is_some_and(|it| !it.has_worked());
         let is_stored = self.latest() != Some(revision)
             && !self.is_own_copy(revision)
@@ -195,11 +195,11 @@ impl Member {
     }
 
     /// Returns whether a change to the revision undoes a failed or reverted edit.
-    pub(super) fn is_return(&self, revision: SnapshotId) -> bool {
+    pub(super) fn is_return(&self, revision: ConfigMapRevisionId) -> bool {
         self.is_own_copy(revision) || self.latest() != Some(revision)
     }
 
-    fn is_promoted(&self, revision: SnapshotId) -> bool {
+    fn is_promoted(&self, revision: ConfigMapRevisionId) -> bool {
         self.usable_group()
             .is_some_and(|it| it.stage == Stage::Promoted && it.target == revision)
     }
@@ -215,7 +215,7 @@ impl Member {
         }
     }
 
-    fn has_slot_for(&self, revision: SnapshotId) -> bool {
+    fn has_slot_for(&self, revision: ConfigMapRevisionId) -> bool {
         self.slot().is_some_and(|row| {
             let is_sufficient =
                 self.needs_restart != Some(revision) || row.slot == Some(Slot::Restart);
@@ -236,11 +236,11 @@ impl Member {
     }
 
     /// The part of [`Member::choose`] for a container that has not been healthy yet.
-    fn start(&self, now: Duration) -> Option<(Choice, &ConfigMapSnapshot)> {
+    fn start(&self, now: Duration) -> Option<(Choice, &ConfigMapRevision)> {
         if self.is_alone() {
             // Without a failure, the grant allows the latest revision.
             let ((failed, _), own) = (self.recorded_failure()?, self.own_copy()?);
-            if self.failed_start == Some(own.revision()) && self.latest() == Some(failed) {
+            if self.failed_start == Some(own.id()) && self.latest() == Some(failed) {
                 return Some((Choice::Retry, self.local.latest.as_ref()?));
             }
             return Some((Choice::Follow, own));
@@ -273,7 +273,7 @@ impl Member {
     }
 
     /// Returns whether a container that has not been healthy yet uses the stable revision instead of the latest.
-    fn starts_with_stable(&self, latest: SnapshotId) -> bool {
+    fn starts_with_stable(&self, latest: ConfigMapRevisionId) -> bool {
         let Some(group) = self.group().filter(|group| group.stable != latest) else {
             return self.has_failed(latest);
         };
@@ -290,7 +290,7 @@ impl Member {
     }
 
     /// Returns whether the latest revision belongs to another Pod template, or has yet to pass a working canary.
-    fn is_held(&self, group: &Group, latest: SnapshotId) -> bool {
+    fn is_held(&self, group: &Group, latest: ConfigMapRevisionId) -> bool {
         let is_target = group.target == latest;
         if self.permitted() == Some(latest)
             || self.is_own_copy(latest)
@@ -323,7 +323,7 @@ impl Member {
     }
 
     /// Returns the revision that this member should have: the latest revision, unless it has failed.
-    pub(super) fn goal(&self) -> Option<&ConfigMapSnapshot> {
+    pub(super) fn goal(&self) -> Option<&ConfigMapRevision> {
         match self.latest().or(self.permitted()) {
             Some(revision) if self.has_failed(revision) => self.fallback(revision),
             _ => self.local.latest.as_ref(),
@@ -338,7 +338,7 @@ impl Member {
         let is_needed = self.has_failed(latest)
             || (self.history == ContainerHistory::New && self.starts_with_stable(latest));
         is_needed
-            && group.snapshot_size.is_some()
+            && group.stored_size.is_some()
             && self.client.stored().is_none()
             && self.fallback(latest).is_none()
     }

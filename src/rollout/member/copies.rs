@@ -2,39 +2,39 @@
 
 use std::time::Duration;
 
-use super::{Attempt, Condition, ContainerHistory, Member};
-use crate::{Cause, ConfigMapSnapshot, Progress, Scope, SnapshotId, Stage};
+use super::{Attempt, ContainerHistory, Member, Readiness};
+use crate::{AttemptProgress, Cause, ConfigMapRevision, ConfigMapRevisionId, Scope, Stage};
 
 /// The revisions that have worked on this member.
 #[derive(Debug)]
 pub struct Copies {
     own: OwnCopy,
     /// An unconfirmed revision whose rollout is finished. The running program returns to it instead of the own copy.
-    delivered: Option<ConfigMapSnapshot>,
+    delivered: Option<ConfigMapRevision>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum OwnCopy {
     /// The member has never worked. When it does, the last revision that the program confirmed becomes its copy.
     Missing {
-        confirmed: Option<ConfigMapSnapshot>,
+        confirmed: Option<ConfigMapRevision>,
     },
     /// This container has not been healthy with a stable revision.
-    Provisional(ConfigMapSnapshot),
+    Provisional(ConfigMapRevision),
     /// This container has been healthy, and has observed the revision as stable. A forged failure cannot replace it.
-    Stable(ConfigMapSnapshot),
+    Stable(ConfigMapRevision),
 }
 
 impl Copies {
     /// Starts with the own copy of the previous container.
-    pub fn new(cached: Option<ConfigMapSnapshot>) -> Copies {
+    pub fn new(cached: Option<ConfigMapRevision>) -> Copies {
         Copies {
             own: cached.map_or(OwnCopy::Missing { confirmed: None }, OwnCopy::Provisional),
             delivered: None,
         }
     }
 
-    pub fn own(&self) -> Option<&ConfigMapSnapshot> {
+    pub fn own(&self) -> Option<&ConfigMapRevision> {
         match &self.own {
             OwnCopy::Missing { .. } => None,
             OwnCopy::Provisional(own) | OwnCopy::Stable(own) => Some(own),
@@ -44,29 +44,27 @@ impl Copies {
 
 impl Member {
     /// Returns the revision that replaces a failed revision.
-    pub(super) fn fallback(&self, failed: SnapshotId) -> Option<&ConfigMapSnapshot> {
+    pub(super) fn fallback(&self, failed: ConfigMapRevisionId) -> Option<&ConfigMapRevision> {
         match (&self.copies.delivered, &self.copies.own) {
-            (Some(delivered), _) if delivered.revision() != failed => Some(delivered),
+            (Some(delivered), _) if delivered.id() != failed => Some(delivered),
             (_, OwnCopy::Stable(own)) => Some(own),
-            (_, OwnCopy::Provisional(own)) if own.revision() != failed => Some(own),
+            (_, OwnCopy::Provisional(own)) if own.id() != failed => Some(own),
             _ => self.client.stored()?.as_ref().ok(),
         }
     }
 
-    pub(super) fn is_own_copy(&self, revision: SnapshotId) -> bool {
+    pub(super) fn is_own_copy(&self, revision: ConfigMapRevisionId) -> bool {
         let mut copies = self.own_copy().into_iter().chain(&self.copies.delivered);
-        copies.any(|copy| copy.revision() == revision)
+        copies.any(|copy| copy.id() == revision)
     }
 
     /// Returns whether this member can roll back, and the own copy is another revision.
-    pub(super) fn can_return_from(&self, revision: SnapshotId) -> bool {
+    pub(super) fn can_return_from(&self, revision: ConfigMapRevisionId) -> bool {
         match self.config.scope {
             Scope::Alone {
                 rollback: false, ..
             } => false,
-            _ => self
-                .own_copy()
-                .is_some_and(|own| own.revision() != revision),
+            _ => self.own_copy().is_some_and(|own| own.id() != revision),
         }
     }
 
@@ -75,10 +73,10 @@ impl Member {
         let Some(permitted) = self.permission().map(|it| it.config_maps.clone()) else {
             return;
         };
-        let revision = permitted.revision();
+        let revision = permitted.id();
         let is_stable = match self.config.scope {
             Scope::Group => self.group().is_some_and(|it| it.stable == revision),
-            Scope::Alone { .. } => self.progress() == Some(&Progress::Verified),
+            Scope::Alone { .. } => self.progress() == Some(&AttemptProgress::Verified),
         };
         if is_stable {
             self.copies.delivered = None;
@@ -93,7 +91,7 @@ impl Member {
             .group()
             .is_some_and(|it| it.stage == Stage::Delivered && it.target == revision);
         let works =
-            |attempt: &Attempt| attempt.has_worked() && attempt.condition != Condition::Failing;
+            |attempt: &Attempt| attempt.has_worked() && attempt.readiness != Readiness::Failing;
         // The program may never have accepted the delivered revision. Once it has worked, bad health does not show that.
         let is_doubtful = match self.symptom(now) {
             Some((Cause::Health, _)) => !self.state.attempt().is_some_and(Attempt::has_worked),
@@ -110,7 +108,8 @@ impl Member {
             Scope::Group => (false, true),
             Scope::Alone { .. } => (
                 self.ready_since().is_some(),
-                self.progress().is_some_and(|it| *it != Progress::Applying),
+                self.progress()
+                    .is_some_and(|it| *it != AttemptProgress::Applying),
             ),
         };
         let works = is_decided && !self.is_down();

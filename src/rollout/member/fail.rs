@@ -2,8 +2,10 @@
 
 use std::time::Duration;
 
-use super::{Attempt, Baseline, Condition, ContainerHistory, Member, MemberState, Milestone};
-use crate::{Cause, Control, Failure, Group, Health, Progress, SnapshotId, Stage};
+use super::{Attempt, Baseline, ContainerHistory, Member, MemberState, PodMilestone, Readiness};
+use crate::{
+    AttemptProgress, Cause, ConfigMapRevisionId, Control, Failure, Group, MemberHealth, Stage,
+};
 
 /// The maximum number of characters in the reason for a failure.
 /// Every write sends the state to every member.
@@ -46,7 +48,7 @@ impl Member {
                 && !self.is_workload_updating());
         // The program works with its previous files.
         let is_refused = matches!(cause, Cause::Rejected | Cause::Reload)
-            && self.local.health == Health::Healthy;
+            && self.local.health == MemberHealth::Healthy;
         let counts = match &self.state {
             MemberState::Waiting | MemberState::Returning { .. } | MemberState::Retrying(_) => {
                 false
@@ -72,7 +74,7 @@ impl Member {
     }
 
     /// Keeps a failure, unless the group has already decided about the revision.
-    fn remember(&mut self, revision: SnapshotId, cause: Cause, reason: &str) {
+    fn remember(&mut self, revision: ConfigMapRevisionId, cause: Cause, reason: &str) {
         let is_open = if self.is_alone() {
             self.can_return_from(revision)
         } else {
@@ -102,7 +104,7 @@ impl Member {
     /// Returns the current error of the program or the Pod with the permitted revision.
     pub(super) fn symptom(&self, now: Duration) -> Option<(Cause, &str)> {
         match self.progress()? {
-            Progress::Failed(cause, reason) => Some((*cause, reason)),
+            AttemptProgress::Failed(cause, reason) => Some((*cause, reason)),
             _ if self.readiness_deadline()? <= now => Some((Cause::Health, UNREADY)),
             _ => None,
         }
@@ -117,11 +119,11 @@ impl Member {
             Control::Full | Control::Files => timeout,
         };
         let deadline = self
-            .condition_since(Condition::Unready)?
+            .readiness_since(Readiness::Unready)?
             .saturating_add(recovery);
         match (attempt.milestone, attempt.loaded_at, self.since.live) {
             // A Pod that keeps switching between ready and unready would never get a verdict.
-            (Milestone::Selected | Milestone::Worked, Some(loaded_at), Some(live)) => {
+            (PodMilestone::Selected | PodMilestone::Worked, Some(loaded_at), Some(live)) => {
                 Some(deadline.min(loaded_at.max(live).saturating_add(timeout)))
             }
             _ => Some(deadline),
@@ -144,7 +146,7 @@ impl Member {
     }
 
     /// Returns whether no error counts against the revision.
-    fn is_exempt(&self, revision: SnapshotId) -> bool {
+    fn is_exempt(&self, revision: ConfigMapRevisionId) -> bool {
         if self.is_alone() {
             // A newer edit can have replaced the revision on disk.
             return !self.can_return_from(revision) || self.written() != Some(revision);
@@ -186,12 +188,12 @@ impl Member {
     /// failure is ignored only because another member is restarting.
     pub(super) fn is_suspect(&self) -> bool {
         let has_worked = self.state.attempt().is_some_and(Attempt::has_worked);
-        let warns = has_worked && self.progress() == Some(&Progress::Applying);
+        let warns = has_worked && self.progress() == Some(&AttemptProgress::Applying);
         self.can_fail_target() && (warns || self.cause().is_some_and(|it| self.may_lack_quorum(it)))
     }
 
     /// Returns the failure that retries refer to: that of the group's target, or that of a member that is alone.
-    pub(super) fn recorded_failure(&self) -> Option<(SnapshotId, &Failure)> {
+    pub(super) fn recorded_failure(&self) -> Option<(ConfigMapRevisionId, &Failure)> {
         if self.is_alone() {
             let (revision, failure) = self.failed.as_ref()?;
             return Some((*revision, failure));
@@ -201,7 +203,7 @@ impl Member {
     }
 
     /// Returns whether this member must avoid the revision, because it has failed on any member.
-    pub(super) fn has_failed(&self, revision: SnapshotId) -> bool {
+    pub(super) fn has_failed(&self, revision: ConfigMapRevisionId) -> bool {
         if self.failed.as_ref().is_some_and(|it| it.0 == revision) {
             return true;
         }
@@ -215,7 +217,7 @@ impl Member {
     }
 
     /// Returns whether this Pod has a new template, and its program starts or has started with the revision.
-    fn starts_release(&self, revision: SnapshotId) -> bool {
+    fn starts_release(&self, revision: ConfigMapRevisionId) -> bool {
         let is_new_template = self.group().is_some_and(|it| it.stable_template.is_some())
             && self.stable_template().is_none();
         is_new_template

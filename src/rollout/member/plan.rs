@@ -5,8 +5,8 @@ use std::time::Duration;
 use super::{Attempt, Baseline, CHECK_DELAY, ContainerHistory, Member, RELEASE_DELAY};
 use crate::client::Write;
 use crate::{
-    Canary, Cause, ConfigMapSnapshot, Control, Event, Group, MAX_MEMBERS, MAX_SNAPSHOT_BYTES,
-    Outcome, Row, Secrets, Slot, SnapshotId, StableTemplate, Stage, State,
+    Canary, Cause, ConfigMapRevision, ConfigMapRevisionId, Control, Event, Group, MAX_MEMBERS,
+    MAX_STORED_BYTES, Outcome, RolloutState, Row, SecretProgress, Slot, StableTemplate, Stage,
 };
 
 impl Member {
@@ -35,18 +35,18 @@ impl Member {
             self.record_failure(group, &mut events);
             if is_member {
                 self.advance(group, &mut events, now);
-                store = self.store_snapshot(group);
+                store = self.store_copy(group);
             }
         }
         if group == state.group {
             return None;
         }
         if !state.initialized {
-            // A state without a group also removes the snapshot that a reset left behind.
+            // A state without a group also removes the stored copy that a reset left behind.
             (group, events, store) = (None, Vec::new(), None);
         }
         Some(Write {
-            next: State::new(group),
+            next: RolloutState::new(group),
             store,
             events,
         })
@@ -72,7 +72,7 @@ impl Member {
     }
 
     fn new_group(&self) -> Option<Group> {
-        let stable = self.own_copy()?.revision();
+        let stable = self.own_copy()?.id();
         let is_possible =
             self.history > ContainerHistory::New && self.roster.peers().len() <= MAX_MEMBERS;
         is_possible.then(|| Group {
@@ -81,7 +81,7 @@ impl Member {
             config_maps: self.config.config_maps.clone(),
             stable,
             stable_template: None,
-            snapshot_size: None,
+            stored_size: None,
             target: stable,
             stage: Stage::Proven,
             canary: None,
@@ -134,7 +134,7 @@ impl Member {
 
     /// Makes the target stable if all members have its files and `latest` ends its window. Otherwise, frequent edits
     /// would leave the stable revision far behind.
-    fn keep_delivered_files(&self, group: &mut Group, latest: SnapshotId) {
+    fn keep_delivered_files(&self, group: &mut Group, latest: ConfigMapRevisionId) {
         let is_delivered = self.spread_target() == Some(group.target)
             && self.permitted() == Some(group.target)
             && self.ready_since().is_some();
@@ -301,7 +301,7 @@ impl Member {
     }
 
     /// Returns the permitted revision, unless it was rejected and the program still has the previous files.
-    fn revision_on_disk(&self, attempt: &Attempt) -> SnapshotId {
+    fn revision_on_disk(&self, attempt: &Attempt) -> ConfigMapRevisionId {
         match (self.cause(), self.written()) {
             (Some(Cause::Rejected), Some(written)) => written,
             _ => attempt.revision(),
@@ -309,7 +309,7 @@ impl Member {
     }
 
     /// Returns another revision that this member may apply now, and its slot. Records the member if it is the canary.
-    fn claim(&self, group: &mut Group, now: Duration) -> Option<(SnapshotId, Slot)> {
+    fn claim(&self, group: &mut Group, now: Duration) -> Option<(ConfigMapRevisionId, Slot)> {
         if self.config.control == Control::Files {
             return None;
         }
@@ -337,7 +337,7 @@ impl Member {
             };
             return Some((group.target, slot));
         }
-        let goal = self.goal()?.revision();
+        let goal = self.goal()?.id();
         let is_retrying = self.state.is_retrying() && group.failure().is_some();
         if self.history == ContainerHistory::New || self.permitted() == Some(goal) || is_retrying {
             return None;
@@ -425,7 +425,8 @@ impl Member {
         if held == Some(Slot::Restart) && !self.client.has_released() {
             return true;
         }
-        let is_for_secret = self.local.secrets == Secrets::Loading && self.ready_since().is_some();
+        let is_for_secret =
+            self.local.secrets == SecretProgress::Loading && self.ready_since().is_some();
         if held == Some(Slot::Reload) && self.can_spare(group) && !is_for_secret {
             return true;
         }
@@ -456,7 +457,7 @@ impl Member {
             return !self.local.wants_restart;
         }
         let can_be_harmed = self.worked_before_slot() || !self.is_down();
-        if (can_be_harmed && self.local.secrets == Secrets::Loading)
+        if (can_be_harmed && self.local.secrets == SecretProgress::Loading)
             || self.awaits_secret_slot(group)
         {
             return false;
@@ -549,18 +550,18 @@ impl Member {
         }
     }
 
-    /// Returns the snapshot of the stable revision and records its size, if it is not stored yet and fits.
-    fn store_snapshot(&self, group: &mut Group) -> Option<ConfigMapSnapshot> {
-        if group.snapshot_size.is_some() {
+    /// Returns the stable revision and records its size, if it is not stored yet and fits.
+    fn store_copy(&self, group: &mut Group) -> Option<ConfigMapRevision> {
+        if group.stored_size.is_some() {
             return None;
         }
         let permitted = self.permission().map(|it| &it.config_maps);
         let mut copies = permitted.into_iter().chain(self.own_copy());
-        let snapshot = copies.find(|it| it.revision() == group.stable)?;
-        if snapshot.size() > MAX_SNAPSHOT_BYTES {
+        let copy = copies.find(|it| it.id() == group.stable)?;
+        if copy.size() > MAX_STORED_BYTES {
             return None;
         }
-        group.snapshot_size = Some(snapshot.size());
-        Some(snapshot.clone())
+        group.stored_size = Some(copy.size());
+        Some(copy.clone())
     }
 }

@@ -77,7 +77,7 @@ impl Member {
             return reads;
         }
         if self.awaits_stored_copy() {
-            reads.push(Request::Snapshot(group.stable));
+            reads.push(Request::StoredCopy(group.stable));
         }
         if self.group().is_some() && self.latest().is_some_and(|latest| latest != group.target) {
             reads.push(Request::ConfigMaps);

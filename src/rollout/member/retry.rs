@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use kubesup_settings::backoff::exponential;
 
-use super::{Condition, ContainerHistory, Member};
-use crate::{Cause, Group, Handover, Health, Scope, SnapshotId};
+use super::{ContainerHistory, Member, Readiness};
+use crate::{Cause, ConfigMapRevisionId, Group, Handover, MemberHealth, Scope};
 
 /// The initial backoff before a failing member retries a failed edit. It doubles up to the timeout.
 /// A short failure of the stable revision is over by then.
@@ -33,7 +33,7 @@ pub struct Retries {
     /// How often a failure of the latest revision has expired.
     pub expiries: u32,
     /// The failed revision, and the number of Secret changes when this member first observed the failure.
-    secrets_at_failure: Option<(SnapshotId, u64)>,
+    secrets_at_failure: Option<(ConfigMapRevisionId, u64)>,
 }
 
 impl Retries {
@@ -68,7 +68,7 @@ impl Member {
     pub(super) fn retry_deadline(&self) -> Option<Duration> {
         let (attempt, settings) = (self.state.attempt()?, self.config.settings);
         self.recorded_failure()?;
-        let (since, initial) = match self.condition_since(Condition::Failing) {
+        let (since, initial) = match self.readiness_since(Readiness::Failing) {
             Some(since) => (since, RETRY_BACKOFF),
             None if self.is_alone() => return None,
             // A program that starts slowly looks like a program that cannot start, and it can stall a release.
@@ -113,7 +113,8 @@ impl Member {
 
     /// Returns when the failure of a member that is alone expires.
     pub(super) fn expiry(&self) -> Option<Duration> {
-        let (Scope::Alone { seed, .. }, Health::Healthy) = (self.config.scope, self.local.health)
+        let (Scope::Alone { seed, .. }, MemberHealth::Healthy) =
+            (self.config.scope, self.local.health)
         else {
             return None;
         };

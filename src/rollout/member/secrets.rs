@@ -6,12 +6,12 @@
 use std::time::Duration;
 
 use super::{ContainerHistory, Member, RELEASE_DELAY};
-use crate::{Control, Group, Health, Outcome, Row, Secrets, Stage, Update};
+use crate::{Control, Group, MemberHealth, Outcome, Row, SecretProgress, Stage, Update};
 
 impl Member {
-    /// Returns whether the change in [`Secrets::Waiting`] may be loaded.
+    /// Returns whether the change in [`SecretProgress::Waiting`] may be loaded.
     pub fn may_load_secrets(&self) -> bool {
-        if self.local.secrets != Secrets::Waiting {
+        if self.local.secrets != SecretProgress::Waiting {
             return false;
         }
         let has_slot = self.slot().is_some()
@@ -26,7 +26,7 @@ impl Member {
         let is_changing = self.since.slot.is_some() || self.local.wants_restart;
         let is_exempt = self.config.control == Control::Files
             || self.history == ContainerHistory::New
-            || self.local.health == Health::Failing
+            || self.local.health == MemberHealth::Failing
             || (self.is_down() && !is_changing)
             || self.is_overdue
             || self.group().is_some_and(|it| it.stage == Stage::Promoted);
@@ -50,7 +50,7 @@ impl Member {
 
     /// Returns whether a change waits only for a slot.
     pub(super) fn awaits_secret_slot(&self, group: &Group) -> bool {
-        self.local.secrets == Secrets::Waiting
+        self.local.secrets == SecretProgress::Waiting
             && self.secrets_need_slot()
             && self.allows_secrets(group)
     }
@@ -68,11 +68,11 @@ impl Member {
     /// Returns whether the program worked until it loaded a Secret. `old` is this member's row in the state.
     pub(super) fn is_broken_by_secret(&self, group: &Group, old: Option<Row>) -> bool {
         let breaks_now = self.worked_before_slot()
-            && self.local.secrets == Secrets::Loading
-            && self.local.health == Health::Failing;
+            && self.local.secrets == SecretProgress::Loading
+            && self.local.health == MemberHealth::Failing;
         let was_broken = old.is_some_and(|row| row.outcome == Outcome::Broken);
         group.secret_floor.is_some()
-            && (breaks_now || (was_broken && self.local.health != Health::Healthy))
+            && (breaks_now || (was_broken && self.local.health != MemberHealth::Healthy))
     }
 
     /// Records how many Pods work when this member begins to load a Secret, and removes that number after a recovery.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::{ConfigMapSnapshot, Permission, SnapshotId};
+use crate::{ConfigMapRevision, ConfigMapRevisionId, Permission};
 
 /// A member's relation to the revision that it permits.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -19,7 +19,7 @@ pub enum MemberState {
     Trying {
         attempt: Attempt,
         /// The revision to keep if this one needs a restart that the group cannot afford.
-        previous: Option<ConfigMapSnapshot>,
+        previous: Option<ConfigMapRevision>,
     },
     /// The member has left a revision that failed on it, and the program has not recovered yet.
     Returning {
@@ -70,9 +70,9 @@ pub struct Attempt {
     pub since: Duration,
     /// When the program had loaded the revision.
     pub loaded_at: Option<Duration>,
-    pub milestone: Milestone,
-    pub condition: Condition,
-    pub condition_since: Duration,
+    pub milestone: PodMilestone,
+    pub readiness: Readiness,
+    pub readiness_since: Duration,
 }
 
 impl Attempt {
@@ -81,24 +81,24 @@ impl Attempt {
             permission,
             since: now,
             loaded_at: None,
-            milestone: Milestone::Selected,
-            condition: Condition::Pending,
-            condition_since: now,
+            milestone: PodMilestone::Selected,
+            readiness: Readiness::Pending,
+            readiness_since: now,
         }
     }
 
-    pub fn revision(&self) -> SnapshotId {
-        self.permission.config_maps.revision()
+    pub fn revision(&self) -> ConfigMapRevisionId {
+        self.permission.config_maps.id()
     }
 
     pub fn has_worked(&self) -> bool {
-        self.milestone >= Milestone::Worked
+        self.milestone >= PodMilestone::Worked
     }
 }
 
 /// The furthest point that an attempt has reached.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Milestone {
+pub enum PodMilestone {
     Selected,
     /// The member has been healthy and available.
     Worked,
@@ -108,7 +108,7 @@ pub enum Milestone {
 
 /// The current condition of the Pod with the permitted revision.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Condition {
+pub enum Readiness {
     /// No other condition applies.
     Pending,
     /// The program is healthy, and the Pod is available.

@@ -5,13 +5,13 @@ use serde_json::json;
 use super::SETTINGS;
 use crate::*;
 
-fn snapshot(value: &str) -> ConfigMapSnapshot {
-    super::snapshot("web", value)
+fn config_maps(value: &str) -> ConfigMapRevision {
+    super::config_maps("web", value)
 }
 
 /// Returns a group in which Pod `a` is the canary for a new revision.
 fn group() -> Group {
-    let (stable, target) = (snapshot("old").revision(), snapshot("new").revision());
+    let (stable, target) = (config_maps("old").id(), config_maps("new").id());
     let row = |revision, slot| Row {
         revision,
         slot,
@@ -29,7 +29,7 @@ fn group() -> Group {
         stable,
         stable_template: None,
         secret_floor: None,
-        snapshot_size: Some(10),
+        stored_size: Some(10),
         target,
         stage: Stage::Canary,
         canary: Some(Canary {
@@ -46,47 +46,47 @@ fn group() -> Group {
     }
 }
 
-fn state() -> State {
-    State::new(Some(group()))
+fn state() -> RolloutState {
+    RolloutState::new(Some(group()))
 }
 
 #[test]
 fn revision_hash_never_changes() {
     // Computed with Python's hashlib from the description of the format.
-    assert_eq!(snapshot("old").revision().to_string(), "9c00307ec8ba");
+    assert_eq!(config_maps("old").id().to_string(), "9c00307ec8ba");
 }
 
 #[test]
-fn snapshot_round_trips_and_detects_damage() {
-    let mut contents = snapshot("").contents().clone();
+fn stored_copy_round_trips_and_detects_damage() {
+    let mut contents = config_maps("").contents().clone();
     contents.insert("empty".into(), [].into());
     contents.insert("binary".into(), [("k".into(), vec![0, 255].into())].into());
-    let original = ConfigMapSnapshot::new(contents);
-    let (bytes, revision) = (original.encode(), original.revision());
+    let original = ConfigMapRevision::new(contents);
+    let (bytes, revision) = (original.encode(), original.id());
     assert_eq!(bytes.len(), original.size());
-    let decoded = ConfigMapSnapshot::decode(&bytes, revision).unwrap();
+    let decoded = ConfigMapRevision::decode(&bytes, revision).unwrap();
     assert_eq!(decoded.contents(), original.contents());
     for index in 0..bytes.len() {
-        assert!(ConfigMapSnapshot::decode(&bytes[..index], revision).is_err());
+        assert!(ConfigMapRevision::decode(&bytes[..index], revision).is_err());
         let mut damaged = bytes.clone();
         damaged[index] ^= 0x40;
-        assert!(ConfigMapSnapshot::decode(&damaged, revision).is_err());
+        assert!(ConfigMapRevision::decode(&damaged, revision).is_err());
     }
-    let newer = ConfigMapSnapshot::decode(b"kubesup-snapshot 2\n", revision);
-    assert_eq!(newer, Err(SnapshotError::UnknownFormat));
+    let newer = ConfigMapRevision::decode(b"kubesup-snapshot 2\n", revision);
+    assert_eq!(newer, Err(StoredCopyError::UnknownFormat));
 }
 
 #[test]
 fn state_round_trips_and_rejects_invalid_input() {
     let text = state().to_json();
-    let parse = |text: &str| State::parse(Some(text));
+    let parse = |text: &str| RolloutState::parse(Some(text));
     assert_eq!(parse(&text), Ok(state()));
-    assert_eq!(parse(""), Ok(State::default()));
+    assert_eq!(parse(""), Ok(RolloutState::default()));
     assert_eq!(
         parse(&text.replace("false", "true")),
         Err(StateError::Edited)
     );
-    assert_eq!(parse(r#"{"version":1}"#), Ok(State::default()));
+    assert_eq!(parse(r#"{"version":1}"#), Ok(RolloutState::default()));
     assert_eq!(parse(r#"{"version":4}"#), Err(StateError::Newer(4)));
     for text in ["{", "[]", "{}", r#"{"version":"1"}"#] {
         assert!(matches!(parse(text), Err(StateError::Unreadable(_))));
@@ -97,15 +97,18 @@ fn state_round_trips_and_rejects_invalid_input() {
 fn retry_and_promote_clear_failure() {
     let mut group = group();
     assert_eq!(state().retry(), Err(CommandError::NotFailed(group.target)));
-    assert_eq!(State::default().promote(), Err(CommandError::NoMembers));
+    assert_eq!(
+        RolloutState::default().promote(),
+        Err(CommandError::NoMembers)
+    );
     group.stage = Stage::Failed(Failure {
         pod: "web-a".into(),
         reason: "exited".into(),
         cause: Cause::Exit,
     });
-    assert_eq!(group.phase(), Phase::Failed);
-    let failed = State::new(Some(group));
-    let stage = |state: State| state.group.map(|group| (group.stage, group.canary));
+    assert_eq!(group.phase(), RolloutPhase::Failed);
+    let failed = RolloutState::new(Some(group));
+    let stage = |state: RolloutState| state.group.map(|group| (group.stage, group.canary));
     assert_eq!(stage(failed.retry().unwrap()), Some((Stage::Canary, None)));
     assert_eq!(
         stage(failed.promote().unwrap()),
@@ -114,7 +117,7 @@ fn retry_and_promote_clear_failure() {
 }
 
 #[test]
-fn patch_has_precondition_and_replaces_snapshot() {
+fn patch_has_precondition_and_replaces_stored_copy() {
     let (previous, mut next) = (state(), state());
     let annotations = json!({STATE_ANNOTATION: next.to_json(), PHASE_ANNOTATION: "Progressing"});
     assert_eq!(
@@ -123,9 +126,9 @@ fn patch_has_precondition_and_replaces_snapshot() {
     );
     next.group.as_mut().unwrap().stable = group().target;
     let mut patch = Patch::new("7", &previous, next);
-    patch.store = Some(snapshot("new"));
+    patch.store = Some(config_maps("new"));
     let data = patch.to_json()["binaryData"].take();
-    let key = |value| snapshot_key(snapshot(value).revision());
+    let key = |value| stored_copy_key(config_maps(value).id());
     assert_eq!(data.get(key("old")), Some(&json!(null)));
     assert!(data[key("new")].is_string());
 }
@@ -139,7 +142,7 @@ fn summary_names_blocking_pods() {
         terminating: false,
     });
     let waiting = |group: &Group| {
-        let summary = Summary::new(&State::new(Some(group.clone())), &peers, None);
+        let summary = Summary::new(&RolloutState::new(Some(group.clone())), &peers, None);
         summary.waiting.unwrap().to_string()
     };
     let mut group = group();

@@ -1,5 +1,5 @@
 use kubesup_lifecycle::decision::{
-    Cause, DecisionId, DecisionRecord, DecisionState, DecisionUpdate, LifecycleAction,
+    DecisionCause, DecisionId, DecisionRecord, DecisionState, DecisionUpdate, LifecycleAction,
 };
 use kubesup_lifecycle::exit::OutOfMemory;
 use kubesup_lifecycle::status::TerminationReason;
@@ -10,7 +10,7 @@ use super::*;
 use crate::history::RenderRecord;
 
 /// Records a decision with this ID.
-fn decide(history: &mut History, id: u64, cause: Cause, action: LifecycleAction) {
+fn decide(history: &mut History, id: u64, cause: DecisionCause, action: LifecycleAction) {
     let reason = (action == LifecycleAction::Restart).then_some(TerminationReason::RunHookFailed);
     let id = DecisionId(id);
     let decided = Command::Decided(DecisionRecord {
@@ -33,10 +33,10 @@ fn conclude(history: &mut History, id: u64, state: DecisionState) {
     history.record_step(&Event::Tick, &[concluded], Now::default());
 }
 
-fn unexpected_exit(notice: Notice) -> Cause {
+fn unexpected_exit(notice: Notice) -> DecisionCause {
     let notice = Box::new(notice);
     let job = Hook::Run;
-    Cause::Ended { job, notice }
+    DecisionCause::Ended { job, notice }
 }
 
 fn rejected(history: &mut History, error: &str) {
@@ -87,7 +87,7 @@ fn event_names_revision() {
     ] {
         history.record_render(attempt(vec![]), Now::default());
         let change = history.pending_change();
-        decide(&mut history, id, Cause::Rendered { change }, action);
+        decide(&mut history, id, DecisionCause::Rendered { change }, action);
         conclude(&mut history, id, DecisionState::Done);
         reported.extend(tracker.events(&history));
     }
@@ -159,7 +159,7 @@ fn startup_failure_is_reported_once() {
     decide(
         &mut history,
         1,
-        Cause::Rendered { change },
+        DecisionCause::Rendered { change },
         LifecycleAction::Start,
     );
     let failed = unexpected_exit(Notice::FailedToStart {
@@ -206,7 +206,7 @@ fn leadership_change_is_reported_once_by_leader() {
         decide(
             &mut history,
             id,
-            Cause::Rendered { change },
+            DecisionCause::Rendered { change },
             LifecycleAction::Reconfigure,
         );
         conclude(&mut history, id, DecisionState::Done);

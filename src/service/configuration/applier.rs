@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use kubesup_lifecycle::{Event, Files};
 use kubesup_render::package::redaction::Secrets;
-use kubesup_render::revision::RenderedConfig;
+use kubesup_render::renderer::RenderedConfig;
 use kubesup_settings::backoff::exponential;
 use kubesup_state::{ClusterState, Leader};
 
@@ -18,7 +18,7 @@ use super::message::Output;
 use super::revisions::{Candidate, Revision};
 use crate::Write;
 use crate::error::{ApplyError, DiskError};
-use crate::request::{Purpose, Request};
+use crate::request::{Purpose, RenderRequest};
 use crate::snapshot::RevisionInfo;
 
 /// The timeout for rendering one revision.
@@ -243,7 +243,7 @@ impl Applier {
     pub(crate) fn render(
         &mut self,
         update: DiskUpdate,
-        request: Request,
+        request: RenderRequest,
         outputs: &mut Vec<Output>,
     ) {
         outputs.push(Output::Render(Box::new(request)));
@@ -400,7 +400,7 @@ impl Applier {
 
     /// Starts writing an update's files.
     pub(crate) fn write(&mut self, update: DiskUpdate, write: Write, outputs: &mut Vec<Output>) {
-        self.work = Work::Writing(update, Arc::clone(&write.revision));
+        self.work = Work::Writing(update, Arc::clone(&write.config));
         outputs.push(Output::Write(write));
     }
 

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use kubesup_render::package::service_files;
-use kubesup_render::revision::RenderedConfig;
+use kubesup_render::renderer::RenderedConfig;
 use kubesup_render::warning::RenderWarning;
 use kubesup_settings::Settings;
 use kubesup_settings::paths::Paths;
@@ -92,20 +92,20 @@ impl CurrentState {
     pub(super) fn publish(
         &mut self,
         cluster_state: &Arc<ClusterState>,
-        revision: RenderedConfig,
+        config: RenderedConfig,
         outputs: &mut Vec<Output>,
     ) {
         let mut log = |line| outputs.push(Output::Log(line));
         // Log only the warnings that the previous render did not have.
-        for warning in &revision.warnings {
+        for warning in &config.warnings {
             if !self.warned.contains(warning) {
                 log(LogRecord::warn(warning.to_string()));
             }
         }
-        self.warned.clone_from(&revision.warnings);
+        self.warned.clone_from(&config.warnings);
         let known = self.service.as_deref();
         let changed = known.is_none_or(|known| {
-            known.cfg != revision.cfg || known.secret_paths != revision.secret_paths
+            known.cfg != config.cfg || known.secret_paths != config.secret_paths
         });
         let generation = known.map_or(0, |known| known.generation) + u64::from(changed);
         if changed {
@@ -122,17 +122,17 @@ impl CurrentState {
         self.service = Some(Arc::new(CurrentConfig {
             file_incarnations,
             settings: Arc::clone(&self.settings),
-            package: revision.package,
+            package: config.package,
             cluster_state: Arc::clone(cluster_state),
-            applied: revision
+            applied: config
                 .applied
-                .map(|applied| revision.secret_paths.redact(&applied)),
-            redacted: (!revision.secret_paths.is_empty())
-                .then(|| revision.secret_paths.redact(&revision.cfg)),
-            secret_paths: revision.secret_paths,
-            values: revision.values,
-            environment: revision.environment,
-            cfg: revision.cfg,
+                .map(|applied| config.secret_paths.redact(&applied)),
+            redacted: (!config.secret_paths.is_empty())
+                .then(|| config.secret_paths.redact(&config.cfg)),
+            secret_paths: config.secret_paths,
+            values: config.values,
+            environment: config.environment,
+            cfg: config.cfg,
             generation,
             paths: self.paths(),
         }));

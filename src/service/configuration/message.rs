@@ -13,7 +13,7 @@ use super::ProbeResults;
 use crate::cache::PreviousContainer;
 use crate::error::{ApplyError, DiskError};
 use crate::leadership::Leadership;
-use crate::request::{RenderResult, Request};
+use crate::request::{RenderRequest, RenderResult};
 use crate::snapshot::RevisionInfo;
 use crate::{Clocks, LogRecord, Write, WriteError, WriteReport};
 
@@ -100,7 +100,7 @@ pub(crate) enum Output {
     Live,
     /// These values of kubesup's environment come from Secrets.
     SecretVariables(Secrets),
-    Render(Box<Request>),
+    Render(Box<RenderRequest>),
     CancelRender,
     Check(Write),
     KillCheck,

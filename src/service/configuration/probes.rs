@@ -18,7 +18,7 @@ pub type ProbeResults = Vec<Result<(), Arc<str>>>;
 
 /// What a round of the copies shows.
 #[derive(Debug, Default)]
-enum Stage {
+enum ProbeState {
     /// Which copies pass with the files that the program has.
     #[default]
     Baseline,
@@ -44,7 +44,7 @@ enum Round {
 /// The state of the copies.
 #[derive(Debug, Default)]
 pub(super) struct ProbeCopies {
-    stage: Stage,
+    state: ProbeState,
     /// Whether each copy passed before the reload.
     baseline: Vec<bool>,
     round: Option<Round>,
@@ -56,31 +56,31 @@ impl ProbeCopies {
     pub(super) fn changed(&mut self) {
         self.round = self.round.map(|_| Round::Outdated);
         if self.baseline.contains(&true) {
-            self.stage = Stage::Reloading;
+            self.state = ProbeState::Reloading;
         }
     }
 
     /// Records that the program has finished its reload by this time.
     pub(super) fn reloaded(&mut self, at: Duration) {
-        if matches!(self.stage, Stage::Reloading) {
-            (self.stage, self.next_at) = (Stage::Reloaded, at);
+        if matches!(self.state, ProbeState::Reloading) {
+            (self.state, self.next_at) = (ProbeState::Reloaded, at);
         }
     }
 
     /// Returns when the next round is due. `is_verifying` is true while a change is expected or unproven.
     pub(super) fn due(&self, is_verifying: bool) -> Option<Duration> {
-        let is_needed = match self.stage {
-            Stage::Baseline | Stage::Passing => is_verifying,
-            Stage::Reloading => false,
-            Stage::Reloaded | Stage::Failing { .. } => true,
+        let is_needed = match self.state {
+            ProbeState::Baseline | ProbeState::Passing => is_verifying,
+            ProbeState::Reloading => false,
+            ProbeState::Reloaded | ProbeState::Failing { .. } => true,
         };
         (is_needed && self.round.is_none()).then_some(self.next_at)
     }
 
     /// Returns whether a round begins now.
     pub(super) fn begin_round(&mut self, is_verifying: bool, now: Duration) -> bool {
-        if !is_verifying && matches!(self.stage, Stage::Passing) {
-            self.stage = Stage::Baseline;
+        if !is_verifying && matches!(self.state, ProbeState::Passing) {
+            self.state = ProbeState::Baseline;
         }
         let is_due = self.due(is_verifying).is_some_and(|at| at <= now);
         if is_due {
@@ -94,40 +94,40 @@ impl ProbeCopies {
         if self.round.take() != Some(Round::Current) {
             return;
         }
-        let earlier = match self.stage {
-            Stage::Baseline => {
+        let earlier = match self.state {
+            ProbeState::Baseline => {
                 self.baseline = results.iter().map(Result::is_ok).collect();
                 return;
             }
-            Stage::Failing { rounds, .. } => rounds,
-            Stage::Reloading | Stage::Reloaded | Stage::Passing => 0,
+            ProbeState::Failing { rounds, .. } => rounds,
+            ProbeState::Reloading | ProbeState::Reloaded | ProbeState::Passing => 0,
         };
         let mut counted = results
             .into_iter()
             .zip(&self.baseline)
             .filter(|(_, has_passed)| **has_passed);
-        self.stage = match counted.find_map(|(result, _)| result.err()) {
-            Some(error) => Stage::Failing {
+        self.state = match counted.find_map(|(result, _)| result.err()) {
+            Some(error) => ProbeState::Failing {
                 rounds: earlier.saturating_add(1),
                 error,
             },
-            None => Stage::Passing,
+            None => ProbeState::Passing,
         };
     }
 
     /// Returns the health of the program according to the copies.
     pub(super) fn condition(&self) -> Condition {
-        match self.stage {
-            Stage::Baseline | Stage::Passing => Condition::Healthy,
-            Stage::Reloading | Stage::Reloaded => Condition::Failing(0),
-            Stage::Failing { rounds, .. } => Condition::Failing(rounds),
+        match self.state {
+            ProbeState::Baseline | ProbeState::Passing => Condition::Healthy,
+            ProbeState::Reloading | ProbeState::Reloaded => Condition::Failing(0),
+            ProbeState::Failing { rounds, .. } => Condition::Failing(rounds),
         }
     }
 
     /// Returns why a copy fails.
     pub(super) fn error(&self) -> Option<&Arc<str>> {
-        match &self.stage {
-            Stage::Failing { error, .. } => Some(error),
+        match &self.state {
+            ProbeState::Failing { error, .. } => Some(error),
             _ => None,
         }
     }

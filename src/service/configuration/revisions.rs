@@ -258,10 +258,10 @@ impl Revisions {
     fn granted(&self, is_offline: bool) -> Option<Revision> {
         let (latest, grant) = (self.latest.as_ref()?, self.grant.as_ref()?);
         Some(match (grant.resolve(&latest.config_maps), &self.selected) {
-            (Some(granted), _) => latest.with_snapshot(granted, self.known()),
+            (Some(granted), _) => latest.with_config_maps(granted, self.known()),
             // Until the member decides, the ConfigMaps on disk stay, and only an offline start may begin.
             (None, Some(selected)) if selected.has_same_names(latest) => {
-                latest.with_snapshot(&selected.config_maps, self.known())
+                latest.with_config_maps(&selected.config_maps, self.known())
             }
             (None, None) if is_offline => latest.clone(),
             (None, _) => return None,
@@ -500,14 +500,14 @@ impl Revisions {
             }
             Some(_) => None,
         };
-        self.stable = own_copy.map(|own_copy| selected.with_snapshot(own_copy, self.known()));
+        self.stable = own_copy.map(|own_copy| selected.with_config_maps(own_copy, self.known()));
     }
 
     /// Returns the revision that replaces the selected revision, if the member has rolled that back.
     pub(crate) fn due_rollback(&self) -> Option<Revision> {
         let selected = self.selected.as_ref()?;
         let own_copy = self.grant.as_ref()?.rollback_of(&selected.config_maps)?;
-        Some(selected.with_snapshot(own_copy, self.known()))
+        Some(selected.with_config_maps(own_copy, self.known()))
     }
 
     /// Records the revisions of the previous container.

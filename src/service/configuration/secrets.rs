@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use kubesup_lifecycle::status::Condition;
-use kubesup_rollout::Secrets;
+use kubesup_rollout::SecretProgress;
 
 use super::Configuration;
 use super::message::{Facts, Output};
@@ -21,13 +21,13 @@ pub(super) enum Admission {
 
 impl Configuration {
     /// Returns the progress of a change to the Secrets or the watched files, and the number of such changes so far.
-    pub(crate) fn secrets(&self) -> (Secrets, u64) {
+    pub(crate) fn secrets(&self) -> (SecretProgress, u64) {
         let progress = if self.revisions.holds_secrets() || self.intake.holds_watched() {
-            Secrets::Waiting
+            SecretProgress::Waiting
         } else if self.admission == Admission::Finished {
-            Secrets::Settled
+            SecretProgress::Settled
         } else {
-            Secrets::Loading
+            SecretProgress::Loading
         };
         (progress, self.secret_changes)
     }

@@ -16,7 +16,7 @@ pub enum StartGate {
 
 /// Whether the binds delay the first start.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Binds {
+pub enum BindWait {
     /// All binds are satisfied, or the binding mode is relaxed.
     Satisfied,
     /// The binding mode is strict, and some binds are unsatisfied.
@@ -25,7 +25,7 @@ pub enum Binds {
 
 /// Whether the election delays the first start.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Leader {
+pub enum LeaderWait {
     /// The group has a leader or does not elect one.
     Satisfied,
     /// The group is waiting for a leader.
@@ -35,22 +35,22 @@ pub enum Leader {
 impl StartGate {
     /// Returns the state after evaluating the binds.
     #[must_use]
-    pub fn after_binds(self, binds: Binds) -> StartGate {
+    pub fn after_binds(self, binds: BindWait) -> StartGate {
         match (self, binds) {
-            (StartGate::WaitsForState | StartGate::WaitsForBinds, Binds::Awaited) => {
+            (StartGate::WaitsForState | StartGate::WaitsForBinds, BindWait::Awaited) => {
                 StartGate::WaitsForBinds
             }
-            (StartGate::WaitsForBinds, Binds::Satisfied) => StartGate::WaitsForState,
+            (StartGate::WaitsForBinds, BindWait::Satisfied) => StartGate::WaitsForState,
             (gate, _) => gate,
         }
     }
 
     /// Returns the state after writing rendered files.
     #[must_use]
-    pub fn after_writing(self, leader: Leader) -> StartGate {
+    pub fn after_writing(self, leader: LeaderWait) -> StartGate {
         match (self, leader) {
-            (StartGate::Open, _) | (_, Leader::Satisfied) => StartGate::Open,
-            (_, Leader::Awaited) => StartGate::WaitsForLeader,
+            (StartGate::Open, _) | (_, LeaderWait::Satisfied) => StartGate::Open,
+            (_, LeaderWait::Awaited) => StartGate::WaitsForLeader,
         }
     }
 
@@ -68,12 +68,12 @@ mod tests {
     #[test]
     fn binds_block_only_before_first_write() {
         for (before, binds, after) in [
-            (WaitsForState, Binds::Awaited, WaitsForBinds),
-            (WaitsForState, Binds::Satisfied, WaitsForState),
-            (WaitsForBinds, Binds::Awaited, WaitsForBinds),
-            (WaitsForBinds, Binds::Satisfied, WaitsForState),
-            (WaitsForLeader, Binds::Awaited, WaitsForLeader),
-            (Open, Binds::Awaited, Open),
+            (WaitsForState, BindWait::Awaited, WaitsForBinds),
+            (WaitsForState, BindWait::Satisfied, WaitsForState),
+            (WaitsForBinds, BindWait::Awaited, WaitsForBinds),
+            (WaitsForBinds, BindWait::Satisfied, WaitsForState),
+            (WaitsForLeader, BindWait::Awaited, WaitsForLeader),
+            (Open, BindWait::Awaited, Open),
         ] {
             assert_eq!(before.after_binds(binds), after, "{before:?}, {binds:?}");
         }
@@ -82,11 +82,11 @@ mod tests {
     #[test]
     fn missing_leader_blocks_only_first_start() {
         for (before, leader, after) in [
-            (WaitsForState, Leader::Satisfied, Open),
-            (WaitsForState, Leader::Awaited, WaitsForLeader),
-            (WaitsForLeader, Leader::Awaited, WaitsForLeader),
-            (WaitsForLeader, Leader::Satisfied, Open),
-            (Open, Leader::Awaited, Open),
+            (WaitsForState, LeaderWait::Satisfied, Open),
+            (WaitsForState, LeaderWait::Awaited, WaitsForLeader),
+            (WaitsForLeader, LeaderWait::Awaited, WaitsForLeader),
+            (WaitsForLeader, LeaderWait::Satisfied, Open),
+            (Open, LeaderWait::Awaited, Open),
         ] {
             assert_eq!(
                 before.after_writing(leader),

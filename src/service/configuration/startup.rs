@@ -11,7 +11,7 @@ use kubesup_state::ClusterState;
 use super::binds::BindTracker;
 use super::message::{Facts, Output};
 use super::min_members;
-use super::start_gate::{Binds, Leader, StartGate};
+use super::start_gate::{BindWait, LeaderWait, StartGate};
 use crate::{LogRecord, Write};
 
 /// The exit status for usage errors, from `sysexits.h`.
@@ -121,9 +121,9 @@ impl Startup {
         }
         let is_unsatisfied = statuses.iter().any(|status| status.unsatisfied.is_some());
         self.gate = self.gate.after_binds(if is_unsatisfied && is_strict {
-            Binds::Awaited
+            BindWait::Awaited
         } else {
-            Binds::Satisfied
+            BindWait::Satisfied
         });
         let mut lines = self.binds.update(statuses);
         if self.gate == StartGate::WaitsForBinds && !lines.is_empty() {
@@ -145,13 +145,13 @@ impl Startup {
     }
 
     /// Records that files are on disk.
-    pub(super) fn written(&mut self, leader: Leader) {
+    pub(super) fn written(&mut self, leader: LeaderWait) {
         self.gate = self.gate.after_writing(leader);
     }
 
     /// Returns whether to write files although their check failed, and to repeat the check before the start.
     pub(super) fn defer_check(&mut self, write: &Write, outputs: &mut Vec<Output>) -> bool {
-        let has_hook = |hook: Hook| write.revision.files.contains_key(hook.path());
+        let has_hook = |hook: Hook| write.config.files.contains_key(hook.path());
         let can_help =
             has_hook(Hook::Init) || has_hook(Hook::Install) || !write.settings.links.is_empty();
         if !can_help || self.is_over() {

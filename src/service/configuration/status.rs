@@ -6,7 +6,7 @@ use std::time::Duration;
 use kubesup_lifecycle::status::Condition;
 use kubesup_lifecycle::{Files, Verification};
 use kubesup_render::package::{BasePackage, binds};
-use kubesup_rollout::{Control, SnapshotId};
+use kubesup_rollout::{ConfigMapRevisionId, Control};
 use kubesup_settings::paths::Paths;
 use kubesup_settings::{OnExit, Settings};
 use kubesup_state::pod::probes::ProbeTiming;
@@ -344,9 +344,9 @@ impl Configuration {
     }
 
     /// Returns the permitted ConfigMaps if the program started with them or confirmed their reload.
-    pub(crate) fn confirmed(&self) -> Option<SnapshotId> {
+    pub(crate) fn confirmed(&self) -> Option<ConfigMapRevisionId> {
         let is_confirmed = self.revisions.is_permitted(self.confirmed.as_ref()?);
-        is_confirmed.then_some(self.revisions.permission()?.config_maps.revision())
+        is_confirmed.then_some(self.revisions.permission()?.config_maps.id())
     }
 
     /// Returns the cluster state on disk, and the stable revision if it differs, once the program has been healthy.

@@ -5,17 +5,17 @@ use std::time::Duration;
 
 use kubesup_lifecycle::{Delivery, DeliveryKind, Event, Files};
 use kubesup_render::package::redaction::Secrets;
-use kubesup_render::revision::RenderedConfig;
+use kubesup_render::renderer::RenderedConfig;
 use kubesup_state::ClusterState;
 
 use super::applier::{self, DiskUpdate};
 use super::message::{Conclusion, Facts, Output, RestartTurn};
 use super::revisions::{Candidate, Revision};
-use super::start_gate::{Leader, StartGate};
+use super::start_gate::{LeaderWait, StartGate};
 use super::startup::{EX_CONFIG, FirstCheck};
 use super::{Configuration, Demotion};
 use crate::error::{ApplyError, DiskError};
-use crate::request::{Purpose, RenderResult, Request};
+use crate::request::{Purpose, RenderRequest, RenderResult};
 use crate::{LogRecord, Write, WriteError, WriteReport, startup_log};
 
 impl Configuration {
@@ -52,7 +52,7 @@ impl Configuration {
         if !Arc::ptr_eq(&state.inputs, &revision.inputs) {
             Arc::make_mut(&mut cluster_state).inputs = Arc::clone(&revision.inputs);
         }
-        let request = Request {
+        let request = RenderRequest {
             cluster_state: Arc::clone(&cluster_state),
             base: revision.base.clone(),
             settings: Arc::clone(self.current.settings()),
@@ -127,7 +127,7 @@ impl Configuration {
         }
         update.reads_leaders = result.reads_leaders;
         update.reads_replicas = result.reads_replicas;
-        let Some(result) = result.revision else {
+        let Some(result) = result.config else {
             return self.hold(update);
         };
         let is_task = self.is_task(facts.observed);
@@ -151,7 +151,7 @@ impl Configuration {
         }
         let write = match result {
             Ok(rendered) => Write {
-                revision: Arc::new(rendered),
+                config: Arc::new(rendered),
                 cluster_state: Arc::clone(&update.cluster_state),
                 settings: Arc::clone(self.current.settings()),
                 paths: self.current.paths(),
@@ -173,16 +173,16 @@ impl Configuration {
         }
         // A check cannot prevent a change to a watched file, whose path is absolute.
         let is_written = |(path, _): &(&String, &String)| !path.starts_with('/');
-        let (old, new) = (self.applier.files(), &write.revision.tracked);
+        let (old, new) = (self.applier.files(), &write.config.tracked);
         let is_unchanged = || {
             let written = old.iter().filter(is_written);
             (old == *new || written.eq(new.iter().filter(is_written)))
                 && self.current.service().is_some_and(|known| {
                     known.cluster_state.inputs.files == write.cluster_state.inputs.files
-                        && known.environment == write.revision.environment
+                        && known.environment == write.config.environment
                 })
         };
-        write.revision.staged.is_some()
+        write.config.staged.is_some()
             && match self.startup.first_check() {
                 FirstCheck::Normal => !is_unchanged(),
                 FirstCheck::Deferred => false,
@@ -199,8 +199,8 @@ impl Configuration {
         };
         // The files of a leader must reach the disk only through a write that a demotion knows about.
         let is_promotion = update.is_leader() && !written.is_leader();
-        let has_changed = self.applier.files() != write.revision.tracked
-            || current.environment != write.revision.environment;
+        let has_changed = self.applier.files() != write.config.tracked
+            || current.environment != write.config.environment;
         matches!(update.purpose, Purpose::Change | Purpose::Binds) && has_changed && !is_promotion
     }
 
@@ -267,7 +267,7 @@ impl Configuration {
     /// Such an edit stays off the disk until the restart may begin. In the meantime, the program can still reload the
     /// cluster state and renewed Secrets.
     fn start_write(&mut self, update: DiskUpdate, write: Write, facts: &Facts<'_>) {
-        let (files, environment) = (&write.revision.tracked, write.revision.environment.digest());
+        let (files, environment) = (&write.config.tracked, write.config.environment.digest());
         let program = facts.program;
         let needs_restart = update.candidate.is_some()
             && !program.wants_restart()
@@ -435,9 +435,9 @@ impl Configuration {
         let has_leader =
             facts.is_offline() || !facts.leadership.participates() || update.leader().is_some();
         self.startup.written(if has_leader {
-            Leader::Satisfied
+            LeaderWait::Satisfied
         } else {
-            Leader::Awaited
+            LeaderWait::Awaited
         });
         // Rollbacks and edits after the first start do not wait for a leader, because they may be required to elect
         // one. A terminating Pod no longer follows the election.

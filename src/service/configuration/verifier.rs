@@ -61,7 +61,7 @@ pub(crate) enum Report {
 
 /// The furthest point that the member's current attempt has reached.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Milestone {
+enum ProgramMilestone {
     Permitted,
     Written,
     Healthy,
@@ -133,7 +133,7 @@ pub(crate) struct Verifier {
     /// The last exit with the attempt's ConfigMaps, until the program passes the stability window.
     last_exit: Option<RevisionError>,
     /// The number of the member's current attempt, and its milestone.
-    attempt: Option<(u64, Milestone)>,
+    attempt: Option<(u64, ProgramMilestone)>,
 }
 
 impl Verifier {
@@ -153,12 +153,12 @@ impl Verifier {
     /// and its own stability window, even if the files are unchanged.
     pub(crate) fn follow(&mut self, attempt: Option<u64>, is_written: bool) {
         if self.attempt.map(|(number, _)| number) != attempt {
-            self.attempt = attempt.map(|number| (number, Milestone::Permitted));
+            self.attempt = attempt.map(|number| (number, ProgramMilestone::Permitted));
             self.deadline = None;
             self.health_error = None;
             self.warning = self.warning.next_attempt();
         }
-        if is_written && self.milestone() == Some(Milestone::Permitted) {
+        if is_written && self.milestone() == Some(ProgramMilestone::Permitted) {
             *self = Verifier {
                 state: self.state,
                 is_delivered: self.is_delivered && self.loaded.is_none(),
@@ -168,15 +168,15 @@ impl Verifier {
                 attempt: self.attempt,
                 ..Verifier::default()
             };
-            self.reach(Milestone::Written);
+            self.reach(ProgramMilestone::Written);
         }
     }
 
-    fn milestone(&self) -> Option<Milestone> {
+    fn milestone(&self) -> Option<ProgramMilestone> {
         self.attempt.map(|(_, milestone)| milestone)
     }
 
-    fn reach(&mut self, reached: Milestone) {
+    fn reach(&mut self, reached: ProgramMilestone) {
         if let Some((_, milestone)) = &mut self.attempt {
             *milestone = reached.max(*milestone);
         }
@@ -184,7 +184,8 @@ impl Verifier {
 
     /// Returns whether the attempt has yet to pass a health check.
     fn is_applying(&self) -> bool {
-        self.milestone().is_some_and(|it| it < Milestone::Healthy)
+        self.milestone()
+            .is_some_and(|it| it < ProgramMilestone::Healthy)
     }
 
     pub(crate) fn state(&self) -> ProgramState {
@@ -241,7 +242,7 @@ impl Verifier {
                     loaded.at <= now && input.program.has_passed_check_since(loaded.at);
                 is_checked || !self.is_applying()
             });
-        let is_written = self.milestone() != Some(Milestone::Permitted);
+        let is_written = self.milestone() != Some(ProgramMilestone::Permitted);
         // A result that precedes the change says nothing about it.
         if is_written && (has_passed || input.program.condition() == Condition::Starting) {
             self.warning.observe(
@@ -254,7 +255,7 @@ impl Verifier {
         }
         let warns = self.warning.deadline.is_some();
         if has_passed && is_written && input.has_applied && !warns {
-            self.reach(Milestone::Healthy);
+            self.reach(ProgramMilestone::Healthy);
         }
         let is_starting = input.condition == Condition::Starting;
         // Later restarts, such as those of a leader that keeps stepping down, must not extend the timeout.
@@ -299,7 +300,7 @@ impl Verifier {
         (self.is_verified, self.exits) = (true, 0);
         (self.window_end, self.last_exit) = (None, None);
         if is_written {
-            self.reach(Milestone::Verified);
+            self.reach(ProgramMilestone::Verified);
         }
     }
 
@@ -312,7 +313,7 @@ impl Verifier {
         if input.has_applied {
             self.reload_failures = None;
             if self.loaded.is_none() {
-                self.wants_check = self.milestone() == Some(Milestone::Written);
+                self.wants_check = self.milestone() == Some(ProgramMilestone::Written);
                 let is_confirmed = !input.program.status().signaled;
                 self.loaded = Some(Loaded {
                     at: if is_confirmed {
@@ -339,8 +340,8 @@ impl Verifier {
 
     /// Returns the result of the member's current attempt so far.
     pub(crate) fn report(&self) -> Report {
-        let milestone = self.milestone().unwrap_or(Milestone::Permitted);
-        if milestone > Milestone::Permitted {
+        let milestone = self.milestone().unwrap_or(ProgramMilestone::Permitted);
+        if milestone > ProgramMilestone::Permitted {
             if let Some(error) = &self.last_exit {
                 return Report::Failed(error.clone());
             }
@@ -354,10 +355,10 @@ impl Verifier {
             return Report::Failed(error.clone());
         }
         match milestone {
-            Milestone::Permitted | Milestone::Written => Report::Applying,
+            ProgramMilestone::Permitted | ProgramMilestone::Written => Report::Applying,
             _ if self.warning.deadline.is_some() => Report::Applying,
-            Milestone::Healthy => Report::Healthy,
-            Milestone::Verified => Report::Verified,
+            ProgramMilestone::Healthy => Report::Healthy,
+            ProgramMilestone::Verified => Report::Verified,
         }
     }
 

@@ -43,7 +43,7 @@ pub struct Change {
     /// The new health of the program, if the entry records a health change.
     pub health: Option<String>,
     /// The action that the event required.
-    pub action: Decision,
+    pub action: ChangeAction,
     /// The lifecycle decision for this entry.
     #[serde(skip)]
     pub decided: Option<DecisionId>,
@@ -52,7 +52,7 @@ pub struct Change {
     /// The hooks that ran for this entry, in order, excluding health checks.
     pub hooks: Vec<HookRun>,
     /// The result.
-    pub result: Outcome,
+    pub result: ChangeResult,
 }
 
 /// The last write to an object.
@@ -69,9 +69,13 @@ pub struct Edited {
 
 /// The action that a change required.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(
+    feature = "schema",
+    derive(schemars::JsonSchema),
+    schemars(rename = "Decision")
+)]
 #[serde(rename_all = "snake_case")]
-pub enum Decision {
+pub enum ChangeAction {
     /// No action.
     None,
     /// Files were written without notifying the program.
@@ -117,10 +121,14 @@ type HookName = &'static str;
 
 /// The result of a change.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-pub struct Outcome {
+#[cfg_attr(
+    feature = "schema",
+    derive(schemars::JsonSchema),
+    schemars(rename = "Outcome")
+)]
+pub struct ChangeResult {
     /// The state of the change.
-    pub state: State,
+    pub state: ChangeState,
     /// The error messages, one line each.
     pub errors: Vec<String>,
     /// The output that `errors` quotes, as one line. Absent unless a check rejected the change and printed output.
@@ -133,9 +141,13 @@ pub struct Outcome {
 
 /// The state of a change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(
+    feature = "schema",
+    derive(schemars::JsonSchema),
+    schemars(rename = "State")
+)]
 #[serde(rename_all = "snake_case")]
-pub enum State {
+pub enum ChangeState {
     /// The action is in progress.
     Pending,
     /// The action is complete.
@@ -202,7 +214,7 @@ impl Change {
     }
 }
 
-impl Outcome {
+impl ChangeResult {
     pub(super) fn add_error(&mut self, line: &str) {
         if self.errors.len() >= MAX_ERRORS {
             self.errors.remove(0);

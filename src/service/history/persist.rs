@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Change, History, State};
+use super::{Change, ChangeState, History};
 
 /// The maximum size of a stored history file, in bytes.
 ///
@@ -72,9 +72,9 @@ impl History {
         let Some(newest) = newest else { return };
         for mut change in changes {
             change.previous_container = true;
-            if change.result.state == State::Pending {
+            if change.result.state == ChangeState::Pending {
                 // The outcome will never be reported.
-                change.result.state = State::Superseded;
+                change.result.state = ChangeState::Superseded;
             }
             self.next_id = self.next_id.max(change.id);
             self.changes.push_back(Arc::new(change));

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use kubesup_lifecycle::decision::{
-    Cause, DecisionId, DecisionRecord, DecisionState, DecisionUpdate, LifecycleAction,
+    DecisionCause, DecisionId, DecisionRecord, DecisionState, DecisionUpdate, LifecycleAction,
 };
 use kubesup_lifecycle::status::Health;
 use kubesup_lifecycle::{Command, Event, Notice, Now};
@@ -11,7 +11,7 @@ use kubesup_settings::Hook;
 
 use super::change::last_lines;
 use super::retention::RetentionClass;
-use super::{Change, Decision, History, HookRun, RenderRecord, State};
+use super::{Change, ChangeAction, ChangeState, History, HookRun, RenderRecord};
 use crate::error::Rollback;
 
 impl History {
@@ -47,8 +47,8 @@ impl History {
         change.edits = render.edits;
         change.files = render.files;
         if rejected {
-            change.action = Decision::Reject;
-            change.result.state = State::Rejected;
+            change.action = ChangeAction::Reject;
+            change.result.state = ChangeState::Rejected;
             change.result.errors = render.rejections;
             change.result.check_output = render.check_output;
             return;
@@ -57,7 +57,7 @@ impl History {
             // The lifecycle never received the previous change.
             self.update(
                 |change| change.id == before,
-                |change| change.result.state = State::Superseded,
+                |change| change.result.state = ChangeState::Superseded,
             );
         }
     }
@@ -68,7 +68,7 @@ impl History {
         let is_same = |change: &Change| {
             !change.previous_container
                 && change.leadership.is_none()
-                && change.action == Decision::Reject
+                && change.action == ChangeAction::Reject
                 && change.result.errors == render.rejections
         };
         let counts = |change: &Arc<Change>| RetentionClass::of(change) != RetentionClass::NoEffect;
@@ -93,7 +93,7 @@ impl History {
     ) {
         let change = self.add("the program failed after a change", now.wall);
         change.revision = failed;
-        (change.action, change.result.state) = (Decision::RollBack, State::Failed);
+        (change.action, change.result.state) = (ChangeAction::RollBack, ChangeState::Failed);
         change.result.add_error(&rollback.to_string());
         change.result.rollback_reason = rollback.reason();
         self.enforce_limits();
@@ -108,7 +108,7 @@ impl History {
             return;
         }
         let change = self.add(&format!("health changed to {name}"), now.wall);
-        (change.health, change.result.state) = (Some(name), State::Applied);
+        (change.health, change.result.state) = (Some(name), ChangeState::Applied);
         if let Some(reason) = reason {
             change.result.add_error(reason);
         }
@@ -126,7 +126,7 @@ impl History {
         if commands.iter().any(is_failed_start) {
             self.update(
                 |change| change.has_open_hook(Hook::Run.name()),
-                |change| change.result.state = State::Failed,
+                |change| change.result.state = ChangeState::Failed,
             );
         }
         self.record_event(event, now);
@@ -201,12 +201,12 @@ impl History {
 
     fn decided(&mut self, decided: &DecisionRecord, now: Now) {
         let change = match &decided.cause {
-            Cause::Rendered { change } => *change,
+            DecisionCause::Rendered { change } => *change,
             _ => None,
         };
         let id = change.unwrap_or_else(|| {
             let run = match &decided.cause {
-                Cause::Ended { job, .. } => self.last_run(*job),
+                DecisionCause::Ended { job, .. } => self.last_run(*job),
                 _ => None,
             };
             let change = self.add(&decided.cause.to_string(), now.wall);
@@ -220,7 +220,7 @@ impl History {
                 change.action = decided.action.into();
                 change.reason = decided.reason;
                 if decided.action.is_done() {
-                    change.result.state = State::Applied;
+                    change.result.state = ChangeState::Applied;
                 }
             },
         );
@@ -233,11 +233,11 @@ impl History {
                 let result = &mut change.result;
                 match concluded.state {
                     DecisionState::Degraded => {}
-                    DecisionState::Done => result.state = State::Applied,
-                    DecisionState::Signaled => result.state = State::Signaled,
-                    DecisionState::Superseded => result.state = State::Superseded,
+                    DecisionState::Done => result.state = ChangeState::Applied,
+                    DecisionState::Signaled => result.state = ChangeState::Signaled,
+                    DecisionState::Superseded => result.state = ChangeState::Superseded,
                     DecisionState::Failed => {
-                        result.state = State::Failed;
+                        result.state = ChangeState::Failed;
                         // Keep only the error of the last attempt.
                         result.errors.clear();
                     }
@@ -263,15 +263,15 @@ impl History {
     }
 }
 
-impl From<LifecycleAction> for Decision {
-    fn from(action: LifecycleAction) -> Decision {
+impl From<LifecycleAction> for ChangeAction {
+    fn from(action: LifecycleAction) -> ChangeAction {
         match action {
-            LifecycleAction::Nothing => Decision::None,
-            LifecycleAction::RenderOnly => Decision::RenderOnly,
-            LifecycleAction::Start => Decision::Start,
-            LifecycleAction::Reconfigure => Decision::Reconfigure,
-            LifecycleAction::Restart => Decision::Restart,
-            LifecycleAction::Stop => Decision::Stop,
+            LifecycleAction::Nothing => ChangeAction::None,
+            LifecycleAction::RenderOnly => ChangeAction::RenderOnly,
+            LifecycleAction::Start => ChangeAction::Start,
+            LifecycleAction::Reconfigure => ChangeAction::Reconfigure,
+            LifecycleAction::Restart => ChangeAction::Restart,
+            LifecycleAction::Stop => ChangeAction::Stop,
         }
     }
 }

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use super::difference::MAX_ITEMS;
-use super::{Change, Decision, History, State};
+use super::{Change, ChangeAction, ChangeState, History};
 
 /// The retention class of a history entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -50,14 +50,14 @@ impl RetentionClass {
         // Only other cluster objects changed, such as endpoints.
         let is_live = !change.changed.is_empty() && !is_user_edit;
         let is_quiet = match (change.action, change.result.state) {
-            (Decision::None, State::Applied) => is_live || change.files.is_empty(),
-            (Decision::RenderOnly, State::Applied | State::Signaled)
-            | (Decision::None, State::Pending | State::Superseded) => is_live,
+            (ChangeAction::None, ChangeState::Applied) => is_live || change.files.is_empty(),
+            (ChangeAction::RenderOnly, ChangeState::Applied | ChangeState::Signaled)
+            | (ChangeAction::None, ChangeState::Pending | ChangeState::Superseded) => is_live,
             _ => false,
         };
         if is_quiet && change.leadership.is_none() && change.hooks.is_empty() {
             RetentionClass::NoEffect
-        } else if is_user_edit && change.action != Decision::Start {
+        } else if is_user_edit && change.action != ChangeAction::Start {
             RetentionClass::UserEdit
         } else {
             RetentionClass::Event
@@ -69,8 +69,10 @@ impl Change {
     /// Returns whether a later entry can be merged into this entry, because neither had an effect.
     fn can_merge(&self, later: &Change) -> bool {
         let has_no_effect = |change: &Change| {
-            matches!(change.result.state, State::Applied | State::Signaled)
-                && change.health.is_none()
+            matches!(
+                change.result.state,
+                ChangeState::Applied | ChangeState::Signaled
+            ) && change.health.is_none()
                 && RetentionClass::of(change) == RetentionClass::NoEffect
         };
         !self.previous_container

@@ -3,7 +3,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kubesup_lifecycle::decision::{
-    Cause, DecisionId, DecisionRecord, DecisionState, DecisionUpdate, LifecycleAction,
+    DecisionCause, DecisionId, DecisionRecord, DecisionState, DecisionUpdate, LifecycleAction,
 };
 use kubesup_lifecycle::status::TerminationReason;
 use kubesup_lifecycle::{Command, Delivery, Event, ExitCause, Notice, Now};
@@ -56,12 +56,12 @@ fn rendered() -> Event {
 /// Returns a decision for the last render.
 fn decided(history: &History, id: u64, action: LifecycleAction) -> Command {
     let change = history.pending_change();
-    decided_for(id, Cause::Rendered { change }, action, None)
+    decided_for(id, DecisionCause::Rendered { change }, action, None)
 }
 
 fn decided_for(
     id: u64,
-    cause: Cause,
+    cause: DecisionCause,
     action: LifecycleAction,
     reason: Option<TerminationReason>,
 ) -> Command {
@@ -136,8 +136,8 @@ fn running() -> History {
 fn startup_is_recorded_with_hooks() {
     let change = last(&running());
     assert_eq!((change.id, change.last_seen_at), (1, 1_700_000_000));
-    assert_eq!(change.action, Decision::Start);
-    assert_eq!(change.result.state, State::Applied);
+    assert_eq!(change.action, ChangeAction::Start);
+    assert_eq!(change.result.state, ChangeState::Applied);
     let hooks: Vec<_> = change
         .hooks
         .iter()
@@ -156,15 +156,15 @@ fn startup_is_recorded_with_hooks() {
 fn reconfigure_is_pending_until_hook_succeeds() {
     let mut history = running();
     history.record_render(edit(&["config/app.conf"]), at(10));
-    assert_eq!(last(&history).result.state, State::Pending);
+    assert_eq!(last(&history).result.state, ChangeState::Pending);
     let commands = [
         decided(&history, 2, LifecycleAction::Reconfigure),
         start(Hook::Reconfigure, 2),
     ];
     history.record_step(&rendered(), &commands, at(10));
     let change = last(&history);
-    assert_eq!(change.action, Decision::Reconfigure);
-    assert_eq!(change.result.state, State::Pending);
+    assert_eq!(change.action, ChangeAction::Reconfigure);
+    assert_eq!(change.result.state, ChangeState::Pending);
     assert_eq!(change.changed[0].key.as_deref(), Some("app.toml"));
     history.record_step(
         &ended_with_output(Hook::Reconfigure, 3, &["no such port"]),
@@ -172,7 +172,7 @@ fn reconfigure_is_pending_until_hook_succeeds() {
         at(11),
     );
     let change = last(&history);
-    assert_eq!(change.result.state, State::Failed);
+    assert_eq!(change.result.state, ChangeState::Failed);
     assert_eq!(change.hooks[0].exit_code, Some(3));
     assert_eq!(change.hooks[0].output, ["no such port"]);
     // The retry.
@@ -183,7 +183,7 @@ fn reconfigure_is_pending_until_hook_succeeds() {
         at(12),
     );
     let change = last(&history);
-    assert_eq!(change.result.state, State::Applied);
+    assert_eq!(change.result.state, ChangeState::Applied);
     assert_eq!(change.hooks.len(), 2);
     assert_eq!(history.changes().len(), 2);
 }
@@ -196,22 +196,22 @@ fn restart_records_termination_reason() {
     let reason = Some(TerminationReason::RunHookUpdated);
     let due = decided_for(
         2,
-        Cause::Rendered { change },
+        DecisionCause::Rendered { change },
         LifecycleAction::Restart,
         reason,
     );
     history.record_step(&rendered(), &[due], at(10));
     history.record_step(&ended(Hook::Run, 143), &[start(Hook::Run, 2)], at(11));
-    assert_eq!(last(&history).result.state, State::Pending);
+    assert_eq!(last(&history).result.state, ChangeState::Pending);
     history.record_step(
         &Event::Tick,
         &[concluded(2, DecisionState::Done, None)],
         at(11),
     );
     let change = last(&history);
-    assert_eq!(change.action, Decision::Restart);
+    assert_eq!(change.action, ChangeAction::Restart);
     assert_eq!(change.reason, reason);
-    assert_eq!(change.result.state, State::Applied);
+    assert_eq!(change.result.state, ChangeState::Applied);
     let json = serde_json::to_value(&change).expect("JSON");
     assert_eq!(json["reason"], "run_hook_updated");
 }
@@ -225,7 +225,7 @@ fn undelivered_render_is_superseded_by_next() {
         .changes()
         .map(|change| change.result.state)
         .collect();
-    assert_eq!(states, [State::Superseded, State::Pending]);
+    assert_eq!(states, [ChangeState::Superseded, ChangeState::Pending]);
     assert_eq!(history.pending_change(), Some(2));
 }
 
@@ -250,13 +250,13 @@ fn rejection_is_recorded_once_with_errors() {
         entries,
         [
             (
-                Decision::Reject,
-                State::Rejected,
+                ChangeAction::Reject,
+                ChangeState::Rejected,
                 vec!["port is no integer".to_owned()]
             ),
             (
-                Decision::Reject,
-                State::Rejected,
+                ChangeAction::Reject,
+                ChangeState::Rejected,
                 vec!["another problem".to_owned()]
             )
         ]
@@ -314,7 +314,7 @@ fn failure_adds_entry_with_last_output() {
     let reason = Some(TerminationReason::RunHookFailed);
     let commands = [decided_for(
         2,
-        Cause::Ended { job, notice },
+        DecisionCause::Ended { job, notice },
         LifecycleAction::Restart,
         reason,
     )];
@@ -325,7 +325,7 @@ fn failure_adds_entry_with_last_output() {
     );
     let change = last(&history);
     assert_eq!(change.cause, "the program exited with status 1");
-    assert_eq!(change.action, Decision::Restart);
+    assert_eq!(change.action, ChangeAction::Restart);
     assert_eq!(change.reason, reason);
     assert_eq!(change.hooks[0].output, ["boom"]);
     assert_eq!(change.hooks[0].duration_ms, Some(1000));
@@ -335,16 +335,21 @@ fn failure_adds_entry_with_last_output() {
         &[concluded(2, DecisionState::Done, None)],
         at(4),
     );
-    assert_eq!(last(&history).result.state, State::Applied);
+    assert_eq!(last(&history).result.state, ChangeState::Applied);
     assert_eq!(history.changes().len(), 2);
 }
 
 #[test]
 fn shutdown_is_applied_when_kubesup_exits() {
     let mut history = running();
-    let stop = decided_for(2, Cause::Stop { signal: 15 }, LifecycleAction::Stop, None);
+    let stop = decided_for(
+        2,
+        DecisionCause::Stop { signal: 15 },
+        LifecycleAction::Stop,
+        None,
+    );
     history.record_step(&Event::Stop { signal: 15 }, &[stop], at(10));
-    assert_eq!(last(&history).result.state, State::Pending);
+    assert_eq!(last(&history).result.state, ChangeState::Pending);
     let line = "kubesup is exiting with status 3";
     history.record_step(
         &ended(Hook::Run, 143),
@@ -357,9 +362,9 @@ fn shutdown_is_applied_when_kubesup_exits() {
     let change = last(&history);
     assert_eq!(
         (change.cause.as_str(), change.action),
-        ("received SIGTERM", Decision::Stop)
+        ("received SIGTERM", ChangeAction::Stop)
     );
-    assert_eq!(change.result.state, State::Applied);
+    assert_eq!(change.result.state, ChangeState::Applied);
     assert_eq!(change.result.errors, [line]);
 }
 

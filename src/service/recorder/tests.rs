@@ -4,7 +4,7 @@ use kubesup_lifecycle::{CheckKind, Delivery, DeliveryKind, ExitCause, Lifecycle,
 use proptest::prelude::*;
 
 use super::*;
-use crate::history::{Decision, State};
+use crate::history::{ChangeAction, ChangeState};
 
 const S: Duration = Duration::from_secs(1);
 const RUN: (&str, &str) = ("hooks/run", "1");
@@ -131,7 +131,7 @@ impl Harness {
     }
 
     /// Returns the cause, action, state and error count of each history entry.
-    fn recorded(&self) -> Vec<(String, Decision, State, usize)> {
+    fn recorded(&self) -> Vec<(String, ChangeAction, ChangeState, usize)> {
         let changes = self.recorder.history.changes();
         changes
             .map(|change| {
@@ -156,10 +156,10 @@ impl Harness {
 
 fn recorded(
     cause: &str,
-    decision: Decision,
-    state: State,
+    decision: ChangeAction,
+    state: ChangeState,
     errors: usize,
-) -> (String, Decision, State, usize) {
+) -> (String, ChangeAction, ChangeState, usize) {
     (cause.to_owned(), decision, state, errors)
 }
 
@@ -174,14 +174,14 @@ fn edit_during_backoff_is_render_only() {
     life.rendered(&[RUN, ("config/a", "2")]);
     let before = |state| {
         [
-            recorded(EDIT, Decision::Start, State::Applied, 0),
-            recorded(FAILED, Decision::Restart, state, 0),
-            recorded(EDIT, Decision::RenderOnly, State::Applied, 0),
+            recorded(EDIT, ChangeAction::Start, ChangeState::Applied, 0),
+            recorded(FAILED, ChangeAction::Restart, state, 0),
+            recorded(EDIT, ChangeAction::RenderOnly, ChangeState::Applied, 0),
         ]
     };
-    assert_eq!(life.recorded(), before(State::Pending));
+    assert_eq!(life.recorded(), before(ChangeState::Pending));
     life.next();
-    assert_eq!(life.recorded(), before(State::Applied));
+    assert_eq!(life.recorded(), before(ChangeState::Applied));
     assert_eq!(life.counted(MetricUpdate::Restarted("run_hook_failed")), 1);
 }
 
@@ -198,13 +198,13 @@ fn failure_message_is_recorded_on_failed_entry() {
     assert_eq!(
         life.recorded(),
         [
-            recorded(EDIT, Decision::Start, State::Applied, 0),
-            recorded(FAILED, Decision::Restart, State::Failed, 1),
-            recorded(EDIT, Decision::RenderOnly, State::Applied, 0),
+            recorded(EDIT, ChangeAction::Start, ChangeState::Applied, 0),
+            recorded(FAILED, ChangeAction::Restart, ChangeState::Failed, 1),
+            recorded(EDIT, ChangeAction::RenderOnly, ChangeState::Applied, 0),
             recorded(
                 "the init hook exited with status 4",
-                Decision::Restart,
-                State::Pending,
+                ChangeAction::Restart,
+                ChangeState::Pending,
                 0
             ),
         ]
@@ -225,7 +225,7 @@ fn health_check_timeout_is_not_recorded() {
     life.ended(Hook::HealthCheck, 137);
     assert_eq!(
         life.recorded(),
-        [recorded(EDIT, Decision::Start, State::Applied, 0)]
+        [recorded(EDIT, ChangeAction::Start, ChangeState::Applied, 0)]
     );
 }
 
@@ -248,10 +248,10 @@ fn skipped_reconfigure_is_superseded() {
     assert_eq!(
         states,
         [
-            State::Applied,
-            State::Applied,
-            State::Superseded,
-            State::Applied
+            ChangeState::Applied,
+            ChangeState::Applied,
+            ChangeState::Superseded,
+            ChangeState::Applied
         ]
     );
 }
@@ -366,17 +366,17 @@ proptest! {
         let history = life.recorder.history.clone();
         let changes: Vec<_> = history.changes().collect();
         for change in &changes {
-            prop_assert_ne!(change.result.state, State::Pending, "{:?}", change);
+            prop_assert_ne!(change.result.state, ChangeState::Pending, "{:?}", change);
         }
-        let edits = |decisions: &[Decision]| {
+        let edits = |decisions: &[ChangeAction]| {
             let edits = changes.iter().filter(|change| change.cause == EDIT);
             edits.filter(|change| decisions.contains(&change.action)).count()
         };
         for (word, decisions) in [
-            ("none", &[Decision::None, Decision::RenderOnly] as &[Decision]),
-            ("start", &[Decision::Start]),
-            ("reconfigure", &[Decision::Reconfigure]),
-            ("restart", &[Decision::Restart]),
+            ("none", &[ChangeAction::None, ChangeAction::RenderOnly] as &[ChangeAction]),
+            ("start", &[ChangeAction::Start]),
+            ("reconfigure", &[ChangeAction::Reconfigure]),
+            ("restart", &[ChangeAction::Restart]),
         ] {
             prop_assert_eq!(life.counted(MetricUpdate::Action(word)), edits(decisions), "{}: {:#?}", word, changes);
         }
@@ -393,8 +393,8 @@ proptest! {
                 let runs = change.hooks.iter().filter(|run| run.hook == "run" && run.pid.is_some());
                 // The first run in the entry for an exit is the previous process.
                 let has_started = runs.count() > usize::from(change.cause.starts_with("the program"));
-                change.action == Decision::Restart
-                    && (change.result.state == State::Applied || (change.result.state == State::Failed && has_started))
+                change.action == ChangeAction::Restart
+                    && (change.result.state == ChangeState::Applied || (change.result.state == ChangeState::Failed && has_started))
                     && change.reason == Some(reason)
             });
             let restarted = MetricUpdate::Restarted(reason.as_str());

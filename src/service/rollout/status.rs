@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use kubesup_rollout::{
-    ConfigMapSnapshot, Edits, Event, Failure, Group, MemberSummary, Slot, SnapshotId,
+    ConfigMapRevision, ConfigMapRevisionId, Edits, Event, Failure, Group, MemberSummary, Slot,
 };
 use kubesup_settings::{printable, truncate};
 use kubesup_state::RevisionId;
@@ -56,7 +56,7 @@ impl RolloutStatus {
 }
 
 /// Returns the state of a revision in the group. Only the member itself knows whether it was applied or signaled.
-fn revision_state(revision: SnapshotId, group: &Group) -> Option<&'static str> {
+fn revision_state(revision: ConfigMapRevisionId, group: &Group) -> Option<&'static str> {
     if revision == group.stable {
         Some("stable")
     } else if revision != group.target {
@@ -110,7 +110,7 @@ impl Rollout {
             target,
             error,
         };
-        if self.latest != self.local.written.as_ref().map(ConfigMapSnapshot::revision) {
+        if self.latest != self.local.written.as_ref().map(ConfigMapRevision::id) {
             // The status, whose changes are logged, shows only a failure of the latest revision.
             outputs.push(Output::Log(LogRecord::warn(rollback.to_string())));
         } else if !self.has_joined {
@@ -121,7 +121,7 @@ impl Rollout {
 
     /// Keeps the description of a rollback only while the failed revision is the latest, and is not stable.
     pub(super) fn follow_rollback(&mut self, latest: &Revision) {
-        let has_failed = self.grant.edits == Edits::AllExcept(latest.config_maps.revision());
+        let has_failed = self.grant.edits == Edits::AllExcept(latest.config_maps.id());
         if has_failed
             && self
                 .grant
@@ -175,7 +175,7 @@ impl Rollout {
         };
         let (summary, entry) = (member.summary(), member.group());
         let latest = self.latest;
-        let selected = member.permission().map(|it| it.config_maps.revision());
+        let selected = member.permission().map(|it| it.config_maps.id());
         let recorded = entry.and_then(|entry| Some((entry.target, entry.failure()?)));
         self.failure.take_if(|(failed, _)| {
             Some(*failed) != latest || recorded.is_some_and(|(target, _)| target == *failed)

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use kubesup_lifecycle::{Command, Drained, Event, Notice, Scope};
+use kubesup_lifecycle::{CleanupScope, Command, Drained, Event, Notice};
 use kubesup_rollout::Grant;
 use kubesup_settings::Hook;
 use kubesup_state::{Part, Progress};
@@ -56,7 +56,7 @@ impl Service {
             }
             From::Write(write) => {
                 self.secrets.record(&write);
-                self.feed(Event::WriteBegun(Arc::clone(&write.revision.tracked)));
+                self.feed(Event::WriteBegun(Arc::clone(&write.config.tracked)));
                 self.outputs.push(Output::Write(write));
             }
             From::WriteEnded {
@@ -253,7 +253,8 @@ impl Service {
                     Command::Finish { code } => self.finish(code),
                     Command::Drain => next = self.begin_drain(),
                     Command::Cleanup {
-                        scope: Scope::All, ..
+                        scope: CleanupScope::All,
+                        ..
                     } => {
                         self.stop_background_hooks();
                         self.outputs.push(Output::Run(command));

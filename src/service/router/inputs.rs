@@ -12,7 +12,7 @@ use kubesup_state::{PodTermination, WatchKey};
 
 use super::Service;
 use crate::configuration::Input as Configure;
-use crate::control::Admission;
+use crate::control::FirstStep;
 use crate::shutdown::ShutdownState;
 use crate::{Input, LoadedCache, LogRecord, Output, RolloutEvent, Signal, suitability};
 
@@ -210,9 +210,9 @@ impl Service {
             .control
             .admit((number, request), is_stopping, has_failures, outputs)
         {
-            Admission::Refused => {}
-            Admission::Deferred => self.rollout.retry(self.clocks.lifecycle.mono, outputs),
-            Admission::Ready => self.send_request(number, request),
+            FirstStep::Refused => {}
+            FirstStep::Deferred => self.rollout.retry(self.clocks.lifecycle.mono, outputs),
+            FirstStep::Ready => self.send_request(number, request),
         }
     }
 

@@ -6,7 +6,7 @@ mod labeled;
 mod regressions;
 mod rules;
 
-use kubesup_rollout::Phase::{Complete, Failed};
+use kubesup_rollout::RolloutPhase::{Complete, Failed};
 
 use crate::world::Edit::{New, Old, Unhealthy};
 use crate::world::{Change, SETUP, Setup, World};

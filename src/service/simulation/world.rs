@@ -35,8 +35,8 @@ use self::pod::{Pod, Status};
 use self::program::{NAMES, Template};
 use crate::secs;
 use kubesup_lifecycle::Event;
-use kubesup_render::revision::Renderer;
-use kubesup_rollout::{Group, MaxUnavailable, Patch, Peer, Phase, State, Summary};
+use kubesup_render::renderer::Renderer;
+use kubesup_rollout::{Group, MaxUnavailable, Patch, Peer, RolloutPhase, RolloutState, Summary};
 use kubesup_service::{Input, Signal};
 
 /// The fixed properties of a world.
@@ -141,10 +141,10 @@ pub struct World {
     spec: Spec,
     /// The content of each ConfigMap in [`NAMES`].
     edits: [Edit; NAMES.len()],
-    pub state: Arc<State>,
+    pub state: Arc<RolloutState>,
     /// The number of writes, which is also the `resourceVersion`.
     pub version: u32,
-    pub snapshots: BTreeMap<String, Vec<u8>>,
+    pub stored_copies: BTreeMap<String, Vec<u8>>,
     lease: kubesup_election::Record,
     access: Access,
     late_writes: Vec<(Duration, Patch)>,
@@ -191,7 +191,7 @@ impl World {
             edits: [Edit::Old; NAMES.len()],
             state: Arc::default(),
             version: 0,
-            snapshots: BTreeMap::new(),
+            stored_copies: BTreeMap::new(),
             lease: lease::empty(),
             access: Access::Full,
             late_writes: Vec::new(),
@@ -269,15 +269,15 @@ impl World {
     }
 
     /// Returns the outcome that `kubesup rollout status --wait` sees.
-    pub fn gate(&self) -> Phase {
-        let live = self.latest().snapshot(self.spec.template.name);
-        self.summary().phase_of(live.revision())
+    pub fn gate(&self) -> RolloutPhase {
+        let live = self.latest().config_maps(self.spec.template.name);
+        self.summary().phase_of(live.id())
     }
 
     /// Returns whether `kubesup rollout status --wait` fails because of an undo.
     pub fn is_held(&self) -> bool {
-        let live = self.latest().snapshot(self.spec.template.name);
-        self.summary().is_held(live.revision())
+        let live = self.latest().config_maps(self.spec.template.name);
+        self.summary().is_held(live.id())
     }
 
     /// Returns whether the Pod's program can serve requests now.
@@ -538,7 +538,7 @@ impl World {
 
     /// Runs until the group must be at rest, and asserts all guarantees, the outcome and the edit of every Pod.
     #[track_caller]
-    pub fn assert_settles(&mut self, outcome: Phase, edit: Edit) {
+    pub fn assert_settles(&mut self, outcome: RolloutPhase, edit: Edit) {
         self.settle();
         self.within(0, |it| it.all_run(edit));
         assert_eq!(self.gate(), outcome);

@@ -8,17 +8,17 @@ use kubesup_election::{Lease, ObservedBy, Record, WriteOutcome};
 use kubesup_lifecycle::control::ControlResponse;
 use kubesup_lifecycle::{Command, Event, ExitCause};
 use kubesup_render::package::{Package, Source};
-use kubesup_render::revision::Renderer;
+use kubesup_render::renderer::Renderer;
 use kubesup_settings::Hook;
 use kubesup_settings::{Key, Layer, Layers, Origin, load, resolve};
-use kubesup_state::{Change, Delta, PodIdentity, Store, WatchKey};
+use kubesup_state::{Delta, PodIdentity, Store, TypedDelta, WatchKey};
 use serde_json::{Value, json};
 
 use super::clocks;
 use super::program::Program;
 use crate::{
     DrainMode, ElectionMode, Input, LeaseEvent, LeaseRequest, LeaseSnapshot, MetricUpdate, Output,
-    Request, RolloutRequest, Service, ServiceParams, Write, WriteError, WriteReport,
+    RenderRequest, RolloutRequest, Service, ServiceParams, Write, WriteError, WriteReport,
 };
 
 pub const CONFIG: &str =
@@ -49,7 +49,7 @@ pub struct Simulator {
     pub ignores_kills: bool,
     pub program: Program,
     pub holds_renders: bool,
-    pub held: Option<Box<Request>>,
+    pub held: Option<Box<RenderRequest>>,
     pub render_canceled: bool,
     /// Whether writes stay pending until the test completes them.
     pub holds_writes: bool,
@@ -206,7 +206,7 @@ impl Simulator {
         let slices = WatchKey::EndpointSlices {
             service: "db".into(),
         }
-        .update(Change::EndpointSlices(Delta::Reset(vec![slice])));
+        .update(TypedDelta::EndpointSlices(Delta::Reset(vec![slice])));
         self.send(Input::Observed(vec![slices]));
     }
 
@@ -215,7 +215,7 @@ impl Simulator {
         let pods = pods.iter().cloned().map(serde_json::from_value);
         let pods = pods.collect::<Result<_, _>>().expect("Pods");
         self.send(Input::Observed(vec![
-            WatchKey::Pod.update(Change::Pods(Delta::Reset(pods))),
+            WatchKey::Pod.update(TypedDelta::Pods(Delta::Reset(pods))),
         ]));
     }
 
@@ -235,7 +235,7 @@ impl Simulator {
         let object = serde_json::from_value(object).expect("a ConfigMap");
         self.send(Input::Observed(vec![
             WatchKey::ConfigMap { name: "c".into() }
-                .update(Change::ConfigMaps(Delta::Reset(vec![object]))),
+                .update(TypedDelta::ConfigMaps(Delta::Reset(vec![object]))),
         ]));
     }
 
@@ -243,7 +243,7 @@ impl Simulator {
     pub fn delete_config(&mut self) {
         self.send(Input::Observed(vec![
             WatchKey::ConfigMap { name: "c".into() }
-                .update(Change::ConfigMaps(Delta::Reset(Vec::new()))),
+                .update(TypedDelta::ConfigMaps(Delta::Reset(Vec::new()))),
         ]));
     }
 
@@ -345,7 +345,7 @@ impl Simulator {
             Output::CancelRender => self.render_canceled = true,
             Output::Write(write) => {
                 if !self.fails_writes {
-                    self.disk = (*write.revision.files).clone();
+                    self.disk = (*write.config.files).clone();
                 }
                 self.program.on_write(self.has_leader_files(), self.now);
                 let written = if self.fails_writes || self.tears_writes {

@@ -1,6 +1,6 @@
 //! Tests the wait for a ready endpoint before the first start.
 
-use kubesup_state::{Change, Delta, WatchKey};
+use kubesup_state::{Delta, TypedDelta, WatchKey};
 
 use super::*;
 
@@ -20,8 +20,8 @@ fn see_endpoint(shell: &mut Simulator, ready: bool) {
     };
     let slice = serde_json::from_value(slice).expect("an EndpointSlice");
     shell.send(Input::Observed(vec![
-        slices.update(Change::EndpointSlices(Delta::Reset(vec![slice]))),
-        service.update(Change::Services(Delta::Reset(Vec::new()))),
+        slices.update(TypedDelta::EndpointSlices(Delta::Reset(vec![slice]))),
+        service.update(TypedDelta::Services(Delta::Reset(Vec::new()))),
     ]));
 }
 

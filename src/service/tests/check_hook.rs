@@ -50,7 +50,7 @@ fn check_runs_on_staged_paths_before_write() {
     assert_eq!((shell.checks.len(), shell.writes.len()), (1, 0));
     assert!(shell.service.snapshot().checking);
     let hook = |files: &kubesup_lifecycle::Files| files["hooks/check"].clone();
-    let revision = &shell.checks[0].revision;
+    let revision = &shell.checks[0].config;
     let staged = hook(revision.staged.as_ref().expect("staged"));
     assert!(
         staged.ends_with("/svc/db/.staged/config/app.conf"),

@@ -1,7 +1,7 @@
 //! Tests `reconfigure-confirm` in one Pod and in a rollout.
 
 use kubesup_lifecycle::control::{ControlOutcome, ControlRequest};
-use kubesup_rollout::Phase::{Complete, Failed};
+use kubesup_rollout::RolloutPhase::{Complete, Failed};
 
 use super::pod::{Edit, Pod};
 use super::rollout::group::Group;

@@ -4,7 +4,7 @@ use kubesup_election::Role;
 use kubesup_lifecycle::Drained;
 use kubesup_lifecycle::status::Phase;
 use kubesup_render::package::{Package, Source};
-use kubesup_state::{Change, Delta, WatchKey};
+use kubesup_state::{Delta, TypedDelta, WatchKey};
 
 use super::*;
 
@@ -34,7 +34,7 @@ fn see_members(shell: &mut Simulator, others: &[&str]) {
     let watch = WatchKey::EndpointSlices {
         service: "db".into(),
     };
-    let update = watch.update(Change::EndpointSlices(Delta::Reset(vec![slice])));
+    let update = watch.update(TypedDelta::EndpointSlices(Delta::Reset(vec![slice])));
     shell.send(Input::Observed(vec![update]));
 }
 

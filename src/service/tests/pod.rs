@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use kubesup_lifecycle::ExitCause;
 use kubesup_render::package::Source;
-use kubesup_state::{CachedState, Change, Delta, WatchKey};
+use kubesup_state::{CachedState, Delta, TypedDelta, WatchKey};
 
 use super::*;
 
@@ -58,7 +58,7 @@ pub struct Content {
 
 impl Content {
     pub fn of(write: &Write) -> Content {
-        let words: Vec<&str> = write.revision.files[APP].split(' ').collect();
+        let words: Vec<&str> = write.config.files[APP].split(' ').collect();
         let secret = &write.cluster_state.inputs.files["tls.crt"].content;
         Content {
             members: words[0].parse().expect("a number"),
@@ -260,21 +260,21 @@ impl Pod {
         };
         let config_map = |name: &str, text: String| {
             let object = json!({"metadata": {"name": name}, "data": {"a.toml": text}});
-            WatchKey::ConfigMap { name: name.into() }.update(Change::ConfigMaps(parse(object)))
+            WatchKey::ConfigMap { name: name.into() }.update(TypedDelta::ConfigMaps(parse(object)))
         };
         let secret = json!({"metadata": {"name": self.secret_name}, "stringData": {"tls.crt": self.secret.to_string()}});
         self.shell.send(Input::Observed(vec![
-            WatchKey::Pod.update(Change::Pods(parse(pod))),
+            WatchKey::Pod.update(TypedDelta::Pods(parse(pod))),
             WatchKey::EndpointSlices {
                 service: "db".into(),
             }
-            .update(Change::EndpointSlices(parse(slice))),
+            .update(TypedDelta::EndpointSlices(parse(slice))),
             config_map("c", format!("greeting = \"{}{quote}", self.greeting)),
             config_map("other", format!("other = {}", self.other)),
             WatchKey::Secret {
                 name: self.secret_name.into(),
             }
-            .update(Change::Secrets(parse(secret))),
+            .update(TypedDelta::Secrets(parse(secret))),
         ]));
     }
 

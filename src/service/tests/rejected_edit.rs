@@ -1,7 +1,7 @@
 //! Cluster state reaches the program while an edit is rejected.
 
 use kubesup_render::package::Source;
-use kubesup_state::{Change, Delta, WatchKey};
+use kubesup_state::{Delta, TypedDelta, WatchKey};
 
 use super::*;
 
@@ -60,7 +60,7 @@ impl Member {
             shell.advance(S / 10);
             if let Some(check) = shell.checks.get(self.finished_checks) {
                 self.finished_checks += 1;
-                let fails = check.revision.files[APP].contains("fails-check");
+                let fails = check.config.files[APP].contains("fails-check");
                 shell.end_check(i32::from(fails), &[]);
             }
             if shell.program.running.contains(&Hook::Reconfigure) {
@@ -87,7 +87,7 @@ impl Member {
                 let watch = WatchKey::ConfigMap {
                     name: "missing".into(),
                 };
-                let update = watch.update(Change::ConfigMaps(Delta::Reset(Vec::new())));
+                let update = watch.update(TypedDelta::ConfigMaps(Delta::Reset(Vec::new())));
                 shell.send(Input::Observed(vec![update]));
             }
         }
@@ -102,7 +102,7 @@ impl Member {
         let watch = WatchKey::EndpointSlices {
             service: "db".into(),
         };
-        let update = watch.update(Change::EndpointSlices(Delta::Reset(vec![slice])));
+        let update = watch.update(TypedDelta::EndpointSlices(Delta::Reset(vec![slice])));
         self.shell.send(Input::Observed(vec![update]));
     }
 
@@ -218,7 +218,7 @@ fn constant_endpoint_changes_do_not_hide_failed_check() {
         member.shell.advance(S / 10);
         if peers % 2 == 0 && member.shell.checks.len() > member.finished_checks {
             let check = &member.shell.checks[member.finished_checks];
-            let fails = check.revision.files[APP].contains("fails-check");
+            let fails = check.config.files[APP].contains("fails-check");
             member.finished_checks += 1;
             member.shell.end_check(i32::from(fails), &[]);
         }
@@ -254,7 +254,7 @@ fn failed_reload_is_retried_after_rollback() {
         member.shell.writes.clear();
         member.run(seconds);
         let mut writes = member.shell.writes.iter();
-        assert!(writes.any(|it| it.revision.files[APP].starts_with("2 fails-reload")));
+        assert!(writes.any(|it| it.config.files[APP].starts_with("2 fails-reload")));
         assert_ne!(member.errors(), [""; 0]);
     }
 }

@@ -552,7 +552,7 @@ fn rejected_edit_during_retry_does_not_prevent_rollback() {
 
 #[test]
 fn renamed_config_map_is_not_rolled_back_to_defaults() {
-    use kubesup_state::{Change, Delta, WatchKey};
+    use kubesup_state::{Delta, TypedDelta, WatchKey};
     let mut shell = Simulator::running(&[]);
     shell.see_config("b");
     shell.advance(S);
@@ -563,7 +563,7 @@ fn renamed_config_map_is_not_rolled_back_to_defaults() {
     let objects = Delta::Reset(vec![serde_json::from_value(object).expect("a ConfigMap")]);
     let watch = WatchKey::ConfigMap { name: "d".into() };
     shell.send(Input::Observed(vec![
-        watch.update(Change::ConfigMaps(objects)),
+        watch.update(TypedDelta::ConfigMaps(objects)),
     ]));
     shell.advance(10 * S);
     shell.end(Hook::Run, 1);

@@ -3,12 +3,12 @@
 pub(super) mod group;
 
 use group::Group;
-use kubesup_rollout::Phase::{Complete, Failed, Unconfirmed};
-use kubesup_rollout::{State, Update};
+use kubesup_rollout::RolloutPhase::{Complete, Failed, Unconfirmed};
+use kubesup_rollout::{RolloutState, Update};
 
 use super::pod::{Edit, Outage, Pod};
 use super::*;
-use crate::history::Decision;
+use crate::history::ChangeAction;
 
 const OLD: &str = "Good-0";
 
@@ -29,7 +29,7 @@ fn failed_edit_is_not_cached_during_rollback() {
     let cached = |pod: &Pod| {
         let update = pod.shell.service.cache_update().expect("an own copy");
         let state = update.into_state(String::new());
-        crate::config_maps::snapshot(&state.cluster_state.inputs.sources).revision()
+        crate::config_maps::revision(&state.cluster_state.inputs.sources).id()
     };
     let mut group = Group::new(3, true);
     let stable = cached(&group.pods[2]);
@@ -184,7 +184,7 @@ fn killed_canary_fails_target_at_each_step() {
         group.settle(Failed, OLD);
         assert!(group.reason().contains("container exited"));
         assert!(group.reached(&new).len() <= 1);
-        group.command(State::retry);
+        group.command(RolloutState::retry);
         group.settle(Complete, &new);
     }
 }
@@ -229,7 +229,7 @@ fn promote_applies_target_everywhere_without_rollback() {
     let mut group = Group::new(3, true);
     let bad = group.edit(Edit::Unhealthy, 1);
     group.settle(Failed, OLD);
-    group.command(State::promote);
+    group.command(RolloutState::promote);
     group.run(3);
     assert_eq!(group.running(), [&bad; 3]);
     group.run(100);
@@ -451,7 +451,7 @@ fn return_to_own_copy_is_rollback_without_check() {
     assert_eq!(pod.shell.checks.len(), checks);
     assert!(pod.starts.iter().all(|it| it.greeting == OLD));
     let mut changes = pod.shell.service.history().changes();
-    assert!(changes.any(|change| change.action == Decision::RollBack));
+    assert!(changes.any(|change| change.action == ChangeAction::RollBack));
 }
 
 #[test]
@@ -543,7 +543,7 @@ fn new_pod_starts_with_latest_if_stored_copy_is_missing() {
     assert_eq!(pod.starts[0].greeting, bad);
     assert!(
         !pod.shell
-            .logged("rollout error: cannot use the snapshot")
+            .logged("rollout error: cannot use the stored copy")
             .is_empty()
     );
     let new = group.edit(Edit::Good, 2);

@@ -83,7 +83,7 @@ fn rollback_keeps_latest_digests() {
         shell.end(Hook::Run, 1);
         shell.advance(3 * S);
     }
-    let written = &shell.writes.last().expect("a write").revision.tracked;
+    let written = &shell.writes.last().expect("a write").config.tracked;
     assert_eq!(written["config/app.conf"], "a leads=false");
     assert_eq!(written[PATH], "2");
 }

@@ -12,22 +12,22 @@ use kubesup_settings::{Layer, resolve};
 use super::{PodState, Present, Store, restored};
 use crate::config_map::{Content, Watched, content, secret_content};
 use crate::members::Slice;
-use crate::{Change, Delta, LocalPod, Problem, Replicas, WatchKey, pod};
+use crate::{Delta, LocalPod, Problem, Replicas, TypedDelta, WatchKey, pod};
 
 impl Store {
-    pub(super) fn apply_change(&mut self, watch: WatchKey, change: Change) {
+    pub(super) fn apply_change(&mut self, watch: WatchKey, change: TypedDelta) {
         match (watch, change) {
-            (WatchKey::Pod, Change::Pods(delta)) => self.apply_pods(delta),
-            (WatchKey::EndpointSlices { service }, Change::EndpointSlices(delta)) => {
+            (WatchKey::Pod, TypedDelta::Pods(delta)) => self.apply_pods(delta),
+            (WatchKey::EndpointSlices { service }, TypedDelta::EndpointSlices(delta)) => {
                 self.apply_slices(service, delta);
             }
-            (WatchKey::ConfigMap { name }, Change::ConfigMaps(delta)) => {
+            (WatchKey::ConfigMap { name }, TypedDelta::ConfigMaps(delta)) => {
                 apply_named(self.config_maps.entry(name).or_default(), delta, content);
             }
-            (WatchKey::Secret { name }, Change::Secrets(delta)) => {
+            (WatchKey::Secret { name }, TypedDelta::Secrets(delta)) => {
                 apply_named(self.secrets.entry(name).or_default(), delta, secret_content);
             }
-            (WatchKey::StatefulSet { .. }, Change::StatefulSets(delta)) => {
+            (WatchKey::StatefulSet { .. }, TypedDelta::StatefulSets(delta)) => {
                 let replicas = match &delta {
                     Delta::Reset(all) => all.first().map(Replicas::of),
                     Delta::Apply(set) => Some(Replicas::of(set)),
@@ -39,13 +39,13 @@ impl Store {
                     (None, _) => Replicas::Unavailable,
                 };
             }
-            (watch @ WatchKey::BoundSlices { .. }, Change::EndpointSlices(delta)) => {
+            (watch @ WatchKey::BoundSlices { .. }, TypedDelta::EndpointSlices(delta)) => {
                 self.bound.apply_slices(watch, delta);
             }
-            (watch @ WatchKey::BoundService { .. }, Change::Services(delta)) => {
+            (watch @ WatchKey::BoundService { .. }, TypedDelta::Services(delta)) => {
                 self.bound.apply_service(watch, delta);
             }
-            (watch @ WatchKey::BoundLease { .. }, Change::Leases(delta)) => {
+            (watch @ WatchKey::BoundLease { .. }, TypedDelta::Leases(delta)) => {
                 self.bound.apply_lease(watch, &delta);
             }
             // The elector and the rollout protocol handle these watches.

@@ -9,7 +9,7 @@ use kubesup_settings::injection;
 
 use super::{PodState, Store};
 use crate::pod::{CONTAINER_VARIABLE, Container};
-use crate::{CachedState, Change, ClusterState, Delta, Election, LocalPod, Part, WatchKey};
+use crate::{CachedState, ClusterState, Delta, Election, LocalPod, Part, TypedDelta, WatchKey};
 
 /// Metadata for a state that was restored from the cache.
 #[derive(Debug)]
@@ -100,7 +100,7 @@ impl Store {
         match self.pod {
             PodState::Unknown => {
                 let pod = Pod::clone(&cached.pod);
-                self.apply(WatchKey::Pod.update(Change::Pods(Delta::Reset(vec![pod]))));
+                self.apply(WatchKey::Pod.update(TypedDelta::Pods(Delta::Reset(vec![pod]))));
             }
             PodState::Present(_) => {}
             PodState::Absent | PodState::Invalid(_) => return,

@@ -11,7 +11,7 @@ use proptest::prelude::*;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::{Change, Delta, Sensitivity};
+use crate::{Delta, Sensitivity, TypedDelta};
 
 fn store() -> Store {
     let identity = PodIdentity {
@@ -41,7 +41,7 @@ fn pod(uid: &str, annotations: Value) -> Pod {
 }
 
 fn pods(uid: &str, annotations: Value) -> WatchUpdate {
-    WatchKey::Pod.update(Change::Pods(Delta::Reset(vec![pod(uid, annotations)])))
+    WatchKey::Pod.update(TypedDelta::Pods(Delta::Reset(vec![pod(uid, annotations)])))
 }
 
 fn slices(addresses: &[&str]) -> WatchUpdate {
@@ -55,13 +55,14 @@ fn slices(addresses: &[&str]) -> WatchUpdate {
     WatchKey::EndpointSlices {
         service: "demo".into(),
     }
-    .update(Change::EndpointSlices(Delta::Reset(vec![slice])))
+    .update(TypedDelta::EndpointSlices(Delta::Reset(vec![slice])))
 }
 
 fn config(name: &str, data: Option<Value>) -> WatchUpdate {
     let all = data.map(|data| object(json!({"metadata": {"name": name}, "data": data})));
-    WatchKey::ConfigMap { name: name.into() }
-        .update(Change::ConfigMaps(Delta::Reset(all.into_iter().collect())))
+    WatchKey::ConfigMap { name: name.into() }.update(TypedDelta::ConfigMaps(Delta::Reset(
+        all.into_iter().collect(),
+    )))
 }
 
 fn complete() -> Store {
@@ -143,7 +144,7 @@ fn relist_with_equal_data_reuses_members_and_pod() {
     let before = shared();
     store.apply(WatchUpdate::Changed {
         watch: WatchKey::Pod,
-        change: Change::Pods(Delta::Reset(vec![Pod::clone(&source)])),
+        change: TypedDelta::Pods(Delta::Reset(vec![Pod::clone(&source)])),
     });
     store.apply(slices(&["10.0.0.2"]));
     store.observed_state();

@@ -21,7 +21,7 @@ pub(crate) const COMPARE_INTERVAL: Duration = Duration::from_secs(10);
 impl Disk {
     /// Replaces the files of each mount that has changed.
     pub(super) fn sync_mounts(&mut self, write: &Write) -> Result<(), FilesError> {
-        for (index, files) in write.revision.mounts.iter().enumerate() {
+        for (index, files) in write.config.mounts.iter().enumerate() {
             if self.mounted.get(&index) == Some(files) {
                 continue;
             }

@@ -18,12 +18,12 @@ impl Disk {
         if write.settings.check.is_some() {
             return self.stage_in_place(write).inspect_err(|_| self.unstage());
         }
-        let revision = &write.revision;
-        let (Some(files), Some(staged)) = (&self.files, &revision.staged) else {
+        let config = &write.config;
+        let (Some(files), Some(staged)) = (&self.files, &config.staged) else {
             return Ok(());
         };
         let uploaded = contents(&write.cluster_state.inputs.files);
-        let result = files.write_check_dir(STAGED, staged, &uploaded, secrecy(revision));
+        let result = files.write_check_dir(STAGED, staged, &uploaded, secrecy(config));
         result.map_err(|error| {
             self.unstage();
             vec![DiskError::Files(error.to_string())]
@@ -33,7 +33,7 @@ impl Disk {
     fn stage_in_place(&mut self, write: &Write) -> Result<(), Vec<DiskError>> {
         // Hooks can run during the check, so they keep their accepted version.
         let is_hook = |(path, _): &(&String, &String)| path.starts_with("hooks/");
-        let others = write.revision.files.iter().filter(|file| !is_hook(file));
+        let others = write.config.files.iter().filter(|file| !is_hook(file));
         let files = self.on_disk.iter().filter(is_hook).chain(others);
         let files = Arc::new(
             files
@@ -53,7 +53,7 @@ impl Disk {
     pub(super) fn return_to_accepted(&mut self) {
         if !self.is_staged_in_place
             && let Some(accepted) = self.accepted.clone()
-            && let Err(errors) = self.put_in_place(&accepted, &accepted.revision.files)
+            && let Err(errors) = self.put_in_place(&accepted, &accepted.config.files)
         {
             for error in errors {
                 warn!(%error, "cannot restore the files after a check, retrying before the next start");

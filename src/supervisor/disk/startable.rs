@@ -8,16 +8,16 @@ use kubesup_os::process::{self, Ids, interpreter};
 use kubesup_render::package::Run;
 use kubesup_render::package::redaction::Secrets;
 use kubesup_render::package::shebang::shebang;
-use kubesup_render::revision::RenderedConfig;
+use kubesup_render::renderer::RenderedConfig;
 use kubesup_service::DiskError;
 
 use super::Disk;
 
 impl Disk {
     /// Returns an error for each new or changed hook that cannot be started, and for an oversized environment.
-    pub(super) fn start_errors(&self, revision: &RenderedConfig) -> Vec<DiskError> {
-        let from_package = &revision.package.metadata.env;
-        let from_objects = revision.environment.get("PATH").map(OsStr::from_bytes);
+    pub(super) fn start_errors(&self, config: &RenderedConfig) -> Vec<DiskError> {
+        let from_package = &config.package.metadata.env;
+        let from_objects = config.environment.get("PATH").map(OsStr::from_bytes);
         let path = from_package
             .get("PATH")
             .or(self.path.as_ref())
@@ -27,27 +27,27 @@ impl Disk {
             user: self.user.as_ref(),
         };
         let mut errors = Vec::new();
-        for (file, text) in revision.files.iter() {
+        for (file, text) in config.files.iter() {
             if let Some(name) = file.strip_prefix("hooks/")
                 && self.on_disk.get(file) != Some(text)
                 && let Some(error) = lookup.error(text)
             {
                 errors.push(DiskError::Hook {
                     name: name.to_owned(),
-                    cause: sanitize(&error, text, revision),
+                    cause: sanitize(&error, text, config),
                 });
             }
         }
-        errors.extend(no_room(revision));
+        errors.extend(no_room(config));
         errors
     }
 }
 
 /// Removes Secret values from the error for a hook.
-fn sanitize(error: &str, hook: &str, revision: &RenderedConfig) -> String {
+fn sanitize(error: &str, hook: &str, config: &RenderedConfig) -> String {
     let mut secrets = Secrets::default();
-    secrets.add_config(&revision.secret_paths, &revision.cfg);
-    secrets.add_environment(&revision.environment);
+    secrets.add_config(&config.secret_paths, &config.cfg);
+    secrets.add_environment(&config.environment);
     let line = hook.lines().next().unwrap_or_default();
     // The error quotes single words of the line, and redaction does not recognize part of a value.
     if line.starts_with("#!") && secrets.scrub([line]) != [line] {
@@ -60,21 +60,21 @@ fn sanitize(error: &str, hook: &str, revision: &RenderedConfig) -> String {
 }
 
 /// Returns an error if the variables from ConfigMaps and Secrets push a process over the kernel's size limit.
-fn no_room(revision: &RenderedConfig) -> Option<DiskError> {
-    if revision.environment.is_empty() {
+fn no_room(config: &RenderedConfig) -> Option<DiskError> {
+    if config.environment.is_empty() {
         return None;
     }
-    let from_package = revision
+    let from_package = config
         .package
         .metadata
         .env
         .iter()
         .map(|(name, value)| (name.len(), value.len()));
-    let from_objects = revision
+    let from_objects = config
         .environment
         .iter()
         .map(|(name, value)| (name.len(), value.len()));
-    let arguments = match revision.package.run() {
+    let arguments = match config.package.run() {
         Some(Run::Command(command)) => command.args.iter().map(|argument| argument.len()).collect(),
         _ => Vec::new(),
     };

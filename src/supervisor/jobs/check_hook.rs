@@ -74,8 +74,8 @@ impl Jobs {
         let hook = Hook::Check.name();
         let staged = write.paths.staged().svc;
         let log = |stream: &str| context.svc.join(format!("logs/{hook}.{stream}.log"));
-        let revision = &write.revision;
-        let mut env = self.environment_of(&revision.package.metadata, &revision.environment);
+        let config = &write.config;
+        let mut env = self.environment_of(&config.package.metadata, &config.environment);
         let (program, args) = if let Some([program, args @ ..]) = write.settings.check.as_deref() {
             (program.into(), args.iter().map(OsString::from).collect())
         } else {
@@ -86,13 +86,13 @@ impl Jobs {
             program,
             args,
             env,
-            env_remove: removed(&revision.environment),
+            env_remove: removed(&config.environment),
             current_dir: self.directory(),
             stdin: Stdin::Null,
             output: OutputMode::Logged {
                 stdout: log("stdout"),
                 stderr: log("stderr"),
-                access: log_access(&revision.secret_paths, &revision.environment),
+                access: log_access(&config.secret_paths, &config.environment),
                 forwarding: Forwarding::Deferred,
             },
             format: format(Hook::Check, &write.settings),

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use kubesup_lifecycle::{Event, Scope};
+use kubesup_lifecycle::{CleanupScope, Event};
 use kubesup_os::process::{CleanupSpec, CleanupStep, NextScan, ProcessCleanup};
 use kubesup_settings::Hook;
 use tokio::time::Instant;
@@ -13,7 +13,7 @@ use super::{Jobs, Running};
 /// A process cleanup in progress.
 pub(super) struct ActiveCleanup {
     cleanup: ProcessCleanup,
-    scope: Scope,
+    scope: CleanupScope,
     /// Whether the remaining processes were reported to the lifecycle.
     notified: bool,
     due: Due,
@@ -35,12 +35,12 @@ impl Jobs {
         &mut self,
         notified: Option<i32>,
         signal: i32,
-        scope: Scope,
+        scope: CleanupScope,
     ) -> Option<Event> {
         let spec = CleanupSpec {
             notified,
             signal,
-            excludes_background: scope == Scope::Program,
+            excludes_background: scope == CleanupScope::Program,
             ..CleanupSpec::default()
         };
         let (cleanup, notified) = if let Some(previous) = self.cleanup.take()
@@ -85,13 +85,13 @@ impl Jobs {
         let active = self.cleanup.as_mut()?;
         let keeps_running = |job: Hook| match active.scope {
             // The hooks of the finished run were killed, and the cleanup waits for them.
-            Scope::Program | Scope::Leadership => {
+            CleanupScope::Program | CleanupScope::Leadership => {
                 matches!(
                     job,
                     Hook::Suitability | Hook::Install | Hook::PostStop | Hook::Check
                 )
             }
-            Scope::All => false,
+            CleanupScope::All => false,
         };
         let pids = |which: &dyn Fn(&Running) -> bool| -> BTreeSet<i32> {
             let children = self.children.iter().filter(|child| which(child));

@@ -245,7 +245,7 @@ fn retry_and_promote_change_only_their_fields() {
     }
     group.edit("new");
     group.store(failed());
-    let snapshots = group.object().binary_data;
+    let copies = group.object().binary_data;
     let retried = Record {
         stage: Stage::Canary,
         ..failed()
@@ -273,7 +273,7 @@ fn retry_and_promote_change_only_their_fields() {
             ..retried
         }
     );
-    assert_eq!(group.object().binary_data, snapshots);
+    assert_eq!(group.object().binary_data, copies);
 }
 
 #[test]
@@ -573,7 +573,7 @@ fn invalid_state_and_missing_permissions_name_fix() {
     assert_outcome(
         &group.run(&["status"]),
         0,
-        "warning: cannot use the snapshot of stable revision",
+        "warning: cannot use the stored copy of stable revision",
     );
     group.grant(&["list"]);
     assert_outcome(&group.run(&["promote"]), 2, "verbs: [patch]");

@@ -12,7 +12,7 @@ use kubesup_os::files::volume;
 use kubesup_os::files::watcher::DirWatcher;
 use kubesup_service::snapshot::Snapshot;
 use kubesup_settings::injection::Mount;
-use kubesup_state::{Change, Delta, WatchError, WatchKey, WatchUpdate};
+use kubesup_state::{Delta, TypedDelta, WatchError, WatchKey, WatchUpdate};
 use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;
 
@@ -69,7 +69,7 @@ impl Volumes {
         updates: &mpsc::Sender<WatchUpdate>,
     ) {
         let mut changes = self.watcher();
-        let mut batch = vec![WatchKey::Pod.update(Change::Pods(Delta::Reset(vec![pod])))];
+        let mut batch = vec![WatchKey::Pod.update(TypedDelta::Pods(Delta::Reset(vec![pod])))];
         loop {
             let mut has_failed = false;
             for (name, source) in &self.0 {
@@ -79,7 +79,7 @@ impl Volumes {
                         batch.push(
                             watch
                                 .clone()
-                                .update(Change::ConfigMaps(Delta::Reset(found))),
+                                .update(TypedDelta::ConfigMaps(Delta::Reset(found))),
                         );
                         None
                     }
@@ -128,7 +128,7 @@ impl Volumes {
                     && let Ok(found) = source.read().await
                     && has_failed()
                 {
-                    let update = watch.update(Change::ConfigMaps(Delta::Reset(found)));
+                    let update = watch.update(TypedDelta::ConfigMaps(Delta::Reset(found)));
                     let _service_stopped = updates.send(update).await;
                 }
             }

@@ -1,13 +1,13 @@
 //! Describes a failed edit: the outcome, the program's own error, and what the Pods run now.
 
-use kubesup_rollout::{Cause, Group, Phase};
+use kubesup_rollout::{Cause, Group, RolloutPhase};
 use kubesup_settings::printable;
 
 use super::report::Report;
 
 /// Returns the escaped lines of the failure message, or `None` unless the latest revision has failed.
 pub(super) fn lines(report: &Report) -> Option<Vec<String>> {
-    if report.phase() != Phase::Failed {
+    if report.phase() != RolloutPhase::Failed {
         return None;
     }
     let group = report.summary.group.as_ref()?;

@@ -1,6 +1,6 @@
 //! Finds the program's own error in the history of the Pod on which an edit failed.
 
-use kubesup_rollout::SnapshotId;
+use kubesup_rollout::ConfigMapRevisionId;
 use serde::Deserialize;
 
 /// Maximum number of lines of the program's error. The last lines usually name the cause.
@@ -62,7 +62,11 @@ impl Outcome {
 
 /// Returns the error of the last attempt with `revision` in a Pod's history. Prefers the output of the program or a hook
 /// to kubesup's own messages. `reason` is the reason in the rollout state.
-pub(super) fn program_error(history: &str, revision: SnapshotId, reason: &str) -> Vec<String> {
+pub(super) fn program_error(
+    history: &str,
+    revision: ConfigMapRevisionId,
+    reason: &str,
+) -> Vec<String> {
     let history: History = serde_json::from_str(history).unwrap_or_default();
     let attempt = last_attempt(&history.changes, &revision.to_string());
     let mut hooks = attempt.iter().flat_map(|change| &change.hooks);
@@ -102,14 +106,14 @@ fn last_attempt<'a>(changes: &'a [Change], revision: &str) -> Vec<&'a Change> {
 
 #[cfg(test)]
 mod tests {
-    use kubesup_rollout::{ConfigMapSnapshot, Contents};
+    use kubesup_rollout::{ConfigMapRevision, Contents};
     use serde_json::json;
 
     use super::*;
 
     #[test]
     fn program_error_comes_from_last_attempt_of_revision() {
-        let revision = ConfigMapSnapshot::new(Contents::new()).revision();
+        let revision = ConfigMapRevision::new(Contents::new()).id();
         let id = format!("{revision}-0123");
         let exit =
             |output| json!({"action": "restart", "hooks": [{"hook": "run", "output": [output]}]});
@@ -137,7 +141,7 @@ mod tests {
 
     #[test]
     fn program_error_adds_to_known_reason() {
-        let revision = ConfigMapSnapshot::new(Contents::new()).revision();
+        let revision = ConfigMapRevision::new(Contents::new()).id();
         let error = |action: &str, field: &str, text: &str| {
             let result = json!({"errors": ["a message in any words"], field: text});
             let change = json!({"revision": revision, "action": action, "result": result});

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use kubesup_cluster::workload::WorkloadObject;
 use kubesup_rollout::{
-    ConfigMapSnapshot, Group, MemberSummary, Outcome, Phase, Problem, RolloutError, Slot, Stage,
-    Summary, Update, Wait,
+    ConfigMapRevision, Group, MemberSummary, Outcome, Problem, RolloutError, RolloutPhase, Slot,
+    Stage, Summary, Update, Wait,
 };
 use kubesup_settings::printable;
 use serde_json::{Value, json};
@@ -16,7 +16,7 @@ use crate::display::table::{ColorMode, plain, table};
 pub(super) struct Report {
     pub(super) summary: Summary,
     /// The current content of the group's ConfigMaps.
-    pub(super) latest: ConfigMapSnapshot,
+    pub(super) latest: ConfigMapRevision,
     pub(super) owner: Owner,
     /// The name of the canary's Pod.
     pub(super) canary: Option<String>,
@@ -45,7 +45,7 @@ impl Owner {
 #[derive(Default)]
 pub(super) struct Details {
     /// The stored copy of the stable revision, if it is usable.
-    pub(super) stable: Option<ConfigMapSnapshot>,
+    pub(super) stable: Option<ConfigMapRevision>,
     /// The error that the program or its hook printed on the failed Pod.
     pub(super) program_error: Vec<String>,
 }
@@ -55,9 +55,9 @@ const NO_WORKLOAD: &str = "the members cannot read a Deployment, StatefulSet or 
 
 impl Report {
     /// Returns the phase of the latest revision.
-    pub(super) fn phase(&self) -> Phase {
-        match self.summary.phase_of(self.latest.revision()) {
-            Phase::Progressing if self.is_scaled_to_zero() => Phase::Complete,
+    pub(super) fn phase(&self) -> RolloutPhase {
+        match self.summary.phase_of(self.latest.id()) {
+            RolloutPhase::Progressing if self.is_scaled_to_zero() => RolloutPhase::Complete,
             phase => phase,
         }
     }
@@ -102,7 +102,7 @@ impl Report {
     /// Returns a ready Pod that has not joined, or that has not noticed the latest revision.
     pub(super) fn silent_pod(&self) -> Option<&str> {
         let target = self.summary.group.as_ref().map(|group| group.target);
-        let is_noticed = target == Some(self.latest.revision());
+        let is_noticed = target == Some(self.latest.id());
         let mut members = self.summary.members.iter();
         let member = members.find(|it| it.available && (it.row.is_none() || !is_noticed))?;
         Some(&member.name)
@@ -110,7 +110,7 @@ impl Report {
 
     /// Names a Pod that serves without having joined. Only that Pod knows the cause, such as a missing permission.
     fn join_hint(&self) -> Option<String> {
-        if self.phase() != Phase::Progressing {
+        if self.phase() != RolloutPhase::Progressing {
             return None;
         }
         let mut members = self.summary.members.iter();
@@ -123,13 +123,13 @@ impl Report {
 
     /// Returns one line with the result of the latest revision, or with the next step.
     fn progress(&self) -> String {
-        if self.is_scaled_to_zero() && self.phase() == Phase::Complete {
+        if self.is_scaled_to_zero() && self.phase() == RolloutPhase::Complete {
             return "the workload has no replicas, so no Pod can test an edit".to_owned();
         }
         let Some(group) = &self.summary.group else {
             return Wait::Join.to_string();
         };
-        let latest = self.latest.revision();
+        let latest = self.latest.id();
         let waiting = self.summary.waiting.as_ref();
         let next = waiting.map(|wait| format!("; {wait}")).unwrap_or_default();
         let line = if latest != group.target {
@@ -146,9 +146,9 @@ impl Report {
         } else if let Some(failure) = group.failure() {
             let (pod, reason) = (&failure.pod, &failure.reason);
             format!("revision {latest} failed on {pod}: {reason}{next}")
-        } else if self.phase() == Phase::Complete {
+        } else if self.phase() == RolloutPhase::Complete {
             format!("revision {latest} successfully rolled out")
-        } else if self.phase() == Phase::Unconfirmed {
+        } else if self.phase() == RolloutPhase::Unconfirmed {
             let members = self.summary.members.iter();
             let unconfirmed = members.filter(|it| {
                 it.row
@@ -203,10 +203,10 @@ impl Report {
         lines.push(format!("phase     {}", self.phase()));
         if let Some(group) = &self.summary.group {
             let promoted = match group.stage {
-                Stage::Promoted if group.target == self.latest.revision() => " (promoted)",
+                Stage::Promoted if group.target == self.latest.id() => " (promoted)",
                 _ => "",
             };
-            lines.push(format!("latest    {}{promoted}", self.latest.revision()));
+            lines.push(format!("latest    {}{promoted}", self.latest.id()));
             lines.push(format!("stable    {}", group.stable));
             if group.failure().is_some() {
                 lines.push(format!("failed    {}", group.target));
@@ -261,7 +261,7 @@ impl Report {
             "phase": self.phase().to_string(),
             "message": self.progress(),
             "workload": workload,
-            "latest": group.map(|_| self.latest.revision()),
+            "latest": group.map(|_| self.latest.id()),
             "target": group.map(|group| group.target),
             "stable": group.map(|group| group.stable),
             "promoted": group.is_some_and(|group| group.stage == Stage::Promoted),
@@ -296,7 +296,8 @@ impl Report {
             Slot::Reload => "updating",
             Slot::Restart => "restarting",
         });
-        let is_finished = self.summary.group.as_ref().map(Group::phase) == Some(Phase::Complete);
+        let is_finished =
+            self.summary.group.as_ref().map(Group::phase) == Some(RolloutPhase::Complete);
         let canary = (self.is_canary(member) && !is_finished).then_some("canary");
         canary.into_iter().chain(slot).collect()
     }

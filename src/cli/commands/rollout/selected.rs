@@ -7,7 +7,10 @@ use kubesup_cluster::port_forward::{self, Cluster};
 use kubesup_cluster::rollout::{ErrorKind, GroupRollout, RolloutError};
 use kubesup_cluster::workload::{self, Workloads};
 use kubesup_manifests::inject::injected_container;
-use kubesup_rollout::{ConfigMapSnapshot, Phase, Problem, SnapshotId, State, Summary, WorkloadRef};
+use kubesup_rollout::{
+    ConfigMapRevision, ConfigMapRevisionId, Problem, RolloutPhase, RolloutState, Summary,
+    WorkloadRef,
+};
 use kubesup_service::status_body::StatusBody;
 use kubesup_settings::{ObjectKind, Settings, printable};
 use kubesup_state::rbac::{self, ROLLOUT_WRITES};
@@ -84,7 +87,7 @@ impl<'a> SelectedGroup<'a> {
     }
 
     /// Returns the state and its version.
-    pub(super) async fn read(&self) -> Result<(State, String), RolloutError> {
+    pub(super) async fn read(&self) -> Result<(RolloutState, String), RolloutError> {
         let stored = match self.rollout.read().await {
             Err(error) if error.kind == ErrorKind::Missing => {
                 return Err(self.explain_missing(error).await);
@@ -159,7 +162,7 @@ impl<'a> SelectedGroup<'a> {
         &self,
         names: &[String],
         owner: &Owner,
-    ) -> Result<ConfigMapSnapshot, RolloutError> {
+    ) -> Result<ConfigMapRevision, RolloutError> {
         let settings = owner
             .object()
             .and_then(|object| PodSettings::of(group_target::template_pod(object)).parsed());
@@ -185,7 +188,7 @@ impl<'a> SelectedGroup<'a> {
             return;
         };
         let stable = group.stable;
-        if report.phase() == Phase::Failed
+        if report.phase() == RolloutPhase::Failed
             && let Some(failure) = group.failure()
         {
             let history = self
@@ -194,21 +197,21 @@ impl<'a> SelectedGroup<'a> {
                 .unwrap_or_default();
             report.details.program_error = program_error(&history, group.target, &failure.reason);
         }
-        if group.snapshot_size.is_none() {
+        if group.stored_size.is_none() {
             return;
         }
-        match self.rollout.read_snapshot(stable).await {
-            Ok((_, Ok(snapshot))) => report.details.stable = Some(snapshot),
-            // A rollout that completes between the reads removes the snapshot.
+        match self.rollout.read_stored_copy(stable).await {
+            Ok((_, Ok(copy))) => report.details.stable = Some(copy),
+            // A rollout that completes between the reads removes the stored copy.
             Ok((_, Err(error))) if self.is_stable(stable).await => {
-                let problem = Problem::Snapshot(stable, error);
+                let problem = Problem::StoredCopy(stable, error);
                 report.summary.problems.push(problem);
             }
             Ok(_) | Err(_) => {}
         }
     }
 
-    async fn is_stable(&self, revision: SnapshotId) -> bool {
+    async fn is_stable(&self, revision: ConfigMapRevisionId) -> bool {
         let group = self.read().await.ok().and_then(|(state, _)| state.group);
         group.is_some_and(|group| group.stable == revision)
     }

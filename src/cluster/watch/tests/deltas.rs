@@ -19,7 +19,7 @@ async fn list_and_events_become_deltas() {
         match harness.next().await {
             WatchUpdate::Changed {
                 watch: WatchKey::ConfigMap { name },
-                change: Change::ConfigMaps(Delta::Reset(all)),
+                change: TypedDelta::ConfigMaps(Delta::Reset(all)),
             } => {
                 assert_eq!((name.as_str(), all.len()), ("conf", 1));
                 let managers = all.first().unwrap().metadata.managed_fields.clone();
@@ -78,12 +78,12 @@ async fn selects_pod_by_name_and_slices_by_service() {
         let slices = WatchKey::EndpointSlices {
             service: "db".into(),
         }
-        .update(Change::EndpointSlices(Delta::Reset(vec![])));
+        .update(TypedDelta::EndpointSlices(Delta::Reset(vec![])));
         assert_eq!(
             received,
             [
                 slices,
-                WatchKey::Pod.update(Change::Pods(Delta::Reset(vec![])))
+                WatchKey::Pod.update(TypedDelta::Pods(Delta::Reset(vec![])))
             ]
         );
     })

@@ -31,7 +31,7 @@ async fn forbidden_watch_is_isolated_and_recovers_when_granted() {
         let problem = "cannot watch ConfigMap: shop/conf: 403 forbidden; grant {apiGroups: [\"\"], resources: [configmaps], \
          resourceNames: [\"conf\"], verbs: [list, watch]} (kubesup rbac prints the complete Role)";
         let error_update = WatchUpdate::Error { watch: config_map_key(), error: Some(WatchError { kind: WatchErrorKind::Forbidden, message: problem.into() }) };
-        assert_eq!(received, [WatchKey::Pod.update(Change::Pods(Delta::Reset(vec![]))), error_update]);
+        assert_eq!(received, [WatchKey::Pod.update(TypedDelta::Pods(Delta::Reset(vec![]))), error_update]);
         let errors = |all: &Freshness, key| all.watches.get(key).map(|watch| watch.errors);
         assert_eq!(errors(&harness.freshness.borrow(), &WatchKey::Pod), Some(0));
         loop {

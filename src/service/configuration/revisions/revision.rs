@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use kubesup_render::package::BasePackage;
-use kubesup_rollout::ConfigMapSnapshot;
+use kubesup_rollout::ConfigMapRevision;
 use kubesup_state::{Inputs, Part, Parts, RevisionId};
 
 use crate::config_maps;
@@ -14,12 +14,12 @@ pub(crate) struct Revision {
     pub(crate) inputs: Arc<Inputs>,
     pub(crate) base: BasePackage,
     /// The named ConfigMaps of `inputs`.
-    pub(crate) config_maps: ConfigMapSnapshot,
+    pub(crate) config_maps: ConfigMapRevision,
 }
 
 impl Revision {
     pub(crate) fn new(inputs: Arc<Inputs>, base: BasePackage) -> Revision {
-        let config_maps = config_maps::snapshot(&inputs.sources);
+        let config_maps = config_maps::revision(&inputs.sources);
         Revision {
             inputs,
             base,
@@ -71,18 +71,18 @@ impl Revision {
         own == theirs || config_maps::names(own) == config_maps::names(theirs)
     }
 
-    /// Returns a copy with the named ConfigMaps of a snapshot. Shares the objects and the inputs of `known` revisions.
-    pub(super) fn with_snapshot(
+    /// Returns a copy with these ConfigMaps. Shares the objects and the inputs of `known` revisions.
+    pub(super) fn with_config_maps(
         &self,
-        snapshot: &ConfigMapSnapshot,
+        config_maps: &ConfigMapRevision,
         known: [Option<&Revision>; 4],
     ) -> Revision {
-        if self.config_maps == *snapshot {
+        if self.config_maps == *config_maps {
             return self.clone();
         }
         let mut sources = self.inputs.sources.clone();
         let known_sources = known.map(|it| it.map(|it| &it.inputs.sources));
-        config_maps::replace(&mut sources, snapshot, &known_sources);
+        config_maps::replace(&mut sources, config_maps, &known_sources);
         let mut known = known.into_iter().flatten();
         let inputs = match known.find(|it| it.inputs.sources == sources) {
             Some(same) => Arc::clone(&same.inputs),

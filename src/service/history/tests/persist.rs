@@ -26,9 +26,9 @@ fn restored_entries_are_marked_as_previous_container() {
     assert_eq!(
         shown(&history),
         [
-            (1, true, State::Applied),
-            (2, true, State::Rejected),
-            (3, true, State::Superseded),
+            (1, true, ChangeState::Applied),
+            (2, true, ChangeState::Rejected),
+            (3, true, ChangeState::Superseded),
         ],
         "a pending entry becomes superseded"
     );

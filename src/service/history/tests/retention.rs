@@ -25,7 +25,7 @@ fn record_change(history: &mut History, attempt: RenderRecord, id: u64, action: 
     history.record_step(&rendered(), &[decided], at(id));
 }
 
-fn entries(history: &History) -> Vec<(Decision, u64)> {
+fn entries(history: &History) -> Vec<(ChangeAction, u64)> {
     let changes = history.changes();
     changes
         .map(|change| (change.action, change.count))
@@ -54,7 +54,7 @@ fn flapping_peer_evicts_no_other_entries() {
     }
     assert_eq!(entries(&history).get(..before.len()), Some(&before[..]));
     let flips = last(&history);
-    assert_eq!((flips.action, flips.count), (Decision::None, 200));
+    assert_eq!((flips.action, flips.count), (ChangeAction::None, 200));
     assert_eq!(
         (flips.first_seen_at, flips.last_seen_at),
         (at(100).wall, at(299).wall)
@@ -89,9 +89,9 @@ fn interleaved_render_only_flaps_evict_no_edits() {
     }
     let all = entries(&history);
     let of = |decision| all.iter().filter(move |(other, _)| *other == decision);
-    assert_eq!(of(Decision::Start).count(), 1);
-    assert_eq!(of(Decision::Reconfigure).count(), 60);
-    let quiet: Vec<_> = of(Decision::RenderOnly).collect();
+    assert_eq!(of(ChangeAction::Start).count(), 1);
+    assert_eq!(of(ChangeAction::Reconfigure).count(), 60);
+    let quiet: Vec<_> = of(ChangeAction::RenderOnly).collect();
     // One slot is used by the entry in progress.
     assert!((19..=20).contains(&quiet.len()), "{quiet:?}");
     assert!(quiet.iter().all(|(_, count)| *count == 2), "{quiet:?}");
@@ -109,7 +109,7 @@ fn render_only_edit_gets_separate_entry() {
             LifecycleAction::RenderOnly,
         );
     }
-    assert_eq!(entries(&history)[1..], [(Decision::RenderOnly, 1); 3]);
+    assert_eq!(entries(&history)[1..], [(ChangeAction::RenderOnly, 1); 3]);
 }
 
 #[test]
@@ -128,7 +128,7 @@ fn repeated_failures_do_not_evict_earlier_edit() {
             cause: ExitCause::default(),
             output: vec!["boom ".repeat(100); 20],
         });
-        let cause = Cause::Ended {
+        let cause = DecisionCause::Ended {
             job: Hook::Run,
             notice,
         };
@@ -162,9 +162,9 @@ fn repeated_bad_edit_and_fix_are_merged() {
     assert_eq!(
         all[before.len()..],
         [
-            (Decision::None, 49),
-            (Decision::Reject, 50),
-            (Decision::None, 1)
+            (ChangeAction::None, 49),
+            (ChangeAction::Reject, 50),
+            (ChangeAction::None, 1)
         ]
     );
     let bad = history

@@ -2,8 +2,8 @@
 
 use crate::world::Edit::{Forged, NeedsV2, New, Newer, Old, SlowlyHarmful, Typo, Unhealthy};
 use crate::world::{Change, Image, Needs, Reload, SETUP, Setup, World};
-use kubesup_rollout::Phase::{Complete, Failed, Progressing, Unconfirmed};
-use kubesup_rollout::{Phase, Wait};
+use kubesup_rollout::RolloutPhase::{Complete, Failed, Progressing, Unconfirmed};
+use kubesup_rollout::{RolloutPhase, Wait};
 
 pub(super) fn group(replicas: usize, reload: Reload) -> World {
     World::new(Setup {
@@ -14,7 +14,7 @@ pub(super) fn group(replicas: usize, reload: Reload) -> World {
 }
 
 /// Returns the outcome of a good edit that reaches running programs.
-pub(super) fn success(reload: Reload) -> Phase {
+pub(super) fn success(reload: Reload) -> RolloutPhase {
     match reload {
         Reload::Confirming | Reload::Restart => Complete,
         Reload::Signal | Reload::None => Unconfirmed,
@@ -36,7 +36,7 @@ fn typo_after_signal_is_never_stable() {
     world.change(Change::Scale(4));
     world.within(15, |it| it.all_run(Old));
     world.assert_settles(Unconfirmed, Old);
-    assert_eq!(world.group().stable, Old.snapshot(0).revision());
+    assert_eq!(world.group().stable, Old.config_maps(0).id());
     assert!(world.log.restarts.is_empty());
 }
 

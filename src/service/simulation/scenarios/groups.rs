@@ -1,6 +1,6 @@
 //! Tests groups with a leader or a quorum.
 
-use kubesup_rollout::Phase::{Complete, Failed};
+use kubesup_rollout::RolloutPhase::{Complete, Failed};
 
 use crate::world::Edit::{New, Old, Typo, Unhealthy};
 use crate::world::{Change, Needs, Reload, SETUP, Setup, World};

@@ -5,7 +5,7 @@ use crate::world::Edit::{
     New, Newer, Old, OutOfMemory, Rejected, StartOnly, Typo, Unhealthy, Unready,
 };
 use crate::world::{Access, Change, Image, Reload, SETUP, Setup, Strategy, World, pod_name};
-use kubesup_rollout::Phase::{Complete, Failed, Progressing, Unconfirmed};
+use kubesup_rollout::RolloutPhase::{Complete, Failed, Progressing, Unconfirmed};
 use kubesup_rollout::{Problem, Wait};
 
 fn labeled(replicas: usize, reload: Reload) -> World {
@@ -112,7 +112,7 @@ fn stalled_release_keeps_files_of_earlier_edits() {
     for edit in [New, Newer] {
         world.change(Change::Edit(edit));
         world.run(40);
-        assert_eq!(world.group().stable, edit.snapshot(0).revision());
+        assert_eq!(world.group().stable, edit.config_maps(0).id());
         assert_eq!(world.gate(), Unconfirmed);
     }
     world.change(Change::Release(Typo, Image::Missing));
@@ -147,12 +147,12 @@ fn files_of_slow_release_never_become_stable() {
     for image in [Image::V2, Image::V1] {
         world.change(Change::Image(image));
         world.run(200);
-        assert_eq!(world.group().stable, Old.snapshot(0).revision());
+        assert_eq!(world.group().stable, Old.config_maps(0).id());
     }
     assert_eq!(world.summary().waiting, Some(Wait::Undone));
     world.change(Change::Edit(New));
     world.run(10);
-    assert_eq!(world.group().stable, Old.snapshot(0).revision());
+    assert_eq!(world.group().stable, Old.config_maps(0).id());
 }
 
 #[test]

@@ -8,10 +8,10 @@ use crate::world::{
     Access, Change, Image, Reload, SETUP, Setup, Strategy, World, objects, pod_name,
 };
 use kubesup_rollout::MaxUnavailable::Count;
-use kubesup_rollout::Phase::{Complete, Failed, Progressing, Unconfirmed};
+use kubesup_rollout::RolloutPhase::{Complete, Failed, Progressing, Unconfirmed};
 use kubesup_rollout::{
-    ErrorKind, Event, MAX_MEMBERS, Problem, RolloutError, Settings, SnapshotError, StateError,
-    Update, Wait, snapshot_key,
+    ErrorKind, Event, MAX_MEMBERS, Problem, RolloutError, RolloutSettings, StateError,
+    StoredCopyError, Update, Wait, stored_copy_key,
 };
 use kubesup_service::Input;
 use kubesup_state::{Delta, WatchKey};
@@ -61,7 +61,9 @@ fn offline_start_of_canary_uses_own_copy() {
 fn deleted_config_map_changes_nothing() {
     let mut world = group(1, Reload::Confirming);
     let watch = WatchKey::ConfigMap { name: "web".into() };
-    let deletion = watch.update(kubesup_state::Change::ConfigMaps(Delta::Reset(Vec::new())));
+    let deletion = watch.update(kubesup_state::TypedDelta::ConfigMaps(Delta::Reset(
+        Vec::new(),
+    )));
     world.step(0, Input::Observed(vec![deletion]));
     world.run(3600);
     assert_eq!((world.log.writes, world.log.selections.len()), (0, 0));
@@ -481,7 +483,7 @@ fn edit_refused_during_startup_is_not_own_copy() {
         let stages = world.container(3).service.snapshot().revisions;
         assert_eq!(
             stages.last_known_good.unwrap().id.config_maps().to_string(),
-            Old.snapshot(0).revision().to_string()
+            Old.config_maps(0).id().to_string()
         );
     }
 }
@@ -504,18 +506,18 @@ fn only_new_pod_loads_stored_copy() {
 #[test]
 fn new_pod_starts_latest_without_stored_copy() {
     for (stable, error) in [
-        (New, SnapshotError::Missing),
-        (Huge, SnapshotError::TooLarge),
+        (New, StoredCopyError::Missing),
+        (Huge, StoredCopyError::TooLarge),
     ] {
         let mut world = after(Change::Edit(stable));
         world.assert_settles(Complete, stable);
-        world.snapshots.clear();
+        world.stored_copies.clear();
         world.change(Change::Edit(Unhealthy));
         world.assert_settles(Failed, stable);
         world.change(Change::Scale(4));
         world.run(10);
         assert_eq!(world.pods[3].loaded(), Some(Unhealthy));
-        let problem = Problem::Snapshot(world.group().stable, error);
+        let problem = Problem::StoredCopy(world.group().stable, error);
         assert_eq!(world.errors(3), [problem.to_string()]);
         world.change(Change::Edit(Newer));
         world.assert_settles(Complete, Newer);
@@ -578,9 +580,9 @@ fn reset_tries_failed_edit_on_one_canary() {
     assert_eq!(world.log.selectors(Unhealthy).len(), 2);
     assert!(
         world
-            .snapshots
+            .stored_copies
             .keys()
-            .eq([&snapshot_key(world.group().stable)])
+            .eq([&stored_copy_key(world.group().stable)])
     );
 }
 
@@ -595,7 +597,7 @@ fn different_settings_warn_and_use_lowest_budget() {
     world.setup.budget = Count(1);
     world.change(Change::Scale(5));
     world.run(60);
-    let settings = |count| Settings {
+    let settings = |count| RolloutSettings {
         max_unavailable: Count(count),
         stability_window: SETUP.window,
         timeout: SETUP.timeout,

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use k8s_openapi::ByteString;
 use kubesup_rollout::{
-    ConfigMapSnapshot, ErrorKind, Patch, Request, Response, RolloutError, RolloutWatchUpdate,
-    STATE_ANNOTATION, SnapshotError, State, StateError, snapshot_key,
+    ConfigMapRevision, ErrorKind, Patch, Request, Response, RolloutError, RolloutState,
+    RolloutWatchUpdate, STATE_ANNOTATION, StateError, StoredCopyError, stored_copy_key,
 };
 use kubesup_service::{Input, RolloutEvent};
 use kubesup_state::{WatchError, WatchUpdate};
@@ -226,7 +226,7 @@ impl World {
             Access::Unreachable => return RolloutWatchUpdate::Disconnected,
             Access::Missing => return RolloutWatchUpdate::Unusable(error(ErrorKind::Missing)),
             Access::Damaged => Err(StateError::Edited),
-            Access::Full | Access::ReadOnly => Ok(State::clone(&self.state)),
+            Access::Full | Access::ReadOnly => Ok(RolloutState::clone(&self.state)),
         };
         let version = self.version.to_string();
         RolloutWatchUpdate::Present { version, state }
@@ -266,22 +266,22 @@ impl World {
         self.history.requested_at = self.now;
         Ok(match (request, self.access) {
             (_, Access::Unreachable) => return Err(error(ErrorKind::Unknown)),
-            (Request::Write(_) | Request::Snapshot(_), Access::Missing) => {
+            (Request::Write(_) | Request::StoredCopy(_), Access::Missing) => {
                 return Err(error(ErrorKind::Missing));
             }
             (Request::Write(_), Access::ReadOnly) => return Err(error(ErrorKind::Rejected)),
             (Request::Write(patch), _) => self.write(&patch),
             (Request::ConfigMaps, _) => {
-                Response::ConfigMaps(Some(self.edits[name].snapshot(name).revision()))
+                Response::ConfigMaps(Some(self.edits[name].config_maps(name).id()))
             }
             (Request::Pods, _) => Response::Pods(self.peers().iter().map(|it| it.id).collect()),
-            (Request::Snapshot(revision), _) => {
+            (Request::StoredCopy(revision), _) => {
                 let bytes = self
-                    .snapshots
-                    .get(&snapshot_key(revision))
-                    .ok_or(SnapshotError::Missing);
-                let snapshot = bytes.and_then(|it| ConfigMapSnapshot::decode(it, revision));
-                Response::Snapshot(self.version.to_string(), snapshot)
+                    .stored_copies
+                    .get(&stored_copy_key(revision))
+                    .ok_or(StoredCopyError::Missing);
+                let config_maps = bytes.and_then(|it| ConfigMapRevision::decode(it, revision));
+                Response::StoredCopy(self.version.to_string(), config_maps)
             }
         })
     }
@@ -295,21 +295,22 @@ impl World {
             .get("binaryData")
             .is_some_and(serde_json::Value::is_null)
         {
-            self.snapshots.clear();
+            self.stored_copies.clear();
         }
         for (key, value) in patch["binaryData"].as_object().into_iter().flatten() {
             match serde_json::from_value(value.clone()).unwrap() {
-                Some(ByteString(bytes)) => self.snapshots.insert(key.clone(), bytes),
-                None => self.snapshots.remove(key),
+                Some(ByteString(bytes)) => self.stored_copies.insert(key.clone(), bytes),
+                None => self.stored_copies.remove(key),
             };
         }
         self.commit(
-            State::parse(patch["metadata"]["annotations"][STATE_ANNOTATION].as_str()).unwrap(),
+            RolloutState::parse(patch["metadata"]["annotations"][STATE_ANNOTATION].as_str())
+                .unwrap(),
         );
         Response::Written
     }
 
-    pub(super) fn commit(&mut self, state: State) {
+    pub(super) fn commit(&mut self, state: RolloutState) {
         self.log.record_state(self.now, &state);
         let previous = std::mem::replace(&mut self.state, Arc::new(state));
         self.version += 1;

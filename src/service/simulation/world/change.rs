@@ -3,7 +3,7 @@
 use super::pod::Status;
 use super::{Access, Channel, Edit, Image, World};
 use crate::secs;
-use kubesup_rollout::{Cause, Failure, Stage, State};
+use kubesup_rollout::{Cause, Failure, RolloutState, Stage};
 
 /// An operation or a fault. A `usize` is the index of a Pod, and a `u64` is a duration in seconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -154,7 +154,7 @@ impl World {
             Change::Secret | Change::BadSecret => self.renew_secret(change == Change::BadSecret),
             Change::Retry => self.commit(self.state.retry().unwrap()),
             Change::Promote => self.commit(self.state.promote().unwrap()),
-            Change::Reset => self.commit(State::default()),
+            Change::Reset => self.commit(RolloutState::default()),
             Change::Forge => self.forge(),
             Change::Outage(seconds) => {
                 self.has_outage = true;
@@ -224,19 +224,19 @@ impl World {
 
     fn forge(&mut self) {
         let name = usize::from(self.group().config_maps != [super::program::NAMES[0]]);
-        let (mut group, forged) = (self.group().clone(), Edit::Forged.snapshot(name));
-        (group.stable, group.snapshot_size) = (forged.revision(), Some(forged.size()));
+        let (mut group, forged) = (self.group().clone(), Edit::Forged.config_maps(name));
+        (group.stable, group.stored_size) = (forged.id(), Some(forged.size()));
         group.stage = Stage::Failed(Failure {
             pod: "web-000".into(),
             reason: "forged".into(),
             cause: Cause::Exit,
         });
-        self.snapshots = [(
-            kubesup_rollout::snapshot_key(forged.revision()),
+        self.stored_copies = [(
+            kubesup_rollout::stored_copy_key(forged.id()),
             forged.encode(),
         )]
         .into();
-        self.commit(State::new(Some(group)));
+        self.commit(RolloutState::new(Some(group)));
     }
 
     fn lose_node(&mut self, index: usize) {

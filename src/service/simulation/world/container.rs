@@ -140,7 +140,7 @@ impl Container {
     }
 
     fn content(&self, write: &Write) -> Content {
-        if let Some(mount) = write.revision.mounts.first() {
+        if let Some(mount) = write.config.mounts.first() {
             return Content {
                 edit: Edit::parse(&mount["a.toml"].content),
                 secret: self.mounted_secret,
@@ -148,7 +148,7 @@ impl Container {
                 role: Role::None,
             };
         }
-        let files = &write.revision.files;
+        let files = &write.config.files;
         let secret = &write.cluster_state.inputs.sources.objects[&Part::Secret("tls".into())];
         Content {
             edit: Edit::parse(files["config/a.toml"].as_bytes()),

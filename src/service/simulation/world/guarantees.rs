@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use kubesup_rollout::{Phase, State};
+use kubesup_rollout::{RolloutPhase, RolloutState};
 
 use super::pod::Pod;
 use super::program::Content;
@@ -257,7 +257,7 @@ impl World {
         matches!(edit, Edit::Typo | Edit::StartOnly) && self.setup.reload == Reload::Signal
     }
 
-    pub(super) fn check_write(&mut self, previous: &State) {
+    pub(super) fn check_write(&mut self, previous: &RolloutState) {
         let state = self.state.clone();
         let (Some(group), Some(previous)) = (&state.group, &previous.group) else {
             return;
@@ -326,7 +326,8 @@ impl World {
             |pod: &Pod| pod.history.targets.iter().any(|it| self.can_return_to(*it));
         let mut unmet = Vec::new();
         for (index, pod) in self.active() {
-            if gate == Phase::Complete && pod.is_available() && pod.loaded() != Some(latest) {
+            if gate == RolloutPhase::Complete && pod.is_available() && pod.loaded() != Some(latest)
+            {
                 unmet.push((Guarantee::TrueSuccess, Some(index)));
             }
         }
@@ -343,7 +344,7 @@ impl World {
                 |guarantee, holds: bool| unmet.extend((!holds).then_some((guarantee, Some(index))));
             if self.is_applicable(latest) {
                 require(Guarantee::Recovers, is_well(pod));
-                let is_served = pod.loaded() == Some(latest) && gate != Phase::Failed;
+                let is_served = pod.loaded() == Some(latest) && gate != RolloutPhase::Failed;
                 require(Guarantee::ServesGoodEdit, is_served || !is_well(pod));
             } else if has_good_past(pod) || has_canary && current().any(|it| has_good_past(it.1)) {
                 require(Guarantee::RollsBack, is_well(pod));
@@ -362,7 +363,9 @@ impl World {
             }
         }
         if has_canary && is_whole && self.spec.replicas > 0 {
-            unmet.extend((gate == Phase::Progressing).then_some((Guarantee::Converges, None)));
+            unmet.extend(
+                (gate == RolloutPhase::Progressing).then_some((Guarantee::Converges, None)),
+            );
             unmet.extend((!self.is_idle()).then_some((Guarantee::Idle, None)));
         }
         unmet

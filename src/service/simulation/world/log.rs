@@ -4,7 +4,7 @@ use std::fmt::{self, Write};
 use std::time::Duration;
 
 use super::{Change, Edit};
-use kubesup_rollout::State;
+use kubesup_rollout::RolloutState;
 use kubesup_service::announce::PodEvent;
 
 /// The record.
@@ -70,7 +70,7 @@ impl Log {
         self.line(now, format_args!("CHANGE {change:?}"));
     }
 
-    pub(super) fn record_state(&mut self, now: Duration, state: &State) {
+    pub(super) fn record_state(&mut self, now: Duration, state: &RolloutState) {
         let (Some(group), true) = (&state.group, self.is_enabled()) else {
             return;
         };

@@ -9,7 +9,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kubesup_render::package::{CommandLine, Package, Source};
 use kubesup_service::{DrainMode, ElectionMode, Service, ServiceParams};
 use kubesup_settings::{Hook, Key, Layer, Layers, Origin, load, resolve};
-use kubesup_state::{Change, Delta, LocalPod, PodIdentity, Store, WatchKey, WatchUpdate};
+use kubesup_state::{Delta, LocalPod, PodIdentity, Store, TypedDelta, WatchKey, WatchUpdate};
 use serde_json::json;
 
 use super::pod::{Pod, Status, pod_name, pod_uid};
@@ -176,7 +176,7 @@ pub fn watched_pod(pod: &Pod) -> WatchUpdate {
         object.metadata.deletion_timestamp =
             serde_json::from_value(json!("2026-01-01T00:00:00Z")).unwrap();
     }
-    WatchKey::Pod.update(Change::Pods(Delta::Reset(vec![object])))
+    WatchKey::Pod.update(TypedDelta::Pods(Delta::Reset(vec![object])))
 }
 
 /// Returns the Pod as the Downward API describes it.
@@ -188,7 +188,7 @@ pub fn mounted_pod(pod: &Pod) -> WatchUpdate {
     ) = (None, None);
     let container = &mut object.spec.as_mut().unwrap().containers[0];
     (container.readiness_probe, container.image) = (None, None);
-    WatchKey::Pod.update(Change::Pods(Delta::Reset(vec![object])))
+    WatchKey::Pod.update(TypedDelta::Pods(Delta::Reset(vec![object])))
 }
 
 fn metadata(name: &str, version: usize) -> ObjectMeta {
@@ -200,14 +200,15 @@ fn metadata(name: &str, version: usize) -> ObjectMeta {
 }
 
 pub fn config_map(name: usize, edit: Edit) -> WatchUpdate {
-    let (snapshot, name) = (edit.snapshot(name), NAMES[name]);
-    let text = String::from_utf8_lossy(&snapshot.contents()[name]["a.toml"]);
+    let (config_maps, name) = (edit.config_maps(name), NAMES[name]);
+    let text = String::from_utf8_lossy(&config_maps.contents()[name]["a.toml"]);
     let object = core::ConfigMap {
         metadata: metadata(name, edit as usize),
         data: Some([("a.toml".into(), text.into())].into()),
         ..core::ConfigMap::default()
     };
-    WatchKey::ConfigMap { name: name.into() }.update(Change::ConfigMaps(Delta::Reset(vec![object])))
+    WatchKey::ConfigMap { name: name.into() }
+        .update(TypedDelta::ConfigMaps(Delta::Reset(vec![object])))
 }
 
 pub fn secret(version: usize) -> WatchUpdate {
@@ -216,7 +217,7 @@ pub fn secret(version: usize) -> WatchUpdate {
         string_data: Some([("VERSION".into(), version.to_string())].into()),
         ..core::Secret::default()
     };
-    WatchKey::Secret { name: "tls".into() }.update(Change::Secrets(Delta::Reset(vec![object])))
+    WatchKey::Secret { name: "tls".into() }.update(TypedDelta::Secrets(Delta::Reset(vec![object])))
 }
 
 pub fn slice(endpoints: impl Iterator<Item = (usize, bool, bool)>) -> WatchUpdate {
@@ -244,5 +245,5 @@ pub fn slice(endpoints: impl Iterator<Item = (usize, bool, bool)>) -> WatchUpdat
     WatchKey::EndpointSlices {
         service: PEER_SERVICE.into(),
     }
-    .update(Change::EndpointSlices(Delta::Reset(vec![slice])))
+    .update(TypedDelta::EndpointSlices(Delta::Reset(vec![slice])))
 }

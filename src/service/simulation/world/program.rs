@@ -3,7 +3,7 @@
 use std::sync::LazyLock;
 use std::time::Duration;
 
-use kubesup_rollout::{ConfigMapSnapshot, MAX_SNAPSHOT_BYTES, SnapshotId, TemplateId};
+use kubesup_rollout::{ConfigMapRevision, ConfigMapRevisionId, MAX_STORED_BYTES, TemplateId};
 
 /// The files that a program reads.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -85,7 +85,7 @@ pub enum Edit {
 /// The names that the ConfigMap can have.
 pub const NAMES: [&str; 2] = ["web", "web-renamed"];
 
-static SNAPSHOTS: LazyLock<Vec<(Edit, usize, ConfigMapSnapshot)>> = LazyLock::new(|| {
+static REVISIONS: LazyLock<Vec<(Edit, usize, ConfigMapRevision)>> = LazyLock::new(|| {
     use Edit::*;
     let good = [Old, New, Newer, Huge, Forged, NeedsV2, StartOnly];
     let bad = [
@@ -96,39 +96,39 @@ static SNAPSHOTS: LazyLock<Vec<(Edit, usize, ConfigMapSnapshot)>> = LazyLock::ne
         Unready,
         OutOfMemory,
     ];
-    let mut snapshots = Vec::new();
+    let mut revisions = Vec::new();
     for edit in good.into_iter().chain(bad) {
         let value = match edit {
-            Huge => format!("edit = 'Huge' #{}", "x".repeat(MAX_SNAPSHOT_BYTES - 21)),
+            Huge => format!("edit = 'Huge' #{}", "x".repeat(MAX_STORED_BYTES - 21)),
             _ => format!("edit = '{edit:?}'"),
         };
         for (index, name) in NAMES.iter().enumerate() {
             let data = [("a.toml".to_owned(), value.as_bytes().into())];
             let contents = [((*name).to_owned(), data.into())];
-            snapshots.push((edit, index, ConfigMapSnapshot::new(contents.into())));
+            revisions.push((edit, index, ConfigMapRevision::new(contents.into())));
         }
     }
-    snapshots
+    revisions
 });
 
 impl Edit {
     /// Returns the edit in a configuration file.
     pub fn parse(file: &[u8]) -> Edit {
         let line = file.split(|byte| *byte == b'#').next().unwrap();
-        let mut all = SNAPSHOTS.iter();
+        let mut all = REVISIONS.iter();
         all.find(|it| it.2.contents()[NAMES[it.1]]["a.toml"].starts_with(line))
             .unwrap()
             .0
     }
 
-    pub fn of(revision: SnapshotId) -> Edit {
-        let mut all = SNAPSHOTS.iter();
-        all.find(|it| it.2.revision() == revision).unwrap().0
+    pub fn of(revision: ConfigMapRevisionId) -> Edit {
+        let mut all = REVISIONS.iter();
+        all.find(|it| it.2.id() == revision).unwrap().0
     }
 
-    /// Returns the snapshot of the ConfigMap with this index in [`NAMES`].
-    pub fn snapshot(self, name: usize) -> ConfigMapSnapshot {
-        let mut all = SNAPSHOTS.iter();
+    /// Returns the revision of the ConfigMap with this index in [`NAMES`].
+    pub fn config_maps(self, name: usize) -> ConfigMapRevision {
+        let mut all = REVISIONS.iter();
         let found = all.find(|it| (it.0, it.1) == (self, name));
         found.unwrap().2.clone()
     }

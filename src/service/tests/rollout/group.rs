@@ -2,9 +2,9 @@
 
 use k8s_openapi::ByteString;
 use kubesup_rollout::{
-    ConfigMapSnapshot, Owner, Phase, PodId, Request, Response, RolloutWatchUpdate,
-    STATE_ANNOTATION, SnapshotError, State, Update, Workload, WorkloadKind, WorkloadRef,
-    snapshot_key,
+    ConfigMapRevision, Owner, PodId, Request, Response, RolloutPhase, RolloutState,
+    RolloutWatchUpdate, STATE_ANNOTATION, StoredCopyError, Update, Workload, WorkloadKind,
+    WorkloadRef, stored_copy_key,
 };
 
 use super::super::pod::{Content, Edit, Pod};
@@ -67,7 +67,7 @@ impl Group {
         for _ in 0..members {
             group.add(|_| {});
         }
-        group.settle(Phase::Complete, "Good-0");
+        group.settle(RolloutPhase::Complete, "Good-0");
         group.max_unavailable = 0;
         group
     }
@@ -102,7 +102,7 @@ impl Group {
     }
 
     pub fn state(&self) -> Option<kubesup_rollout::Group> {
-        let state = State::parse(self.annotation.as_deref()).ok()?;
+        let state = RolloutState::parse(self.annotation.as_deref()).ok()?;
         state.group
     }
 
@@ -112,8 +112,11 @@ impl Group {
         (0..self.pods.len()).for_each(|index| self.notify(index));
     }
 
-    pub fn command<E: std::fmt::Debug>(&mut self, command: fn(&State) -> Result<State, E>) {
-        let state = State::parse(self.annotation.as_deref()).expect("a state");
+    pub fn command<E: std::fmt::Debug>(
+        &mut self,
+        command: fn(&RolloutState) -> Result<RolloutState, E>,
+    ) {
+        let state = RolloutState::parse(self.annotation.as_deref()).expect("a state");
         self.store(Some(command(&state).expect("a change").to_json()));
     }
 
@@ -121,7 +124,7 @@ impl Group {
         if !self.pods[index].is_api_down && !self.suspended.contains(&index) {
             let seen = RolloutEvent::Seen(RolloutWatchUpdate::Present {
                 version: self.version.to_string(),
-                state: State::parse(self.annotation.as_deref()),
+                state: RolloutState::parse(self.annotation.as_deref()),
             });
             self.pods[index].shell.send(Input::Rollout(seen));
         }
@@ -179,17 +182,17 @@ impl Group {
                     let data = [("a.toml".to_owned(), text.as_bytes().into())];
                     (name.to_owned(), data.into())
                 });
-                Response::ConfigMaps(Some(ConfigMapSnapshot::new(objects.into()).revision()))
+                Response::ConfigMaps(Some(ConfigMapRevision::new(objects.into()).id()))
             }
             Request::Pods => {
                 Response::Pods(self.pods.iter().map(|it| PodId::of(&it.uid)).collect())
             }
-            Request::Snapshot(revision) => {
-                let bytes = self.snapshots.get(&snapshot_key(revision));
-                let snapshot = bytes.ok_or(SnapshotError::Missing);
+            Request::StoredCopy(revision) => {
+                let bytes = self.snapshots.get(&stored_copy_key(revision));
+                let snapshot = bytes.ok_or(StoredCopyError::Missing);
                 let snapshot =
-                    snapshot.and_then(|bytes| ConfigMapSnapshot::decode(bytes, revision));
-                Response::Snapshot(self.version.to_string(), snapshot)
+                    snapshot.and_then(|bytes| ConfigMapRevision::decode(bytes, revision));
+                Response::StoredCopy(self.version.to_string(), snapshot)
             }
             Request::Write(patch) => {
                 if let Some(message) = self.write_error {
@@ -281,10 +284,10 @@ impl Group {
 
     /// Runs until the rollout has this phase, and all members run this greeting.
     #[track_caller]
-    pub fn settle(&mut self, phase: Phase, greeting: &str) {
+    pub fn settle(&mut self, phase: RolloutPhase, greeting: &str) {
         self.until(|group| {
             let is_done = |state: kubesup_rollout::Group| {
-                let goal = if phase == Phase::Failed {
+                let goal = if phase == RolloutPhase::Failed {
                     state.stable
                 } else {
                     state.target

@@ -93,7 +93,7 @@ fn skips_invalid_names_with_warning_and_binary_silently() {
         json!({"metadata": {"name": "app"}, "data": {"A": "1"}, "binaryData": {"logo": "/w=="}});
     store.apply(
         WatchKey::ConfigMap { name: "app".into() }
-            .update(Change::ConfigMaps(Delta::Reset(vec![object(binary)]))),
+            .update(TypedDelta::ConfigMaps(Delta::Reset(vec![object(binary)]))),
     );
     let observed = store.observed_state();
     assert_eq!(

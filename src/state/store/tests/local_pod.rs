@@ -10,7 +10,7 @@ fn with(metadata: Value, spec: Value, status: Value) -> WatchUpdate {
             pod[part][key] = value.clone();
         }
     }
-    WatchKey::Pod.update(Change::Pods(Delta::Reset(vec![object(pod)])))
+    WatchKey::Pod.update(TypedDelta::Pods(Delta::Reset(vec![object(pod)])))
 }
 
 fn none() -> Value {

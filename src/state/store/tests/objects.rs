@@ -55,7 +55,8 @@ fn recreated_config_map_replaces_content() {
     let named = |data| {
         object(json!({"metadata": {"name": "a", "uid": "2"}, "immutable": true, "data": data}))
     };
-    let update = |delta| WatchKey::ConfigMap { name: "a".into() }.update(Change::ConfigMaps(delta));
+    let update =
+        |delta| WatchKey::ConfigMap { name: "a".into() }.update(TypedDelta::ConfigMaps(delta));
     store.apply(update(Delta::Delete(Box::new(named(json!({}))))));
     assert_eq!(store.observed_state().problems.len(), 1);
     store.apply(update(Delta::Apply(Box::new(named(json!({"other": "2"}))))));
@@ -84,7 +85,7 @@ fn failing_watch_does_not_block_other_watches() {
 pub(super) fn secret(name: &str, data: Option<Value>) -> WatchUpdate {
     let all = data.map(|data| object(json!({"metadata": {"name": name}, "stringData": data})));
     WatchKey::Secret { name: name.into() }
-        .update(Change::Secrets(Delta::Reset(all.into_iter().collect())))
+        .update(TypedDelta::Secrets(Delta::Reset(all.into_iter().collect())))
 }
 
 #[test]

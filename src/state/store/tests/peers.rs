@@ -16,7 +16,7 @@ fn update(delta: Delta<EndpointSlice>) -> WatchUpdate {
     WatchKey::EndpointSlices {
         service: "demo".into(),
     }
-    .update(Change::EndpointSlices(delta))
+    .update(TypedDelta::EndpointSlices(delta))
 }
 
 fn put(slice: EndpointSlice) -> WatchUpdate {

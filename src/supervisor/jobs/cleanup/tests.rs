@@ -123,7 +123,9 @@ fn earlier_cleanup_does_not_signal_new_job() {
         );
         for job in [Hook::Init, Hook::Run, Hook::PostStop] {
             let remaining = spawn_stubborn_process(&processes).await;
-            let events = service.jobs.begin_cleanup(None, TERM, Scope::Leadership);
+            let events = service
+                .jobs
+                .begin_cleanup(None, TERM, CleanupScope::Leadership);
             let events: Vec<Event> = events.into_iter().chain(service.run_cleanup()).collect();
             assert!(matches!(&events[..], [Event::Remaining(_)]), "{events:?}");
             service.start(job);
@@ -140,7 +142,9 @@ fn cleanup_excludes_suitability_hook_started_later() {
     run_exclusive(async |processes| {
         let mut service = Service::new(&processes, &[(Hook::Suitability, SLEEPS)]);
         spawn_stubborn_process(&processes).await;
-        service.jobs.begin_cleanup(None, TERM, Scope::Program);
+        service
+            .jobs
+            .begin_cleanup(None, TERM, CleanupScope::Program);
         service.start(Hook::Suitability);
         service.run_cleanup();
         assert_eq!(
@@ -166,7 +170,11 @@ fn restarted_cleanup_does_not_repeat_signal() {
         until(|| log_content() == "up\n").await;
         let mut events = Vec::new();
         for _ in 0..3 {
-            events.extend(service.jobs.begin_cleanup(None, TERM, Scope::Leadership));
+            events.extend(
+                service
+                    .jobs
+                    .begin_cleanup(None, TERM, CleanupScope::Leadership),
+            );
             events.extend(service.run_cleanup());
             until(|| log_content().contains("told")).await;
         }
@@ -175,7 +183,11 @@ fn restarted_cleanup_does_not_repeat_signal() {
         until(|| log_content().contains("over")).await;
         assert_eq!(log_content(), "up\ntold\nover\n");
         assert!(matches!(&events[..], [Event::Remaining(_)]), "{events:?}");
-        events.extend(service.jobs.begin_cleanup(None, KILL, Scope::Leadership));
+        events.extend(
+            service
+                .jobs
+                .begin_cleanup(None, KILL, CleanupScope::Leadership),
+        );
         events.extend(service.run_cleanup());
         assert!(
             matches!(&events[1..], [Event::Remaining(_), ..]),
@@ -192,7 +204,9 @@ fn killed_hook_is_awaited_but_not_reported() {
         // Simulate a slow exit.
         let hook = service.jobs.children.first_mut().expect("a child");
         hook.killed = true;
-        let first = service.jobs.begin_cleanup(None, TERM, Scope::Program);
+        let first = service
+            .jobs
+            .begin_cleanup(None, TERM, CleanupScope::Program);
         let mut events: Vec<Event> = first.into_iter().chain(service.run_cleanup()).collect();
         assert_eq!(service.end(Hook::HealthCheck).await, 137);
         while events.is_empty() {

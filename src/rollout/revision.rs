@@ -1,6 +1,6 @@
 //! Hashes, encodes and decodes the ConfigMaps of a revision.
 //!
-//! An encoded snapshot is the line `kubesup-snapshot 1`, followed by fields. A field is a big-endian 64-bit length and
+//! A stored copy is the line `kubesup-snapshot 1`, followed by fields. A field is a big-endian 64-bit length and
 //! that many bytes. Each ConfigMap has a field with its name, two fields for each key and its value, and an empty
 //! field. ConfigMaps and keys are sorted by name. The revision is the start of the SHA-256 hash of the same fields, with
 //! each value replaced by its own SHA-256 hash.
@@ -10,39 +10,39 @@ use std::fmt;
 use std::sync::Arc;
 
 use crate::Blob;
-use crate::id::{Digest, SnapshotId};
+use crate::id::{ConfigMapRevisionId, Digest};
 
-/// The size of the snapshot in a group's rollout state.
+/// The size of the stored copy in a group's rollout state.
 /// Kubernetes limits the data of a ConfigMap to this size.
-/// At the limit, kubesup stores no snapshot and reports an error. New Pods start with the latest revision, even if
+/// At the limit, kubesup stores no copy and reports an error. New Pods start with the latest revision, even if
 /// that revision has failed.
-pub const MAX_SNAPSHOT_BYTES: usize = 1024 * 1024;
+pub const MAX_STORED_BYTES: usize = 1024 * 1024;
 
 const HEADER: &[u8] = b"kubesup-snapshot 1\n";
 
 /// The `data` and `binaryData` of ConfigMaps, by name and key. A ConfigMap that does not exist is omitted.
 pub type Contents = BTreeMap<String, BTreeMap<String, Blob>>;
 
-/// Returns the key of a revision's snapshot in the `binaryData` of the state object.
-pub fn snapshot_key(revision: SnapshotId) -> String {
+/// Returns the key of a revision's stored copy in the `binaryData` of the state object.
+pub fn stored_copy_key(revision: ConfigMapRevisionId) -> String {
     format!("snapshot-{revision}")
 }
 
 /// The ConfigMaps of one revision. Cloning and comparing take constant time.
 #[derive(Clone)]
-pub struct ConfigMapSnapshot {
-    revision: SnapshotId,
+pub struct ConfigMapRevision {
+    id: ConfigMapRevisionId,
     size: usize,
     contents: Arc<Contents>,
 }
 
-/// The reason why a snapshot cannot be used.
+/// The reason why a stored copy cannot be used.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub enum SnapshotError {
+pub enum StoredCopyError {
     /// The key does not exist.
     #[error("it is missing")]
     Missing,
-    /// The snapshot was never stored.
+    /// The revision was never stored.
     #[error("the ConfigMaps exceed the limit of 1 MiB")]
     TooLarge,
     /// The header is unknown.
@@ -53,43 +53,47 @@ pub enum SnapshotError {
     Damaged,
 }
 
-impl SnapshotId {
+impl ConfigMapRevisionId {
     /// Returns the ID of ConfigMaps whose values are already hashed. Each ConfigMap has a name, and the SHA-256 hash of
     /// the value of each key. The ConfigMaps and their keys must be sorted by name.
-    pub fn of_hashes<'a, Keys>(config_maps: impl Iterator<Item = (&'a str, Keys)>) -> SnapshotId
+    pub fn of_hashes<'a, Keys>(
+        config_maps: impl Iterator<Item = (&'a str, Keys)>,
+    ) -> ConfigMapRevisionId
     where
         Keys: Iterator<Item = (&'a str, &'a [u8])>,
     {
-        SnapshotId(Digest::of(
+        ConfigMapRevisionId(Digest::of(
             config_maps.flat_map(|(name, keys)| config_map_fields(name, keys)),
         ))
     }
 }
 
-impl ConfigMapSnapshot {
+impl ConfigMapRevision {
     /// Hashes the digests of the values. The duration depends on the number of keys.
-    pub fn new(contents: Contents) -> ConfigMapSnapshot {
+    pub fn new(contents: Contents) -> ConfigMapRevision {
         let hashed = contents.iter().map(|(name, data)| {
             let keys = data
                 .iter()
                 .map(|(key, value)| (key.as_str(), value.digest()));
             (name.as_str(), keys)
         });
-        ConfigMapSnapshot {
-            revision: SnapshotId::of_hashes(hashed),
+        ConfigMapRevision {
+            id: ConfigMapRevisionId::of_hashes(hashed),
             size: fields(&contents).fold(HEADER.len(), |size, field| size + 8 + field.len()),
             contents: Arc::new(contents),
         }
     }
 
-    /// Decodes the snapshot of `revision`, and verifies its hash.
-    pub fn decode(bytes: &[u8], revision: SnapshotId) -> Result<ConfigMapSnapshot, SnapshotError> {
+    /// Decodes the stored copy of `revision`, and verifies its hash.
+    pub fn decode(
+        bytes: &[u8],
+        revision: ConfigMapRevisionId,
+    ) -> Result<ConfigMapRevision, StoredCopyError> {
         let fields = bytes.strip_prefix(HEADER);
-        let contents = parse(fields.ok_or(SnapshotError::UnknownFormat)?);
-        let snapshot = contents.map(ConfigMapSnapshot::new);
-        snapshot
-            .filter(|snapshot| snapshot.revision == revision)
-            .ok_or(SnapshotError::Damaged)
+        let contents = parse(fields.ok_or(StoredCopyError::UnknownFormat)?);
+        let copy = contents.map(ConfigMapRevision::new);
+        copy.filter(|copy| copy.id == revision)
+            .ok_or(StoredCopyError::Damaged)
     }
 
     /// Returns the bytes to store in `binaryData`.
@@ -103,11 +107,11 @@ impl ConfigMapSnapshot {
     }
 
     /// Returns the hash of the names, keys and values. It does not depend on the kubesup release.
-    pub fn revision(&self) -> SnapshotId {
-        self.revision
+    pub fn id(&self) -> ConfigMapRevisionId {
+        self.id
     }
 
-    /// Returns the length of the encoded snapshot in bytes.
+    /// Returns the length of the stored copy in bytes.
     pub fn size(&self) -> usize {
         self.size
     }
@@ -152,16 +156,16 @@ fn parse(mut bytes: &[u8]) -> Option<Contents> {
     Some(contents)
 }
 
-impl PartialEq for ConfigMapSnapshot {
-    fn eq(&self, other: &ConfigMapSnapshot) -> bool {
-        self.revision == other.revision
+impl PartialEq for ConfigMapRevision {
+    fn eq(&self, other: &ConfigMapRevision) -> bool {
+        self.id == other.id
     }
 }
 
-impl Eq for ConfigMapSnapshot {}
+impl Eq for ConfigMapRevision {}
 
-impl fmt::Debug for ConfigMapSnapshot {
+impl fmt::Debug for ConfigMapRevision {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Snapshot({})", self.revision)
+        write!(f, "ConfigMapRevision({})", self.id)
     }
 }
