@@ -159,7 +159,7 @@ impl GroupRollout {
         Ok((version, compute(decode).await?))
     }
 
-    /// Reads the named ConfigMaps. The result omits those that do not exist.
+    /// Reads the ConfigMaps. The result omits those that do not exist.
     pub async fn read_config_maps(
         &self,
         names: &[String],

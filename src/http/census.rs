@@ -100,7 +100,7 @@ impl<'a> Census<'a> {
             .collect();
         let group = Group {
             election_status: ElectionStatus::of(population.get(&local_member_id)),
-            service_config: service.applied.as_ref().map(|value| ServiceConfig {
+            service_config: service.service_config.as_ref().map(|value| ServiceConfig {
                 incarnation: service.generation,
                 value,
             }),

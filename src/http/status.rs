@@ -110,7 +110,7 @@ pub(super) fn body(
     let state = state.or(snapshot.observed.state.as_ref());
     let pod = state.map(|state| &state.pod);
     let omitted_watches = watches.len().saturating_sub(MAX_WATCHES);
-    let written = snapshot.revisions.current.as_ref();
+    let written = snapshot.revisions.written.as_ref();
     let revisions = snapshot.revision_states();
     StatusBody {
         version: env!("CARGO_PKG_VERSION").to_owned(),

@@ -12,7 +12,7 @@ use futures::future::{Either, Ready, ready as ready_with};
 use http::Request;
 use kubesup_lifecycle::status::Health;
 use kubesup_os::metrics::{GaugeValues, Metrics, ResourceUsage};
-use kubesup_service::snapshot::{RevisionInfo, RevisionStages, RevisionStates, Snapshot};
+use kubesup_service::snapshot::{RevisionInfo, RevisionStates, Snapshot, TrackedRevisions};
 use tokio::time::Instant;
 use tower::Service;
 
@@ -206,10 +206,10 @@ fn revision_states(states: RevisionStates<'_>) -> [(&'static str, Option<(String
 /// Returns whether the program has not received the files on disk, or the reconfigure has failed.
 fn is_unapplied(snapshot: &Snapshot) -> bool {
     let id = |info: &Option<RevisionInfo>| info.as_ref().map(|info| info.id.clone());
-    let RevisionStages {
-        current, applied, ..
+    let TrackedRevisions {
+        written, loaded, ..
     } = &snapshot.revisions;
-    snapshot.status.reconfigure_failure.is_some() || id(current) != id(applied)
+    snapshot.status.reconfigure_failure.is_some() || id(written) != id(loaded)
 }
 
 #[cfg(test)]

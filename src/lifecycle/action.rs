@@ -1,6 +1,6 @@
 //! Compares renders to determine which files to write or remove, and which action the program needs.
 //!
-//! The action depends on the files that the program has *applied*, not the files on disk. A failed reload leaves the
+//! The action depends on the files that the program has *loaded*, not the files on disk. A failed reload leaves the
 //! program in an unknown state, so the hook runs until it succeeds, even if the change is reverted.
 //!
 //! Contents are only compared, so a digest can represent a file. A path outside `hooks/`, `files/` and
@@ -14,15 +14,15 @@ use kubesup_settings::{Files, Hook};
 use crate::ReconfigureKind;
 use crate::status::TerminationReason;
 
-/// The hooks that deliver changed files, in the order in which they run.
+/// The hooks that reload changed files, in the order in which they run.
 pub(crate) const RELOAD_HOOKS: [Hook; 2] = [Hook::FileUpdated, Hook::Reconfigure];
 
 /// A set of keys of [`Files`].
 pub(crate) type PathSet = BTreeSet<String>;
 
-/// The last applied version of each file.
+/// The last loaded version of each file.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Applied {
+pub struct LoadedFiles {
     /// `None` until the program has started once.
     files: Option<Files>,
     /// The environment that the program started with.
@@ -36,11 +36,11 @@ pub struct Applied {
     restarts: bool,
 }
 
-impl Applied {
+impl LoadedFiles {
     /// Records that the program started with these files and this environment.
-    pub fn started(&mut self, rendered: &Files, environment: EnvironmentDigest) {
+    pub fn started(&mut self, delivered: &Files, environment: EnvironmentDigest) {
         *self = Self {
-            files: Some(rendered.clone()),
+            files: Some(delivered.clone()),
             environment,
             ..Self::default()
         };
@@ -52,13 +52,13 @@ impl Applied {
     }
 
     /// Records the `run` hook that the main process started from, which may be newer than the other files.
-    pub(crate) fn main_started(&mut self, rendered: &Files) {
-        self.take(rendered, |part| part == Part::Run);
+    pub(crate) fn main_started(&mut self, delivered: &Files) {
+        self.take(delivered, |part| part == Part::Run);
     }
 
     /// Records that a reload hook succeeded with these files.
-    pub(crate) fn reloaded(&mut self, hook: Hook, rendered: &Files) {
-        self.take(rendered, |part| part.hook(rendered) == Some(hook));
+    pub(crate) fn reloaded(&mut self, hook: Hook, delivered: &Files) {
+        self.take(delivered, |part| part.hook(delivered) == Some(hook));
         self.reconfigures &= hook != Hook::Reconfigure;
     }
 
@@ -72,56 +72,56 @@ impl Applied {
         self.restarts = true;
     }
 
-    /// Records that these files count as changed until they are applied, whatever their content.
+    /// Records that these files count as changed until they are loaded, whatever their content.
     pub(crate) fn mark_unknown(&mut self, paths: PathSet) {
         self.unknown.extend(paths);
     }
 
-    /// Records a write, which applies the hooks that are read again for each run. A program that watches its own files
-    /// also applies the files that `reconfigure` would deliver.
-    pub(crate) fn written(&mut self, rendered: &Files, by: ReconfigureKind) {
-        self.take(rendered, |part| part == Part::Other);
+    /// Records a write, which loads the hooks that are read again for each run. A program that watches its own files
+    /// also loads the files that `reconfigure` would reload.
+    pub(crate) fn written(&mut self, delivered: &Files, by: ReconfigureKind) {
+        self.take(delivered, |part| part == Part::Other);
         if by == ReconfigureKind::None {
-            self.reloaded(Hook::Reconfigure, rendered);
+            self.reloaded(Hook::Reconfigure, delivered);
         }
     }
 
-    /// Returns the changed configuration and service files that this hook delivers.
-    pub(crate) fn changed_for(&self, hook: Hook, rendered: &Files) -> PathSet {
-        let paths = self.changed(rendered);
-        let paths = paths.filter(|path| is_data(path) && part(path).hook(rendered) == Some(hook));
+    /// Returns the changed configuration and service files that this hook reloads.
+    pub(crate) fn changed_for(&self, hook: Hook, delivered: &Files) -> PathSet {
+        let paths = self.changed(delivered);
+        let paths = paths.filter(|path| is_data(path) && part(path).hook(delivered) == Some(hook));
         paths.cloned().collect()
     }
 
-    /// Returns whether `reconfigure` would deliver only the files that the program is last known to have loaded.
-    pub(crate) fn is_restored_by(&self, rendered: &Files) -> bool {
-        let is_delivered =
-            |path: &String| is_data(path) && part(path).hook(rendered) == Some(Hook::Reconfigure);
+    /// Returns whether `reconfigure` would reload only the files that the program is last known to have loaded.
+    pub(crate) fn is_restored_by(&self, delivered: &Files) -> bool {
+        let is_reloaded =
+            |path: &String| is_data(path) && part(path).hook(delivered) == Some(Hook::Reconfigure);
         let known = self.files.as_ref();
-        known.is_some_and(|files| !differing(files, rendered).any(is_delivered))
+        known.is_some_and(|files| !differing(files, delivered).any(is_reloaded))
     }
 
-    /// Returns the files that the program may not have applied. A path can occur twice.
-    fn changed<'a>(&'a self, rendered: &'a Files) -> impl Iterator<Item = &'a String> {
+    /// Returns the files that the program may not have loaded. A path can occur twice.
+    fn changed<'a>(&'a self, delivered: &'a Files) -> impl Iterator<Item = &'a String> {
         let known = self.files.iter();
         known
-            .flat_map(|files| differing(files, rendered))
+            .flat_map(|files| differing(files, delivered))
             .chain(&self.unknown)
     }
 
-    fn changed_parts(&self, rendered: &Files) -> BTreeSet<Part> {
-        let parts = self.changed(rendered).map(|path| part(path));
+    fn changed_parts(&self, delivered: &Files) -> BTreeSet<Part> {
+        let parts = self.changed(delivered).map(|path| part(path));
         parts
             .chain(self.reconfigures.then_some(Part::Config))
             .collect()
     }
 
     /// Updates the selected kinds of files, including removals. Has no effect before the program first starts.
-    fn take(&mut self, rendered: &Files, wanted: impl Fn(Part) -> bool) {
+    fn take(&mut self, delivered: &Files, wanted: impl Fn(Part) -> bool) {
         self.unknown.retain(|path| !wanted(part(path)));
         if let Some(files) = &mut self.files {
-            files.retain(|path, _| !wanted(part(path)) || rendered.contains_key(path));
-            for (path, text) in rendered.iter().filter(|(path, _)| wanted(part(path))) {
+            files.retain(|path, _| !wanted(part(path)) || delivered.contains_key(path));
+            for (path, text) in delivered.iter().filter(|(path, _)| wanted(part(path))) {
                 if files.get(path) != Some(text) {
                     files.insert(path.clone(), text.clone());
                 }
@@ -148,19 +148,19 @@ pub enum Action {
 /// Added and removed files count as changes, and a changed environment requires a restart. Before the program first
 /// starts, the result is always `RenderOnly`.
 pub fn required_action(
-    applied: &Applied,
-    rendered: &Files,
+    loaded: &LoadedFiles,
+    delivered: &Files,
     environment: EnvironmentDigest,
     by: ReconfigureKind,
 ) -> Action {
-    if applied.files.is_none() {
+    if loaded.files.is_none() {
         return Action::RenderOnly;
     }
-    let changed = applied.changed_parts(rendered);
+    let changed = loaded.changed_parts(delivered);
     let needs_restart = match by {
         ReconfigureKind::Restart => changed.iter().any(|part| part.is_data()),
         ReconfigureKind::None => false,
-        _ => changed.contains(&Part::Config) && !can_reconfigure(rendered, by),
+        _ => changed.contains(&Part::Config) && !can_reconfigure(delivered, by),
     };
     if changed.contains(&Part::Init) {
         Action::Restart(TerminationReason::InitHookUpdated)
@@ -168,9 +168,9 @@ pub fn required_action(
         Action::Restart(TerminationReason::RunHookUpdated)
     } else if changed.contains(&Part::PostRun) {
         Action::Restart(TerminationReason::PostRunHookUpdated)
-    } else if applied.environment != environment || applied.restarts || needs_restart {
+    } else if loaded.environment != environment || loaded.restarts || needs_restart {
         Action::Restart(TerminationReason::AppConfigUpdated)
-    } else if !hooks_for(&changed, rendered, by).is_empty() {
+    } else if !hooks_for(&changed, delivered, by).is_empty() {
         Action::Reconfigure
     } else if changed.is_empty() {
         Action::None
@@ -180,26 +180,26 @@ pub fn required_action(
 }
 
 /// Returns whether a `reconfigure` hook or setting can reload the program.
-pub(crate) fn can_reconfigure(rendered: &Files, by: ReconfigureKind) -> bool {
+pub(crate) fn can_reconfigure(delivered: &Files, by: ReconfigureKind) -> bool {
     match by {
-        ReconfigureKind::Hook => rendered.contains_key(Hook::Reconfigure.path()),
+        ReconfigureKind::Hook => delivered.contains_key(Hook::Reconfigure.path()),
         ReconfigureKind::Setting | ReconfigureKind::Signal => true,
         ReconfigureKind::Restart | ReconfigureKind::None => false,
     }
 }
 
 /// Returns the reload hooks that must run to apply these files.
-pub(crate) fn due_hooks(applied: &Applied, rendered: &Files, by: ReconfigureKind) -> Vec<Hook> {
-    hooks_for(&applied.changed_parts(rendered), rendered, by)
+pub(crate) fn due_hooks(loaded: &LoadedFiles, delivered: &Files, by: ReconfigureKind) -> Vec<Hook> {
+    hooks_for(&loaded.changed_parts(delivered), delivered, by)
 }
 
-fn hooks_for(changed: &BTreeSet<Part>, rendered: &Files, by: ReconfigureKind) -> Vec<Hook> {
+fn hooks_for(changed: &BTreeSet<Part>, delivered: &Files, by: ReconfigureKind) -> Vec<Hook> {
     let is_due = |hook: &Hook| {
         // The setting overrides the `reconfigure` hook, so an edit to that hook has no effect.
         let counts = |part: &Part| part.is_data() || by == ReconfigureKind::Hook;
         let mut parts = changed.iter().copied().filter(counts);
-        parts.any(|part| part.hook(rendered) == Some(*hook))
-            && (*hook == Hook::FileUpdated || can_reconfigure(rendered, by))
+        parts.any(|part| part.hook(delivered) == Some(*hook))
+            && (*hook == Hook::FileUpdated || can_reconfigure(delivered, by))
     };
     RELOAD_HOOKS.into_iter().filter(is_due).collect()
 }
@@ -236,10 +236,10 @@ impl Part {
         matches!(self, Part::Config | Part::ServiceFile)
     }
 
-    /// Returns the reload hook that delivers this kind of file.
-    fn hook(self, rendered: &Files) -> Option<Hook> {
+    /// Returns the reload hook for this kind of file.
+    fn hook(self, delivered: &Files) -> Option<Hook> {
         match self {
-            Part::ServiceFile if rendered.contains_key(Hook::FileUpdated.path()) => {
+            Part::ServiceFile if delivered.contains_key(Hook::FileUpdated.path()) => {
                 Some(Hook::FileUpdated)
             }
             Part::ServiceFile | Part::Config | Part::Reconfigure => Some(Hook::Reconfigure),
@@ -313,15 +313,15 @@ mod tests {
     }
 
     /// Returns the action when the `reconfigure` hook, if present, applies changes.
-    fn required_action(applied: &Applied, rendered: &Files) -> Action {
+    fn required_action(loaded: &LoadedFiles, delivered: &Files) -> Action {
         let none = EnvironmentDigest::default();
-        super::required_action(applied, rendered, none, ReconfigureKind::Hook)
+        super::required_action(loaded, delivered, none, ReconfigureKind::Hook)
     }
 
-    fn started(rendered: &Files) -> Applied {
-        let mut applied = Applied::default();
-        applied.started(rendered, EnvironmentDigest::default());
-        applied
+    fn started(delivered: &Files) -> LoadedFiles {
+        let mut loaded = LoadedFiles::default();
+        loaded.started(delivered, EnvironmentDigest::default());
+        loaded
     }
 
     fn restart(reason: TerminationReason) -> Action {
@@ -330,14 +330,14 @@ mod tests {
 
     #[test]
     fn install_files_are_render_only() {
-        let applied = started(&with(&[("hooks/install", "1"), ("config_install/a", "1")]));
+        let loaded = started(&with(&[("hooks/install", "1"), ("config_install/a", "1")]));
         let changed = with(&[("hooks/install", "2"), ("config_install/a", "2")]);
-        assert_eq!(required_action(&applied, &changed), Action::RenderOnly);
+        assert_eq!(required_action(&loaded, &changed), Action::RenderOnly);
     }
 
     #[test]
     fn config_change_restarts_without_reconfigure_hook() {
-        let applied = started(&with(&[]));
+        let loaded = started(&with(&[]));
         for (path, expected) in [
             ("hooks/init", restart(TerminationReason::InitHookUpdated)),
             ("hooks/run", restart(TerminationReason::RunHookUpdated)),
@@ -359,12 +359,12 @@ mod tests {
             ("hooks/post-stop", Action::RenderOnly),
         ] {
             assert_eq!(
-                required_action(&applied, &with(&[(path, "new")])),
+                required_action(&loaded, &with(&[(path, "new")])),
                 expected,
                 "{path} changed"
             );
             assert_eq!(
-                required_action(&applied, &without(path)),
+                required_action(&loaded, &without(path)),
                 expected,
                 "{path} removed"
             );
@@ -374,14 +374,14 @@ mod tests {
                 "{path} added"
             );
         }
-        assert_eq!(required_action(&applied, &with(&[])), Action::None);
+        assert_eq!(required_action(&loaded, &with(&[])), Action::None);
     }
 
     #[test]
     fn config_change_reconfigures_with_hook() {
         let hook = ("hooks/reconfigure", "x");
-        let applied = started(&with(&[hook]));
-        let react = |changes: &[(&str, &str)]| required_action(&applied, &with(changes));
+        let loaded = started(&with(&[hook]));
+        let react = |changes: &[(&str, &str)]| required_action(&loaded, &with(changes));
         assert_eq!(react(&[hook]), Action::None);
         assert_eq!(
             react(&[hook, ("config/app.conf", "new")]),
@@ -415,11 +415,11 @@ mod tests {
                     restart(TerminationReason::RunHookUpdated),
                 ),
             ] {
-                let mut rendered = before.clone();
-                rendered.extend(rendering(changes));
+                let mut delivered = before.clone();
+                delivered.extend(rendering(changes));
                 let action = super::required_action(
                     &started(&before),
-                    &rendered,
+                    &delivered,
                     EnvironmentDigest::default(),
                     ReconfigureKind::Setting,
                 );
@@ -430,7 +430,7 @@ mod tests {
 
     #[test]
     fn highest_priority_action_wins() {
-        let applied = started(&with(&[("hooks/reconfigure", "x")]));
+        let loaded = started(&with(&[("hooks/reconfigure", "x")]));
         let mut changes = vec![
             ("hooks/reconfigure", "y"),
             ("config/app.conf", "new"),
@@ -446,66 +446,66 @@ mod tests {
             ("hooks/init", restart(TerminationReason::InitHookUpdated)),
         ] {
             changes.push((path, "new"));
-            assert_eq!(required_action(&applied, &with(&changes)), expected);
+            assert_eq!(required_action(&loaded, &with(&changes)), expected);
         }
     }
 
     #[test]
     fn changes_before_startup_are_render_only() {
-        let mut applied = Applied::default();
-        assert_eq!(required_action(&applied, &with(&[])), Action::RenderOnly);
-        applied.written(&with(&[]), ReconfigureKind::Hook);
+        let mut loaded = LoadedFiles::default();
+        assert_eq!(required_action(&loaded, &with(&[])), Action::RenderOnly);
+        loaded.written(&with(&[]), ReconfigureKind::Hook);
         assert_eq!(
-            required_action(&applied, &with(&[("config/app.conf", "new")])),
+            required_action(&loaded, &with(&[("config/app.conf", "new")])),
             Action::RenderOnly
         );
     }
 
     #[test]
-    fn written_but_unapplied_change_still_needs_reconfigure() {
+    fn written_change_needs_reconfigure_until_loaded() {
         let hook = ("hooks/reconfigure", "x");
         let (old, new) = (
             with(&[hook]),
             with(&[hook, ("config/app.conf", "new"), ("hooks/post-stop", "new")]),
         );
-        let mut applied = started(&old);
-        applied.written(&new, ReconfigureKind::Hook);
-        assert_eq!(required_action(&applied, &new), Action::Reconfigure);
+        let mut loaded = started(&old);
+        loaded.written(&new, ReconfigureKind::Hook);
+        assert_eq!(required_action(&loaded, &new), Action::Reconfigure);
         assert_eq!(
-            required_action(&applied, &with(&[hook, ("hooks/post-stop", "new")])),
+            required_action(&loaded, &with(&[hook, ("hooks/post-stop", "new")])),
             Action::None,
             "reverted in time"
         );
-        applied.reloaded(Hook::Reconfigure, &new);
-        assert_eq!(required_action(&applied, &new), Action::None);
+        loaded.reloaded(Hook::Reconfigure, &new);
+        assert_eq!(required_action(&loaded, &new), Action::None);
     }
 
     #[test]
     fn revert_after_failure_needs_reconfigure() {
         let hook = ("hooks/reconfigure", "x");
         let old = with(&[hook]);
-        let mut applied = started(&old);
-        applied.require_reconfigure();
-        assert_eq!(required_action(&applied, &old), Action::Reconfigure);
+        let mut loaded = started(&old);
+        loaded.require_reconfigure();
+        assert_eq!(required_action(&loaded, &old), Action::Reconfigure);
         assert_eq!(
-            required_action(&applied, &with(&[])),
+            required_action(&loaded, &with(&[])),
             restart(TerminationReason::AppConfigUpdated)
         );
-        applied.reloaded(Hook::Reconfigure, &old);
-        assert_eq!(required_action(&applied, &old), Action::None);
-        applied.require_reconfigure();
-        applied.started(&old, EnvironmentDigest::default());
-        assert_eq!(required_action(&applied, &old), Action::None);
+        loaded.reloaded(Hook::Reconfigure, &old);
+        assert_eq!(required_action(&loaded, &old), Action::None);
+        loaded.require_reconfigure();
+        loaded.started(&old, EnvironmentDigest::default());
+        assert_eq!(required_action(&loaded, &old), Action::None);
     }
 
     #[test]
     fn reconfigure_does_not_clear_pending_restart() {
         let hook = ("hooks/reconfigure", "x");
         let new = with(&[hook, ("config/app.conf", "new"), ("hooks/run", "new")]);
-        let mut applied = started(&with(&[hook]));
-        applied.reloaded(Hook::Reconfigure, &new);
+        let mut loaded = started(&with(&[hook]));
+        loaded.reloaded(Hook::Reconfigure, &new);
         assert_eq!(
-            required_action(&applied, &new),
+            required_action(&loaded, &new),
             restart(TerminationReason::RunHookUpdated)
         );
     }
@@ -515,9 +515,9 @@ mod tests {
         let hook = ("hooks/reconfigure", "x");
         let mut new = with(&[hook]);
         new.remove("config/sub/b.conf");
-        let mut applied = started(&with(&[hook]));
-        assert_eq!(required_action(&applied, &new), Action::Reconfigure);
-        applied.reloaded(Hook::Reconfigure, &new);
-        assert_eq!(required_action(&applied, &new), Action::None);
+        let mut loaded = started(&with(&[hook]));
+        assert_eq!(required_action(&loaded, &new), Action::Reconfigure);
+        loaded.reloaded(Hook::Reconfigure, &new);
+        assert_eq!(required_action(&loaded, &new), Action::None);
     }
 }

@@ -31,8 +31,8 @@ pub struct DecisionRecord {
 /// The cause of a decision.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum DecisionCause {
-    /// New files were rendered.
-    Rendered {
+    /// New files were delivered.
+    Delivered {
         /// The ID of the history entry, if any.
         change: Option<u64>,
     },
@@ -68,7 +68,7 @@ pub enum DecisionCause {
 impl fmt::Display for DecisionCause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            DecisionCause::Rendered { .. } => write!(f, "rendered files changed"),
+            DecisionCause::Delivered { .. } => write!(f, "rendered files changed"),
             DecisionCause::UnknownConfig => write!(
                 f,
                 "the program's configuration may differ from the files on disk"

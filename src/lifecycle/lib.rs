@@ -5,7 +5,7 @@
 //! # Theory of operation
 //!
 //! The first render starts the service: `init`, then the main process, then health checks. Each later render is
-//! compared with the last *applied* render. The result is a reload, a restart or no action. Every exit, expected
+//! compared with the last *loaded* render. The result is a reload, a restart or no action. Every exit, expected
 //! or not, runs `post-stop` and then leads to a restart, a backoff or the exit of kubesup.
 //!
 //! ```text

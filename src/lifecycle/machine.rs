@@ -16,7 +16,7 @@ use super::restart::{Jitter, Restarts};
 use super::status::{Ended, Health, LastProcess, Phase, Status, TerminationReason};
 use super::stop::{Signals, Stop};
 use super::{Command, Event, Files, Hook, Notice, Now, Policy, RestartPermit, Verification};
-use crate::action::{Applied, PathSet};
+use crate::action::{LoadedFiles, PathSet};
 
 /// The lifecycle state machine.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -24,14 +24,14 @@ pub struct Lifecycle {
     policy: Policy,
     state: RunState,
     jitter: Jitter,
-    /// The most recently rendered files on disk.
-    rendered: Option<Arc<Files>>,
+    /// The files of the last delivery, which are on disk.
+    delivered: Option<Arc<Files>>,
     /// When kubesup last began to write different files.
     changed_at: Duration,
     /// The environment for the next process.
     environment: EnvironmentDigest,
-    /// The files that the program is known to run with.
-    applied: Applied,
+    /// The files that the program has loaded.
+    loaded: LoadedFiles,
     /// Whether actions run immediately, even during shutdown. Set from the delivery of the demoted files until
     /// [`Event::DemotionEnded`].
     is_urgent: bool,
@@ -91,7 +91,7 @@ struct Deletion {
     until: Duration,
 }
 
-/// Tracks files that reached the disk without a render event.
+/// Tracks files that reached the disk without a delivery.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 struct Stray {
     /// The files that a partly failed write may have changed, with no successful write since.
@@ -140,7 +140,7 @@ impl Running {
     }
 }
 
-/// The current stage and its data.
+/// The current state and its data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum RunState {
     /// The first start waits for files or for the `install` hook.
@@ -196,10 +196,10 @@ impl Lifecycle {
             state: RunState::Waiting { retry_at: None },
             jitter: Jitter::new(policy.seed),
             policy,
-            rendered: None,
+            delivered: None,
             changed_at: Duration::ZERO,
             environment: EnvironmentDigest::default(),
-            applied: Applied::default(),
+            loaded: LoadedFiles::default(),
             is_urgent: false,
             prefers_restart: false,
             stray: Stray::default(),
@@ -291,8 +291,8 @@ impl Lifecycle {
             } => self.on_write_ended(is_torn, is_stray_promotion, now),
             Event::Verification(verification) => self.on_verification(verification, now),
             Event::CheckHealth => self.check_health(now),
-            Event::Rendered { delivery, change } => {
-                self.on_rendered(delivery, change, now, &mut commands);
+            Event::Delivered { delivery, change } => {
+                self.on_delivered(delivery, change, now, &mut commands);
             }
             Event::RestartPermitted(permit) => self.permit_restart(permit),
             Event::DemotionBegun => self.awaits_demotion = true,
@@ -337,8 +337,8 @@ impl Lifecycle {
             return self.wait_for_files(now);
         }
         self.decide_render_only(commands);
-        if let Some(rendered) = &self.rendered {
-            self.applied.started(rendered, self.environment);
+        if let Some(delivered) = &self.delivered {
+            self.loaded.started(delivered, self.environment);
         }
         self.reconfigure = Reconfigure::default();
         self.restart_due = None;
@@ -396,8 +396,8 @@ impl Lifecycle {
             return;
         }
         // The process started from the latest `run` hook.
-        if let Some(rendered) = &self.rendered {
-            self.applied.main_started(rendered);
+        if let Some(delivered) = &self.delivered {
+            self.loaded.main_started(delivered);
         }
         if has_check {
             process.checks =
@@ -449,7 +449,7 @@ impl Lifecycle {
     }
 
     fn has_hook(&self, job: Hook) -> bool {
-        self.rendered
+        self.delivered
             .as_ref()
             .is_some_and(|files| files.contains_key(job.path()))
     }
@@ -496,6 +496,7 @@ mod cleanup;
 mod confirmation;
 mod control;
 mod decisions;
+mod delivery;
 mod demotion;
 mod drain;
 mod exit;
@@ -503,7 +504,6 @@ mod injected;
 mod install;
 mod planned_restart;
 mod reload;
-mod rendered;
 mod rollback;
 mod running;
 mod shutdown;

@@ -34,8 +34,8 @@ pub enum Event {
         /// Whether leader files reached the disk without a delivery, because the write is torn or leadership ended.
         is_stray_promotion: bool,
     },
-    /// The program must apply the rendered files on disk.
-    Rendered {
+    /// The program must load the files on disk.
+    Delivered {
         /// The files, and how to apply them.
         delivery: Delivery,
         /// The ID of the history entry for this render, if any.

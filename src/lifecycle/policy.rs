@@ -22,7 +22,7 @@ pub enum ReconfigureKind {
     Hook,
     /// The `reconfigure` setting, which overrides the hook.
     Setting,
-    /// A signal, which gives no confirmation that the program applied the change.
+    /// A signal, which gives no confirmation that the program loaded the change.
     Signal,
     /// A restart for any change, even if a reload hook exists.
     Restart,

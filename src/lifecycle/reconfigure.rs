@@ -16,7 +16,7 @@ pub(super) struct RunningReload {
     pub(super) hook: Hook,
     /// The files on disk when the hook started.
     pub(super) files: Arc<Files>,
-    /// The files that the hook delivers.
+    /// The files that the hook reloads.
     pub(super) changed: PathSet,
     /// The files that were written after the hook started.
     pub(super) overwritten: PathSet,

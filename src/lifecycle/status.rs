@@ -36,7 +36,7 @@ pub struct Status {
     pub last_process: Option<LastProcess>,
     /// Details of the last exit, including the status and output.
     pub last_end: Option<Arc<Ended>>,
-    /// The message of a failed reload that keeps the program from applying the current files.
+    /// The message of a failed reload that keeps the program from loading the delivered files.
     pub reconfigure_failure: Option<String>,
     /// Whether the program's configuration is unconfirmed, because of a reload by signal or by `none` since it started.
     pub signaled: bool,

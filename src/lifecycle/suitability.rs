@@ -83,8 +83,8 @@ struct Running {
 }
 
 impl SuitabilityHook {
-    /// Records whether the latest render includes the hook.
-    pub fn rendered(&mut self, present: bool) {
+    /// Records whether the last render includes the hook.
+    pub fn delivered(&mut self, present: bool) {
         self.present = present;
         if !present {
             self.last_result = LastResult::Value(0);
@@ -207,7 +207,7 @@ mod tests {
 
     fn hook() -> SuitabilityHook {
         let mut hook = SuitabilityHook::default();
-        hook.rendered(true);
+        hook.delivered(true);
         hook
     }
 
@@ -300,10 +300,10 @@ mod tests {
 
         let mut none = SuitabilityHook::default();
         assert_eq!(none.suitability(), None, "no render yet");
-        none.rendered(false);
+        none.delivered(false);
         assert_eq!(none.suitability(), Some(Suitability::NoHook));
         assert_eq!(none.next_deadline(), None);
-        none.rendered(true);
+        none.delivered(true);
         assert_eq!(
             none.suitability(),
             Some(Suitability::Value(0)),

@@ -29,7 +29,7 @@ pub struct RenderedConfig {
     /// The merged configuration.
     pub cfg: serde_json::Value,
     /// The values from ConfigMaps and Secrets only, or `None` if they provide no layer.
-    pub applied: Option<serde_json::Value>,
+    pub service_config: Option<serde_json::Value>,
     /// The paths of the values that come from Secrets.
     pub secret_paths: SecretPaths,
     /// The redacted values with their source layers, for the HTTP API.
@@ -170,7 +170,7 @@ impl Renderer {
         Ok(RenderedConfig {
             mounts: mounts.into(),
             package,
-            applied: layers.applied(),
+            service_config: layers.service_config(),
             values: Arc::new(Values::of(&layers)),
             secret_paths,
             cfg: layers.cfg,

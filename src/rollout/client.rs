@@ -109,12 +109,12 @@ impl Client {
     }
 
     /// Returns the revision of the ConfigMaps, if a consistent read has followed the state.
-    pub fn confirmed_revision(&self) -> Option<ConfigMapRevisionId> {
+    pub fn fresh_revision(&self) -> Option<ConfigMapRevisionId> {
         self.version.reads.latest
     }
 
     /// Returns the Pods of the group, if a consistent read has followed the state.
-    pub fn confirmed_pods(&self) -> Option<&BTreeSet<PodId>> {
+    pub fn fresh_pods(&self) -> Option<&BTreeSet<PodId>> {
         self.version.reads.pods.as_ref()
     }
 

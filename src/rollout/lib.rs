@@ -1,4 +1,4 @@
-//! Chooses, fails, rolls back and retries the revision of a Pod's named ConfigMaps, without any I/O.
+//! Chooses, fails, rolls back and retries the revision of a Pod's ConfigMaps, without any I/O.
 //!
 //! Every Pod has one [`Member`]. With `rollout: canary`, the members of a group take turns. Otherwise, each member is
 //! [alone](#a-member-that-is-alone).
@@ -37,7 +37,7 @@
 //!    and each planned restart needs a slot, which the member frees when it is healthy and ready. A member that is not
 //!    down restarts only if enough other members are available. With [`Control::Files`], a member needs no slot and
 //!    waits for no canary.
-//! 6. **A member that worked before it applied the edit can fail it**, until the rollout has ended. A Pod that stays
+//! 6. **A member that worked before it received the edit can fail it**, until the rollout has ended. A Pod that stays
 //!    unready fails the edit too. The member returns to its own copy immediately, and the others follow with slots. A
 //!    member that was down fails the edit only in place of a working canary, and only after `rollout-timeout`,
 //!    unless it rejects the edit or a healthy program exits with it.
@@ -49,8 +49,8 @@
 //!    the retry, up to a majority, in case the program needs a quorum.
 //! 8. **The target becomes stable** one stability window after every available member has it, or when the next edit
 //!    arrives in that window. A revision that is the own copy of all members also becomes stable. In each case, a
-//!    program must have [confirmed](Outcome::Confirmed) the revision. Until then, the target is only
-//!    [delivered](Stage::Delivered): running programs return to it from a later edit, but new programs do not.
+//!    program must have [applied](Outcome::Applied) the revision. Until then, the rollout is
+//!    [unconfirmed](Stage::Unconfirmed): running programs return to the target from a later edit, but new programs do not.
 //!    [`Control::Files`] needs no confirmation. The window does not run during a rolling update or after an undo.
 //! 9. **A Secret or a watched file takes a slot too,** unless the member is down. If fewer Pods work afterward, no
 //!    working member loads a Secret or an edit until the group has recovered. A working Pod that a rolling update is
@@ -64,7 +64,7 @@
 //! With [`Scope::Alone`], a member sends no requests, and is always available. It has the same states, and these
 //! differences:
 //!
-//! - It needs no slot. It allows each edit that has not failed, and tries the edit as soon as that is on disk. A rejected
+//! - It needs no slot. It grants each edit that has not failed, and tries the edit as soon as that is on disk. A rejected
 //!   edit therefore fails nothing.
 //! - A revision becomes stable after this member's own stability window.
 //! - The [`Handover`] carries a failure to the next container, in place of the state object.
@@ -76,16 +76,16 @@
 //! Create one [`Member`], and pass it every [`Input`] through [`Member::step`]. Pass the first [`Input::Local`] and
 //! [`Input::Peers`] before the first [`Input::Observed`]. After each step, perform the outputs and do the following:
 //!
-//! - **Use only the named ConfigMaps that [`Member::grant`] allows,** and report them in [`Local::written`]. Validation,
-//!   rendering and the `check` hook apply as usual. Do not roll them back or retry them. While it allows nothing, the
+//! - **Use only the ConfigMaps of the [`Member::grant`],** and report them in [`Local::written`]. Validation,
+//!   rendering and the `check` hook apply as usual. Do not roll them back or retry them. While it grants nothing, the
 //!   service may start from its offline cache.
-//! - **Report the [`AttemptProgress`] of each [`Permission::attempt`]**, whether or not the program worked before, and also
+//! - **Report the [`AttemptProgress`] of each [`AttemptSpec::number`]**, whether or not the program worked before, and also
 //!   after the stability window. The member decides whether a failure counts.
-//! - **Ask before every planned restart**, including one that applies the permitted revision: set
+//! - **Ask before every planned restart**, including one that applies the attempted revision: set
 //!   [`Local::wants_restart`], and wait for [`Member::may_restart`]. Then step down if necessary, drain and restart,
 //!   even if the permission ends. A restart after an exit, or for a change of leadership, needs no permission.
 //! - **Ask before loading a Secret or a watched file:** report [`SecretProgress::Waiting`], and wait for
-//!   [`Member::may_load_secrets`].
+//!   [`Member::admits_secrets`].
 //! - **Cache [`Grant::own_copy`] and [`Member::handover`]** for the next container.
 //! - **Send [`Input::Tick`]** at [`Member::next_deadline`].
 //! - **Log each new element of [`Summary::problems`].** [`Member::summary`] provides the status.
@@ -124,8 +124,9 @@ pub use id::{ConfigMapRevisionId, PodId, TemplateHash, TemplateId};
 pub use kubesup_settings::MaxUnavailable;
 pub use member::Member;
 pub use message::{
-    AttemptProgress, Cause, Control, Edits, Event, Grant, Handover, Input, Local, MemberConfig,
-    MemberHealth, Output, Permission, Request, Response, RolloutWatchUpdate, Scope, SecretProgress,
+    AttemptProgress, AttemptSpec, Cause, Control, Edits, Event, Grant, Handover, Input, Local,
+    MemberConfig, MemberHealth, Output, Request, Response, RolloutWatchUpdate, Scope,
+    SecretProgress,
 };
 pub use patch::Patch;
 pub use revision::{

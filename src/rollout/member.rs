@@ -28,9 +28,10 @@ use self::state::{Attempt, Baseline, ContainerHistory, MemberState, PodMilestone
 use crate::client::{Client, Watch};
 use crate::roster::Roster;
 use crate::{
-    AttemptProgress, Cause, ConfigMapRevision, ConfigMapRevisionId, Control, Edits, Event, Failure,
-    Grant, Group, Handover, Input, Local, MemberConfig, MemberHealth, Output, Owner, Permission,
-    Problem, RolloutPhase, Row, Scope, SecretProgress, Slot, Stage, Summary, TemplateId, Workload,
+    AttemptProgress, AttemptSpec, Cause, ConfigMapRevision, ConfigMapRevisionId, Control, Edits,
+    Event, Failure, Grant, Group, Handover, Input, Local, MemberConfig, MemberHealth, Output,
+    Owner, Problem, RolloutPhase, Row, Scope, SecretProgress, Slot, Stage, Summary, TemplateId,
+    Workload,
 };
 
 /// The delay between an edit and its first slot.
@@ -174,9 +175,9 @@ impl Member {
         outputs
     }
 
-    /// Returns the ConfigMaps that the service must use, or `None` if it must wait.
-    pub fn permission(&self) -> Option<&Permission> {
-        self.state.attempt().map(|attempt| &attempt.permission)
+    /// Returns the current attempt, or `None` until the member has chosen a revision.
+    pub fn attempt_spec(&self) -> Option<&AttemptSpec> {
+        self.state.attempt().map(|attempt| &attempt.spec)
     }
 
     /// Returns the revision that this member returns to if an edit fails: the last stable revision that it ran, or else
@@ -189,11 +190,11 @@ impl Member {
     pub fn grant(&self) -> Grant {
         let phase = self.group().map(Group::phase);
         Grant {
-            permission: self.permission().cloned(),
+            attempt: self.attempt_spec().cloned(),
             edits: self.decision.edits,
             caches_only_own_copy: self.decision.caches_only_own_copy,
             own_copy: self.own_copy().cloned(),
-            may_return: self.permitted().is_some_and(|it| self.can_return_from(it)),
+            may_return: self.attempted().is_some_and(|it| self.can_return_from(it)),
             is_watching: phase == Some(RolloutPhase::Progressing) || self.since.slot.is_some(),
         }
     }
@@ -224,7 +225,7 @@ impl Member {
         }
         // Without a health check or the kubelet's verdict, a program is healthy from its start until it exits.
         if self.history < ContainerHistory::Verified && self.is_first_attempt() {
-            handover.unproven_start = self.permitted();
+            handover.unproven_start = self.attempted();
         }
         handover.expiries = self.retries.expiries;
         handover
@@ -299,10 +300,10 @@ impl Member {
             problems.push(Problem::Workload(error.clone()));
         }
         if self.config.control != Control::Full
-            && let (Some(latest), Some(permission)) = (&self.local.latest, self.permission())
+            && let (Some(latest), Some(spec)) = (&self.local.latest, self.attempt_spec())
             && self.has_failed(latest.id())
         {
-            let (before, after) = (permission.config_maps.contents(), latest.contents());
+            let (before, after) = (spec.config_maps.contents(), latest.contents());
             let mut edited = self.config.config_maps.clone();
             edited.retain(|name| before.get(name) != after.get(name));
             if edited.len() > 1 {
@@ -403,14 +404,14 @@ impl Member {
         };
     }
 
-    /// Records the program's results with the permitted revision.
+    /// Records the program's results with the attempted revision.
     fn track_attempt(&mut self, now: Duration) {
         let is_healthy = matches!(
             self.progress(),
             Some(AttemptProgress::Healthy | AttemptProgress::Verified)
         );
         let has_error = self.cause().is_some();
-        let is_loaded = is_healthy || (self.local.confirmed == self.permitted() && !has_error);
+        let is_loaded = is_healthy || (self.local.applied == self.attempted() && !has_error);
         let readiness = if is_healthy && !self.is_down() {
             Readiness::Ready
         } else if is_loaded && !self.local.wants_restart && self.is_seen_unready() {
@@ -423,7 +424,7 @@ impl Member {
         let reached = match readiness {
             Readiness::Ready if self.has_passed_window(now) => PodMilestone::Verified,
             Readiness::Ready => PodMilestone::Worked,
-            _ => PodMilestone::Selected,
+            _ => PodMilestone::Begun,
         };
         let Some(attempt) = self.state.attempt_mut() else {
             return;
@@ -437,10 +438,10 @@ impl Member {
         }
     }
 
-    /// Makes the transitions that keep the permitted revision.
+    /// Makes the transitions that keep the attempted revision.
     fn settle(&mut self) {
         let is_new = self.history == ContainerHistory::New;
-        let is_stable = self.permitted() == self.own_copy().map(ConfigMapRevision::id);
+        let is_stable = self.attempted() == self.own_copy().map(ConfigMapRevision::id);
         let is_lifted =
             self.recorded_failure().is_none() && (self.is_alone() || self.group().is_some());
         let awaits_reload = self.config.control != Control::Files
@@ -550,7 +551,7 @@ impl Member {
     fn slot_deadline(&self) -> Option<Duration> {
         let is_waiting = (self.local.wants_restart && !self.may_restart())
             || (self.local.secrets == SecretProgress::Waiting
-                && !self.may_load_secrets()
+                && !self.admits_secrets()
                 && !self.is_being_replaced());
         if !is_waiting || self.can_claim() {
             return None;
@@ -577,7 +578,7 @@ impl Member {
         self.local.latest.as_ref().map(ConfigMapRevision::id)
     }
 
-    fn permitted(&self) -> Option<ConfigMapRevisionId> {
+    fn attempted(&self) -> Option<ConfigMapRevisionId> {
         self.state.attempt().map(Attempt::revision)
     }
 
@@ -591,10 +592,10 @@ impl Member {
 
     /// Returns whether this member has never changed its revision.
     fn is_first_attempt(&self) -> bool {
-        self.permission().is_none_or(|it| it.attempt == 1)
+        self.attempt_spec().is_none_or(|it| it.number == 1)
     }
 
-    /// Returns when the Pod entered this condition, if it is in it.
+    /// Returns when the Pod began to have this readiness, if it still has it.
     fn readiness_since(&self, readiness: Readiness) -> Option<Duration> {
         let attempt = self.state.attempt()?;
         (attempt.readiness == readiness).then_some(attempt.readiness_since)
@@ -604,7 +605,7 @@ impl Member {
         self.readiness_since(Readiness::Ready)
     }
 
-    /// Returns the kind of the error that the service reports for the permitted revision.
+    /// Returns the kind of the error that the service reports for the attempted revision.
     fn cause(&self) -> Option<Cause> {
         match self.progress()? {
             AttemptProgress::Failed(cause, _) => Some(*cause),
@@ -631,10 +632,10 @@ impl Member {
         self.has_restarted && self.history < ContainerHistory::Verified
     }
 
-    /// Returns the progress of the permitted revision.
+    /// Returns the progress of the attempted revision.
     fn progress(&self) -> Option<&AttemptProgress> {
         let (number, progress) = self.local.progress.as_ref()?;
-        (*number == self.permission()?.attempt).then_some(progress)
+        (*number == self.attempt_spec()?.number).then_some(progress)
     }
 
     fn row(&self) -> Option<&Row> {

@@ -94,17 +94,17 @@ pub struct Local {
     /// The latest revision, after the debounce period and whether or not it is valid. `None` until the watches have
     /// synced. In a group, also `None` while a required ConfigMap does not exist.
     pub latest: Option<ConfigMapRevision>,
-    /// The revision on disk. After an offline start, the member adopts it as its first [`Permission`].
+    /// The revision on disk. After an offline start, the member adopts it as its first attempt.
     pub written: Option<ConfigMapRevision>,
     /// The likely cause of the previous container's exit, such as `it was OOM-killed`.
     pub exit_cause: Option<String>,
-    /// The permitted revision, if the program started with it or confirmed its reload.
-    pub confirmed: Option<ConfigMapRevisionId>,
+    /// The attempted revision, if the program started with it or confirmed its reload.
+    pub applied: Option<ConfigMapRevisionId>,
     /// The progress of a change to the Secrets or the watched files.
     pub secrets: SecretProgress,
     /// The number of changes to the Secrets and the watched files that this container has observed.
     pub secret_changes: u64,
-    /// A [`Permission::attempt`] and its progress. The member ignores the progress of an earlier attempt.
+    /// An [`AttemptSpec::number`] and its progress. The member ignores the progress of an earlier attempt.
     pub progress: Option<(u64, AttemptProgress)>,
     /// The program's health.
     pub health: MemberHealth,
@@ -122,18 +122,18 @@ pub enum SecretProgress {
     /// No change is waiting. The last one has passed a health check, or was rejected.
     #[default]
     Settled,
-    /// A change waits for [`Member::may_load_secrets`](crate::Member::may_load_secrets).
+    /// A change waits for [`Member::admits_secrets`](crate::Member::admits_secrets).
     Waiting,
     /// The service is loading a change, or the program has not passed a health check with it.
     Loading,
 }
 
-/// A member's decisions about the named ConfigMaps. The default allows nothing.
+/// A member's decisions about the ConfigMaps. The default grants nothing.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Grant {
-    /// The ConfigMaps to use unless the latest revision is allowed. `None` until the member has decided.
-    pub permission: Option<Permission>,
-    /// The edits that need no permission.
+    /// The current attempt, which is granted unless `edits` covers the latest revision. `None` until the member has decided.
+    pub attempt: Option<AttemptSpec>,
+    /// The edits that are granted before their attempt begins.
     pub edits: Edits,
     /// The ConfigMaps that the member returns to after a failure.
     pub own_copy: Option<ConfigMapRevision>,
@@ -146,7 +146,7 @@ pub struct Grant {
     pub is_watching: bool,
 }
 
-/// The edits that a service may write without a [`Permission`].
+/// The edits that a service may write before the member begins an attempt with them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Edits {
     /// None, because the group takes turns.
@@ -174,40 +174,39 @@ impl Grant {
 
     /// Returns the ConfigMaps to validate and write if these are the latest, or `None` if the member has not decided.
     pub fn resolve<'a>(&'a self, latest: &'a ConfigMapRevision) -> Option<&'a ConfigMapRevision> {
-        if self.allows(latest) {
+        if self.covers(latest) {
             return Some(latest);
         }
-        Some(&self.permission.as_ref()?.config_maps)
+        Some(&self.attempt.as_ref()?.config_maps)
     }
 
     /// Returns the ConfigMaps that must replace these without validation, if the member has rolled them back.
     pub fn rollback_of(&self, config_maps: &ConfigMapRevision) -> Option<&ConfigMapRevision> {
-        let permission = self.permission.as_ref()?;
-        (permission.rollback.is_some() && !self.allows(config_maps))
-            .then_some(&permission.config_maps)
+        let attempt = self.attempt.as_ref()?;
+        (attempt.rollback.is_some() && !self.covers(config_maps)).then_some(&attempt.config_maps)
     }
 
-    /// Returns whether these ConfigMaps may be on disk.
-    pub fn allows(&self, config_maps: &ConfigMapRevision) -> bool {
-        let is_permitted = self
-            .permission
+    /// Returns whether these ConfigMaps are granted.
+    pub fn covers(&self, config_maps: &ConfigMapRevision) -> bool {
+        let is_attempted = self
+            .attempt
             .as_ref()
             .is_some_and(|it| it.config_maps == *config_maps);
         match self.edits {
-            Edits::Coordinated => is_permitted,
+            Edits::Coordinated => is_attempted,
             Edits::All => true,
-            Edits::AllExcept(failed) => is_permitted || config_maps.id() != failed,
+            Edits::AllExcept(failed) => is_attempted || config_maps.id() != failed,
         }
     }
 }
 
-/// The ConfigMaps that the service must use.
+/// The revision that the member is attempting, and how the service must treat it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Permission {
+pub struct AttemptSpec {
     /// The content of the ConfigMaps that the annotations name.
     pub config_maps: ConfigMapRevision,
-    /// A number that changes with each selection. The service then reports a new [`AttemptProgress`].
-    pub attempt: u64,
+    /// A number that changes with each attempt. The service then reports a new [`AttemptProgress`].
+    pub number: u64,
     /// Whether the program must restart if its reload reports no result, because it never worked with the previous
     /// revision and may not handle signals yet.
     pub prefers_restart: bool,
@@ -217,7 +216,7 @@ pub struct Permission {
     pub rollback: Option<Failure>,
 }
 
-/// The progress of the permitted revision on this member.
+/// The progress of the attempted revision on this member.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum AttemptProgress {
     /// The service is validating or applying the revision, or is waiting for a health check. The progress returns to
@@ -323,8 +322,8 @@ pub enum Event {
     Failed(ConfigMapRevisionId, Failure),
     /// This revision became the stable revision.
     Complete(ConfigMapRevisionId),
-    /// This target has reached all members, but no program has confirmed it.
-    Delivered(ConfigMapRevisionId),
+    /// This target has reached all members, but no program has applied it.
+    Unconfirmed(ConfigMapRevisionId),
     /// This member holds this target back, because the rolling update with which it arrived was undone.
     Held(ConfigMapRevisionId),
     /// A planned restart or a Secret proceeds, because it has waited too long for a slot.
@@ -340,7 +339,7 @@ impl Event {
             Event::Started(_) => "RolloutStarted",
             Event::Failed(..) => "RolloutFailed",
             Event::Complete(_) => "RolloutComplete",
-            Event::Delivered(_) => "RolloutUnconfirmed",
+            Event::Unconfirmed(_) => "RolloutUnconfirmed",
             Event::Held(_) => "RolloutHeld",
             Event::SlotTimeout => "RolloutSlotTimeout",
             Event::StoredCopy(_) => "RolloutStoredCopy",
@@ -364,9 +363,9 @@ impl fmt::Display for Event {
                 write!(f, "revision {revision} failed on Pod {pod}: {reason}")
             }
             Event::Complete(revision) => write!(f, "revision {revision} is stable"),
-            Event::Delivered(revision) => write!(
+            Event::Unconfirmed(revision) => write!(
                 f,
-                "revision {revision} is delivered, but becomes stable only after a container has started with it"
+                "revision {revision} is signaled, but becomes stable only after a container has started with it"
             ),
             Event::Held(revision) => write!(f, "revision {revision} is {}", Wait::Undone),
             Event::SlotTimeout => {

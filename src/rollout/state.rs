@@ -75,8 +75,9 @@ pub enum Stage {
     Repairing,
     /// A member was healthy with the target for the stability window, so all members may follow.
     Proven,
-    /// The rollout has ended, but no program has confirmed the target, so the target is not stable yet.
-    Delivered,
+    /// The rollout has ended, but no program has applied the target, so the target is not stable yet.
+    #[serde(rename = "delivered")]
+    Unconfirmed,
     /// All members apply the target without slots or rollback.
     Promoted,
     /// The target has failed.
@@ -116,7 +117,7 @@ pub struct Row {
     pub outcome: Outcome,
     /// Whether the member returns to `revision` if an edit fails.
     pub is_own_copy: bool,
-    /// Whether an exit of the container fails `revision`, because the program worked before it applied the revision.
+    /// Whether an exit of the container fails `revision`, because the program worked before it received the revision.
     pub exit_fails: bool,
     /// The Pod's template, or else the workload's template at the time that the Pod first read it.
     pub template: Option<TemplateId>,
@@ -132,10 +133,12 @@ pub struct Row {
 pub enum Outcome {
     /// The Pod has not been healthy and ready with the revision.
     Pending,
-    /// The Pod has been healthy and ready with the files, but nothing shows that the program loaded them.
-    Unconfirmed,
+    /// The Pod has been healthy and ready with the files, but nothing shows that the program uses them.
+    #[serde(rename = "unconfirmed")]
+    Signaled,
     /// The program started with the revision or confirmed its reload, and the Pod has been healthy and ready since.
-    Confirmed,
+    #[serde(rename = "confirmed")]
+    Applied,
     /// The program worked until it loaded a Secret, and has not recovered.
     Broken,
 }
@@ -157,7 +160,7 @@ pub enum RolloutPhase {
     Progressing,
     /// The target is the stable revision.
     Complete,
-    /// The rollout has ended, but a program has not confirmed that it loaded the target.
+    /// The rollout has ended, but a program has only been signaled.
     Unconfirmed,
     /// The target has failed.
     Failed,
@@ -280,9 +283,9 @@ impl Group {
     pub fn phase(&self) -> RolloutPhase {
         match self.stage {
             Stage::Failed(_) => RolloutPhase::Failed,
-            Stage::Delivered => RolloutPhase::Unconfirmed,
+            Stage::Unconfirmed => RolloutPhase::Unconfirmed,
             _ if self.target != self.stable => RolloutPhase::Progressing,
-            _ if self.has_outcome(self.target, Outcome::Unconfirmed) => RolloutPhase::Unconfirmed,
+            _ if self.has_outcome(self.target, Outcome::Signaled) => RolloutPhase::Unconfirmed,
             _ => RolloutPhase::Complete,
         }
     }
@@ -308,10 +311,10 @@ impl Group {
             return false;
         }
         // If the new edit fails, the members must not also undo an edit that all of them already run.
-        if self.has_accepted(self.target)
+        if self.is_proven(self.target)
             && latest != self.stable
             && self.common_revision() == Some(self.target)
-            && self.has_outcome(self.target, Outcome::Confirmed)
+            && self.has_outcome(self.target, Outcome::Applied)
         {
             self.set_stable(self.target);
         }
@@ -342,10 +345,10 @@ impl Group {
     }
 
     /// Returns whether `revision` has passed its canary, or the user has promoted it.
-    pub(crate) fn has_accepted(&self, revision: ConfigMapRevisionId) -> bool {
+    pub(crate) fn is_proven(&self, revision: ConfigMapRevisionId) -> bool {
         let has_passed = matches!(
             self.stage,
-            Stage::Proven | Stage::Delivered | Stage::Promoted
+            Stage::Proven | Stage::Unconfirmed | Stage::Promoted
         );
         revision == self.stable || (revision == self.target && has_passed)
     }

@@ -232,16 +232,16 @@ impl Summary {
         }
     }
 
-    /// Returns whether the revision of the live ConfigMaps waits for the user, because its release was undone.
-    pub fn is_held(&self, live: ConfigMapRevisionId) -> bool {
+    /// Returns whether the latest revision waits for the user, because its release was undone.
+    pub fn is_held(&self, latest: ConfigMapRevisionId) -> bool {
         self.waiting == Some(Wait::Undone)
-            && self.group.as_ref().is_some_and(|it| it.target == live)
+            && self.group.as_ref().is_some_and(|it| it.target == latest)
     }
 
-    /// Returns the outcome for the revision of the live ConfigMaps. It is `Complete` only if that revision is stable,
-    /// no update is in progress, and the desired number of Pods is available and has confirmed the revision.
-    pub fn phase_of(&self, live: ConfigMapRevisionId) -> RolloutPhase {
-        let Some(group) = self.group.as_ref().filter(|group| group.target == live) else {
+    /// Returns the outcome for the latest revision. It is `Complete` only if that revision is stable,
+    /// no update is in progress, and the desired number of Pods is available and has applied the revision.
+    pub fn phase_of(&self, latest: ConfigMapRevisionId) -> RolloutPhase {
+        let Some(group) = self.group.as_ref().filter(|group| group.target == latest) else {
             return RolloutPhase::Progressing;
         };
         match (group.phase(), &self.waiting) {

@@ -65,7 +65,7 @@ pub(super) enum Reporting {
 pub(super) struct RejectionLog(Vec<String>);
 
 impl RejectionLog {
-    /// Returns a record for each new reason why the latest revision is not current, or one if no reason remains.
+    /// Returns a record for each new reason why the latest revision is not accepted, or one if no reason remains.
     pub(super) fn update(
         &mut self,
         rollbacks: impl Iterator<Item = String>,

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 /// The cache that a previous start wrote.
 #[derive(Debug, Default)]
 pub struct LoadedCache {
-    /// The cached cluster state, including the selected revision.
+    /// The cached cluster state, including the accepted revision.
     pub cached: Option<CachedState>,
     /// The record of the revision that was unverified or failed when kubesup exited.
     pub unverified: Option<UnverifiedRevision>,
@@ -23,10 +23,10 @@ pub struct CacheUpdate {
     pub pod: Arc<Pod>,
     /// The cluster state that the program runs with.
     pub cluster_state: Arc<ClusterState>,
-    /// The stable inputs, if they differ from the inputs of `cluster_state`.
-    pub last_known_good: Option<Arc<Inputs>>,
-    /// Whether the next container must use the stable inputs instead of the inputs of `cluster_state`.
-    pub is_stable_only: bool,
+    /// The inputs with the own copy, if they differ from the inputs of `cluster_state`.
+    pub own_copy: Option<Arc<Inputs>>,
+    /// Whether the next container must use the own copy instead of the inputs of `cluster_state`.
+    pub caches_only_own_copy: bool,
 }
 
 impl CacheUpdate {
@@ -36,23 +36,23 @@ impl CacheUpdate {
             cached_at,
             pod: self.pod,
             cluster_state: self.cluster_state,
-            last_known_good: self.last_known_good,
+            own_copy: self.own_copy,
         };
-        if self.is_stable_only {
-            state.keep_only_stable();
+        if self.caches_only_own_copy {
+            state.keep_only_own_copy();
         }
         state
     }
 
     /// Returns whether both values are the same. Pointer comparison is sufficient, because unchanged parts are shared.
     pub fn is_same(&self, other: &CacheUpdate) -> bool {
-        let last_known_good = match (&self.last_known_good, &other.last_known_good) {
+        let own_copy = match (&self.own_copy, &other.own_copy) {
             (Some(mine), Some(theirs)) => Arc::ptr_eq(mine, theirs),
             (None, None) => true,
             _ => false,
         };
-        last_known_good
-            && self.is_stable_only == other.is_stable_only
+        own_copy
+            && self.caches_only_own_copy == other.caches_only_own_copy
             && Arc::ptr_eq(&self.pod, &other.pod)
             && Arc::ptr_eq(&self.cluster_state, &other.cluster_state)
     }
@@ -72,7 +72,7 @@ pub struct UnverifiedRevision {
 /// The revisions of the previous container.
 #[derive(Debug)]
 pub(crate) struct PreviousContainer {
-    pub(crate) selected: Arc<Inputs>,
-    /// The selected inputs with the member's own copy.
-    pub(crate) stable: Arc<Inputs>,
+    pub(crate) accepted: Arc<Inputs>,
+    /// The accepted inputs with the member's own copy.
+    pub(crate) own_copy: Arc<Inputs>,
 }

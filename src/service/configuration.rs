@@ -3,18 +3,17 @@
 //! ```text
 //! Input::Grant ─┐
 //!               ▼
-//! Intake ─▶ Revisions ─▶ Applier ─▶ Startup ─▶ Output::Deliver ─▶ (program)
-//!                                                                     │
-//!       Report (for the member) ◀── Verifier ◀── Input::Command ◀─────┘
+//! Intake ─▶ Revisions ─▶ DiskUpdater ─▶ Startup ─▶ Output::Deliver ─▶ (Lifecycle)
+//!                                                                          │
+//!            Report (for the member) ◀── Verifier ◀── Input::Command ◀─────┘
 //! ```
 //!
-//! `Intake` debounces changes, `Revisions` orders their validation, `Applier` renders, checks and writes them, `Startup`
-//! delays the first start, and `Verifier` reports how the program responds.
+//! `Intake` debounces changes, `Revisions` orders their validation, `DiskUpdater` renders, checks and writes them,
+//! `Startup` delays the first start, and `Verifier` reports how the program responds.
 //!
 //! Most inputs only record an event. Each [`Input::Tick`] then derives the next job from the state and the [`Facts`],
 //! so no caller needs to know which work an event makes due.
 
-mod applier;
 mod binds;
 mod current;
 mod intake;
@@ -27,6 +26,7 @@ mod secrets;
 mod start_gate;
 mod startup;
 mod status;
+mod updater;
 mod updates;
 mod verification;
 mod verifier;
@@ -37,7 +37,6 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use applier::{Applier, DiskUpdate};
 use current::CurrentState;
 use intake::Intake;
 use kubesup_render::package::BasePackage;
@@ -53,10 +52,11 @@ use secrets::Admission;
 pub use start_gate::StartGate;
 pub(crate) use startup::{EX_CONFIG, exit_cause};
 use startup::{EX_USAGE, Startup};
+use updater::{DiskUpdate, DiskUpdater};
 pub(crate) use verifier::Report;
 use verifier::Verifier;
 
-use crate::error::ApplyError;
+use crate::error::UpdateError;
 use crate::request::Purpose;
 use crate::snapshot::RevisionInfo;
 
@@ -65,7 +65,7 @@ use crate::snapshot::RevisionInfo;
 enum Demotion {
     /// No demotion is in progress, or the demoted files are on disk.
     Settled,
-    /// The render for this term starts as soon as the applier is free.
+    /// The render for this term starts as soon as the updater is free.
     Due(u64),
     /// The render or the write is in progress.
     Rendering,
@@ -76,23 +76,23 @@ enum Demotion {
 pub(crate) struct Configuration {
     intake: Intake,
     revisions: Revisions,
-    applier: Applier,
+    updater: DiskUpdater,
     startup: Startup,
     verifier: Verifier,
     current: CurrentState,
     demotion: Demotion,
-    /// The last update that the program received.
+    /// The last update that the lifecycle received.
     delivered: Option<DiskUpdate>,
     /// The last update that the program loaded.
     loaded: Option<DiskUpdate>,
     /// The last revision that the program started with, or whose reload it confirmed.
-    confirmed: Option<Revision>,
-    copies: ProbeCopies,
+    applied: Option<Revision>,
+    probe_copies: ProbeCopies,
     admission: Admission,
     /// The number of observed changes to the Secrets and the watched files.
     secret_changes: u64,
-    /// The stable revision when it last passed the stability window, for the status.
-    last_known_good: Option<RevisionInfo>,
+    /// The own copy when it last passed the stability window, for the status.
+    stable: Option<RevisionInfo>,
     /// Whether a valid edit is kept off the disk until a planned restart may begin.
     awaits_restart: bool,
     /// Whether [`Output::Frozen`] was sent.
@@ -113,18 +113,18 @@ impl Configuration {
         Configuration {
             intake: Intake::new(base, variables),
             revisions: Revisions::default(),
-            applier: Applier::default(),
+            updater: DiskUpdater::default(),
             startup: Startup::default(),
             verifier: Verifier::default(),
             current: CurrentState::new(settings, http),
             demotion: Demotion::Settled,
             delivered: None,
             loaded: None,
-            confirmed: None,
-            copies: ProbeCopies::default(),
+            applied: None,
+            probe_copies: ProbeCopies::default(),
             admission: Admission::default(),
             secret_changes: 0,
-            last_known_good: None,
+            stable: None,
             awaits_restart: false,
             has_frozen: false,
             due: Some(Duration::ZERO),
@@ -150,13 +150,13 @@ impl Configuration {
                 }
             }
             Input::AdmitSecrets => self.admit_secrets(facts),
-            Input::Probed(results) => self.copies.end_round(results),
+            Input::Probed(results) => self.probe_copies.end_round(results),
             Input::Rescanned(text) => {
                 self.intake.set_user_toml(text, now);
                 self.revisions.revalidate();
-                self.applier.invalidate();
-                if self.may_load_changes(facts) {
-                    self.load_changes(facts);
+                self.updater.invalidate();
+                if self.may_take_changes(facts) {
+                    self.take_changes(facts);
                 }
             }
             Input::Grant(grant) => self.on_grant(grant, facts),
@@ -171,7 +171,7 @@ impl Configuration {
             }
             Input::CancelPromotion => self.interrupt_change(now),
             Input::StopCheck => {
-                if self.applier.checking().is_some() {
+                if self.updater.checking().is_some() {
                     self.interrupt(now);
                 }
             }
@@ -191,31 +191,31 @@ impl Configuration {
             self.startup.end_ready_wait();
             self.intake.changed(now);
         }
-        if is_due(self.load_deadline(facts)) {
-            self.load_changes(facts);
+        if is_due(self.changes_deadline(facts)) {
+            self.take_changes(facts);
         }
         if self.revisions.next_deletion_at().is_none() {
             self.intake.detect_live_state(facts, &mut self.outputs);
         }
-        if is_due(self.applier.render_deadline())
-            && let Some(update) = self.applier.cancel(now, &mut self.outputs)
+        if is_due(self.updater.render_deadline())
+            && let Some(update) = self.updater.cancel(now, &mut self.outputs)
         {
             self.reject(
                 update,
-                ApplyError::RenderTimeout(applier::RENDER_TIMEOUT),
+                UpdateError::RenderTimeout(updater::RENDER_TIMEOUT),
                 facts,
             );
         }
-        if is_due(self.applier.check_deadline()) {
-            self.applier.time_out_check(&mut self.outputs);
+        if is_due(self.updater.check_deadline()) {
+            self.updater.time_out_check(&mut self.outputs);
         }
         let probes_at = self.run_probe_copies(facts);
         self.verify(facts);
-        if !self.applier.is_busy() && self.startup.resume_check(facts.program) {
-            self.applier.invalidate();
+        if !self.updater.is_busy() && self.startup.resume_check(facts.program) {
+            self.updater.invalidate();
         }
         let next_job_at = self.start_next_job(facts);
-        if self.applier.is_idle() && !self.revisions.has_held() {
+        if self.updater.is_idle() && !self.revisions.has_held() {
             self.awaits_restart = false;
         }
         let admission_at = self.follow_admission(facts);
@@ -229,9 +229,9 @@ impl Configuration {
         }
         let deadlines = [
             self.startup.ready_wait_deadline(),
-            self.load_deadline(facts),
-            self.applier.render_deadline(),
-            self.applier.check_deadline(),
+            self.changes_deadline(facts),
+            self.updater.render_deadline(),
+            self.updater.check_deadline(),
             self.verification_deadline(facts),
             next_job_at,
             probes_at,
@@ -242,8 +242,8 @@ impl Configuration {
     }
 
     /// Returns when the debounce period or the delay of a deletion ends.
-    fn load_deadline(&self, facts: &Facts<'_>) -> Option<Duration> {
-        if !self.may_load_changes(facts) {
+    fn changes_deadline(&self, facts: &Facts<'_>) -> Option<Duration> {
+        if !self.may_take_changes(facts) {
             return None;
         }
         let debounced = self
@@ -253,13 +253,13 @@ impl Configuration {
         debounced.into_iter().chain(deleted).min()
     }
 
-    fn may_load_changes(&self, facts: &Facts<'_>) -> bool {
+    fn may_take_changes(&self, facts: &Facts<'_>) -> bool {
         let awaits_files = facts.is_loading || self.intake.awaits_files();
-        !awaits_files && !self.is_frozen(facts) && !self.applier.is_busy()
+        !awaits_files && !self.is_frozen(facts) && !self.updater.is_busy()
     }
 
     /// Passes the observed changes to the revisions.
-    fn load_changes(&mut self, facts: &Facts<'_>) {
+    fn take_changes(&mut self, facts: &Facts<'_>) {
         if self.current.pin(facts.observed) {
             // Read `user.toml` and the history before the first render.
             self.intake.await_files(self.current.settings());
@@ -267,7 +267,7 @@ impl Configuration {
             return self.outputs.push(Output::Pinned);
         }
         let settings = Arc::clone(self.current.settings());
-        let base = self.intake.load(&settings, facts);
+        let base = self.intake.end_debounce(&settings, facts);
         if !self.current.is_pinned() {
             return;
         }
@@ -297,9 +297,9 @@ impl Configuration {
         }
         self.revisions
             .observe(inputs, base, facts.is_offline(), facts.now());
-        if self.revisions.selected().is_some() && !self.revisions.has_changes() {
+        if self.revisions.accepted().is_some() && !self.revisions.has_changes() {
             // The history records a reverted edit through this render.
-            self.applier.invalidate();
+            self.updater.invalidate();
         }
     }
 
@@ -316,7 +316,7 @@ impl Configuration {
     /// Starts the most urgent update. Returns when an update is next due without another event.
     fn start_next_job(&mut self, facts: &Facts<'_>) -> Option<Duration> {
         let now = facts.now();
-        if self.applier.is_busy() {
+        if self.updater.is_busy() {
             return None;
         }
         if let Demotion::Due(term) = self.demotion {
@@ -324,7 +324,7 @@ impl Configuration {
             return None;
         }
         if self
-            .applier
+            .updater
             .checking()
             .is_some_and(|update| self.is_frozen_for(update, facts))
         {
@@ -340,9 +340,9 @@ impl Configuration {
             return None;
         }
         let state = Arc::clone(self.intake.state()?);
-        // An interruption leaves the applier idle, so the loop runs at most twice.
+        // An interruption leaves the updater idle, so the loop runs at most twice.
         loop {
-            match schedule::next_job(&self.revisions, &self.applier, &state, now) {
+            match schedule::next_job(&self.revisions, &self.updater, &state, now) {
                 NextJob::InterruptCheck => self.interrupt(now),
                 NextJob::Validate(candidate, revision) => {
                     // The `check` setting puts the candidate's files where the program reads them.
@@ -371,7 +371,7 @@ impl Configuration {
     /// Returns when a task stops waiting for its configuration.
     fn start_deadline(&self, facts: &Facts<'_>) -> Option<Duration> {
         let waits = self.startup.gate().is_first()
-            && self.applier.is_idle()
+            && self.updater.is_idle()
             && !self.is_frozen(facts)
             && self.is_task(facts.observed);
         let settings = facts.observed.settings.as_ref();

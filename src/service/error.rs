@@ -100,7 +100,7 @@ impl fmt::Display for CheckError {
 
 /// The reason why the files of a revision did not reach the disk.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum ApplyError {
+pub(crate) enum UpdateError {
     Config(ConfigErrors),
     RenderTimeout(Duration),
     Check(CheckError),
@@ -109,16 +109,16 @@ pub(crate) enum ApplyError {
     NeedsRestart,
 }
 
-impl ApplyError {
+impl UpdateError {
     /// Returns whether a retry can succeed without a change to the revision or the cluster state.
     pub(crate) fn is_temporary(&self) -> bool {
-        !matches!(self, ApplyError::Config(_) | ApplyError::NeedsRestart)
+        !matches!(self, UpdateError::Config(_) | UpdateError::NeedsRestart)
     }
 
     /// Returns the output of a failed check, if it printed any.
     pub(crate) fn check_output(&self) -> Option<&str> {
         match self {
-            ApplyError::Check(error) if !error.output.is_empty() => Some(&error.output),
+            UpdateError::Check(error) if !error.output.is_empty() => Some(&error.output),
             _ => None,
         }
     }
@@ -126,18 +126,18 @@ impl ApplyError {
     /// Returns one truncated line for each error.
     pub(crate) fn lines(&self) -> Vec<String> {
         let lines = match self {
-            ApplyError::Config(errors) => errors.lines(),
-            ApplyError::RenderTimeout(timeout) => vec![format!(
+            UpdateError::Config(errors) => errors.lines(),
+            UpdateError::RenderTimeout(timeout) => vec![format!(
                 "cannot render the configuration: timed out after {timeout:?}; give kubesup more CPU, or \
                  shorten the loops in the templates"
             )],
-            ApplyError::NeedsRestart => vec![
+            UpdateError::NeedsRestart => vec![
                 "cannot apply the change: it needs a restart, and only Kubernetes restarts a labeled program; run \
                  kubectl rollout restart"
                     .to_owned(),
             ],
-            ApplyError::Check(error) => vec![error.to_string()],
-            ApplyError::Disk(errors) => errors.iter().map(DiskError::to_string).collect(),
+            UpdateError::Check(error) => vec![error.to_string()],
+            UpdateError::Disk(errors) => errors.iter().map(DiskError::to_string).collect(),
         };
         truncate::lines(&lines)
     }
@@ -147,7 +147,7 @@ impl ApplyError {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum RevisionError {
     #[error("{}", .0.lines().join("; "))]
-    Rejected(ApplyError),
+    Rejected(UpdateError),
     /// The program exited or could not be started, or kubesup restarts it because of its health.
     #[error("{0}")]
     Exited(Box<Notice>),
@@ -194,7 +194,7 @@ impl RevisionError {
 pub(crate) enum Rollback {
     Failed {
         failed: RevisionId,
-        target: RevisionId,
+        fallback: RevisionId,
         error: RevisionError,
     },
     InPreviousContainer(RevisionId),
@@ -223,10 +223,10 @@ impl fmt::Display for Rollback {
         let line = match self {
             Rollback::Failed {
                 failed,
-                target,
+                fallback,
                 error,
             } => {
-                format!("revision {failed} failed: {error}; rolling back to revision {target}")
+                format!("revision {failed} failed: {error}; rolling back to revision {fallback}")
             }
             Rollback::InPreviousContainer(failed) => {
                 format!("revision {failed} failed in a previous container and stays rolled back")

@@ -25,7 +25,7 @@ pub struct History {
     /// Oldest first.
     changes: VecDeque<Arc<Change>>,
     next_id: u64,
-    /// The latest accepted change that the lifecycle has not received.
+    /// The last change that the lifecycle has not received.
     pending_change: Option<u64>,
     /// The sequence number, incremented by each addition and update.
     sequence: u64,

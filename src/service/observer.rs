@@ -104,10 +104,10 @@ impl Observer {
         if is_task {
             return None;
         }
-        let selected = &cached.cluster_state.inputs;
+        let accepted = &cached.cluster_state.inputs;
         let previous = PreviousContainer {
-            selected: Arc::clone(selected),
-            stable: Arc::clone(cached.last_known_good.as_ref().unwrap_or(selected)),
+            accepted: Arc::clone(accepted),
+            own_copy: Arc::clone(cached.own_copy.as_ref().unwrap_or(accepted)),
         };
         self.cached = Some(cached);
         Some(previous)

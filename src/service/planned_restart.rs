@@ -296,7 +296,7 @@ impl RestartGate {
             return GateAction::Nothing;
         }
         let wanted_slot = std::mem::take(&mut self.wants_slot);
-        if situation.program.has_applied() {
+        if situation.program.has_loaded() {
             self.reset();
         }
         if wanted_slot {

@@ -15,7 +15,7 @@ use kubesup_settings::Hook;
 use kubesup_state::{ClusterState, Part, RevisionId};
 
 use super::{LogRecord, Output};
-use crate::error::{ApplyError, Rollback};
+use crate::error::{Rollback, UpdateError};
 use crate::history::difference::{between, of_files, of_packages};
 use crate::history::{Difference, Edited, History, RenderRecord, leadership};
 
@@ -81,7 +81,7 @@ pub(super) struct RenderOutcome<'a> {
     pub(super) before: &'a Files,
     pub(super) on_disk: &'a Files,
     /// Why the render was rejected.
-    pub(super) error: Option<&'a ApplyError>,
+    pub(super) error: Option<&'a UpdateError>,
     /// Whether the render reused the current inputs and package. It does not revert a rejected edit.
     pub(super) keeps_inputs: bool,
     /// Returns the last write to an object, given its part and its name in messages.
@@ -206,10 +206,10 @@ impl Recorder {
                 } else {
                     of_files(rendered.before, rendered.on_disk)
                 },
-                rejections: rendered.error.map(ApplyError::lines).unwrap_or_default(),
+                rejections: rendered.error.map(UpdateError::lines).unwrap_or_default(),
                 check_output: rendered
                     .error
-                    .and_then(ApplyError::check_output)
+                    .and_then(UpdateError::check_output)
                     .map(str::to_owned),
             },
             now,
@@ -252,7 +252,7 @@ impl Recorder {
         outputs.extend(updates.into_iter().map(Output::Metric));
     }
 
-    /// Returns the log record for a command that completes the delivery of a new revision.
+    /// Returns the log record for a command that makes the program load a new revision.
     fn delivery_record(&self, command: &Command) -> Option<LogRecord> {
         let Command::Concluded(concluded) = command else {
             return None;
@@ -300,7 +300,7 @@ impl Recorder {
                         LifecycleAction::Restart => "restart",
                         LifecycleAction::Stop => "stop",
                     };
-                    if let DecisionCause::Rendered { .. } = decided.cause {
+                    if let DecisionCause::Delivered { .. } = decided.cause {
                         updates.push(MetricUpdate::Action(action));
                     }
                     let label = match decided.cause {

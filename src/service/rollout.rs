@@ -1,6 +1,6 @@
 //! Connects this Pod's [`Member`] to the service.
 //!
-//! The member chooses and fails the named ConfigMaps, with or without `rollout: canary`. This module reports
+//! The member chooses and fails the ConfigMaps, with or without `rollout: canary`. This module reports
 //! the facts to the member, and passes its grant to the configuration.
 
 mod status;
@@ -19,7 +19,7 @@ use kubesup_state::{ClusterState, Members, ObservedState, References, WatchError
 pub use status::RolloutStatus;
 
 use crate::configuration::{self, Configuration, Facts, Report, Revision};
-use crate::error::{ApplyError, RevisionError, Rollback};
+use crate::error::{RevisionError, Rollback, UpdateError};
 use crate::{LogRecord, Output, UnverifiedRevision, config_maps, policy};
 
 /// An operation on the group's rollout state.
@@ -79,7 +79,7 @@ pub(super) struct Rollout {
     request: u64,
     /// The annotations that were last compared with the member's ConfigMaps.
     references: Option<Arc<References>>,
-    /// The latest named ConfigMaps, even if one of them was deleted.
+    /// The latest ConfigMaps, even if one of them was deleted.
     latest: Option<ConfigMapRevisionId>,
     /// The decisions that the configuration last received.
     grant: Grant,
@@ -152,8 +152,8 @@ impl Rollout {
     }
 
     /// Returns whether the changed Secrets and watched files may be loaded.
-    pub(super) fn may_load_secrets(&self) -> bool {
-        self.member().is_some_and(Member::may_load_secrets)
+    pub(super) fn admits_secrets(&self) -> bool {
+        self.member().is_some_and(Member::admits_secrets)
     }
 
     /// Returns, once, that the container must exit unless it is ready.
@@ -204,9 +204,9 @@ impl Rollout {
             ..self.local.clone()
         };
         self.report(local, now, outputs);
-        // The restart must not use a slot for a permission that the configuration has yet to receive.
+        // The restart must not use a slot for an attempt that the configuration has yet to receive.
         let member = self.member()?;
-        Some(member.may_restart() && member.permission() == self.grant.permission.as_ref())
+        Some(member.may_restart() && member.attempt_spec() == self.grant.attempt.as_ref())
     }
 
     /// Reports the facts to the member. Returns the input for the configuration if the member's decisions have changed.
@@ -264,7 +264,7 @@ impl Rollout {
     ) -> bool {
         // A member that is alone keeps its ConfigMaps until the new annotations have passed validation.
         let written = configuration.written().map(|it| &it.inputs);
-        let inputs = match written.or(configuration.stable()) {
+        let inputs = match written.or(configuration.own_copy()) {
             Some(inputs) if !self.has_joined => inputs,
             _ => &latest.inputs,
         };
@@ -277,9 +277,9 @@ impl Rollout {
         if matches!(&self.member, Some((config, _)) if config.config_maps == names) {
             return false;
         }
-        let own_copy = match configuration.stable() {
-            Some(stable) if config_maps::names(&stable.sources.references) == names => {
-                Some(config_maps::revision(&stable.sources))
+        let own_copy = match configuration.own_copy() {
+            Some(own_copy) if config_maps::names(&own_copy.sources.references) == names => {
+                Some(config_maps::revision(&own_copy.sources))
             }
             _ => None,
         };
@@ -359,7 +359,7 @@ impl Rollout {
             latest: is_known.then(|| latest.config_maps.clone()),
             written: written.map(|it| it.config_maps.clone()),
             exit_cause: self.local.exit_cause.clone(),
-            confirmed: configuration.confirmed(),
+            applied: configuration.applied(),
             secrets,
             secret_changes,
             progress: progress.map(|(attempt, report)| (*attempt, to_progress(report))),
@@ -384,15 +384,15 @@ impl Rollout {
         }
     }
 
-    /// Returns the member's decisions if they have changed. `report` belongs to the previous permission.
+    /// Returns the member's decisions if they have changed. `report` belongs to the previous attempt.
     fn next_grant(&mut self, report: Option<Report>) -> Option<configuration::Input> {
         let member = self.member()?;
         let grant = member.grant();
         if grant == self.grant {
             return None;
         }
-        let previous = std::mem::replace(&mut self.grant, grant.clone()).permission;
-        if previous != grant.permission {
+        let previous = std::mem::replace(&mut self.grant, grant.clone()).attempt;
+        if previous != grant.attempt {
             self.failure = None;
             if let (Some(previous), Some(Report::Failed(error))) = (previous, report) {
                 self.failure = Some((previous.config_maps.id(), error));
@@ -457,7 +457,7 @@ fn to_progress(report: &Report) -> AttemptProgress {
         Report::Failed(error) => error,
     };
     let cause = match error {
-        RevisionError::Reload(_) | RevisionError::Rejected(ApplyError::NeedsRestart) => {
+        RevisionError::Reload(_) | RevisionError::Rejected(UpdateError::NeedsRestart) => {
             Cause::Reload
         }
         RevisionError::Rejected(_) => Cause::Rejected,

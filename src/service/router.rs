@@ -163,7 +163,7 @@ impl Service {
         let has_granted = self.advance_rollout();
         let verification = self.configuration.verification(&self.facts());
         self.feed(Event::Verification(verification));
-        // The configuration must follow a new permission before the program restarts.
+        // The configuration must follow a new grant before the program restarts.
         has_granted || self.gate_restart() || self.resume_control_requests() || has_configured
     }
 
@@ -172,7 +172,7 @@ impl Service {
         let (facts, wants_slot) = (facts!(self), self.restart_gate.wants_slot());
         let rollout = &mut self.rollout;
         let grant = rollout.advance(&self.configuration, &facts, wants_slot, &mut self.outputs);
-        let (admits_secrets, wants_exit) = (rollout.may_load_secrets(), rollout.take_exit());
+        let (admits_secrets, wants_exit) = (rollout.admits_secrets(), rollout.take_exit());
         if wants_exit && !self.facts().store.is_container_ready() {
             self.log(LogRecord::warn(
                 "the program is still unready after the rollback, ending the container",

@@ -39,8 +39,8 @@ pub struct Snapshot {
     pub role: Option<Role>,
     /// Why the last run of the `suitability` hook reported no value.
     pub suitability_error: Option<SuitabilityError>,
-    /// The revision at each stage.
-    pub revisions: RevisionStages,
+    /// The latest, written, loaded and stable revisions.
+    pub revisions: TrackedRevisions,
     /// The rollout, or `None` if this Pod applies edits on its own.
     pub rollout: Option<Arc<RolloutStatus>>,
     /// The status of each bind.
@@ -49,9 +49,9 @@ pub struct Snapshot {
     pub waiting_for_binds: bool,
     /// Why `min-members` is delaying startup.
     pub missing_members: Option<String>,
-    /// Whether the `check` hook is validating the latest configuration.
+    /// Whether the `check` hook is validating an update.
     pub checking: bool,
-    /// Why the latest configuration, hook or template was rejected, one line each. Empty if it was accepted.
+    /// Why the latest revision was rejected, one line each. Empty if it was accepted.
     pub rejections: Vec<String>,
     /// The details of the `rejections` that describe a rollback or a failed rollout.
     pub failures: Vec<FailureBody>,
@@ -74,13 +74,13 @@ impl Snapshot {
     pub fn revision_states(&self) -> RevisionStates<'_> {
         let mut states = RevisionStates {
             latest: self.revisions.latest.as_ref(),
-            stable: self.revisions.last_known_good.as_ref(),
+            stable: self.revisions.stable.as_ref(),
             ..RevisionStates::default()
         };
         if self.status.signaled {
-            states.signaled = self.revisions.applied.as_ref();
+            states.signaled = self.revisions.loaded.as_ref();
         } else {
-            states.applied = self.revisions.applied.as_ref();
+            states.applied = self.revisions.loaded.as_ref();
         }
         if self.rejections.is_empty() {
             return states;
@@ -149,39 +149,39 @@ pub struct RevisionStates<'a> {
     pub failed: Option<&'a RevisionInfo>,
 }
 
-/// The revision at each stage. The stages can differ while a change is in progress or has failed.
+/// The revision in four of its states. They can differ while a change is in progress or has failed.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct RevisionStages {
+pub struct TrackedRevisions {
     /// The most recently observed revision.
     pub latest: Option<RevisionInfo>,
     /// The revision whose files are on disk.
-    pub current: Option<RevisionInfo>,
+    pub written: Option<RevisionInfo>,
     /// The most recent revision that the program loaded.
-    pub applied: Option<RevisionInfo>,
-    /// The revision that a rollback selects, once the program has passed the stability window.
-    pub last_known_good: Option<RevisionInfo>,
+    pub loaded: Option<RevisionInfo>,
+    /// The own copy, once the program has passed the stability window with it.
+    pub stable: Option<RevisionInfo>,
 }
 
-/// A revision at one stage.
+/// A revision in one state.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RevisionInfo {
     /// The revision ID.
     pub id: RevisionId,
-    /// When the revision reached this stage, in Unix seconds.
+    /// When the revision reached this state, in Unix seconds.
     pub since: u64,
     /// The `resourceVersion` of each object, keyed by a name such as `ConfigMap shop/demo-config`. Shared between the
-    /// stages.
+    /// states.
     pub objects: Arc<BTreeMap<String, String>>,
 }
 
 impl RevisionInfo {
-    /// Stores this revision in a stage. The time is unchanged if the stage already has this revision.
-    pub fn advance_to(&self, stage: &mut Option<RevisionInfo>, now: u64) {
-        let since = match stage {
+    /// Stores this revision in `tracked`. The time is unchanged if `tracked` already has this revision.
+    pub fn advance_to(&self, tracked: &mut Option<RevisionInfo>, now: u64) {
+        let since = match tracked {
             Some(known) if known.id == self.id => known.since,
             _ => now,
         };
-        *stage = Some(RevisionInfo {
+        *tracked = Some(RevisionInfo {
             since,
             ..self.clone()
         });
@@ -202,7 +202,7 @@ pub struct CurrentConfig {
     /// The paths in `cfg` that contain Secret values.
     pub secret_paths: SecretPaths,
     /// The redacted values from ConfigMaps and Secrets, or `None` if they set no values.
-    pub applied: Option<serde_json::Value>,
+    pub service_config: Option<serde_json::Value>,
     /// The redacted `cfg`, or `None` if it contains no Secret values. See [`CurrentConfig::redacted_cfg`].
     pub redacted: Option<serde_json::Value>,
     /// Each redacted value with its source layer.

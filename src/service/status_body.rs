@@ -108,7 +108,7 @@ pub struct RevisionsBody {
 }
 
 /// The group's rollout, as this member last observed it. Its revision IDs have no suffix, because a
-/// rollout covers only the named ConfigMaps.
+/// rollout covers only the ConfigMaps.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(!default))]
 #[serde(default)]
@@ -158,7 +158,7 @@ pub struct RolloutMemberBody {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(!default))]
 #[serde(default)]
 pub struct RevisionBody {
-    /// The hash of the named ConfigMaps. If there are Secrets, `-` and their hash follow.
+    /// The hash of the ConfigMaps. If there are Secrets, `-` and their hash follow.
     pub id: String,
     /// The time at which it reached this state, in Unix seconds. For `rejected` and `failed`, the time of `latest`.
     pub since: u64,
@@ -184,7 +184,7 @@ pub struct ConfigurationBody {
     pub pending_settings: Vec<String>,
     /// Files that another process changed or removed. The next start restores them.
     pub drifted: Vec<String>,
-    /// The reason why the program has not applied the configuration.
+    /// The reason why the program has not loaded the configuration.
     pub reconfigure_failure: Option<String>,
 }
 

@@ -72,12 +72,12 @@ fn edits_are_debounced_and_unchanged_files_skip_reconfigure() {
 /// Returns the IDs of the latest, current and applied revisions.
 fn revisions(shell: &Simulator) -> [Option<String>; 3] {
     let revisions = shell.service.snapshot().revisions;
-    [revisions.latest, revisions.current, revisions.applied]
+    [revisions.latest, revisions.written, revisions.loaded]
         .map(|known| known.map(|known| known.id.to_string()))
 }
 
 #[test]
-fn snapshot_shows_each_stage_of_revision() {
+fn snapshot_shows_each_state_of_revision() {
     let mut shell = Simulator::running(&[]);
     let [a, current, applied] = revisions(&shell);
     assert!(a.is_some());

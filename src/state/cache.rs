@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{ClusterState, Inputs};
 
-/// The cached Pod and the cluster state that the program applied.
+/// The cached Pod and the cluster state of the written files.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct CachedState {
     /// The time of caching, formatted for display.
@@ -23,22 +23,22 @@ pub struct CachedState {
     pub pod: Arc<Pod>,
     /// The cluster state that the program ran with.
     pub cluster_state: Arc<ClusterState>,
-    /// The stable inputs, if they differ from the inputs of the cached cluster state.
-    #[serde(default)]
-    pub last_known_good: Option<Arc<Inputs>>,
+    /// The inputs with the own copy, if they differ from the inputs of the cached cluster state.
+    #[serde(default, rename = "last_known_good")]
+    pub own_copy: Option<Arc<Inputs>>,
 }
 
 impl CachedState {
     /// Returns the name of any Secret in the cached state, such as `Secret shop/tls`.
     pub fn secret(&self) -> Option<String> {
-        let last_known_good = self.last_known_good.as_deref().and_then(Inputs::secret);
-        self.cluster_state.inputs.secret().or(last_known_good)
+        let own_copy = self.own_copy.as_deref().and_then(Inputs::secret);
+        self.cluster_state.inputs.secret().or(own_copy)
     }
 
-    /// Replaces the inputs of the cluster state with the stable inputs, so that the cache has only one revision.
-    pub fn keep_only_stable(&mut self) {
-        if let Some(stable) = self.last_known_good.take() {
-            Arc::make_mut(&mut self.cluster_state).inputs = stable;
+    /// Replaces the inputs of the cluster state with the own copy, so that the cache has only one revision.
+    pub fn keep_only_own_copy(&mut self) {
+        if let Some(own_copy) = self.own_copy.take() {
+            Arc::make_mut(&mut self.cluster_state).inputs = own_copy;
         }
     }
 
@@ -193,7 +193,7 @@ mod tests {
                 inputs: Arc::new(inputs),
                 ..ClusterState::default()
             }),
-            last_known_good: None,
+            own_copy: None,
         }
     }
 

@@ -46,7 +46,7 @@ impl Serialize for Inputs {
 
 /// Identifies inputs by content. Equal content has the same ID on every member and at any time.
 ///
-/// Users see the rollout's [`ConfigMapRevisionId`] of the named ConfigMaps, such as `3f9ac0ffee12`. If there are Secrets,
+/// Users see the rollout's [`ConfigMapRevisionId`] of the ConfigMaps, such as `3f9ac0ffee12`. If there are Secrets,
 /// their hash follows, as in `3f9ac0ffee12-a41b07`. The ID is public, so the hashes
 /// include the UIDs of Secrets to prevent brute-force attacks on short passwords.
 ///
@@ -60,7 +60,7 @@ pub struct RevisionId {
 }
 
 impl RevisionId {
-    /// Returns the part of the ID that identifies the named ConfigMaps.
+    /// Returns the part of the ID that identifies the ConfigMaps.
     pub fn config_maps(&self) -> &str {
         self.name.split('-').next().unwrap_or_default()
     }
@@ -96,7 +96,7 @@ const DIGITS: usize = 12;
 
 /// The number of hex digits in the suffix of a revision ID.
 ///
-/// The suffix is only displayed, and needs to distinguish only the revisions that have the same named ConfigMaps.
+/// The suffix is only displayed, and needs to distinguish only the revisions that have the same ConfigMaps.
 const SUFFIX_DIGITS: usize = 6;
 
 /// Hashes the Secrets. Returns `None` if there are none.

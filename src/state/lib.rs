@@ -363,7 +363,7 @@ pub struct ServiceFile {
     /// Whether the content may be displayed.
     pub sensitivity: Sensitivity,
     /// The subdirectory of `files` that the object specifies. Empty for the top level.
-    pub folder: String,
+    pub directory: String,
     /// The file's bytes.
     pub content: Blob,
 }

@@ -32,7 +32,7 @@ impl Part {
     }
 
     /// Returns whether the part is a ConfigMap that a setting names.
-    pub fn is_named_config_map(&self) -> bool {
+    pub fn is_config_map(&self) -> bool {
         matches!(self, Part::ConfigMap(_))
     }
 

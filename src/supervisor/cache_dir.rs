@@ -17,7 +17,7 @@ use rustix::fs::{FsWord, Mode, OFlags, statfs};
 use tempfile::NamedTempFile;
 use tracing::{debug, info};
 
-/// The file that stores the cached cluster state and the stable inputs.
+/// The file that stores the cached cluster state and the own copy.
 const STATE_FILE: &str = "state";
 /// The file that records the unverified revision.
 const UNVERIFIED_FILE: &str = "unverified";
@@ -112,13 +112,13 @@ impl Cache {
         (unverified.pod == pod_uid).then_some(unverified)
     }
 
-    /// Saves the state for the next startup. If only one revision fits, saves the stable revision, because the next
-    /// container treats a single revision as stable.
+    /// Saves the state for the next startup. If only one revision fits, saves the own copy, because the next
+    /// container treats a single revision as its own copy.
     pub fn save(&self, state: &CachedState) -> Result<(), CacheWriteError> {
         match self.save_all(state) {
-            Err(CacheWriteError::TooLarge(_)) if state.last_known_good.is_some() => {
+            Err(CacheWriteError::TooLarge(_)) if state.own_copy.is_some() => {
                 let mut reduced = state.clone();
-                reduced.keep_only_stable();
+                reduced.keep_only_own_copy();
                 self.save_all(&reduced)
             }
             result => result,
@@ -136,7 +136,7 @@ impl Cache {
             && self.secrets == Secrets::InMemory
             && !is_in_memory(&self.directory).map_err(io)?
         {
-            // The existing cache may be older than the current revision.
+            // The existing cache may be older than the written revision.
             drop(fs::remove_file(&path));
             return Err(CacheWriteError::Secret {
                 secret,
@@ -279,7 +279,7 @@ mod tests {
                 inputs: Arc::new(inputs),
                 ..ClusterState::default()
             }),
-            last_known_good: None,
+            own_copy: None,
         }
     }
 
@@ -366,7 +366,7 @@ mod tests {
         let dir = tempfile::tempdir().expect("a directory");
         let stable = Arc::new(Inputs::default());
         let both = CachedState {
-            last_known_good: Some(Arc::clone(&stable)),
+            own_copy: Some(Arc::clone(&stable)),
             ..state(Sensitivity::Public)
         };
         let mut bytes = Vec::new();

@@ -13,7 +13,7 @@ use super::blocking::{Blocking, Error};
 
 /// Timeout for reading `user.toml`.
 ///
-/// At the limit, kubesup reports a configuration error and keeps the current revision until the read completes.
+/// At the limit, kubesup reports a configuration error and keeps the written revision until the read completes.
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The state of `user.toml`. Each read runs on a short-lived thread.

@@ -247,7 +247,7 @@ const PROGRAMS: &[Mistake] = &[
                 "hooks/program",
                 "\u{7f}ELF\u{2}\u{2}\u{1}\0\0\0\0\0\0\0\0\0\0\u{2}\0\u{16}\0\0\0\u{1}",
             )],
-            command: &["{folder}/hooks/program"],
+            command: &["{directory}/hooks/program"],
             ..Setup::GOOD
         }),
         cause: "it is built for s390x",
@@ -370,7 +370,7 @@ const INVOCATIONS: &[Mistake] = &[
     Mistake {
         description: "A flag is misspelled.",
         scenario: Called(Call {
-            args: &["run", "-f", "{folder}", "--gruop", "blue", "--", "true"],
+            args: &["run", "-f", "{directory}", "--gruop", "blue", "--", "true"],
             ..Call::PLAIN
         }),
         cause: "unknown flag --gruop",
@@ -395,9 +395,9 @@ const INVOCATIONS: &[Mistake] = &[
             args: &[
                 "run",
                 "-f",
-                "{folder}",
+                "{directory}",
                 "--root",
-                "{folder}",
+                "{directory}",
                 "--listen-http",
                 "{taken}",
                 "--",
@@ -413,7 +413,7 @@ const INVOCATIONS: &[Mistake] = &[
     Mistake {
         description: "The liveness probe uses the readiness endpoint.",
         scenario: Called(Call {
-            args: &["check", "-q", "-f", "{folder}"],
+            args: &["check", "-q", "-f", "{directory}"],
             manifest: "livenessProbe: {httpGet: {path: /readyz, port: 9631}}",
             ..Call::PLAIN
         }),
@@ -425,7 +425,7 @@ const INVOCATIONS: &[Mistake] = &[
     Mistake {
         description: "The Service does not select the Pod.",
         scenario: Called(Call {
-            args: &["check", "-q", "-f", "{folder}"],
+            args: &["check", "-q", "-f", "{directory}"],
             manifest: "readinessProbe: {httpGet: {path: /readyz, port: 9631}}",
             selector: "{app: other}",
             ..Call::PLAIN
@@ -439,7 +439,7 @@ const INVOCATIONS: &[Mistake] = &[
         description: "The kubeconfig points to a cluster that is not running.",
         scenario: Called(Call {
             args: &["status", "-l", "app=demo"],
-            environment: &[("KUBECONFIG", "{folder}/kubeconfig")],
+            environment: &[("KUBECONFIG", "{directory}/kubeconfig")],
             ..Call::PLAIN
         }),
         cause: "cannot reach the API server: Connection refused",
@@ -450,7 +450,7 @@ const INVOCATIONS: &[Mistake] = &[
     Mistake {
         description: "The command runs outside the supervised container.",
         scenario: Called(Call {
-            args: &["status", "--root", "{folder}"],
+            args: &["status", "--root", "{directory}"],
             ..Call::PLAIN
         }),
         cause: "cannot find a running supervisor in",

@@ -81,7 +81,7 @@ fn assert_cache_round_trips(observed: ObservedState) {
     let pod = serde_json::json!({"metadata": {"uid": "u-0"}});
     let cached = CachedState {
         cached_at: String::new(),
-        last_known_good: None,
+        own_copy: None,
         pod: serde_json::from_value(pod).expect("a Pod"),
         cluster_state: state,
     };

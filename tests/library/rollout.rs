@@ -78,7 +78,7 @@ fn record(stable: &str, target: &str, rows: &[(&str, Option<Slot>)]) -> Record {
         let row = Row {
             revision: revision(greeting),
             slot: *slot,
-            outcome: kubesup_rollout::Outcome::Confirmed,
+            outcome: kubesup_rollout::Outcome::Applied,
             template_hash: None,
             is_own_copy: *greeting == stable,
             exit_fails: false,

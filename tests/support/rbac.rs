@@ -8,12 +8,12 @@ use super::repository;
 /// `rbac:` denotes rules that every Pod needs.
 pub fn documented(mark: &str) -> BTreeSet<String> {
     let mut rules = BTreeSet::new();
-    let mut folders = vec![repository().join("src")];
-    while let Some(folder) = folders.pop() {
-        for entry in std::fs::read_dir(folder).expect("src").flatten() {
+    let mut directories = vec![repository().join("src")];
+    while let Some(directory) = directories.pop() {
+        for entry in std::fs::read_dir(directory).expect("src").flatten() {
             let path = entry.path();
             if path.is_dir() {
-                folders.push(path);
+                directories.push(path);
             } else {
                 let text = std::fs::read_to_string(&path).expect("a source file");
                 let lines = text

@@ -40,7 +40,7 @@ const MAX_ATTEMPTS: usize = 10;
 /// A Pod joins within ten seconds after its Role has been applied.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// The exit status of `kubesup rollout status --wait` if a program has not confirmed that it loaded the edit.
+/// The exit status of `kubesup rollout status --wait` if a program has not confirmed its reload.
 const EXIT_UNCONFIRMED: i32 = 3;
 
 /// Shows or controls the rollout.

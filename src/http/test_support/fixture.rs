@@ -195,8 +195,8 @@ impl Fixture {
                 settings,
                 package: rendered.package,
                 cluster_state: Arc::clone(&state),
-                applied: rendered
-                    .applied
+                service_config: rendered
+                    .service_config
                     .map(|applied| rendered.secret_paths.redact(&applied)),
                 redacted: (!rendered.secret_paths.is_empty())
                     .then(|| rendered.secret_paths.redact(&rendered.cfg)),

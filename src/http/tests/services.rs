@@ -447,7 +447,7 @@ async fn census_lists_service_files_without_content() {
         let file = kubesup_state::ServiceFile {
             origin: kubesup_state::ObjectKey::new("ConfigMap shop/dashboards", "a.json"),
             sensitivity: Sensitivity::Public,
-            folder: String::new(),
+            directory: String::new(),
             content: content.into(),
         };
         let state = Arc::make_mut(&mut service.cluster_state);

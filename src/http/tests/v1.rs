@@ -45,7 +45,7 @@ fn change(history: &mut History, key: &str) {
             wall,
         },
     );
-    let rendered = Event::Rendered {
+    let rendered = Event::Delivered {
         delivery: Delivery::default(),
         change: history.pending_change(),
     };

@@ -34,7 +34,7 @@ impl Lifecycle {
     pub(super) fn can_confirm(&self, files: &Files) -> bool {
         let settings = &self.policy.settings;
         let has_written_change = || {
-            let changed = self.applied.changed_for(Hook::Reconfigure, files);
+            let changed = self.loaded.changed_for(Hook::Reconfigure, files);
             changed.iter().any(|path| !is_watched(settings, path))
         };
         settings.reconfigure_confirm.is_some() && (!self.watches_files() || has_written_change())
@@ -103,7 +103,7 @@ impl Lifecycle {
         commands: &mut Vec<Command>,
     ) {
         // A program that has refused the previous reload still has these files, and may report nothing.
-        if self.reconfigure.incomplete.is_some() && self.applied.is_restored_by(&attempt.files) {
+        if self.reconfigure.incomplete.is_some() && self.loaded.is_restored_by(&attempt.files) {
             self.reconfigure.quiet_until = Some(now.mono + SIGNAL_BURST);
             return self.reloaded(attempt, now, commands);
         }
@@ -147,8 +147,8 @@ impl Lifecycle {
     /// cluster state cannot hide a refusal.
     fn is_superseded(&self, attempt: &RunningReload) -> bool {
         let is_rollback = || {
-            let rendered = self.rendered.as_ref();
-            rendered.is_some_and(|files| self.applied.is_restored_by(files))
+            let delivered = self.delivered.as_ref();
+            delivered.is_some_and(|files| self.loaded.is_restored_by(files))
         };
         !attempt.overwritten.is_empty()
             && (self.is_retry(attempt) || self.is_urgent || self.watches_files() || is_rollback())

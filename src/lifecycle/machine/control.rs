@@ -1,4 +1,4 @@
-//! Executes, merges or rejects control requests, depending on the lifecycle stage.
+//! Executes, merges or rejects control requests, depending on the state.
 
 use super::super::control::{ControlRequest, SHUTTING_DOWN};
 use super::super::decision::{ControlAck, LifecycleAction};
@@ -88,7 +88,7 @@ impl Lifecycle {
     }
 
     fn handle_reconfigure_request(&mut self, now: Now, commands: &mut Vec<Command>) -> ControlAck {
-        let Some(rendered) = self.rendered.clone().filter(|_| self.is_up()) else {
+        let Some(delivered) = self.delivered.clone().filter(|_| self.is_up()) else {
             return ControlAck::Rejected(NOT_UP);
         };
         let is_delayed = self.is_reloading() || self.held_until(Hook::Reconfigure, now).is_some();
@@ -96,7 +96,7 @@ impl Lifecycle {
             ControlAck::Rejected(NOT_UP)
         } else if self.restart_due.is_some() {
             ControlAck::Rejected(RESTART_DUE)
-        } else if !action::can_reconfigure(&rendered, self.reconfigures_by()) {
+        } else if !action::can_reconfigure(&delivered, self.reconfigures_by()) {
             ControlAck::Rejected(NO_RECONFIGURE)
         } else if self.jobs.contains_key(&Hook::Reconfigure) || self.is_confirming() {
             self.hook_decision().map_or(
@@ -105,7 +105,7 @@ impl Lifecycle {
             )
         } else if let Some(id) = self.pending_decision().filter(|_| is_delayed) {
             // Join the reload that is already waiting.
-            self.applied.require_reconfigure();
+            self.loaded.require_reconfigure();
             ControlAck::Decision(id)
         } else {
             let id = self.decide_for_request(
@@ -114,8 +114,8 @@ impl Lifecycle {
                 commands,
             );
             self.set_pending(id, commands);
-            self.applied.require_reconfigure();
-            self.begin_reload(rendered, now, commands);
+            self.loaded.require_reconfigure();
+            self.begin_reload(delivered, now, commands);
             ControlAck::Decision(id)
         }
     }

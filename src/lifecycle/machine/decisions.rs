@@ -15,9 +15,9 @@ use crate::action::Action;
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(super) struct Decisions {
     last: u64,
-    /// The latest render, until a decision is made for it.
+    /// The last delivery, until a decision is made for it.
     undecided: Option<Undecided>,
-    /// The latest decision that the running program has not applied.
+    /// The last decision that has not taken effect.
     pending: Option<DecisionId>,
     /// The decision whose reload hook is running.
     hook: Option<DecisionId>,
@@ -89,7 +89,7 @@ impl Lifecycle {
         self.decisions.undecided = Some(Undecided { change });
     }
 
-    /// Requests another decision for the latest render.
+    /// Requests another decision for the last delivery.
     pub(super) fn reopen_render(&mut self) {
         self.decisions
             .undecided
@@ -104,7 +104,7 @@ impl Lifecycle {
     ) {
         if change.is_some() {
             self.decide(
-                DecisionCause::Rendered { change },
+                DecisionCause::Delivered { change },
                 LifecycleAction::Nothing,
                 None,
                 commands,
@@ -115,18 +115,18 @@ impl Lifecycle {
     /// Marks the undecided render as render-only. The next process to start reads its files.
     pub(super) fn decide_render_only(&mut self, commands: &mut Vec<Command>) {
         if let Some(Undecided { change }) = self.decisions.undecided.take() {
-            let cause = DecisionCause::Rendered { change };
+            let cause = DecisionCause::Delivered { change };
             self.decide(cause, LifecycleAction::RenderOnly, None, commands);
         }
     }
 
-    /// Attributes the first startup to the latest render.
+    /// Attributes the first startup to the last delivery.
     pub(super) fn decide_start(&mut self, commands: &mut Vec<Command>) {
         if self.decisions.starting.is_none()
             && let Some(Undecided { change }) = self.decisions.undecided.take()
         {
             let id = self.decide(
-                DecisionCause::Rendered { change },
+                DecisionCause::Delivered { change },
                 LifecycleAction::Start,
                 None,
                 commands,
@@ -135,7 +135,7 @@ impl Lifecycle {
         }
     }
 
-    /// Records the action that the latest render, or an unknown program configuration, requires. Returns the new
+    /// Records the action that the last delivery, or an unknown program configuration, requires. Returns the new
     /// decision, if one was necessary.
     pub(super) fn decide_action(
         &mut self,
@@ -149,7 +149,7 @@ impl Lifecycle {
             Action::Restart(reason) => (LifecycleAction::Restart, Some(reason)),
         };
         let cause = match self.decisions.undecided.take() {
-            Some(Undecided { change }) => DecisionCause::Rendered { change },
+            Some(Undecided { change }) => DecisionCause::Delivered { change },
             None if action.is_done() || self.decisions.pending.is_some() => return None,
             None => DecisionCause::UnknownConfig,
         };
@@ -255,7 +255,7 @@ impl Lifecycle {
         self.decisions.starting
     }
 
-    /// Returns the latest decision that the running program has not applied.
+    /// Returns the last decision that has not taken effect.
     pub(super) fn pending_decision(&self) -> Option<DecisionId> {
         self.decisions.pending
     }

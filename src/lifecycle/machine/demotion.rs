@@ -17,14 +17,14 @@ impl Lifecycle {
         self.is_urgent = true;
         let possibly_loaded = std::mem::take(&mut self.stray.leadership);
         self.reconfigure.overwritten(&possibly_loaded);
-        self.applied.mark_unknown(possibly_loaded);
+        self.loaded.mark_unknown(possibly_loaded);
         self.permit_restart(RestartPermit::Immediate);
     }
 
     pub(super) fn on_demotion_ended(&mut self) {
         if std::mem::take(&mut self.is_urgent)
             && self.state == RunState::Running
-            && self.applied.environment() != self.environment
+            && self.loaded.environment() != self.environment
         {
             // The demotion postponed the restart for the new environment, so compare again.
             self.reopen_render();
@@ -94,15 +94,15 @@ impl Lifecycle {
 
     /// Returns whether a demotion blocks other actions.
     pub(super) fn is_held_by_demotion(&self) -> bool {
-        self.awaits_demotion || (self.is_urgent && !self.has_applied())
+        self.awaits_demotion || (self.is_urgent && !self.has_loaded())
     }
 
-    /// Returns whether every running process has applied the latest render.
-    pub fn has_applied(&self) -> bool {
+    /// Returns whether every running process has loaded the last delivery.
+    pub fn has_loaded(&self) -> bool {
         if self.awaits_demotion {
             return false;
         }
-        let Some(rendered) = &self.rendered else {
+        let Some(delivered) = &self.delivered else {
             return true;
         };
         match self.state {
@@ -117,7 +117,10 @@ impl Lifecycle {
             | RunState::Stopping(_) => {
                 self.restart_due.is_none()
                     && !self.is_reloading()
-                    && matches!(self.action_for(rendered), Action::None | Action::RenderOnly)
+                    && matches!(
+                        self.action_for(delivered),
+                        Action::None | Action::RenderOnly
+                    )
             }
         }
     }

@@ -31,7 +31,7 @@ impl Lifecycle {
         prefers_restart: bool,
     ) -> bool {
         let action = crate::action::required_action(
-            &self.applied,
+            &self.loaded,
             files,
             environment,
             self.method_for(files, prefers_restart),

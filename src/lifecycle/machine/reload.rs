@@ -1,12 +1,12 @@
-//! Delivers changed files to the running program through the `file-updated` hook, or the `reconfigure` hook or setting.
+//! Makes the running program load changed files, through the `file-updated` hook, or the `reconfigure` hook or setting.
 //!
 //! One reload runs at a time. Both hooks share the retries, the status and the decisions.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::delivery::READ_WINDOW;
 use super::exit::JobExit;
-use super::rendered::READ_WINDOW;
 use super::{Lifecycle, RunState, Running};
 use crate::action::{self, RELOAD_HOOKS};
 use crate::decision::DecisionState;
@@ -53,7 +53,7 @@ impl Lifecycle {
             return;
         }
         let mut due = self.due_hooks(&files);
-        // `reconfigure` also delivers the cluster state, so a failing `file-updated` hook must not block it.
+        // `reconfigure` also reloads the cluster state, so a failing `file-updated` hook must not block it.
         if self.is_urgent || self.reconfigure.has_failed(Hook::FileUpdated) {
             due.reverse();
         }
@@ -63,7 +63,7 @@ impl Lifecycle {
             return;
         }
         self.reconfigure.attempt = Some(RunningReload {
-            changed: self.applied.changed_for(hook, &files),
+            changed: self.loaded.changed_for(hook, &files),
             overwritten: action::PathSet::new(),
             hook,
             files,
@@ -75,7 +75,7 @@ impl Lifecycle {
         self.begin(hook, Some(now.mono + timeout), now, commands);
     }
 
-    /// Returns the files that the running reload delivers, by path relative to the service directory.
+    /// Returns the files of the running reload, by path relative to the service directory.
     pub fn changed_files(&self) -> impl Iterator<Item = &str> {
         let attempt = self.reconfigure.attempt.iter();
         attempt.flat_map(|attempt| attempt.changed.iter().map(String::as_str))
@@ -103,7 +103,7 @@ impl Lifecycle {
     }
 
     fn due_hooks(&self, files: &Files) -> Vec<Hook> {
-        action::due_hooks(&self.applied, files, self.reconfigures_by())
+        action::due_hooks(&self.loaded, files, self.reconfigures_by())
     }
 
     fn is_signal(&self, hook: Hook) -> bool {
@@ -168,7 +168,7 @@ impl Lifecycle {
     /// Sends one more signal after a burst, because the program may have discarded the last one.
     pub(super) fn repeat_signal(&mut self, now: Now, commands: &mut Vec<Command>) {
         self.reconfigure.repeat_at = None;
-        self.applied.require_reconfigure();
+        self.loaded.require_reconfigure();
         self.reconcile(now, commands);
     }
 
@@ -224,7 +224,7 @@ impl Lifecycle {
             let is_burst = previous.is_some_and(|at| now.mono < at + SIGNAL_BURST);
             self.reconfigure.repeat_at = is_burst.then_some(now.mono + SIGNAL_BURST);
         }
-        self.applied.reloaded(attempt.hook, &attempt.files);
+        self.loaded.reloaded(attempt.hook, &attempt.files);
         if !self.due_hooks(&attempt.files).is_empty() {
             self.hook_continues(commands);
         } else if signaled {
@@ -233,7 +233,7 @@ impl Lifecycle {
             self.hook_exited(DecisionState::Done, None, commands);
         }
         // The hook may have read either version of the files that were written while it ran.
-        self.applied.mark_unknown(attempt.overwritten);
+        self.loaded.mark_unknown(attempt.overwritten);
         // As in Habitat, check the health immediately after a change.
         self.check_after_change(now);
         self.reconcile(now, commands);
@@ -241,7 +241,7 @@ impl Lifecycle {
 
     /// Restarts at the request of a reload hook.
     fn restart_for_hook(&mut self, hook: Hook, commands: &mut Vec<Command>) {
-        self.applied.restart_requested();
+        self.loaded.restart_requested();
         self.reconfigure = Reconfigure::default();
         if self.is_terminating() && !self.is_urgent {
             // Restarts are disabled.
@@ -261,7 +261,7 @@ impl Lifecycle {
         commands: &mut Vec<Command>,
     ) {
         let hook = attempt.hook;
-        let has_newer_files = self.rendered.as_ref() != Some(&attempt.files);
+        let has_newer_files = self.delivered.as_ref() != Some(&attempt.files);
         self.record_incomplete(attempt);
         let error = ReloadError { hook, failure };
         // A rollback usually follows a refusal, and must not wait behind another attempt with the same edit.
@@ -279,10 +279,10 @@ impl Lifecycle {
 
     /// Records a reload that failed or was killed. The program may have loaded any part of the change.
     pub(super) fn record_incomplete(&mut self, attempt: RunningReload) {
-        self.applied.mark_unknown(attempt.changed);
-        self.applied.mark_unknown(attempt.overwritten);
+        self.loaded.mark_unknown(attempt.changed);
+        self.loaded.mark_unknown(attempt.overwritten);
         if attempt.hook == Hook::Reconfigure {
-            self.applied.require_reconfigure();
+            self.loaded.require_reconfigure();
             self.reconfigure.incomplete = Some(attempt.files);
         }
     }

@@ -71,13 +71,13 @@ impl Lifecycle {
 
     /// Returns whether `init` has run with the files on disk, and the main process has not started since.
     pub(super) fn is_initialized(&self) -> bool {
-        self.first_check.initialized.is_some() && self.first_check.initialized == self.rendered
+        self.first_check.initialized.is_some() && self.first_check.initialized == self.delivered
     }
 
     /// Starts the main process, unless it waits for the `check` hook.
     pub(super) fn begin_main(&mut self, now: Now, commands: &mut Vec<Command>) {
         if self.first_check.is_awaited {
-            self.first_check.initialized.clone_from(&self.rendered);
+            self.first_check.initialized.clone_from(&self.delivered);
             return self.wait_for_files(now);
         }
         self.first_check.initialized = None;

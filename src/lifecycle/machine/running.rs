@@ -1,4 +1,4 @@
-//! Handles new renders, health checks and `post-run` while the main process is running.
+//! Handles deliveries, health checks and `post-run` while the main process is running.
 
 use std::sync::Arc;
 
@@ -14,15 +14,15 @@ use super::{Lifecycle, NextStep, Process, RunState, Running};
 use crate::action::{self, Action};
 
 impl Lifecycle {
-    /// Compares the applied files with the files on disk and starts the required action.
+    /// Compares the loaded files with the files on disk and starts the required action.
     pub(super) fn reconcile(&mut self, now: Now, commands: &mut Vec<Command>) {
-        let Some(rendered) = self.rendered.clone() else {
+        let Some(delivered) = self.delivered.clone() else {
             return;
         };
         if self.drains_for_restart() || !self.is_up() {
             return;
         }
-        let reaction = self.action_for(&rendered);
+        let reaction = self.action_for(&delivered);
         let is_allowed = match reaction {
             Action::Restart(_) => !self.is_terminating(),
             Action::None | Action::RenderOnly | Action::Reconfigure => self.may_reload(),
@@ -33,10 +33,10 @@ impl Lifecycle {
         // A program that watches its own files confirms a change no more than a program that is signaled.
         let is_unconfirmed = self.reconfigures_by() == ReconfigureKind::None
             && !self
-                .applied
-                .changed_for(Hook::Reconfigure, &rendered)
+                .loaded
+                .changed_for(Hook::Reconfigure, &delivered)
                 .is_empty();
-        self.applied.written(&rendered, self.reconfigures_by());
+        self.loaded.written(&delivered, self.reconfigures_by());
         let decision = self.decide_action(reaction, commands);
         if is_unconfirmed {
             self.reconfigure.signaled_at = Some(now.mono);
@@ -52,27 +52,27 @@ impl Lifecycle {
                 self.reconfigure.clear_failure();
                 self.supersede_pending(commands);
             }
-            Action::Reconfigure => self.begin_reload(rendered, now, commands),
+            Action::Reconfigure => self.begin_reload(delivered, now, commands),
             Action::Restart(reason) => self.schedule_restart(reason, commands),
         }
     }
 
     /// Returns the action that these files and the latest environment require.
-    pub(super) fn action_for(&self, rendered: &Files) -> Action {
+    pub(super) fn action_for(&self, delivered: &Files) -> Action {
         let by = self.reconfigures_by();
         // The environment does not depend on leadership, so a demotion leaves it to a planned restart.
         let environment = if self.is_urgent {
-            self.applied.environment()
+            self.loaded.environment()
         } else {
             self.environment
         };
-        action::required_action(&self.applied, rendered, environment, by)
+        action::required_action(&self.loaded, delivered, environment, by)
     }
 
     /// Returns how to notify the program of the files on disk.
     pub(super) fn reconfigures_by(&self) -> ReconfigureKind {
-        match &self.rendered {
-            Some(rendered) => self.method_for(rendered, self.prefers_restart),
+        match &self.delivered {
+            Some(delivered) => self.method_for(delivered, self.prefers_restart),
             None => self.policy.reconfigure,
         }
     }
@@ -82,13 +82,8 @@ impl Lifecycle {
     /// leader.
     pub(super) fn method_for(&self, files: &Files, prefers_restart: bool) -> ReconfigureKind {
         // The `file-updated` hook reports a result.
-        let is_unconfirmed = || {
-            prefers_restart
-                && !self
-                    .applied
-                    .changed_for(Hook::Reconfigure, files)
-                    .is_empty()
-        };
+        let is_unconfirmed =
+            || prefers_restart && !self.loaded.changed_for(Hook::Reconfigure, files).is_empty();
         match self.policy.reconfigure {
             ReconfigureKind::Signal | ReconfigureKind::None
                 if !self.is_urgent && self.can_confirm(files) =>

@@ -1,4 +1,4 @@
-//! Handles stop signals and the deletion of this Pod in each stage, and maintains the shutdown deadline.
+//! Handles stop signals and the deletion of this Pod in each state, and maintains the shutdown deadline.
 
 use std::time::Duration;
 

@@ -89,7 +89,7 @@ impl Harness {
             wall: self.now.as_secs(),
         };
         // Mirrors the service.
-        if self.machine.has_applied() {
+        if self.machine.has_loaded() {
             self.machine.step(Event::DemotionEnded, now);
         }
         let mut commands = Vec::new();
@@ -149,7 +149,7 @@ impl Harness {
         self.feed(Event::RestartPermitted(RestartPermit::Immediate))
     }
 
-    fn rendered(&mut self, pairs: &[(&str, &str)]) -> Vec<String> {
+    fn delivered(&mut self, pairs: &[(&str, &str)]) -> Vec<String> {
         self.group(pairs, 1)
     }
 
@@ -165,12 +165,12 @@ impl Harness {
             ..self.delivery
         };
         let change = None;
-        self.feed(Event::Rendered { delivery, change })
+        self.feed(Event::Delivered { delivery, change })
     }
 
     /// Renders the previous files with a new version of one service file.
     fn change_service_file(&mut self) -> Vec<String> {
-        let Some(mut files) = self.machine.rendered.clone() else {
+        let Some(mut files) = self.machine.delivered.clone() else {
             return Vec::new();
         };
         let digest = Arc::make_mut(&mut files).entry("files/a".to_owned());
@@ -179,7 +179,7 @@ impl Harness {
             .iter()
             .map(|(path, text)| (&**path, &**text))
             .collect();
-        self.rendered(&pairs)
+        self.delivered(&pairs)
     }
 
     /// Renders the files in a group of this size, with this value of `LEVEL` in the environment.

@@ -77,7 +77,7 @@ mod tests {
         let file = ServiceFile {
             origin: kubesup_state::ObjectKey::new("ConfigMap shop/files", "ca.pem"),
             sensitivity: Sensitivity::Public,
-            folder: String::new(),
+            directory: String::new(),
             content: "".into(),
         };
         let service_files = BTreeMap::from([("ca.pem".to_owned(), file)]);

@@ -43,7 +43,7 @@ impl Located for ServiceFileError {
 pub fn check(files: &BTreeMap<String, ServiceFile>) -> Vec<ServiceFileError> {
     let problem = |(name, file): (&String, &ServiceFile)| {
         let object = || Location::from(&file.origin);
-        let directory = format!("{}/", file.folder);
+        let directory = format!("{}/", file.directory);
         let key = name.strip_prefix(&directory).unwrap_or(name);
         match path::check(name) {
             Err(problem) => Some(ServiceFileError::Name {
@@ -106,7 +106,7 @@ mod tests {
         ServiceFile {
             origin: ObjectKey::new(object, "k"),
             sensitivity: Sensitivity::Public,
-            folder: String::new(),
+            directory: String::new(),
             content: content.into(),
         }
     }
@@ -129,7 +129,7 @@ mod tests {
     fn slash_is_allowed_in_directory_not_in_key() {
         let inside = |name: &str| {
             let file = ServiceFile {
-                folder: "team/db".to_owned(),
+                directory: "team/db".to_owned(),
                 ..file("ConfigMap shop/x", "")
             };
             check(&[(name.to_owned(), file)].into()).len()

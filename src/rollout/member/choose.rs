@@ -5,8 +5,8 @@ use std::time::Duration;
 use super::{Attempt, ContainerHistory, Member, MemberState, WORKLOAD_TIMEOUT};
 use crate::client::Watch;
 use crate::{
-    ConfigMapRevision, ConfigMapRevisionId, Control, Edits, Event, Group, MemberHealth, Permission,
-    Slot, Stage,
+    AttemptSpec, ConfigMapRevision, ConfigMapRevisionId, Control, Edits, Event, Group,
+    MemberHealth, Slot, Stage,
 };
 
 /// The reason for a change of the revision, which determines the next state.
@@ -18,7 +18,7 @@ pub enum Choice {
     Try,
     /// The program keeps its previous revision until the group can afford a restart.
     Withdraw,
-    /// The permitted revision did not work on this member.
+    /// The attempted revision did not work on this member.
     Return,
     /// The failed revision gets another attempt.
     Retry,
@@ -45,14 +45,14 @@ impl Member {
             (true, Some((failed, _))) => Edits::AllExcept(*failed),
         };
         let change = match self.next_revision(has_failed, now) {
-            Some((choice, next)) if Some(next.id()) != self.permitted() => {
+            Some((choice, next)) if Some(next.id()) != self.attempted() => {
                 Some((choice, next.clone()))
             }
             _ => None,
         };
         // Without the API server, the next container cannot learn whether the edit that the program is trying has failed.
         let is_trying =
-            self.is_witness() && self.permitted().is_some_and(|it| !self.is_own_copy(it));
+            self.is_witness() && self.attempted().is_some_and(|it| !self.is_own_copy(it));
         // The failed edit stays on disk for the first part of a return.
         let caches_only_own_copy = !self.is_alone() && (is_trying || self.state.is_returning());
         Decision {
@@ -76,7 +76,7 @@ impl Member {
             // 1 and 2: a container starts with the latest or the stable revision.
             MemberState::Waiting if self.local.written.is_none() => return self.start(now),
             // 6: the member that fails an edit returns without a slot.
-            _ if has_failed => return Some((Choice::Return, self.fallback(self.permitted()?)?)),
+            _ if has_failed => return Some((Choice::Return, self.fallback(self.attempted()?)?)),
             // 7: a retry lasts until it fails, or is no longer needed.
             MemberState::Retrying(attempt) if self.latest() == Some(attempt.revision()) => {
                 if self.recorded_failure().is_some() && !self.has_working_peer() {
@@ -111,21 +111,21 @@ impl Member {
         }
         // 3 and 5: files disrupt nothing, so they only wait for a release.
         if self.config.control == Control::Files {
-            let goal = self.goal()?;
+            let next = self.latest_or_fallback()?;
             let is_due =
-                self.is_return(goal.id()) || self.is_promoted(goal.id()) || self.is_edit_due(now);
-            return is_due.then_some((Choice::Follow, goal));
+                self.is_return(next.id()) || self.is_promoted(next.id()) || self.is_edit_due(now);
+            return is_due.then_some((Choice::Follow, next));
         }
         // 1: a program that has never been healthy needs no slot.
         if self.history == ContainerHistory::New {
             return self.start(now);
         }
         // 4 and 5: every other change needs a slot, unless it may be a fix and the state cannot grant one.
-        let goal = self.goal()?;
-        let may_apply = self.has_slot_for(goal.id())
-            || self.is_promoted(goal.id())
+        let next = self.latest_or_fallback()?;
+        let may_apply = self.has_slot_for(next.id())
+            || self.is_promoted(next.id())
             || self.may_fix_without_slot();
-        may_apply.then_some((Choice::Try, goal))
+        may_apply.then_some((Choice::Try, next))
     }
 
     /// Enters the state for a choice. Returns an event if the member loads the stored copy.
@@ -151,22 +151,22 @@ impl Member {
         } else {
             None
         };
-        let permission = Permission {
+        let spec = AttemptSpec {
             rollback,
-            attempt: self.permission().map_or(1, |it| it.attempt + 1),
+            number: self.attempt_spec().map_or(1, |it| it.number + 1),
             prefers_restart: is_stuck && self.config.control == Control::Full && !self.is_alone(),
             is_stored,
             config_maps,
         };
         if self.state.is_retrying() {
             self.retries.backoffs = self.retries.backoffs.saturating_add(1);
-            self.failed_start = self.permitted();
+            self.failed_start = self.attempted();
         }
         self.baseline = self.next_baseline();
         // The slot's time limits begin again.
         self.since.slot = self.since.slot.and(Some(now));
 
-        let attempt = Attempt::new(permission, now);
+        let attempt = Attempt::new(spec, now);
         self.state = match choice {
             Choice::Follow | Choice::Return if self.history == ContainerHistory::New => {
                 MemberState::Starting(attempt)
@@ -174,10 +174,10 @@ impl Member {
             Choice::Follow => MemberState::Steady(attempt),
             Choice::Try => MemberState::Trying {
                 attempt,
-                previous: self.permission().map(|it| it.config_maps.clone()),
+                previous: self.attempt_spec().map(|it| it.config_maps.clone()),
             },
             Choice::Withdraw => {
-                self.needs_restart = self.permitted();
+                self.needs_restart = self.attempted();
                 MemberState::Trying {
                     attempt,
                     previous: None,
@@ -223,7 +223,7 @@ impl Member {
         })
     }
 
-    /// Returns whether the permitted revision turned out to need a restart that the group cannot afford. The member
+    /// Returns whether the attempted revision turned out to need a restart that the group cannot afford. The member
     /// then frees its slot, because an unavailable member may need it.
     fn must_withdraw(&self, attempt: &Attempt) -> bool {
         !attempt.has_worked()
@@ -238,14 +238,14 @@ impl Member {
     /// The part of [`Member::choose`] for a container that has not been healthy yet.
     fn start(&self, now: Duration) -> Option<(Choice, &ConfigMapRevision)> {
         if self.is_alone() {
-            // Without a failure, the grant allows the latest revision.
+            // Without a failure, the latest revision is granted.
             let ((failed, _), own) = (self.recorded_failure()?, self.own_copy()?);
             if self.failed_start == Some(own.id()) && self.latest() == Some(failed) {
                 return Some((Choice::Retry, self.local.latest.as_ref()?));
             }
             return Some((Choice::Follow, own));
         }
-        let latest = self.latest().or(self.permitted())?;
+        let latest = self.latest().or(self.attempted())?;
         let is_live = *self.client.watch() == Watch::Live;
         let is_edit = self.group().is_some_and(|group| group.stable != latest);
         let awaits_workload = self.owner.is_none() && now < self.since.latest + WORKLOAD_TIMEOUT;
@@ -292,7 +292,7 @@ impl Member {
     /// Returns whether the latest revision belongs to another Pod template, or has yet to pass a working canary.
     fn is_held(&self, group: &Group, latest: ConfigMapRevisionId) -> bool {
         let is_target = group.target == latest;
-        if self.permitted() == Some(latest)
+        if self.attempted() == Some(latest)
             || self.is_own_copy(latest)
             || (is_target && group.stage == Stage::Promoted)
         {
@@ -323,8 +323,8 @@ impl Member {
     }
 
     /// Returns the revision that this member should have: the latest revision, unless it has failed.
-    pub(super) fn goal(&self) -> Option<&ConfigMapRevision> {
-        match self.latest().or(self.permitted()) {
+    pub(super) fn latest_or_fallback(&self) -> Option<&ConfigMapRevision> {
+        match self.latest().or(self.attempted()) {
             Some(revision) if self.has_failed(revision) => self.fallback(revision),
             _ => self.local.latest.as_ref(),
         }
@@ -332,7 +332,7 @@ impl Member {
 
     /// Returns whether this member needs the stored copy of the stable revision, and has not read it yet.
     pub(super) fn awaits_stored_copy(&self) -> bool {
-        let (Some(group), Some(latest)) = (self.group(), self.latest().or(self.permitted())) else {
+        let (Some(group), Some(latest)) = (self.group(), self.latest().or(self.attempted())) else {
             return false;
         };
         let is_needed = self.has_failed(latest)

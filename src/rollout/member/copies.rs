@@ -9,16 +9,14 @@ use crate::{AttemptProgress, Cause, ConfigMapRevision, ConfigMapRevisionId, Scop
 #[derive(Debug)]
 pub struct Copies {
     own: OwnCopy,
-    /// An unconfirmed revision whose rollout is finished. The running program returns to it instead of the own copy.
-    delivered: Option<ConfigMapRevision>,
+    /// A signaled revision whose rollout is finished. The running program returns to it instead of the own copy.
+    signaled: Option<ConfigMapRevision>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum OwnCopy {
-    /// The member has never worked. When it does, the last revision that the program confirmed becomes its copy.
-    Missing {
-        confirmed: Option<ConfigMapRevision>,
-    },
+    /// The member has never worked. When it does, the last revision that was applied becomes its copy.
+    Missing { applied: Option<ConfigMapRevision> },
     /// This container has not been healthy with a stable revision.
     Provisional(ConfigMapRevision),
     /// This container has been healthy, and has observed the revision as stable. A forged failure cannot replace it.
@@ -29,8 +27,8 @@ impl Copies {
     /// Starts with the own copy of the previous container.
     pub fn new(cached: Option<ConfigMapRevision>) -> Copies {
         Copies {
-            own: cached.map_or(OwnCopy::Missing { confirmed: None }, OwnCopy::Provisional),
-            delivered: None,
+            own: cached.map_or(OwnCopy::Missing { applied: None }, OwnCopy::Provisional),
+            signaled: None,
         }
     }
 
@@ -45,8 +43,8 @@ impl Copies {
 impl Member {
     /// Returns the revision that replaces a failed revision.
     pub(super) fn fallback(&self, failed: ConfigMapRevisionId) -> Option<&ConfigMapRevision> {
-        match (&self.copies.delivered, &self.copies.own) {
-            (Some(delivered), _) if delivered.id() != failed => Some(delivered),
+        match (&self.copies.signaled, &self.copies.own) {
+            (Some(signaled), _) if signaled.id() != failed => Some(signaled),
             (_, OwnCopy::Stable(own)) => Some(own),
             (_, OwnCopy::Provisional(own)) if own.id() != failed => Some(own),
             _ => self.client.stored()?.as_ref().ok(),
@@ -54,7 +52,7 @@ impl Member {
     }
 
     pub(super) fn is_own_copy(&self, revision: ConfigMapRevisionId) -> bool {
-        let mut copies = self.own_copy().into_iter().chain(&self.copies.delivered);
+        let mut copies = self.own_copy().into_iter().chain(&self.copies.signaled);
         copies.any(|copy| copy.id() == revision)
     }
 
@@ -68,39 +66,39 @@ impl Member {
         }
     }
 
-    /// Keeps the permitted revision if it is stable, is delivered, or is the first that works.
+    /// Keeps the attempted revision if it is stable, ends an unconfirmed rollout, or is the first that works.
     pub(super) fn track_copies(&mut self, now: Duration) {
-        let Some(permitted) = self.permission().map(|it| it.config_maps.clone()) else {
+        let Some(attempted) = self.attempt_spec().map(|it| it.config_maps.clone()) else {
             return;
         };
-        let revision = permitted.id();
+        let revision = attempted.id();
         let is_stable = match self.config.scope {
             Scope::Group => self.group().is_some_and(|it| it.stable == revision),
             Scope::Alone { .. } => self.progress() == Some(&AttemptProgress::Verified),
         };
         if is_stable {
-            self.copies.delivered = None;
+            self.copies.signaled = None;
             self.copies.own = match self.history {
-                ContainerHistory::New => OwnCopy::Provisional(permitted),
-                _ => OwnCopy::Stable(permitted),
+                ContainerHistory::New => OwnCopy::Provisional(attempted),
+                _ => OwnCopy::Stable(attempted),
             };
             return;
         }
 
-        let is_delivered = self
+        let is_unconfirmed = self
             .group()
-            .is_some_and(|it| it.stage == Stage::Delivered && it.target == revision);
+            .is_some_and(|it| it.stage == Stage::Unconfirmed && it.target == revision);
         let works =
             |attempt: &Attempt| attempt.has_worked() && attempt.readiness != Readiness::Failing;
-        // The program may never have accepted the delivered revision. Once it has worked, bad health does not show that.
+        // The program may have ignored the signaled revision. Once it has worked, bad health does not show that.
         let is_doubtful = match self.symptom(now) {
             Some((Cause::Health, _)) => !self.state.attempt().is_some_and(Attempt::has_worked),
             symptom => symptom.is_some(),
         };
-        if is_delivered && self.state.attempt().is_some_and(works) {
-            self.copies.delivered = Some(permitted.clone());
+        if is_unconfirmed && self.state.attempt().is_some_and(works) {
+            self.copies.signaled = Some(attempted.clone());
         } else if is_doubtful {
-            self.copies.delivered.take_if(|it| *it == permitted);
+            self.copies.signaled.take_if(|it| *it == attempted);
         }
 
         // A member that is alone also trusts an unconfirmed reload, so it waits for the result.
@@ -113,12 +111,12 @@ impl Member {
             ),
         };
         let works = is_decided && !self.is_down();
-        if let OwnCopy::Missing { confirmed } = &mut self.copies.own {
-            if is_trusted || self.local.confirmed == Some(revision) {
-                *confirmed = Some(permitted.clone());
+        if let OwnCopy::Missing { applied } = &mut self.copies.own {
+            if is_trusted || self.local.applied == Some(revision) {
+                *applied = Some(attempted.clone());
             }
             if works {
-                self.copies.own = OwnCopy::Provisional(confirmed.take().unwrap_or(permitted));
+                self.copies.own = OwnCopy::Provisional(applied.take().unwrap_or(attempted));
             }
         }
     }

@@ -18,7 +18,7 @@ const UNREADY: &str =
 
 impl Member {
     /// Fails a revision if the evidence is sufficient. No other function does. Returns whether the member must leave
-    /// the permitted revision immediately.
+    /// the attempted revision immediately.
     pub(super) fn fail(&mut self, now: Duration) -> bool {
         if let Some((revision, cause)) = self.interrupted.take() {
             let reason = match &self.local.exit_cause {
@@ -28,21 +28,21 @@ impl Member {
             self.remember(revision, cause, &reason);
         }
         if self.prevents_start() {
-            self.failed_start = self.permitted();
+            self.failed_start = self.attempted();
         }
         // The failure of a revision that the member retries is already recorded.
-        if self.state.is_retrying() && self.latest() == self.permitted() {
+        if self.state.is_retrying() && self.latest() == self.attempted() {
             let is_overdue = self.retry_deadline().is_some_and(|at| at <= now);
             return self.cause().is_some() || (is_overdue && self.ready_since().is_none());
         }
-        let (Some(revision), Some((cause, reason))) = (self.permitted(), self.symptom(now)) else {
+        let (Some(revision), Some((cause, reason))) = (self.attempted(), self.symptom(now)) else {
             return false;
         };
         let reason = reason.to_owned();
         if self.is_exempt(revision) {
             return false;
         }
-        // The edit may belong to another Pod template, unless the program worked until it applied the edit.
+        // The edit may belong to another Pod template, unless the program worked until it received the edit.
         let is_open = self.is_alone()
             || (self.group().is_some_and(|it| it.can_fail(revision))
                 && !self.is_workload_updating());
@@ -101,7 +101,7 @@ impl Member {
         }
     }
 
-    /// Returns the current error of the program or the Pod with the permitted revision.
+    /// Returns the current error of the program or the Pod with the attempted revision.
     pub(super) fn symptom(&self, now: Duration) -> Option<(Cause, &str)> {
         match self.progress()? {
             AttemptProgress::Failed(cause, reason) => Some((*cause, reason)),
@@ -110,7 +110,7 @@ impl Member {
         }
     }
 
-    /// Returns when a Pod that is not ready with the permitted revision has failed.
+    /// Returns when a Pod that is not ready with the attempted revision has failed.
     pub(super) fn readiness_deadline(&self) -> Option<Duration> {
         let (attempt, timeout) = (self.state.attempt()?, self.config.settings.timeout);
         let recovery = match self.config.control {
@@ -123,7 +123,7 @@ impl Member {
             .saturating_add(recovery);
         match (attempt.milestone, attempt.loaded_at, self.since.live) {
             // A Pod that keeps switching between ready and unready would never get a verdict.
-            (PodMilestone::Selected | PodMilestone::Worked, Some(loaded_at), Some(live)) => {
+            (PodMilestone::Begun | PodMilestone::Worked, Some(loaded_at), Some(live)) => {
                 Some(deadline.min(loaded_at.max(live).saturating_add(timeout)))
             }
             _ => Some(deadline),
@@ -136,7 +136,7 @@ impl Member {
             return false;
         };
         // Only an exit counts against the stable revision. Any other error may be an outage that affects both.
-        let is_latest = self.permitted() == self.latest();
+        let is_latest = self.attempted() == self.latest();
         match cause {
             Cause::Exit => true,
             Cause::Rejected => is_latest,
@@ -152,12 +152,12 @@ impl Member {
             return !self.can_return_from(revision) || self.written() != Some(revision);
         }
         let is_final = |group: &Group| {
-            matches!(group.stage, Stage::Promoted | Stage::Delivered) && group.target == revision
+            matches!(group.stage, Stage::Promoted | Stage::Unconfirmed) && group.target == revision
         };
         self.is_own_copy(revision) || self.group().is_some_and(is_final)
     }
 
-    /// Returns whether the program worked before or after it applied the permitted revision in place.
+    /// Returns whether the program worked before or after it received the attempted revision in place.
     pub(super) fn is_witness(&self) -> bool {
         match &self.state {
             MemberState::Trying { attempt, .. } => {
@@ -169,7 +169,7 @@ impl Member {
 
     /// Returns whether an error of this member's program would fail the group's target.
     pub(super) fn can_fail_target(&self) -> bool {
-        let both = self.group().zip(self.permitted());
+        let both = self.group().zip(self.attempted());
         self.is_witness() && both.is_some_and(|(group, revision)| group.can_fail(revision))
     }
 
@@ -222,6 +222,6 @@ impl Member {
             && self.stable_template().is_none();
         is_new_template
             && self.is_first_attempt()
-            && self.permitted().is_none_or(|it| it == revision)
+            && self.attempted().is_none_or(|it| it == revision)
     }
 }

@@ -59,10 +59,7 @@ impl Member {
         self.roster.expire(group, now);
         group.rows.retain(|id, _| {
             let is_terminating = self.roster.get(*id).is_some_and(|peer| peer.terminating);
-            let is_gone = self
-                .client
-                .confirmed_pods()
-                .is_some_and(|it| !it.contains(id));
+            let is_gone = self.client.fresh_pods().is_some_and(|it| !it.contains(id));
             !(is_terminating || is_gone || (*id == me && is_leaving))
         });
         group.canary.take_if(|it| !group.rows.contains_key(&it.pod));
@@ -106,13 +103,13 @@ impl Member {
         if self.roster.peers().len() > MAX_MEMBERS {
             return;
         }
-        let (stable, was_delivered) = (group.stable, group.stage == Stage::Delivered);
+        let (stable, was_unconfirmed) = (group.stable, group.stage == Stage::Unconfirmed);
         let mut has_begun = self.follow_template(group);
         has_begun |= self.retry_after_secret(group);
         if let Some(latest) = self.latest()
-            && self.client.confirmed_revision() == Some(latest)
+            && self.client.fresh_revision() == Some(latest)
         {
-            self.keep_delivered_files(group, latest);
+            self.keep_written_files(group, latest);
             has_begun |= group.propose(latest);
         }
         self.record_release(group, now);
@@ -121,8 +118,8 @@ impl Member {
         self.update_floor(group);
         self.complete(group, now);
         self.record_stable_template(group);
-        if group.stage == Stage::Delivered && !was_delivered {
-            events.push(Event::Delivered(group.target));
+        if group.stage == Stage::Unconfirmed && !was_unconfirmed {
+            events.push(Event::Unconfirmed(group.target));
         }
         if group.stable != stable {
             events.push(Event::Complete(group.stable));
@@ -134,15 +131,12 @@ impl Member {
 
     /// Makes the target stable if all members have its files and `latest` ends its window. Otherwise, frequent edits
     /// would leave the stable revision far behind.
-    fn keep_delivered_files(&self, group: &mut Group, latest: ConfigMapRevisionId) {
-        let is_delivered = self.spread_target() == Some(group.target)
-            && self.permitted() == Some(group.target)
+    fn keep_written_files(&self, group: &mut Group, latest: ConfigMapRevisionId) {
+        let has_spread = self.spread_target() == Some(group.target)
+            && self.attempted() == Some(group.target)
             && self.ready_since().is_some();
         let is_next_edit = latest != group.target && latest != group.stable;
-        if self.config.control == Control::Files
-            && is_delivered
-            && is_next_edit
-            && !group.is_release
+        if self.config.control == Control::Files && has_spread && is_next_edit && !group.is_release
         {
             group.set_stable(group.target);
         }
@@ -201,7 +195,7 @@ impl Member {
             .rows
             .values()
             .all(|row| row.template_hash == Some(hash));
-        if !is_common || self.permitted() != Some(group.stable) || self.ready_since().is_none() {
+        if !is_common || self.attempted() != Some(group.stable) || self.ready_since().is_none() {
             return;
         }
         let id = match (workload.update, self.template) {
@@ -264,8 +258,8 @@ impl Member {
                 )
             }
         };
-        let is_delivered = group.stage == Stage::Delivered && revision == group.target;
-        let is_own_copy = self.is_own_copy(revision) || revision == group.stable || is_delivered;
+        let is_unconfirmed = group.stage == Stage::Unconfirmed && revision == group.target;
+        let is_own_copy = self.is_own_copy(revision) || revision == group.stable || is_unconfirmed;
         let is_witness = if revision == attempt.revision() {
             self.is_witness()
         } else {
@@ -275,10 +269,10 @@ impl Member {
             Outcome::Broken
         } else if revision != attempt.revision() || !attempt.has_worked() {
             Outcome::Pending
-        } else if self.local.confirmed == Some(revision) {
-            Outcome::Confirmed
+        } else if self.local.applied == Some(revision) {
+            Outcome::Applied
         } else {
-            Outcome::Unconfirmed
+            Outcome::Signaled
         };
         let row = Row {
             revision,
@@ -300,7 +294,7 @@ impl Member {
         }
     }
 
-    /// Returns the permitted revision, unless it was rejected and the program still has the previous files.
+    /// Returns the attempted revision, unless it was rejected and the program still has the previous files.
     fn revision_on_disk(&self, attempt: &Attempt) -> ConfigMapRevisionId {
         match (self.cause(), self.written()) {
             (Some(Cause::Rejected), Some(written)) => written,
@@ -337,16 +331,16 @@ impl Member {
             };
             return Some((group.target, slot));
         }
-        let goal = self.goal()?.id();
+        let next = self.latest_or_fallback()?.id();
         let is_retrying = self.state.is_retrying() && group.failure().is_some();
-        if self.history == ContainerHistory::New || self.permitted() == Some(goal) || is_retrying {
+        if self.history == ContainerHistory::New || self.attempted() == Some(next) || is_retrying {
             return None;
         }
         // A restart that has begun continues, so the other members must still count it.
         let is_restarting = self
             .slot()
             .is_some_and(|row| row.slot == Some(Slot::Restart));
-        let slot = if is_restarting || self.needs_restart == Some(goal) {
+        let slot = if is_restarting || self.needs_restart == Some(next) {
             Slot::Restart
         } else {
             Slot::Reload
@@ -354,10 +348,10 @@ impl Member {
         if !self.has_room(group) || (slot == Slot::Restart && !self.can_spare(group)) {
             return None;
         }
-        if self.is_return(goal) {
-            return Some((goal, slot));
+        if self.is_return(next) {
+            return Some((next, slot));
         }
-        if goal != group.target
+        if next != group.target
             || !self.is_edit_due(now)
             || (self.is_stopped(group) && !self.is_down())
         {
@@ -370,13 +364,13 @@ impl Member {
             (Stage::Canary, Some(_)) if self.is_canary(group) => true,
             (Stage::Canary, Some(other)) => other.was_down && !self.is_down() && can_judge,
             (Stage::Repairing, _) => self.is_down(),
-            (Stage::Proven | Stage::Delivered, _) => true,
+            (Stage::Proven | Stage::Unconfirmed, _) => true,
             (Stage::Promoted | Stage::Failed(_), _) => false,
         };
         if may_apply && group.stage == Stage::Canary {
             group.canary = canary;
         }
-        may_apply.then_some((goal, slot))
+        may_apply.then_some((next, slot))
     }
 
     /// Returns whether the latest revision belongs to this Pod's template.
@@ -505,10 +499,10 @@ impl Member {
         if let Some(common) = group.common_revision()
             && common != group.stable
             && common != group.target
-            && self.permitted() == Some(common)
+            && self.attempted() == Some(common)
             && self.ready_since().is_some()
             && group.rows.values().all(|row| row.is_own_copy)
-            && group.has_outcome(common, Outcome::Confirmed)
+            && group.has_outcome(common, Outcome::Applied)
         {
             // The Pods were replaced, and the old stable revision may not work with their template.
             let was_complete = group.target == group.stable;
@@ -524,29 +518,28 @@ impl Member {
         let is_running = group.rows.iter().all(|(id, row)| {
             row.slot.is_none() && (!row.exit_fails || self.roster.is_available(*id))
         });
-        if self.permitted() != Some(group.target) || self.ready_since().is_none() {
+        if self.attempted() != Some(group.target) || self.ready_since().is_none() {
             return;
         }
         let has_ended = match group.stage {
             Stage::Proven | Stage::Promoted => has_passed && is_running,
-            Stage::Delivered => !self.is_workload_updating(),
+            Stage::Unconfirmed => !self.is_workload_updating(),
             Stage::Canary | Stage::Repairing | Stage::Failed(_) => false,
         };
         if !has_ended {
             return;
         }
-        let is_confirmed =
-            self.local.confirmed == Some(group.target) && self.has_passed_window(now);
+        let is_applied = self.local.applied == Some(group.target) && self.has_passed_window(now);
         let mut rows = group.rows.iter();
-        let may_be_confirmed = rows
-            .any(|(id, row)| row.outcome == Outcome::Confirmed && self.roster.is_available(*id));
+        let may_be_applied =
+            rows.any(|(id, row)| row.outcome == Outcome::Applied && self.roster.is_available(*id));
         // A program that reads its files without a reload never confirms them, and must not return to older files.
-        if is_confirmed || self.config.control == Control::Files || group.target == group.stable {
+        if is_applied || self.config.control == Control::Files || group.target == group.stable {
             group.set_stable(group.target);
             group.begin();
-        } else if !may_be_confirmed {
+        } else if !may_be_applied {
             group.end_trial(group.target);
-            group.stage = Stage::Delivered;
+            group.stage = Stage::Unconfirmed;
         }
     }
 
@@ -555,8 +548,8 @@ impl Member {
         if group.stored_size.is_some() {
             return None;
         }
-        let permitted = self.permission().map(|it| &it.config_maps);
-        let mut copies = permitted.into_iter().chain(self.own_copy());
+        let attempted = self.attempt_spec().map(|it| &it.config_maps);
+        let mut copies = attempted.into_iter().chain(self.own_copy());
         let copy = copies.find(|it| it.id() == group.stable)?;
         if copy.size() > MAX_STORED_BYTES {
             return None;

@@ -62,7 +62,7 @@ impl Member {
         Urgency::After(delay)
     }
 
-    /// Returns whether only this member has applied the revision in its row.
+    /// Returns whether only this member has the revision in its row.
     fn is_only_member_with(&self, own: &Row) -> bool {
         let rows = self.group().into_iter().flat_map(|it| it.rows.values());
         !own.is_own_copy && rows.filter(|row| row.revision == own.revision).count() == 1

@@ -89,7 +89,7 @@ impl Member {
         let failed = self.recorded_failure().map(|(revision, _)| revision);
         self.retry_deadline().is_some_and(|at| at <= now)
             && self.latest() == failed
-            && self.permitted() != failed
+            && self.attempted() != failed
             && self.is_newest(self.template)
             && !self.has_working_peer()
     }

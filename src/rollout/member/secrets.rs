@@ -10,7 +10,7 @@ use crate::{Control, Group, MemberHealth, Outcome, Row, SecretProgress, Stage, U
 
 impl Member {
     /// Returns whether the change in [`SecretProgress::Waiting`] may be loaded.
-    pub fn may_load_secrets(&self) -> bool {
+    pub fn admits_secrets(&self) -> bool {
         if self.local.secrets != SecretProgress::Waiting {
             return false;
         }

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use crate::{ConfigMapRevision, ConfigMapRevisionId, Permission};
+use crate::{AttemptSpec, ConfigMapRevision, ConfigMapRevisionId};
 
-/// A member's relation to the revision that it permits.
+/// A member's relation to the revision of its attempt.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub enum MemberState {
     /// The member has no revision yet.
@@ -63,10 +63,10 @@ impl MemberState {
     }
 }
 
-/// A permitted revision, and the program's results with it.
+/// An attempted revision, and the program's results with it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Attempt {
-    pub permission: Permission,
+    pub spec: AttemptSpec,
     pub since: Duration,
     /// When the program had loaded the revision.
     pub loaded_at: Option<Duration>,
@@ -76,19 +76,19 @@ pub struct Attempt {
 }
 
 impl Attempt {
-    pub fn new(permission: Permission, now: Duration) -> Attempt {
+    pub fn new(spec: AttemptSpec, now: Duration) -> Attempt {
         Attempt {
-            permission,
+            spec,
             since: now,
             loaded_at: None,
-            milestone: PodMilestone::Selected,
+            milestone: PodMilestone::Begun,
             readiness: Readiness::Pending,
             readiness_since: now,
         }
     }
 
     pub fn revision(&self) -> ConfigMapRevisionId {
-        self.permission.config_maps.id()
+        self.spec.config_maps.id()
     }
 
     pub fn has_worked(&self) -> bool {
@@ -99,17 +99,17 @@ impl Attempt {
 /// The furthest point that an attempt has reached.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum PodMilestone {
-    Selected,
+    Begun,
     /// The member has been healthy and available.
     Worked,
     /// The member has been so for a whole stability window.
     Verified,
 }
 
-/// The current condition of the Pod with the permitted revision.
+/// The current readiness of the Pod with the attempted revision.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Readiness {
-    /// No other condition applies.
+    /// No other variant applies.
     Pending,
     /// The program is healthy, and the Pod is available.
     Ready,

@@ -15,7 +15,7 @@ fn group() -> Group {
     let row = |revision, slot| Row {
         revision,
         slot,
-        outcome: Outcome::Confirmed,
+        outcome: Outcome::Applied,
         template_hash: None,
         is_own_copy: revision == stable,
         exit_fails: revision == target,

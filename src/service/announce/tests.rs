@@ -87,7 +87,12 @@ fn event_names_revision() {
     ] {
         history.record_render(attempt(vec![]), Now::default());
         let change = history.pending_change();
-        decide(&mut history, id, DecisionCause::Rendered { change }, action);
+        decide(
+            &mut history,
+            id,
+            DecisionCause::Delivered { change },
+            action,
+        );
         conclude(&mut history, id, DecisionState::Done);
         reported.extend(tracker.events(&history));
     }
@@ -159,7 +164,7 @@ fn startup_failure_is_reported_once() {
     decide(
         &mut history,
         1,
-        DecisionCause::Rendered { change },
+        DecisionCause::Delivered { change },
         LifecycleAction::Start,
     );
     let failed = unexpected_exit(Notice::FailedToStart {
@@ -206,7 +211,7 @@ fn leadership_change_is_reported_once_by_leader() {
         decide(
             &mut history,
             id,
-            DecisionCause::Rendered { change },
+            DecisionCause::Delivered { change },
             LifecycleAction::Reconfigure,
         );
         conclude(&mut history, id, DecisionState::Done);

@@ -124,9 +124,9 @@ impl CurrentState {
             settings: Arc::clone(&self.settings),
             package: config.package,
             cluster_state: Arc::clone(cluster_state),
-            applied: config
-                .applied
-                .map(|applied| config.secret_paths.redact(&applied)),
+            service_config: config
+                .service_config
+                .map(|values| config.secret_paths.redact(&values)),
             redacted: (!config.secret_paths.is_empty())
                 .then(|| config.secret_paths.redact(&config.cfg)),
             secret_paths: config.secret_paths,

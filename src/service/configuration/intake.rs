@@ -185,16 +185,16 @@ impl Intake {
     }
 
     /// Ends the debounce period, and returns the package with the local layers.
-    pub(super) fn load(&mut self, settings: &Settings, facts: &Facts<'_>) -> BasePackage {
+    pub(super) fn end_debounce(&mut self, settings: &Settings, facts: &Facts<'_>) -> BasePackage {
         self.debouncer.done();
         self.take_state(facts.leadership.election(facts.clocks), facts);
         self.local_layers.apply(&self.base, &settings.name)
     }
 
-    /// Records whether the loaded cluster state comes from the API server.
+    /// Records whether the debounced cluster state comes from the API server.
     pub(super) fn detect_live_state(&mut self, facts: &Facts<'_>, outputs: &mut Vec<Output>) {
-        let is_loaded = self.state.is_some() && !self.debouncer.is_pending();
-        if !self.is_live && is_loaded && !facts.is_offline() {
+        let is_debounced = self.state.is_some() && !self.debouncer.is_pending();
+        if !self.is_live && is_debounced && !facts.is_offline() {
             self.is_live = true;
             outputs.push(Output::Live);
         }

@@ -11,7 +11,7 @@ use kubesup_state::{ClusterState, ObservedState, RevisionId, Store};
 
 use super::ProbeResults;
 use crate::cache::PreviousContainer;
-use crate::error::{ApplyError, DiskError};
+use crate::error::{DiskError, UpdateError};
 use crate::leadership::Leadership;
 use crate::request::{RenderRequest, RenderResult};
 use crate::snapshot::RevisionInfo;
@@ -121,15 +121,15 @@ pub(crate) enum Output {
     /// A rollback has begun.
     RolledBack {
         failed: RevisionId,
-        target: RevisionId,
+        fallback: RevisionId,
     },
     /// The files on disk have a new leader, which affects the program.
     LeaderChanged,
     /// The current configuration changed, other than for a demotion.
     Accepted,
-    /// The program must apply the files on disk.
+    /// The lifecycle must make the program load the files on disk.
     Deliver(Delivery),
-    /// The program has loaded the permitted ConfigMaps, so a health check is due.
+    /// The program has loaded the attempted ConfigMaps, so a health check is due.
     CheckHealth,
     /// Run the copies of the container's probes.
     Probe,
@@ -159,8 +159,8 @@ pub(crate) struct Conclusion {
     pub(crate) before: Arc<Files>,
     pub(crate) on_disk: Arc<Files>,
     /// Why the update was rejected.
-    pub(crate) error: Option<ApplyError>,
-    /// Whether the update reused the selected revision, although the latest revision differs.
+    pub(crate) error: Option<UpdateError>,
+    /// Whether the update reused the accepted revision, although the latest revision differs.
     pub(crate) keeps_inputs: bool,
     pub(crate) duration: Duration,
 }

@@ -137,9 +137,9 @@ impl ProbeCopies {
 mod tests {
     use super::*;
 
-    fn round(copies: &mut ProbeCopies, passes: [bool; 2]) {
-        assert!(copies.begin_round(true, copies.next_at));
-        copies.end_round(results(passes));
+    fn round(probe_copies: &mut ProbeCopies, passes: [bool; 2]) {
+        assert!(probe_copies.begin_round(true, probe_copies.next_at));
+        probe_copies.end_round(results(passes));
     }
 
     fn results(passes: [bool; 2]) -> ProbeResults {
@@ -150,29 +150,29 @@ mod tests {
 
     #[test]
     fn copy_counts_only_if_it_passed_before() {
-        let mut copies = ProbeCopies::default();
-        round(&mut copies, [true, false]);
-        assert_eq!(copies.condition(), Condition::Healthy);
-        copies.changed();
-        copies.reloaded(Duration::ZERO);
-        round(&mut copies, [true, false]);
-        assert_eq!(copies.condition(), Condition::Healthy);
-        round(&mut copies, [false, true]);
-        round(&mut copies, [false, true]);
-        assert_eq!(copies.condition(), Condition::Failing(2));
-        assert!(copies.due(false).is_some());
+        let mut probe_copies = ProbeCopies::default();
+        round(&mut probe_copies, [true, false]);
+        assert_eq!(probe_copies.condition(), Condition::Healthy);
+        probe_copies.changed();
+        probe_copies.reloaded(Duration::ZERO);
+        round(&mut probe_copies, [true, false]);
+        assert_eq!(probe_copies.condition(), Condition::Healthy);
+        round(&mut probe_copies, [false, true]);
+        round(&mut probe_copies, [false, true]);
+        assert_eq!(probe_copies.condition(), Condition::Failing(2));
+        assert!(probe_copies.due(false).is_some());
     }
 
     #[test]
     fn round_during_reload_is_ignored() {
-        let mut copies = ProbeCopies::default();
-        round(&mut copies, [true, true]);
-        assert!(copies.begin_round(true, PROBE_INTERVAL));
-        copies.changed();
-        copies.reloaded(PROBE_INTERVAL);
-        copies.end_round(results([false, false]));
+        let mut probe_copies = ProbeCopies::default();
+        round(&mut probe_copies, [true, true]);
+        assert!(probe_copies.begin_round(true, PROBE_INTERVAL));
+        probe_copies.changed();
+        probe_copies.reloaded(PROBE_INTERVAL);
+        probe_copies.end_round(results([false, false]));
         assert_eq!(
-            (copies.condition(), copies.error()),
+            (probe_copies.condition(), probe_copies.error()),
             (Condition::Failing(0), None)
         );
     }

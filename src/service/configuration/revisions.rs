@@ -1,14 +1,11 @@
-//! Validates the changes between the wanted revision and the revision on disk, one source at a time if necessary.
+//! Validates the changes between the granted revision and the revision on disk, one source at a time if necessary.
 //!
-//! The *latest* revision is the observed one, except that a deletion takes effect after a delay. The *wanted* revision
-//! is the latest one with the named ConfigMaps and the Secrets that the member allows. Each difference between the
-//! wanted and the *selected* revision is waiting for validation or is rejected.
+//! The *latest* revision is the observed one, except that a deletion takes effect after a delay. The *granted* revision
+//! is the latest one with the ConfigMaps of the member's grant and the admitted Secrets. Each difference between the
+//! granted and the *accepted* revision is waiting for validation or is rejected.
 //!
-//! ```text
-//! latest ──(grant)──▶ wanted ──(validate, write)──▶ selected
-//!                        ▲            │
-//!                        └─────── Rejection
-//! ```
+//! A rejected source keeps its accepted version, and is validated again with backoff if the error is temporary. In a
+//! new container, the accepted revision comes from the cache.
 //!
 //! This module knows nothing about the program's exits or health.
 
@@ -21,23 +18,23 @@ use std::time::Duration;
 
 use deletion_delay::DeletionDelay;
 use kubesup_render::package::BasePackage;
-use kubesup_rollout::{Edits, Grant, Permission};
+use kubesup_rollout::{AttemptSpec, Edits, Grant};
 use kubesup_state::{Inputs, Part, Parts};
 pub(crate) use revision::Revision;
 
 use crate::cache::PreviousContainer;
-use crate::error::ApplyError;
+use crate::error::UpdateError;
 
-/// Parts that are validated and selected together.
+/// Parts that are validated and accepted together.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Source<'a> {
     /// The annotations and the ConfigMaps that they name.
-    Named,
+    ConfigMaps,
     Secret(&'a str),
     Local,
 }
 
-/// Some parts of the wanted revision, which are waiting for validation.
+/// Some parts of the granted revision, which are waiting for validation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Candidate {
     parts: Parts,
@@ -47,9 +44,9 @@ pub(crate) struct Candidate {
     pub(crate) checked_for: Duration,
 }
 
-/// Returns whether the parts include named ConfigMaps, or the annotations that name them.
+/// Returns whether the parts include ConfigMaps, or the annotations that name them.
 fn has_config_maps(parts: &Parts) -> bool {
-    parts.contains(&Part::References) || parts.iter().any(Part::is_named_config_map)
+    parts.contains(&Part::References) || parts.iter().any(Part::is_config_map)
 }
 
 /// A candidate that did not reach the disk.
@@ -57,7 +54,7 @@ fn has_config_maps(parts: &Parts) -> bool {
 struct Rejection {
     candidate: Candidate,
     /// `None` if the candidate is held or its validation was interrupted.
-    error: Option<ApplyError>,
+    error: Option<UpdateError>,
     /// `None` if only a change can make the candidate valid.
     retry_at: Option<Duration>,
     /// Whether one of the parts has changed since. The errors stay visible until the next result.
@@ -72,44 +69,46 @@ pub(crate) struct Revisions {
     latest: Option<Revision>,
     /// The member's decisions. `None` until the first grant.
     grant: Option<Grant>,
-    /// The revisions of the previous container, until the wanted revision is known.
+    /// The revisions of the previous container, until the granted revision is known.
     previous: Option<PreviousContainer>,
-    wanted: Option<Revision>,
-    /// Whether `wanted` has older Secrets than `latest`. Cached, because the comparison visits every object.
+    granted: Option<Revision>,
+    /// Whether `granted` has older Secrets than `latest`. Cached, because the comparison visits every object.
     holds_secrets: bool,
-    selected: Option<Revision>,
-    /// The selected revision with the member's own copy, for the cache and the status. `None` until a member of
+    accepted: Option<Revision>,
+    /// The accepted revision with the member's own copy, for the cache and the status. `None` until a member of
     /// this Pod has an own copy.
-    stable: Option<Revision>,
+    own_copy: Option<Revision>,
     rejections: Vec<Rejection>,
 }
 
 impl Revisions {
     /// Returns the revision that must be on disk.
-    pub(crate) fn selected(&self) -> Option<&Revision> {
-        self.selected.as_ref()
+    pub(crate) fn accepted(&self) -> Option<&Revision> {
+        self.accepted.as_ref()
     }
 
-    /// Returns the selected revision with the member's own copy.
-    pub(crate) fn stable(&self) -> Option<&Revision> {
-        self.stable.as_ref()
+    /// Returns the accepted revision with the member's own copy.
+    pub(crate) fn own_copy(&self) -> Option<&Revision> {
+        self.own_copy.as_ref()
     }
 
-    /// Returns the stable inputs, which are those of the previous container until they are restored.
-    pub(crate) fn stable_inputs(&self) -> Option<&Arc<Inputs>> {
-        let previous = self.previous.as_ref().map(|previous| &previous.stable);
-        self.stable().map(|stable| &stable.inputs).or(previous)
+    /// Returns the inputs with the own copy, which are those of the previous container until they are restored.
+    pub(crate) fn own_copy_inputs(&self) -> Option<&Arc<Inputs>> {
+        let previous = self.previous.as_ref().map(|previous| &previous.own_copy);
+        self.own_copy()
+            .map(|own_copy| &own_copy.inputs)
+            .or(previous)
     }
 
-    /// Returns the latest revision, whether or not it is valid or permitted.
+    /// Returns the latest revision, whether or not it is valid or granted.
     pub(crate) fn latest(&self) -> Option<&Revision> {
         self.latest.as_ref()
     }
 
-    /// Returns the selected revision if it has the member's own copy.
-    pub(crate) fn selected_if_stable(&self) -> Option<&Revision> {
-        let (selected, stable) = (self.selected.as_ref()?, self.stable.as_ref()?);
-        selected.has_same_content(stable).then_some(selected)
+    /// Returns the accepted revision if it has the member's own copy.
+    pub(crate) fn accepted_if_own_copy(&self) -> Option<&Revision> {
+        let (accepted, own_copy) = (self.accepted.as_ref()?, self.own_copy.as_ref()?);
+        accepted.has_same_content(own_copy).then_some(accepted)
     }
 
     /// Returns whether the members of a group take turns.
@@ -121,7 +120,7 @@ impl Revisions {
 
     /// Returns whether changed Secrets and watched files wait for the member.
     pub(crate) fn needs_admission(&self) -> bool {
-        self.has_rollout() && self.permission().is_some()
+        self.has_rollout() && self.attempt().is_some()
     }
 
     /// Returns whether a rollback can follow a failure of the program.
@@ -129,13 +128,13 @@ impl Revisions {
         self.grant.as_ref().is_some_and(|it| it.may_return)
     }
 
-    pub(crate) fn permission(&self) -> Option<&Permission> {
-        self.grant.as_ref()?.permission.as_ref()
+    pub(crate) fn attempt(&self) -> Option<&AttemptSpec> {
+        self.grant.as_ref()?.attempt.as_ref()
     }
 
-    /// Returns whether a revision has the named ConfigMaps of the member's current attempt.
-    pub(crate) fn is_permitted(&self, revision: &Revision) -> bool {
-        self.permission()
+    /// Returns whether a revision has the ConfigMaps of the member's current attempt.
+    pub(crate) fn is_attempted(&self, revision: &Revision) -> bool {
+        self.attempt()
             .is_some_and(|it| it.config_maps == revision.config_maps)
     }
 
@@ -149,19 +148,20 @@ impl Revisions {
         self.holds_secrets
     }
 
-    /// Makes the latest Secrets wanted.
+    /// Adds the latest Secrets to the granted revision.
     pub(crate) fn admit_secrets(&mut self, is_offline: bool) {
-        if let Some(wanted) = self.granted(is_offline) {
+        if let Some(granted) = self.resolve_grant(is_offline) {
             self.holds_secrets = false;
-            self.set_wanted(wanted);
+            self.set_granted(granted);
             self.revalidate();
         }
     }
 
-    /// Returns whether the selected revision is not the latest one.
+    /// Returns whether the accepted revision is not the latest one.
     pub(crate) fn is_behind(&self) -> bool {
-        let [latest, wanted] = [&self.latest, &self.wanted].map(|it| it.as_ref().map(Revision::id));
-        self.has_changes() || latest != wanted
+        let [latest, granted] =
+            [&self.latest, &self.granted].map(|it| it.as_ref().map(Revision::id));
+        self.has_changes() || latest != granted
     }
 
     /// Returns when the next deletion takes effect. The latest revision must then be observed again.
@@ -169,7 +169,7 @@ impl Revisions {
         self.deletion_delay.next_deadline()
     }
 
-    /// Returns whether part of the wanted revision is not selected.
+    /// Returns whether part of the granted revision is not accepted.
     pub(crate) fn has_changes(&self) -> bool {
         !self.changes().is_empty()
     }
@@ -181,8 +181,8 @@ impl Revisions {
             .any(|(_, rejection)| rejection.is_some_and(|it| it.is_held))
     }
 
-    /// Returns why parts of the wanted revision were rejected. Errors can repeat.
-    pub(crate) fn errors(&self) -> impl Iterator<Item = &ApplyError> {
+    /// Returns why parts of the granted revision were rejected. Errors can repeat.
+    pub(crate) fn errors(&self) -> impl Iterator<Item = &UpdateError> {
         self.rejections.iter().filter_map(|it| it.error.as_ref())
     }
 
@@ -211,57 +211,57 @@ impl Revisions {
             grant.expire();
         }
         self.latest = Some(latest);
-        self.update_wanted(is_offline);
+        self.update_granted(is_offline);
     }
 
-    /// Records the member's decisions. Returns whether other named ConfigMaps are wanted now.
+    /// Records the member's decisions. Returns whether other ConfigMaps are granted now.
     pub(crate) fn grant(&mut self, grant: Grant, is_offline: bool) -> bool {
         self.grant = Some(grant);
-        let granted = self.granted(is_offline).map(|it| it.config_maps);
-        let has_changed = granted.as_ref() != self.wanted.as_ref().map(|it| &it.config_maps);
+        let granted = self.resolve_grant(is_offline).map(|it| it.config_maps);
+        let has_changed = granted.as_ref() != self.granted.as_ref().map(|it| &it.config_maps);
         if has_changed
             || self
-                .wanted
+                .granted
                 .as_ref()
                 .zip(self.latest())
                 .is_some_and(|(a, b)| !a.has_same_names(b))
         {
-            self.update_wanted(is_offline);
+            self.update_granted(is_offline);
         }
-        self.update_stable();
+        self.update_own_copy();
         has_changed
     }
 
     /// Combines the latest revision with the granted ConfigMaps and the admitted Secrets.
-    fn update_wanted(&mut self, is_offline: bool) {
-        let Some(mut wanted) = self.granted(is_offline) else {
+    fn update_granted(&mut self, is_offline: bool) {
+        let Some(mut granted) = self.resolve_grant(is_offline) else {
             return;
         };
         self.holds_secrets = false;
         if self.needs_admission()
-            && let Some(before) = &self.wanted
+            && let Some(before) = &self.granted
         {
-            let mut parts = wanted.changes(before);
+            let mut parts = granted.changes(before);
             // A Secret that an annotation adds or removes arrives with that annotation.
             let has_same_references = !parts.contains(&Part::References);
             parts.retain(|part| has_same_references && part.is_secret());
             if !parts.is_empty() {
-                (wanted, self.holds_secrets) = (wanted.with(before, &parts), true);
+                (granted, self.holds_secrets) = (granted.with(before, &parts), true);
             }
         }
-        self.set_wanted(wanted);
+        self.set_granted(granted);
         self.revalidate();
         self.restore();
     }
 
     /// Returns the latest revision with the granted ConfigMaps, or `None` until those are known.
-    fn granted(&self, is_offline: bool) -> Option<Revision> {
+    fn resolve_grant(&self, is_offline: bool) -> Option<Revision> {
         let (latest, grant) = (self.latest.as_ref()?, self.grant.as_ref()?);
-        Some(match (grant.resolve(&latest.config_maps), &self.selected) {
+        Some(match (grant.resolve(&latest.config_maps), &self.accepted) {
             (Some(granted), _) => latest.with_config_maps(granted, self.known()),
             // Until the member decides, the ConfigMaps on disk stay, and only an offline start may begin.
-            (None, Some(selected)) if selected.has_same_names(latest) => {
-                latest.with_config_maps(&selected.config_maps, self.known())
+            (None, Some(accepted)) if accepted.has_same_names(latest) => {
+                latest.with_config_maps(&accepted.config_maps, self.known())
             }
             (None, None) if is_offline => latest.clone(),
             (None, _) => return None,
@@ -270,36 +270,36 @@ impl Revisions {
 
     /// Returns the revisions whose objects can be shared.
     fn known(&self) -> [Option<&Revision>; 4] {
-        [&self.wanted, &self.selected, &self.stable, &self.latest].map(Option::as_ref)
+        [&self.granted, &self.accepted, &self.own_copy, &self.latest].map(Option::as_ref)
     }
 
-    /// Replaces the wanted revision, and forgets the results that it makes obsolete.
-    fn set_wanted(&mut self, wanted: Revision) {
-        let before = self.wanted.replace(wanted.clone());
+    /// Replaces the granted revision, and forgets the results that it makes obsolete.
+    fn set_granted(&mut self, granted: Revision) {
+        let before = self.granted.replace(granted.clone());
         let Some(before) = before else { return };
-        let edited = before.changes(&wanted);
+        let edited = before.changes(&granted);
         if edited.is_empty() {
             return;
         }
         let changes = self.changes();
         self.rejections.retain_mut(|rejection| {
             let parts = &rejection.candidate.parts;
-            rejection.is_outdated |= self.selected.is_none() || !parts.is_disjoint(&edited);
+            rejection.is_outdated |= self.accepted.is_none() || !parts.is_disjoint(&edited);
             !parts.is_disjoint(&changes)
         });
     }
 
-    /// Returns the parts of the wanted revision that are not selected.
+    /// Returns the parts of the granted revision that are not accepted.
     fn changes(&self) -> Parts {
-        match (&self.selected, &self.wanted) {
-            (Some(selected), Some(wanted)) => selected.changes(wanted),
+        match (&self.accepted, &self.granted) {
+            (Some(accepted), Some(granted)) => accepted.changes(granted),
             (None, Some(_)) => Parts::from([Part::References]),
             (_, None) => Parts::new(),
         }
     }
 
-    /// Returns why the named ConfigMaps are not selected, if they were rejected on their own.
-    pub(crate) fn config_map_error(&self) -> Option<&ApplyError> {
+    /// Returns why the ConfigMaps are not accepted, if they were rejected on their own.
+    pub(crate) fn config_map_error(&self) -> Option<&UpdateError> {
         let group = self.groups().into_iter().find(has_config_maps)?;
         let mut current = self.rejections.iter().filter(|it| !it.is_outdated);
         let rejection = current.find(|it| it.candidate.parts == group)?;
@@ -309,19 +309,19 @@ impl Revisions {
     /// Returns the changes, grouped by source. Secrets come first.
     fn groups(&self) -> Vec<Parts> {
         let changes = self.changes();
-        let Some(selected) = &self.selected else {
+        let Some(accepted) = &self.accepted else {
             return changes.into_iter().map(|part| [part].into()).collect();
         };
-        let references = &selected.inputs.sources.references;
+        let references = &accepted.inputs.sources.references;
         let mut groups: BTreeMap<Source<'_>, Parts> = BTreeMap::new();
         for part in &changes {
             let source = match part {
                 Part::Local => Source::Local,
                 Part::Secret(name) if references.covers(part) => Source::Secret(name),
                 // A newly referenced object arrives with the annotation that names it.
-                Part::References => Source::Named,
+                Part::References => Source::ConfigMaps,
                 _ if references.covers(part) || changes.contains(&Part::References) => {
-                    Source::Named
+                    Source::ConfigMaps
                 }
                 _ => continue,
             };
@@ -351,7 +351,7 @@ impl Revisions {
             .collect()
     }
 
-    /// Returns the next candidate to validate, with the revision that accepting it would select.
+    /// Returns the next candidate to validate, with the revision that it would result in.
     pub(crate) fn candidate(&self, now: Duration) -> Option<(Candidate, Revision)> {
         let plan = self.plan();
         let new = plan.iter().find(|(_, rejection)| rejection.is_none());
@@ -365,10 +365,10 @@ impl Revisions {
             let (at, rejection) = Self::next_retry(&plan)?;
             (at <= now).then(|| rejection.candidate.clone())?
         };
-        let wanted = self.wanted.as_ref()?;
-        let revision = match &self.selected {
-            Some(selected) => selected.with(wanted, &candidate.parts),
-            None => wanted.clone(),
+        let granted = self.granted.as_ref()?;
+        let revision = match &self.accepted {
+            Some(accepted) => accepted.with(granted, &candidate.parts),
+            None => granted.clone(),
         };
         Some((candidate, revision))
     }
@@ -396,16 +396,19 @@ impl Revisions {
         self.plan().iter().any(|(_, rejection)| rejection.is_none())
     }
 
-    /// Returns whether the wanted revision still has the content that this candidate was rendered with.
-    pub(crate) fn is_current(&self, candidate: &Candidate, revision: &Revision) -> bool {
-        let edited = self.wanted.as_ref().map(|wanted| revision.changes(wanted));
-        edited.is_some_and(|edited| match self.selected {
+    /// Returns whether the granted revision still has the content that this candidate was rendered with.
+    pub(crate) fn is_granted(&self, candidate: &Candidate, revision: &Revision) -> bool {
+        let edited = self
+            .granted
+            .as_ref()
+            .map(|granted| revision.changes(granted));
+        edited.is_some_and(|edited| match self.accepted {
             Some(_) => edited.is_disjoint(&candidate.parts),
             None => edited.is_empty(),
         })
     }
 
-    /// Returns whether the wanted revision still differs from the selected revision in this candidate's parts.
+    /// Returns whether the granted revision still differs from the accepted revision in this candidate's parts.
     pub(crate) fn is_pending(&self, candidate: &Candidate) -> bool {
         !self.changes().is_disjoint(&candidate.parts)
     }
@@ -415,14 +418,14 @@ impl Revisions {
         &mut self,
         mut candidate: Candidate,
         revision: &Revision,
-        mut error: Option<ApplyError>,
+        mut error: Option<UpdateError>,
         retry_at: Option<Duration>,
     ) {
         if error.is_some() {
             candidate.rejections += 1;
             candidate.checked_for = Duration::ZERO;
         }
-        let is_current = self.is_current(&candidate, revision);
+        let is_granted = self.is_granted(&candidate, revision);
         let is_replaced = |known: &mut Rejection| {
             let parts = &known.candidate.parts;
             *parts == candidate.parts || (known.is_outdated && parts.is_subset(&candidate.parts))
@@ -434,7 +437,7 @@ impl Revisions {
         }
         if self.is_pending(&candidate) {
             self.rejections.push(Rejection {
-                is_outdated: !is_current,
+                is_outdated: !is_granted,
                 is_held: retry_at.is_none() && error.is_none(),
                 candidate,
                 error,
@@ -451,63 +454,63 @@ impl Revisions {
         self.reject(candidate, revision, None, None);
     }
 
-    /// Makes all rejected candidates due, because the cluster state or the selected revision has changed.
+    /// Makes all rejected candidates due, because the cluster state or the accepted revision has changed.
     pub(crate) fn revalidate(&mut self) {
         for rejection in &mut self.rejections {
             rejection.retry_at = Some(Duration::ZERO);
         }
     }
 
-    /// Selects a candidate that is on disk.
+    /// Accepts a candidate that is on disk.
     pub(crate) fn accept(&mut self, candidate: &Candidate, revision: Revision) {
         self.rejections.retain_mut(|rejection| {
             let parts = &mut rejection.candidate.parts;
             parts.retain(|part| !candidate.parts.contains(part));
             !parts.is_empty()
         });
-        self.select(revision);
+        self.set_accepted(revision);
     }
 
     /// Makes this the revision that must be on disk.
-    pub(crate) fn select(&mut self, revision: Revision) {
+    pub(crate) fn set_accepted(&mut self, revision: Revision) {
         if !self.has_rollout()
             && self
-                .selected()
+                .accepted()
                 .is_some_and(|it| !it.has_same_names(&revision))
             && let Some(grant) = &mut self.grant
         {
             grant.expire();
         }
-        self.selected = Some(revision);
-        self.update_stable();
+        self.accepted = Some(revision);
+        self.update_own_copy();
         let changes = self.changes();
         self.rejections
             .retain(|rejection| !rejection.candidate.parts.is_disjoint(&changes));
         self.revalidate();
     }
 
-    /// Combines the selected revision with the member's own copy, which applies only to ConfigMaps with the same names.
-    fn update_stable(&mut self) {
-        let Some(selected) = &self.selected else {
+    /// Combines the accepted revision with the member's own copy, which applies only to ConfigMaps with the same names.
+    fn update_own_copy(&mut self) {
+        let Some(accepted) = &self.accepted else {
             return;
         };
-        let granted = self.grant.as_ref().and_then(|it| it.own_copy.as_ref());
-        let own_copy = match &self.stable {
-            None => granted,
+        let reported = self.grant.as_ref().and_then(|it| it.own_copy.as_ref());
+        let config_maps = match &self.own_copy {
+            None => reported,
             // A new member receives the own copy of its predecessor from here.
-            Some(stable) if stable.has_same_names(selected) => {
-                granted.or(Some(&stable.config_maps))
+            Some(own_copy) if own_copy.has_same_names(accepted) => {
+                reported.or(Some(&own_copy.config_maps))
             }
             Some(_) => None,
         };
-        self.stable = own_copy.map(|own_copy| selected.with_config_maps(own_copy, self.known()));
+        self.own_copy = config_maps.map(|it| accepted.with_config_maps(it, self.known()));
     }
 
-    /// Returns the revision that replaces the selected revision, if the member has rolled that back.
+    /// Returns the revision that replaces the accepted revision, if the member has rolled that back.
     pub(crate) fn due_rollback(&self) -> Option<Revision> {
-        let selected = self.selected.as_ref()?;
-        let own_copy = self.grant.as_ref()?.rollback_of(&selected.config_maps)?;
-        Some(selected.with_config_maps(own_copy, self.known()))
+        let accepted = self.accepted.as_ref()?;
+        let own_copy = self.grant.as_ref()?.rollback_of(&accepted.config_maps)?;
+        Some(accepted.with_config_maps(own_copy, self.known()))
     }
 
     /// Records the revisions of the previous container.
@@ -515,17 +518,17 @@ impl Revisions {
         self.previous = previous;
     }
 
-    /// Continues with the files of the previous container, which stay if the wanted revision is rejected.
+    /// Continues with the files of the previous container, which stay if the granted revision is rejected.
     fn restore(&mut self) {
-        let (Some(wanted), Some(previous)) = (self.wanted.clone(), self.previous.take()) else {
+        let (Some(granted), Some(previous)) = (self.granted.clone(), self.previous.take()) else {
             return;
         };
-        let selected = Revision::new(previous.selected, wanted.base.clone());
+        let accepted = Revision::new(previous.accepted, granted.base.clone());
         // A Secret that was deleted in the meantime must not return.
-        let mut deleted = selected.changes(&wanted);
+        let mut deleted = accepted.changes(&granted);
         deleted
-            .retain(|part| part.is_secret() && !wanted.inputs.sources.objects.contains_key(part));
-        self.stable = Some(Revision::new(previous.stable, wanted.base.clone()));
-        self.select(selected.with(&wanted, &deleted));
+            .retain(|part| part.is_secret() && !granted.inputs.sources.objects.contains_key(part));
+        self.own_copy = Some(Revision::new(previous.own_copy, granted.base.clone()));
+        self.set_accepted(accepted.with(&granted, &deleted));
     }
 }

@@ -1,21 +1,21 @@
-//! Decides which update the applier runs next.
+//! Decides which update the updater runs next.
 
 use std::time::Duration;
 
 use kubesup_state::ClusterState;
 
-use super::applier::{Applier, DiskUpdate};
 use super::revisions::{Candidate, Revision, Revisions};
+use super::updater::{DiskUpdate, DiskUpdater};
 use crate::request::Purpose;
 
-/// The next job of an applier that is idle or is waiting for the `check` hook.
+/// The next job of an updater that is idle or is waiting for the `check` hook.
 #[derive(Debug)]
 pub(super) enum NextJob {
     /// Cancel the check, because it delays other work.
     InterruptCheck,
     /// Validate and write a candidate, which results in this revision.
     Validate(Candidate, Revision),
-    /// Write the selected revision with the current cluster state.
+    /// Write the accepted revision with the current cluster state.
     Refresh(Purpose, Revision),
     /// No job is due before this time, or before another event.
     Wait(Option<Duration>),
@@ -24,78 +24,78 @@ pub(super) enum NextJob {
 /// Returns the most urgent job.
 ///
 /// A new leader and a rollback go first. Otherwise, a candidate goes first, because it also carries the cluster state.
-/// If it does not reach the disk, the selected revision follows.
+/// If it does not reach the disk, the accepted revision follows.
 pub(super) fn next_job(
     revisions: &Revisions,
-    applier: &Applier,
+    updater: &DiskUpdater,
     state: &ClusterState,
     now: Duration,
 ) -> NextJob {
     let wait = |at: Option<Duration>| {
-        let retry_at = applier.retry_at().filter(|at| *at > now);
+        let retry_at = updater.retry_at().filter(|at| *at > now);
         NextJob::Wait(at.into_iter().chain(retry_at).min())
     };
-    if let Some(update) = applier.checking() {
-        return match interruption_time(revisions, applier, update, state, now) {
+    if let Some(update) = updater.checking() {
+        return match interruption_time(revisions, updater, update, state, now) {
             Some(at) if at <= now => NextJob::InterruptCheck,
             at => wait(at),
         };
     }
-    let selected = revisions.selected();
-    let outdated = selected.filter(|selected| applier.is_stale(selected, state, now));
-    if let Some(selected) = outdated {
-        if is_rolling_back(revisions, applier) {
-            return NextJob::Refresh(Purpose::Rollback, selected.clone());
+    let accepted = revisions.accepted();
+    let outdated = accepted.filter(|accepted| updater.is_stale(accepted, state, now));
+    if let Some(accepted) = outdated {
+        if is_rolling_back(revisions, updater) {
+            return NextJob::Refresh(Purpose::Rollback, accepted.clone());
         }
-        let goes_first = match applier.written() {
+        let goes_first = match updater.written() {
             Some(written) => {
-                written.cluster_state.election != state.election || applier.has_candidate_failed()
+                written.cluster_state.election != state.election || updater.has_candidate_failed()
             }
             // The program starts with a cached revision only if the latest revision is rejected.
             None => !revisions.has_held() && !revisions.has_new_candidate(),
         };
         if goes_first {
-            return NextJob::Refresh(Purpose::Change, selected.clone());
+            return NextJob::Refresh(Purpose::Change, accepted.clone());
         }
     }
     if let Some((candidate, revision)) = revisions.candidate(now) {
         return NextJob::Validate(candidate, revision);
     }
     match outdated {
-        Some(selected) if applier.written().is_some() => {
-            NextJob::Refresh(Purpose::Change, selected.clone())
+        Some(accepted) if updater.written().is_some() => {
+            NextJob::Refresh(Purpose::Change, accepted.clone())
         }
         _ => wait(revisions.next_candidate_at(None)),
     }
 }
 
-/// Returns whether a rollback has selected a revision that kubesup has not tried to write yet.
-pub(super) fn is_rolling_back(revisions: &Revisions, applier: &Applier) -> bool {
-    let selected = revisions.selected();
-    applier.written().is_some() && selected.is_some_and(|it| !applier.has_attempted(it))
+/// Returns whether a rollback has a fallback that kubesup has not tried to write yet.
+pub(super) fn is_rolling_back(revisions: &Revisions, updater: &DiskUpdater) -> bool {
+    let accepted = revisions.accepted();
+    updater.written().is_some() && accepted.is_some_and(|it| !updater.has_result_for(it))
 }
 
 /// Returns when to interrupt the check of this update, or `None` if no other work is waiting.
 fn interruption_time(
     revisions: &Revisions,
-    applier: &Applier,
+    updater: &DiskUpdater,
     update: &DiskUpdate,
     state: &ClusterState,
     now: Duration,
 ) -> Option<Duration> {
-    if applier.written().is_some() && update.cluster_state.election != state.election {
+    if updater.written().is_some() && update.cluster_state.election != state.election {
         return Some(now);
     }
     let candidate = update.candidate.as_ref();
-    let is_stale = match candidate.and(revisions.selected()) {
-        Some(selected) => applier.is_stale(selected, state, now),
+    let is_stale = match candidate.and(revisions.accepted()) {
+        Some(accepted) => updater.is_stale(accepted, state, now),
         None => !update.cluster_state.has_same_cluster_state(state),
     };
-    let is_edited = candidate.is_some_and(|it| !revisions.is_current(it, &update.revision));
+    let is_edited = candidate.is_some_and(|it| !revisions.is_granted(it, &update.revision));
     let due = if is_stale || is_edited {
         now
     } else {
         revisions.next_candidate_at(candidate)?
     };
-    Some(due.max(applier.check_slice_end(now)))
+    Some(due.max(updater.check_slice_end(now)))
 }

@@ -14,7 +14,7 @@ pub(super) enum Admission {
     #[default]
     Finished,
     /// The program has not loaded the change yet.
-    Delivering,
+    Loading,
     /// The program has loaded the change by this time, and has yet to pass a health check.
     Checking(Duration),
 }
@@ -35,18 +35,18 @@ impl Configuration {
     pub(super) fn admit_secrets(&mut self, facts: &Facts<'_>) {
         self.revisions.admit_secrets(facts.is_offline());
         self.intake.admit_watched(facts.now());
-        self.admission = Admission::Delivering;
+        self.admission = Admission::Loading;
     }
 
     /// Follows an admitted change until the program works with it. Returns when that is next decided.
     pub(super) fn follow_admission(&mut self, facts: &Facts<'_>) -> Option<Duration> {
         let now = facts.now();
         // A rejected change ends here too, because it leaves nothing to do.
-        let is_written = self.applier.is_idle()
+        let is_written = self.updater.is_idle()
             && !self.intake.is_pending()
             && !self.awaits_restart
             && !self.revisions.has_new_candidate();
-        if self.admission == Admission::Delivering
+        if self.admission == Admission::Loading
             && is_written
             && let Some(at) = super::verification::reloaded_at(facts)
         {

@@ -12,15 +12,15 @@ use kubesup_settings::{OnExit, Settings};
 use kubesup_state::pod::probes::ProbeTiming;
 use kubesup_state::{ClusterState, Inputs, Leader, ObservedState};
 
-use super::applier::DiskUpdate;
 use super::message::Facts;
 use super::revisions::Revision;
 use super::start_gate::StartGate;
+use super::updater::DiskUpdate;
 use super::verifier::{ProgramState, Report, STARTUP_TIMEOUT};
 use super::{Configuration, Demotion, schedule};
-use crate::error::{ApplyError, RevisionError};
+use crate::error::{RevisionError, UpdateError};
 use crate::request::Purpose;
-use crate::snapshot::{CurrentConfig, RevisionInfo, RevisionStages};
+use crate::snapshot::{CurrentConfig, RevisionInfo, TrackedRevisions};
 
 /// The time that a verdict of the kubelet needs to reach the EndpointSlices.
 ///
@@ -35,7 +35,7 @@ impl Configuration {
 
     /// Returns whether no update is running or due.
     pub(crate) fn is_settled(&self, now: Duration) -> bool {
-        self.applier.is_idle() && self.due.is_none_or(|due| due > now)
+        self.updater.is_idle() && self.due.is_none_or(|due| due > now)
     }
 
     /// Returns whether a change has yet to be validated, for example because the program is still reloading.
@@ -74,7 +74,7 @@ impl Configuration {
 
     /// Returns the files on disk.
     pub(crate) fn files(&self) -> Arc<Files> {
-        self.applier.files()
+        self.updater.files()
     }
 
     /// Returns the files that another process changed or removed.
@@ -96,11 +96,11 @@ impl Configuration {
     }
 
     pub(crate) fn is_checking(&self) -> bool {
-        self.applier.checking().is_some()
+        self.updater.checking().is_some()
     }
 
     pub(crate) fn is_writing(&self) -> bool {
-        self.applier.writing().is_some()
+        self.updater.writing().is_some()
     }
 
     /// Returns whether a valid edit is kept off the disk until a planned restart may begin.
@@ -158,19 +158,19 @@ impl Configuration {
         Some(name)
     }
 
-    /// Returns the revision at each stage.
-    pub(crate) fn stages(&self) -> RevisionStages {
-        RevisionStages {
+    /// Returns the revisions that the status reports.
+    pub(crate) fn tracked_revisions(&self) -> TrackedRevisions {
+        TrackedRevisions {
             latest: self.intake.latest().cloned(),
-            current: self.applier.written().map(|update| update.info.clone()),
-            applied: self.loaded.as_ref().map(|update| update.info.clone()),
-            last_known_good: self.last_known_good.clone(),
+            written: self.updater.written().map(|update| update.info.clone()),
+            loaded: self.loaded.as_ref().map(|update| update.info.clone()),
+            stable: self.stable.clone(),
         }
     }
 
     /// Returns the ID and the object versions of a revision.
     pub(super) fn info(&self, revision: &Revision) -> RevisionInfo {
-        let written = self.applier.written().map(|update| &update.info);
+        let written = self.updater.written().map(|update| &update.info);
         let mut known = self.intake.latest().into_iter().chain(written);
         let known = known.find(|known| known.id == *revision.id());
         known.cloned().unwrap_or_else(|| RevisionInfo {
@@ -181,17 +181,17 @@ impl Configuration {
     }
 
     /// Returns the errors that keep a revision from the disk. Errors can repeat.
-    pub(crate) fn errors(&self) -> impl Iterator<Item = &ApplyError> {
-        self.revisions.errors().chain(self.applier.error())
+    pub(crate) fn errors(&self) -> impl Iterator<Item = &UpdateError> {
+        self.revisions.errors().chain(self.updater.error())
     }
 
     /// Returns whether the files on disk, or the files being written, make the program the leader.
     pub(crate) fn has_leader_files(&self) -> bool {
         let mut updates = self
-            .applier
+            .updater
             .written()
             .into_iter()
-            .chain(self.applier.writing());
+            .chain(self.updater.writing());
         updates.any(DiskUpdate::is_leader)
     }
 
@@ -202,42 +202,42 @@ impl Configuration {
 
     /// Returns the leader in the files that the `check` hook is validating for the first time.
     pub(crate) fn leader_in_check(&self) -> Option<&Leader> {
-        let update = self.applier.checking()?;
+        let update = self.updater.checking()?;
         update
             .leader()
-            .filter(|_| self.applier.failures(update) == 0)
+            .filter(|_| self.updater.failures(update) == 0)
     }
 
-    /// Returns the latest revision after the debounce period, whether or not it is valid or permitted.
+    /// Returns the latest revision after the debounce period, whether or not it is valid or granted.
     pub(crate) fn latest(&self) -> Option<&Revision> {
         self.revisions.latest()
     }
 
     /// Returns the revision on disk.
     pub(crate) fn written(&self) -> Option<&Revision> {
-        self.applier.written().map(|update| &update.revision)
+        self.updater.written().map(|update| &update.revision)
     }
 
-    /// Returns the stable revision, which comes from the cache until this container has its own.
-    pub(crate) fn stable(&self) -> Option<&Arc<Inputs>> {
-        self.revisions.stable_inputs()
+    /// Returns the own copy, which comes from the cache until this container has its own.
+    pub(crate) fn own_copy(&self) -> Option<&Arc<Inputs>> {
+        self.revisions.own_copy_inputs()
     }
 
-    /// Returns whether the ConfigMaps that the rollout permits are on disk.
-    pub(super) fn has_permitted_files(&self) -> bool {
-        let written = self.applier.written();
-        written.is_some_and(|update| self.revisions.is_permitted(&update.revision))
+    /// Returns whether the attempted ConfigMaps are on disk.
+    pub(super) fn has_attempted_files(&self) -> bool {
+        let written = self.updater.written();
+        written.is_some_and(|update| self.revisions.is_attempted(&update.revision))
     }
 
-    /// Returns the number of the rollout's current attempt, and its result so far.
+    /// Returns the number of the member's current attempt, and its result so far.
     pub(crate) fn progress(&self) -> Option<(u64, Report)> {
-        let attempt = self.revisions.permission()?.attempt;
-        let selected = self.revisions.selected();
-        let rejection = if self.has_permitted_files() {
+        let attempt = self.revisions.attempt()?.number;
+        let accepted = self.revisions.accepted();
+        let rejection = if self.has_attempted_files() {
             None
-        } else if selected.is_some_and(|selected| self.revisions.is_permitted(selected)) {
-            // The applier repeats a rollback after a temporary error.
-            self.applier
+        } else if accepted.is_some_and(|accepted| self.revisions.is_attempted(accepted)) {
+            // The updater repeats a rollback after a temporary error.
+            self.updater
                 .error()
                 .filter(|error| !error.is_temporary() || self.written().is_none())
         } else {
@@ -255,7 +255,7 @@ impl Configuration {
         let threshold = self.current.settings().health_check_threshold;
         let is_unhealthy =
             matches!(facts.program.condition(), Condition::Failing(count) if count >= threshold);
-        let cannot_start = self.applier.written().is_none() && self.errors().next().is_some();
+        let cannot_start = self.updater.written().is_none() && self.errors().next().is_some();
         is_unhealthy || cannot_start || self.verifier.state() == ProgramState::Failing
     }
 
@@ -274,7 +274,7 @@ impl Configuration {
             can_roll_back,
             is_rolling_back: !is_frozen
                 && (self.revisions.due_rollback().is_some()
-                    || schedule::is_rolling_back(&self.revisions, &self.applier)),
+                    || schedule::is_rolling_back(&self.revisions, &self.updater)),
         }
     }
 
@@ -336,24 +336,24 @@ impl Configuration {
             || probe.is_some_and(|it| it.tests_program(settings.listen_http));
         let is_unready =
             is_probed && self.revisions.has_rollout() && !facts.store.is_container_ready();
-        match (facts.program.condition(), self.copies.condition()) {
+        match (facts.program.condition(), self.probe_copies.condition()) {
             (Condition::Healthy, Condition::Healthy) if is_unready => Condition::Starting,
-            (Condition::Healthy, copies) => copies,
+            (Condition::Healthy, probe_copies) => probe_copies,
             (own, _) => own,
         }
     }
 
-    /// Returns the permitted ConfigMaps if the program started with them or confirmed their reload.
-    pub(crate) fn confirmed(&self) -> Option<ConfigMapRevisionId> {
-        let is_confirmed = self.revisions.is_permitted(self.confirmed.as_ref()?);
-        is_confirmed.then_some(self.revisions.permission()?.config_maps.id())
+    /// Returns the attempted ConfigMaps if the program started with them or confirmed their reload.
+    pub(crate) fn applied(&self) -> Option<ConfigMapRevisionId> {
+        let is_applied = self.revisions.is_attempted(self.applied.as_ref()?);
+        is_applied.then_some(self.revisions.attempt()?.config_maps.id())
     }
 
-    /// Returns the cluster state on disk, and the stable revision if it differs, once the program has been healthy.
+    /// Returns the cluster state on disk, and the own copy if it differs, once the program has been healthy.
     pub(crate) fn cacheable(&self) -> Option<(&Arc<ClusterState>, Option<&Arc<Inputs>>)> {
-        let (written, stable) = (self.applier.written()?, self.revisions.stable()?);
-        let differs = stable.id() != written.revision.id();
-        Some((&written.cluster_state, differs.then_some(&stable.inputs)))
+        let (written, own_copy) = (self.updater.written()?, self.revisions.own_copy()?);
+        let differs = own_copy.id() != written.revision.id();
+        Some((&written.cluster_state, differs.then_some(&own_copy.inputs)))
     }
 
     /// Returns the image that this container started with.

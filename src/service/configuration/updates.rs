@@ -8,26 +8,26 @@ use kubesup_render::package::redaction::Secrets;
 use kubesup_render::renderer::RenderedConfig;
 use kubesup_state::ClusterState;
 
-use super::applier::{self, DiskUpdate};
 use super::message::{Conclusion, Facts, Output, RestartTurn};
 use super::revisions::{Candidate, Revision};
 use super::start_gate::{LeaderWait, StartGate};
 use super::startup::{EX_CONFIG, FirstCheck};
+use super::updater::{self, DiskUpdate};
 use super::{Configuration, Demotion};
-use crate::error::{ApplyError, DiskError};
+use crate::error::{DiskError, UpdateError};
 use crate::request::{Purpose, RenderRequest, RenderResult};
 use crate::{LogRecord, Write, WriteError, WriteReport, startup_log};
 
 impl Configuration {
     /// Cancels the running render or check. Its update is repeated later.
     pub(super) fn interrupt(&mut self, now: Duration) {
-        let Some(update) = self.applier.cancel(now, &mut self.outputs) else {
+        let Some(update) = self.updater.cancel(now, &mut self.outputs) else {
             return;
         };
         let Some(candidate) = update.candidate.clone() else {
-            return self.applier.invalidate();
+            return self.updater.invalidate();
         };
-        self.applier.failed(&update, None, None);
+        self.updater.failed(&update, None, None);
         self.revisions
             .reject(candidate, &update.revision, None, Some(now));
     }
@@ -69,12 +69,12 @@ impl Configuration {
             reads_replicas: None,
             since: now,
         };
-        self.applier.render(update, request, &mut self.outputs);
+        self.updater.render(update, request, &mut self.outputs);
     }
 
     /// Renders the files on disk again, with the current election state.
     pub(super) fn render_demotion(&mut self, term: u64, facts: &Facts<'_>) {
-        let Some(written) = self.applier.written().cloned() else {
+        let Some(written) = self.updater.written().cloned() else {
             // No write has succeeded, so the program has never started.
             self.demotion = Demotion::Settled;
             return;
@@ -91,21 +91,21 @@ impl Configuration {
     /// Uses the revision that the program has loaded. An edit on disk can be refused, or need a restart.
     pub(super) fn render_binds(&mut self, facts: &Facts<'_>) -> Option<Duration> {
         let (written, binds) = (
-            self.applier.written()?,
+            self.updater.written()?,
             &facts.observed.state.as_ref()?.binds,
         );
         let loaded = self.loaded.as_ref().unwrap_or(written);
         let has_changed = [written, loaded]
             .iter()
             .any(|it| it.cluster_state.binds != *binds);
-        if !self.applier.is_idle() || !has_changed {
+        if !self.updater.is_idle() || !has_changed {
             return None;
         }
         let mut state = Arc::clone(&written.cluster_state);
         let revision = loaded.revision.clone();
         Arc::make_mut(&mut state).binds.clone_from(binds);
-        if !self.applier.is_stale(&revision, &state, facts.now()) {
-            return self.applier.retry_at();
+        if !self.updater.is_stale(&revision, &state, facts.now()) {
+            return self.updater.retry_at();
         }
         self.render(Purpose::Binds, None, revision, &state, facts.now());
         None
@@ -119,7 +119,7 @@ impl Configuration {
         if result.reads_replicas == Some(true) {
             self.outputs.push(Output::ReadReplicas(true));
         }
-        let Some(mut update) = self.applier.rendered() else {
+        let Some(mut update) = self.updater.rendered() else {
             return;
         };
         if self.is_frozen_for(&update, facts) {
@@ -156,11 +156,11 @@ impl Configuration {
                 settings: Arc::clone(self.current.settings()),
                 paths: self.current.paths(),
             },
-            Err(errors) => return self.reject(update, ApplyError::Config(errors), facts),
+            Err(errors) => return self.reject(update, UpdateError::Config(errors), facts),
         };
         if self.needs_check(&update, &write) {
-            self.applier.check(update, write);
-            self.applier.start_check(facts.now(), &mut self.outputs);
+            self.updater.check(update, write);
+            self.updater.start_check(facts.now(), &mut self.outputs);
         } else {
             self.start_write(update, write, facts);
         }
@@ -173,7 +173,7 @@ impl Configuration {
         }
         // A check cannot prevent a change to a watched file, whose path is absolute.
         let is_written = |(path, _): &(&String, &String)| !path.starts_with('/');
-        let (old, new) = (self.applier.files(), &write.config.tracked);
+        let (old, new) = (self.updater.files(), &write.config.tracked);
         let is_unchanged = || {
             let written = old.iter().filter(is_written);
             (old == *new || written.eq(new.iter().filter(is_written)))
@@ -192,14 +192,14 @@ impl Configuration {
 
     /// Returns whether to run the command of the `check` setting, which also sees the watched files.
     fn needs_check_in_place(&self, update: &DiskUpdate, write: &Write) -> bool {
-        let (Some(written), Some(current)) = (self.applier.written(), self.current.service())
+        let (Some(written), Some(current)) = (self.updater.written(), self.current.service())
         else {
             // The command can read a copy that the entrypoint of the previous container made, and so reject a fix.
             return write.settings.injection.is_none();
         };
         // The files of a leader must reach the disk only through a write that a demotion knows about.
         let is_promotion = update.is_leader() && !written.is_leader();
-        let has_changed = self.applier.files() != write.config.tracked
+        let has_changed = self.updater.files() != write.config.tracked
             || current.environment != write.config.environment;
         matches!(update.purpose, Purpose::Change | Purpose::Binds) && has_changed && !is_promotion
     }
@@ -211,15 +211,15 @@ impl Configuration {
         secrets: &Secrets,
         facts: &Facts<'_>,
     ) {
-        let Some((update, write, error)) = self.applier.checked(ended, secrets, facts.now()) else {
-            return self.applier.start_check(facts.now(), &mut self.outputs);
+        let Some((update, write, error)) = self.updater.checked(ended, secrets, facts.now()) else {
+            return self.updater.start_check(facts.now(), &mut self.outputs);
         };
         let is_reverted = update
             .candidate
             .as_ref()
             .is_some_and(|it| !self.revisions.is_pending(it));
         if is_reverted || self.is_frozen_for(&update, facts) {
-            return self.applier.invalidate();
+            return self.updater.invalidate();
         }
         if let Some(error) = error {
             let may_write = match write.settings.check {
@@ -237,9 +237,9 @@ impl Configuration {
     /// Returns whether the program starts with files that the `check` setting rejects, because no other files exist.
     ///
     /// The command can depend on files that the image's entrypoint creates, so the program has to decide.
-    fn start_despite(&mut self, update: &DiskUpdate, error: &ApplyError) -> bool {
-        let has_cached_revision = update.candidate.is_some() && self.revisions.selected().is_some();
-        if self.applier.written().is_some() || has_cached_revision {
+    fn start_despite(&mut self, update: &DiskUpdate, error: &UpdateError) -> bool {
+        let has_cached_revision = update.candidate.is_some() && self.revisions.accepted().is_some();
+        if self.updater.written().is_some() || has_cached_revision {
             return false;
         }
         let line = LogRecord::warn(
@@ -254,11 +254,11 @@ impl Configuration {
     fn defer_first_check(&mut self, update: &DiskUpdate, write: &Write) -> bool {
         let is_last_resort = match update.candidate {
             // A revision from the cache can start the program instead.
-            Some(_) => self.revisions.stable().is_none(),
+            Some(_) => self.revisions.own_copy().is_none(),
             None => self.startup.first_check() == FirstCheck::Normal,
         };
         is_last_resort
-            && self.applier.failures(update) == 0
+            && self.updater.failures(update) == 0
             && self.startup.defer_check(write, &mut self.outputs)
     }
 
@@ -273,20 +273,20 @@ impl Configuration {
             && !program.wants_restart()
             && program.would_restart(files, environment, self.prefers_restart(&update));
         if needs_restart && write.settings.injection.is_some() {
-            self.reject(update, ApplyError::NeedsRestart, facts);
+            self.reject(update, UpdateError::NeedsRestart, facts);
         } else if needs_restart {
-            self.applier.postpone(update, write);
+            self.updater.postpone(update, write);
             self.outputs.push(Output::RestartRequired);
         } else {
-            self.applier.write(update, write, &mut self.outputs);
+            self.updater.write(update, write, &mut self.outputs);
         }
     }
 
     /// Writes or holds the edit that needs a restart, or validates the held edits again.
     pub(super) fn on_restart_turn(&mut self, turn: RestartTurn) {
-        match (self.applier.take_postponed(), turn) {
+        match (self.updater.take_postponed(), turn) {
             (Some((update, write)), RestartTurn::Now) => {
-                self.applier.write(update, write, &mut self.outputs);
+                self.updater.write(update, write, &mut self.outputs);
             }
             (Some((update, _)), RestartTurn::Wait) => {
                 self.awaits_restart = true;
@@ -302,12 +302,12 @@ impl Configuration {
 
     /// Returns whether the rollout prefers a restart for an update whose ConfigMaps the program has yet to load.
     fn prefers_restart(&self, update: &DiskUpdate) -> bool {
-        let is_permitted = |update: &DiskUpdate| self.revisions.is_permitted(&update.revision);
+        let is_attempted = |update: &DiskUpdate| self.revisions.is_attempted(&update.revision);
         self.revisions
-            .permission()
+            .attempt()
             .is_some_and(|it| it.prefers_restart)
-            && is_permitted(update)
-            && !self.loaded.as_ref().is_some_and(is_permitted)
+            && is_attempted(update)
+            && !self.loaded.as_ref().is_some_and(is_attempted)
     }
 
     /// Handles the result of a write.
@@ -316,7 +316,7 @@ impl Configuration {
         written: Result<WriteReport, WriteError>,
         facts: &Facts<'_>,
     ) {
-        let Some((update, rendered)) = self.applier.wrote() else {
+        let Some((update, rendered)) = self.updater.wrote() else {
             return;
         };
         let is_stray = match &written {
@@ -331,14 +331,14 @@ impl Configuration {
             Ok(written) => self.accept(update, rendered, written, facts),
             Err(error) => {
                 if error.partial {
-                    self.applier.torn(&update);
+                    self.updater.torn(&update);
                 }
-                self.reject(update, ApplyError::Disk(error.errors), facts);
+                self.reject(update, UpdateError::Disk(error.errors), facts);
             }
         }
     }
 
-    /// Makes the files of an update current, and passes them to the program.
+    /// Accepts a written update, and delivers its files to the lifecycle.
     fn accept(
         &mut self,
         update: DiskUpdate,
@@ -347,12 +347,12 @@ impl Configuration {
         facts: &Facts<'_>,
     ) {
         let files = Arc::clone(&rendered.tracked);
-        let previous = self.applier.written();
+        let previous = self.updater.written();
         let is_promotion = update.is_leader() && !previous.is_some_and(DiskUpdate::is_leader);
         // A new leader that changes no file does not affect a follower's program.
         let has_new_leader = update.leader().is_some_and(|leader| {
             previous.and_then(DiskUpdate::leader) != Some(leader)
-                && (leader.is_self || self.applier.files() != files)
+                && (leader.is_self || self.updater.files() != files)
         });
         if self.restarts_window(&update.revision) {
             self.verifier.begin();
@@ -360,15 +360,15 @@ impl Configuration {
         if let Some(candidate) = &update.candidate {
             self.revisions.accept(candidate, update.revision.clone());
         }
-        if self.applier.files() != files {
-            self.copies.changed();
+        if self.updater.files() != files {
+            self.probe_copies.changed();
         }
         self.current.set_drifted(report.drifted);
         let rendered = Arc::unwrap_or_clone(rendered);
         self.current
             .publish(&update.cluster_state, rendered, &mut self.outputs);
         self.conclude(&update, Some(&files), None, facts.now());
-        self.applier
+        self.updater
             .succeeded(update.clone(), files, facts.clocks.lifecycle.wall);
         self.track_attempt();
         if has_new_leader {
@@ -402,7 +402,7 @@ impl Configuration {
 
     /// Returns whether writing this revision begins a new stability window.
     fn restarts_window(&self, revision: &Revision) -> bool {
-        let Some(before) = self.applier.written().map(|it| &it.revision) else {
+        let Some(before) = self.updater.written().map(|it| &it.revision) else {
             return false;
         };
         // Frequent changes to other parts, such as Secret renewals, must not keep an edit unverified.
@@ -410,18 +410,18 @@ impl Configuration {
             || (self.verifier.is_verified() && !before.has_same_content(revision))
     }
 
-    /// Tells the verifier which attempt the rollout permits, and whether its ConfigMaps are on disk.
+    /// Tells the verifier the member's current attempt, and whether its ConfigMaps are on disk.
     pub(super) fn track_attempt(&mut self) {
-        let attempt = self.revisions.permission().map(|it| it.attempt);
-        self.verifier.follow(attempt, self.has_permitted_files());
+        let attempt = self.revisions.attempt().map(|it| it.number);
+        self.verifier.follow(attempt, self.has_attempted_files());
     }
 
-    /// Passes the demoted files to the program.
+    /// Passes the demoted files to the lifecycle.
     fn demoted(&mut self, update: DiskUpdate) {
         if self.demotion == Demotion::Rendering {
             self.demotion = Demotion::Settled;
         }
-        self.applier.invalidate();
+        self.updater.invalidate();
         if self.startup.gate() == StartGate::Open {
             self.deliver(update, DeliveryKind::Demotion, false);
         }
@@ -447,7 +447,7 @@ impl Configuration {
             || delivered.is_some_and(|it| !it.revision.has_same_content(&update.revision))
     }
 
-    /// Passes the files on disk to the program, with the matching environment.
+    /// Passes the files on disk to the lifecycle, with the matching environment.
     fn deliver(&mut self, update: DiskUpdate, kind: DeliveryKind, is_installed: bool) {
         let Some(service) = self.current.service() else {
             return;
@@ -459,7 +459,7 @@ impl Configuration {
         }
         let delivery = Delivery {
             kind,
-            files: self.applier.files(),
+            files: self.updater.files(),
             environment: service.environment.digest(),
             prefers_restart: self.prefers_restart(&update),
             is_installed,
@@ -471,18 +471,18 @@ impl Configuration {
 
     /// Records an update that must wait for a bind, for the leader of a bound group, or for a restart.
     fn hold(&mut self, update: DiskUpdate) {
-        self.applier.failed(&update, None, None);
+        self.updater.failed(&update, None, None);
         if let Some(candidate) = update.candidate {
             self.revisions.hold(candidate, &update.revision);
         }
     }
 
     /// Records an update that failed.
-    pub(super) fn reject(&mut self, update: DiskUpdate, error: ApplyError, facts: &Facts<'_>) {
+    pub(super) fn reject(&mut self, update: DiskUpdate, error: UpdateError, facts: &Facts<'_>) {
         self.conclude(&update, None, Some(error.clone()), facts.now());
-        let backoff = applier::backoff(self.applier.failures(&update));
+        let backoff = updater::backoff(self.updater.failures(&update));
         let retry_at = error.is_temporary().then(|| facts.now() + backoff);
-        self.applier.failed(&update, Some(&error), retry_at);
+        self.updater.failed(&update, Some(&error), retry_at);
         if let Purpose::Demotion(term) = update.purpose {
             self.demotion = Demotion::Settled;
             if self.startup.gate() == StartGate::Open {
@@ -497,18 +497,18 @@ impl Configuration {
         }
     }
 
-    /// Reports an update for the history, before the applier records it. `written` contains any new files.
+    /// Reports an update for the history, before the updater records it. `written` contains any new files.
     fn conclude(
         &mut self,
         update: &DiskUpdate,
         written: Option<&Arc<Files>>,
-        error: Option<ApplyError>,
+        error: Option<UpdateError>,
         now: Duration,
     ) {
         let is_rollback = update.purpose == Purpose::Rollback;
-        let loads_stored_copy = self.revisions.permission().is_some_and(|it| it.is_stored)
-            && self.revisions.is_permitted(&update.revision)
-            && !self.has_permitted_files();
+        let loads_stored_copy = self.revisions.attempt().is_some_and(|it| it.is_stored)
+            && self.revisions.is_attempted(&update.revision)
+            && !self.has_attempted_files();
         let id = &update.info.id;
         let cause = if loads_stored_copy {
             Some(format!(
@@ -517,7 +517,7 @@ impl Configuration {
         } else {
             is_rollback.then(|| format!("rolling back to revision {id}"))
         };
-        let before = self.applier.files();
+        let before = self.updater.files();
         self.outputs.push(Output::Concluded(Box::new(Conclusion {
             cause,
             info: update.info.clone(),

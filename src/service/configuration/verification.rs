@@ -17,7 +17,7 @@ use crate::error::RevisionError;
 /// Returns when the running program has finished its last reload, whatever the result, or `None` if a reload is due.
 pub(super) fn reloaded_at(facts: &Facts<'_>) -> Option<Duration> {
     let status = facts.program.status();
-    let has_ended = facts.program.has_applied() || status.reconfigure_failure.is_some();
+    let has_ended = facts.program.has_loaded() || status.reconfigure_failure.is_some();
     let delay = if status.signaled {
         UNCONFIRMED_RELOAD_DELAY
     } else {
@@ -42,15 +42,15 @@ impl Configuration {
             return None;
         }
         if let Some(at) = reloaded_at(facts) {
-            self.copies.reloaded(at);
+            self.probe_copies.reloaded(at);
         }
         let verification = self.verification(facts);
         let is_verifying =
             verification.checks_often && verification.is_container_ready == Some(true);
-        if self.copies.begin_round(is_verifying, facts.now()) {
+        if self.probe_copies.begin_round(is_verifying, facts.now()) {
             self.outputs.push(Output::Probe);
         }
-        self.copies.due(is_verifying)
+        self.probe_copies.due(is_verifying)
     }
 
     /// Reports a lifecycle command to the verifier.
@@ -58,12 +58,12 @@ impl Configuration {
         match command {
             Command::Restore => {
                 self.current.set_drifted(Vec::new());
-                self.verifier.delivering();
+                self.verifier.begin_loading();
             }
             Command::Start {
                 job: Hook::Install | Hook::Reconfigure | Hook::FileUpdated,
                 ..
-            } => self.verifier.delivering(),
+            } => self.verifier.begin_loading(),
             Command::Notify(Notice::ReconfigureFailed { error, .. }) => {
                 self.verifier.reload_failed(error);
             }
@@ -80,11 +80,11 @@ impl Configuration {
         }
     }
 
-    /// Returns whether the selected revision can change now. A write of a candidate is about to replace it.
+    /// Returns whether the accepted revision can change now. A write of a candidate is about to replace it.
     fn may_verify(&self, facts: &Facts<'_>) -> bool {
-        let writing = self.applier.writing();
-        let is_selecting = writing.is_some_and(|update| update.candidate.is_some());
-        self.startup.gate() == StartGate::Open && !is_selecting && !self.is_frozen(facts)
+        let writing = self.updater.writing();
+        let is_accepting = writing.is_some_and(|update| update.candidate.is_some());
+        self.startup.gate() == StartGate::Open && !is_accepting && !self.is_frozen(facts)
     }
 
     /// Returns when the verification is next due.
@@ -101,11 +101,11 @@ impl Configuration {
         let (now, wall) = (facts.now(), facts.clocks.lifecycle.wall);
         let status = facts.program.status();
         let has_loaded =
-            status.phase == Phase::Running && status.pid.is_some() && facts.program.has_applied();
+            status.phase == Phase::Running && status.pid.is_some() && facts.program.has_loaded();
         if has_loaded && let Some(delivered) = &self.delivered {
             self.loaded = Some(delivered.clone().succeeding(self.loaded.as_ref(), wall));
             if !status.signaled {
-                self.confirmed = Some(delivered.revision.clone());
+                self.applied = Some(delivered.revision.clone());
             }
         }
         if self.may_verify(facts) {
@@ -113,25 +113,24 @@ impl Configuration {
             self.track_attempt();
             self.step_verifier(has_loaded, facts);
         } else if self.startup.gate() != StartGate::Open {
-            if !self.applier.is_busy() {
+            if !self.updater.is_busy() {
                 self.roll_back(now);
             }
             self.track_attempt();
         }
-        // After a Secret update, the program has not run with the stable revision yet.
+        // After a Secret update, the program has not run with the whole revision yet.
         if self.verifier.is_verified()
-            && let Some(stable) = self.revisions.selected_if_stable()
-            && self.last_known_good.as_ref().map(|it| &it.id) != Some(stable.id())
+            && let Some(own_copy) = self.revisions.accepted_if_own_copy()
+            && self.stable.as_ref().map(|it| &it.id) != Some(own_copy.id())
         {
-            self.info(stable)
-                .advance_to(&mut self.last_known_good, wall);
+            self.info(own_copy).advance_to(&mut self.stable, wall);
         }
     }
 
     fn step_verifier(&mut self, has_loaded: bool, facts: &Facts<'_>) {
-        let both = self.loaded.as_ref().zip(self.revisions.selected());
-        let is_selected =
-            both.is_some_and(|(loaded, selected)| loaded.revision.has_same_content(selected));
+        let both = self.loaded.as_ref().zip(self.revisions.accepted());
+        let is_accepted =
+            both.is_some_and(|(loaded, accepted)| loaded.revision.has_same_content(accepted));
         let (window, timeout) = self.verification_times(facts);
         let condition = self.program_condition(facts);
         let is_only_unready =
@@ -141,8 +140,8 @@ impl Configuration {
             condition,
             awaits_kubelet: is_only_unready
                 && facts.observed.watch_errors.contains_key(&WatchKey::Pod),
-            probe_error: self.copies.error(),
-            has_applied: has_loaded && is_selected,
+            probe_error: self.probe_copies.error(),
+            has_loaded: has_loaded && is_accepted,
             awaits_restart: self.awaits_restart || facts.program.wants_restart(),
             may_return: self.revisions.may_return(),
             window,
@@ -155,7 +154,7 @@ impl Configuration {
         }
     }
 
-    /// Rolls the named ConfigMaps back if the member has returned to its own copy.
+    /// Rolls the ConfigMaps back if the member has returned to its own copy.
     ///
     /// Unlike a new candidate, a rollback skips the `check` hook and precedes the next start of the program.
     fn roll_back(&mut self, now: Duration) {
@@ -164,9 +163,9 @@ impl Configuration {
         };
         self.interrupt_change(now);
         if let Some(failed) = self.written() {
-            let (failed, target) = (failed.id().clone(), revision.id().clone());
-            self.outputs.push(Output::RolledBack { failed, target });
+            let (failed, fallback) = (failed.id().clone(), revision.id().clone());
+            self.outputs.push(Output::RolledBack { failed, fallback });
         }
-        self.revisions.select(revision);
+        self.revisions.set_accepted(revision);
     }
 }

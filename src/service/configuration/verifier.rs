@@ -34,13 +34,13 @@ pub(super) const UNCONFIRMED_RELOAD_DELAY: Duration = Duration::from_secs(2);
 /// A database can need minutes to replay its log.
 pub(crate) const STARTUP_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// The state of the program with the selected revision.
+/// The state of the program with the accepted revision.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) enum ProgramState {
     /// The result is not known yet.
     #[default]
     Undecided,
-    /// The program has applied the revision and is healthy.
+    /// The program has loaded the revision and is healthy.
     Healthy,
     /// The program keeps exiting, or is unhealthy.
     Failing,
@@ -62,7 +62,7 @@ pub(crate) enum Report {
 /// The furthest point that the member's current attempt has reached.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum ProgramMilestone {
-    Permitted,
+    Begun,
     Written,
     Healthy,
     Verified,
@@ -79,8 +79,8 @@ pub(crate) struct VerifierInput<'a> {
     pub(crate) condition: Condition,
     /// Why a copy of the container's probes fails.
     pub(crate) probe_error: Option<&'a Arc<str>>,
-    /// Whether the running program has loaded the selected revision.
-    pub(crate) has_applied: bool,
+    /// Whether the running program has loaded the accepted revision.
+    pub(crate) has_loaded: bool,
     /// Whether a rollback can follow a failure of the attempt.
     pub(crate) may_return: bool,
     /// Whether a planned restart is waiting for other members, which suspends the timeout of a change that is not loaded.
@@ -104,7 +104,7 @@ struct Loaded {
     earlier_failures: u32,
 }
 
-/// Follows the program from one change of the selected revision to the next.
+/// Follows the program from one change of the accepted revision to the next.
 #[derive(Debug, Default)]
 #[expect(
     clippy::struct_excessive_bools,
@@ -114,7 +114,7 @@ pub(crate) struct Verifier {
     state: ProgramState,
     is_verified: bool,
     /// Whether a reload or a start has begun since the change.
-    is_delivered: bool,
+    has_begun_loading: bool,
     loaded: Option<Loaded>,
     /// Whether the attempt needs a health check, because the program has just loaded it.
     wants_check: bool,
@@ -153,15 +153,15 @@ impl Verifier {
     /// and its own stability window, even if the files are unchanged.
     pub(crate) fn follow(&mut self, attempt: Option<u64>, is_written: bool) {
         if self.attempt.map(|(number, _)| number) != attempt {
-            self.attempt = attempt.map(|number| (number, ProgramMilestone::Permitted));
+            self.attempt = attempt.map(|number| (number, ProgramMilestone::Begun));
             self.deadline = None;
             self.health_error = None;
             self.warning = self.warning.next_attempt();
         }
-        if is_written && self.milestone() == Some(ProgramMilestone::Permitted) {
+        if is_written && self.milestone() == Some(ProgramMilestone::Begun) {
             *self = Verifier {
                 state: self.state,
-                is_delivered: self.is_delivered && self.loaded.is_none(),
+                has_begun_loading: self.has_begun_loading && self.loaded.is_none(),
                 deadline: self.deadline,
                 exits: self.exits,
                 warning: self.warning,
@@ -211,20 +211,20 @@ impl Verifier {
         self.window_end = None;
         self.exits = self.exits.saturating_add(1);
         // The process may be older than the attempt. A restart after failed health checks is a matter of health.
-        let has_change = self.is_delivered || self.loaded.is_some() || !self.is_applying();
+        let has_change = self.has_begun_loading || self.loaded.is_some() || !self.is_applying();
         if has_change && !error.concerns_health() {
             self.last_exit = Some(error);
         }
     }
 
     /// Records that a reload or a start has begun.
-    pub(crate) fn delivering(&mut self) {
-        self.is_delivered = true;
+    pub(crate) fn begin_loading(&mut self) {
+        self.has_begun_loading = true;
     }
 
     /// Records a failed reload.
     pub(crate) fn reload_failed(&mut self, error: &ReloadError) {
-        if !self.is_delivered {
+        if !self.has_begun_loading {
             return;
         }
         let earlier = self.reload_failures.take().map_or(0, |(count, _)| count);
@@ -242,7 +242,7 @@ impl Verifier {
                     loaded.at <= now && input.program.has_passed_check_since(loaded.at);
                 is_checked || !self.is_applying()
             });
-        let is_written = self.milestone() != Some(ProgramMilestone::Permitted);
+        let is_written = self.milestone() != Some(ProgramMilestone::Begun);
         // A result that precedes the change says nothing about it.
         if is_written && (has_passed || input.program.condition() == Condition::Starting) {
             self.warning.observe(
@@ -254,7 +254,7 @@ impl Verifier {
             );
         }
         let warns = self.warning.deadline.is_some();
-        if has_passed && is_written && input.has_applied && !warns {
+        if has_passed && is_written && input.has_loaded && !warns {
             self.reach(ProgramMilestone::Healthy);
         }
         let is_starting = input.condition == Condition::Starting;
@@ -310,7 +310,7 @@ impl Verifier {
             Condition::Failing(failures) => failures,
             Condition::Starting | Condition::Healthy => 0,
         };
-        if input.has_applied {
+        if input.has_loaded {
             self.reload_failures = None;
             if self.loaded.is_none() {
                 self.wants_check = self.milestone() == Some(ProgramMilestone::Written);
@@ -340,8 +340,8 @@ impl Verifier {
 
     /// Returns the result of the member's current attempt so far.
     pub(crate) fn report(&self) -> Report {
-        let milestone = self.milestone().unwrap_or(ProgramMilestone::Permitted);
-        if milestone > ProgramMilestone::Permitted {
+        let milestone = self.milestone().unwrap_or(ProgramMilestone::Begun);
+        if milestone > ProgramMilestone::Begun {
             if let Some(error) = &self.last_exit {
                 return Report::Failed(error.clone());
             }
@@ -355,7 +355,7 @@ impl Verifier {
             return Report::Failed(error.clone());
         }
         match milestone {
-            ProgramMilestone::Permitted | ProgramMilestone::Written => Report::Applying,
+            ProgramMilestone::Begun | ProgramMilestone::Written => Report::Applying,
             _ if self.warning.deadline.is_some() => Report::Applying,
             ProgramMilestone::Healthy => Report::Healthy,
             ProgramMilestone::Verified => Report::Verified,

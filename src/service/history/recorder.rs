@@ -114,7 +114,7 @@ impl History {
         }
     }
 
-    /// Returns the ID of the latest accepted change that the lifecycle has not received.
+    /// Returns the ID of the last change that the lifecycle has not received.
     pub fn pending_change(&self) -> Option<u64> {
         self.pending_change
     }
@@ -146,7 +146,7 @@ impl History {
 
     fn record_event(&mut self, event: &Event, now: Now) {
         match event {
-            Event::Rendered { .. } => self.pending_change = None,
+            Event::Delivered { .. } => self.pending_change = None,
             Event::Started { job, pid } => {
                 let hook = job.name();
                 self.update(
@@ -201,7 +201,7 @@ impl History {
 
     fn decided(&mut self, decided: &DecisionRecord, now: Now) {
         let change = match &decided.cause {
-            DecisionCause::Rendered { change } => *change,
+            DecisionCause::Delivered { change } => *change,
             _ => None,
         };
         let id = change.unwrap_or_else(|| {

@@ -47,7 +47,7 @@ fn rejected(error: &str) -> RenderRecord {
 }
 
 fn rendered() -> Event {
-    Event::Rendered {
+    Event::Delivered {
         delivery: Delivery::default(),
         change: None,
     }
@@ -56,7 +56,7 @@ fn rendered() -> Event {
 /// Returns a decision for the last render.
 fn decided(history: &History, id: u64, action: LifecycleAction) -> Command {
     let change = history.pending_change();
-    decided_for(id, DecisionCause::Rendered { change }, action, None)
+    decided_for(id, DecisionCause::Delivered { change }, action, None)
 }
 
 fn decided_for(
@@ -196,7 +196,7 @@ fn restart_records_termination_reason() {
     let reason = Some(TerminationReason::RunHookUpdated);
     let due = decided_for(
         2,
-        DecisionCause::Rendered { change },
+        DecisionCause::Delivered { change },
         LifecycleAction::Restart,
         reason,
     );
@@ -609,7 +609,7 @@ mod differences {
         let file = |content: &[u8]| ServiceFile {
             origin: kubesup_state::ObjectKey::new("Secret shop/demo-tls", "tls.key"),
             sensitivity: Sensitivity::Secret,
-            folder: String::new(),
+            directory: String::new(),
             content: content.into(),
         };
         let with = |content: &[u8]| {

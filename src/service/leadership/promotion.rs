@@ -7,10 +7,10 @@ use super::Leadership;
 /// The progress of the program's promotion.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct PromotionProgress {
-    /// The term in which the current files make the program the leader.
+    /// The term in which the written files make the program the leader.
     pub accepted: Option<u64>,
-    /// The term in which the program has applied those files.
-    pub applied: Option<u64>,
+    /// The term in which the program has loaded those files.
+    pub loaded: Option<u64>,
     /// Whether the `reconfigure` hook is failing.
     pub fails: bool,
 }
@@ -21,7 +21,7 @@ impl Leadership {
     /// A slow start or hook is not stuck. A promoted program remains promoted for the term, even if later changes fail.
     pub fn record_promotion(&mut self, progress: PromotionProgress, now: Duration) {
         let held = self.leader_term().map(|(term, _)| term);
-        if self.promoted_at().is_none() && progress.applied == held {
+        if self.promoted_at().is_none() && progress.loaded == held {
             self.promoted = held.map(|term| (term, now));
         }
         let is_progressing =
@@ -44,11 +44,11 @@ mod tests {
     #[test]
     fn promotion_is_stuck_if_render_or_hook_fails() {
         let mut member = Member::leading();
-        let mut stuck = |accepted, applied, fails| {
+        let mut stuck = |accepted, loaded, fails| {
             member.leadership.record_promotion(
                 PromotionProgress {
                     accepted,
-                    applied,
+                    loaded,
                     fails,
                 },
                 Duration::ZERO,

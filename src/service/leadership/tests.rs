@@ -97,7 +97,7 @@ impl Member {
 
     fn promote(&mut self) {
         let progress = PromotionProgress {
-            applied: Some(4),
+            loaded: Some(4),
             ..PromotionProgress::default()
         };
         self.leadership.record_promotion(progress, Duration::ZERO);

@@ -42,7 +42,7 @@ impl Harness {
             wall: self.now.as_secs(),
         };
         // Mirrors the service.
-        if self.machine.has_applied() {
+        if self.machine.has_loaded() {
             self.machine.step(Event::DemotionEnded, now);
         }
         let mut events = vec![event];
@@ -103,7 +103,7 @@ impl Harness {
             ..Delivery::default()
         };
         let change = self.recorder.pending_change();
-        self.feed(Event::Rendered { delivery, change });
+        self.feed(Event::Delivered { delivery, change });
     }
 
     fn rendered(&mut self, files: &[(&str, &str)]) {

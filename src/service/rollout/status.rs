@@ -29,7 +29,7 @@ pub struct RolloutStatus {
     pub body: RolloutBody,
     /// The most recent Events of this member, each with a sequence number that starts at 1.
     pub events: VecDeque<(u64, PodEvent)>,
-    /// Why the latest revision is not current, if it has failed.
+    /// Why the latest revision is not accepted, if it has failed.
     rejection: Option<FailureBody>,
 }
 
@@ -96,10 +96,10 @@ impl Rollout {
     pub(crate) fn rolled_back(
         &mut self,
         failed: RevisionId,
-        target: RevisionId,
+        fallback: RevisionId,
         outputs: &mut Vec<Output>,
     ) -> Option<Rollback> {
-        let Failure { pod, reason, .. } = self.grant.permission.as_ref()?.rollback.clone()?;
+        let Failure { pod, reason, .. } = self.grant.attempt.as_ref()?.rollback.clone()?;
         // Only this member's own error includes the output of the program.
         let error = match &self.failure {
             Some((_, error)) => error.clone(),
@@ -107,7 +107,7 @@ impl Rollout {
         };
         let rollback = Rollback::Failed {
             failed,
-            target,
+            fallback,
             error,
         };
         if self.latest != self.local.written.as_ref().map(ConfigMapRevision::id) {
@@ -119,21 +119,15 @@ impl Rollout {
         Some(rollback)
     }
 
-    /// Keeps the description of a rollback only while the failed revision is the latest, and is not stable.
+    /// Keeps the description of a rollback only while the failed revision is the latest, and not the own copy.
     pub(super) fn follow_rollback(&mut self, latest: &Revision) {
         let has_failed = self.grant.edits == Edits::AllExcept(latest.config_maps.id());
-        if has_failed
-            && self
-                .grant
-                .permission
-                .as_ref()
-                .is_some_and(|it| it.attempt == 1)
-        {
+        if has_failed && self.grant.attempt.as_ref().is_some_and(|it| it.number == 1) {
             self.rollback = Some(Rollback::InPreviousContainer(latest.id().clone()));
         }
-        let is_stable = self.grant.own_copy.as_ref() == Some(&latest.config_maps);
+        let is_own_copy = self.grant.own_copy.as_ref() == Some(&latest.config_maps);
         self.rollback
-            .take_if(|it| is_stable || it.failed().config_maps() != latest.id().config_maps());
+            .take_if(|it| is_own_copy || it.failed().config_maps() != latest.id().config_maps());
     }
 
     /// Returns whether a Pod without a group is trying a revision that it has rolled back before.
@@ -143,7 +137,7 @@ impl Rollout {
                 .local
                 .latest
                 .as_ref()
-                .is_some_and(|it| self.grant.allows(it))
+                .is_some_and(|it| self.grant.covers(it))
     }
 
     /// Returns why a Pod without a group does not use the latest revision.
@@ -154,7 +148,7 @@ impl Rollout {
         self.rollback.as_ref()
     }
 
-    /// Returns why the latest revision is not current, if it has failed on any member.
+    /// Returns why the latest revision is not accepted, if it has failed on any member.
     pub(crate) fn failure(&self) -> Option<FailureBody> {
         match self.rollback() {
             Some(rollback) => Some(FailureBody {
@@ -175,7 +169,7 @@ impl Rollout {
         };
         let (summary, entry) = (member.summary(), member.group());
         let latest = self.latest;
-        let selected = member.permission().map(|it| it.config_maps.id());
+        let attempted = member.attempt_spec().map(|it| it.config_maps.id());
         let recorded = entry.and_then(|entry| Some((entry.target, entry.failure()?)));
         self.failure.take_if(|(failed, _)| {
             Some(*failed) != latest || recorded.is_some_and(|(target, _)| target == *failed)
@@ -194,11 +188,11 @@ impl Rollout {
         });
         let status = Arc::make_mut(&mut self.status);
         let rejection = failure.clone().filter(|it| Some(it.0) == latest);
-        status.rejection = rejection.filter(|_| selected != latest).map(|it| it.1);
+        status.rejection = rejection.filter(|_| attempted != latest).map(|it| it.1);
         let waiting = summary.waiting;
         status.body = RolloutBody {
             phase: entry.map(|entry| entry.phase().to_string()),
-            revision: selected.map(|it| it.to_string()),
+            revision: attempted.map(|it| it.to_string()),
             latest: latest.map(|it| it.to_string()),
             target: entry.map(|entry| entry.target.to_string()),
             stable: entry.map(|entry| entry.stable.to_string()),
@@ -220,7 +214,7 @@ impl Rollout {
         let mut blockers: Vec<_> = errors.map(|it| blocker("rollout error", it)).collect();
         if self.has_joined
             && let Some((_, member)) = &self.member
-            && member.permission().is_none()
+            && member.attempt_spec().is_none()
         {
             let text = match member.group() {
                 Some(entry) => format!("stable revision {} is not available", entry.stable),

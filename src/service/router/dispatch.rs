@@ -69,8 +69,10 @@ impl Service {
             From::ReadLeaders(reads) => self.observer.read_leaders(reads, &mut self.outputs),
             From::ReadReplicas(reads) => self.observer.read_replicas(reads, &mut self.outputs),
             From::Concluded(conclusion) => self.record_update(*conclusion),
-            From::RolledBack { failed, target } => {
-                if let Some(rollback) = self.rollout.rolled_back(failed, target, &mut self.outputs)
+            From::RolledBack { failed, fallback } => {
+                if let Some(rollback) =
+                    self.rollout
+                        .rolled_back(failed, fallback, &mut self.outputs)
                 {
                     self.recorder.record_rollback(&rollback, now);
                 }
@@ -79,7 +81,7 @@ impl Service {
             From::Accepted => self.follow_current_configuration(),
             From::Deliver(delivery) => {
                 let change = self.recorder.pending_change();
-                self.feed(Event::Rendered { delivery, change });
+                self.feed(Event::Delivered { delivery, change });
             }
             From::CheckHealth => self.feed(Event::CheckHealth),
             From::Probe => {
@@ -129,7 +131,7 @@ impl Service {
         }
     }
 
-    /// Puts the named ConfigMaps under the control of the rollout, as soon as that is possible.
+    /// Puts the ConfigMaps under the control of the rollout, as soon as that is possible.
     pub(super) fn join_rollout(&mut self) {
         let observed = self.observer.observed();
         if !self.configuration.is_pinned() || observed.rollout_unavailable.is_some() {
@@ -220,7 +222,7 @@ impl Service {
         let files = self.configuration.files();
         let has_hook = files.contains_key(Hook::Suitability.path());
         self.suitability
-            .rendered(has_hook && self.leadership.participates());
+            .delivered(has_hook && self.leadership.participates());
         self.leadership
             .set_suitability(self.suitability.suitability());
         self.run_suitability_hook();

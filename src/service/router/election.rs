@@ -65,7 +65,7 @@ impl Service {
             return true;
         }
         let has_started = self.configuration.gate() == StartGate::Open;
-        !self.configuration.is_demoting() && (!has_started || self.lifecycle.has_applied())
+        !self.configuration.is_demoting() && (!has_started || self.lifecycle.has_loaded())
     }
 
     fn demote(&mut self, term: u64) {
@@ -98,7 +98,7 @@ impl Service {
         let checked = self.configuration.leader_in_check();
         PromotionProgress {
             accepted: checked.and_then(own_term).or(accepted.and_then(own_term)),
-            applied: self.applied_leader().and_then(own_term),
+            loaded: self.loaded_leader().and_then(own_term),
             fails: status.reconfigure_failure.is_some(),
         }
     }

@@ -12,7 +12,7 @@ use super::Service;
 use crate::Clocks;
 use crate::cache::{CacheUpdate, UnverifiedRevision};
 use crate::configuration::{Facts, StartGate};
-use crate::error::ApplyError;
+use crate::error::UpdateError;
 use crate::history::History;
 use crate::shutdown::{ShutdownRole, ShutdownState};
 use crate::snapshot::{CurrentConfig, Snapshot};
@@ -49,7 +49,7 @@ impl Service {
         }
     }
 
-    /// Returns the reasons why the latest revision is not current, one line each.
+    /// Returns the reasons why the latest revision is not accepted, one line each.
     pub(crate) fn rejections(&self) -> Vec<String> {
         [self.failure_lines(), self.error_lines()].concat()
     }
@@ -65,7 +65,7 @@ impl Service {
 
     /// Returns the distinct errors that keep the latest revision from the disk, one line each.
     pub(super) fn error_lines(&self) -> Vec<String> {
-        let errors = self.configuration.errors().flat_map(ApplyError::lines);
+        let errors = self.configuration.errors().flat_map(UpdateError::lines);
         let mut lines = Vec::new();
         for line in errors {
             if !lines.contains(&line) {
@@ -75,13 +75,13 @@ impl Service {
         lines
     }
 
-    /// Returns the leader in the configuration that the running program has applied, or `None` if the program has not
-    /// applied it.
-    pub(super) fn applied_leader(&self) -> Option<&Leader> {
+    /// Returns the leader in the configuration that the running program has loaded, or `None` if the program has not
+    /// loaded it.
+    pub(super) fn loaded_leader(&self) -> Option<&Leader> {
         let program = &self.lifecycle;
         let leader = self.current()?.cluster_state.election.leader.as_ref()?;
         let runs = matches!(program.status().phase, Phase::Running | Phase::Draining);
-        (runs && !program.is_spawning() && program.has_applied()).then_some(leader)
+        (runs && !program.is_spawning() && program.has_loaded()).then_some(leader)
     }
 
     /// Returns a snapshot of the service's state.
@@ -97,7 +97,7 @@ impl Service {
             role: self.role(),
             suitability_error: self.suitability.error().cloned(),
             rollout: self.rollout.status().cloned(),
-            revisions: configuration.stages(),
+            revisions: configuration.tracked_revisions(),
             binds: configuration.binds().to_vec(),
             waiting_for_binds: configuration.gate() == StartGate::WaitsForBinds,
             missing_members: configuration.missing_members().cloned(),
@@ -135,7 +135,7 @@ impl Service {
         self.configuration.current()
     }
 
-    /// Returns the files that the running reload hook delivers, by path relative to the service directory.
+    /// Returns the files of the running reload, by path relative to the service directory.
     pub fn changed_files(&self) -> impl Iterator<Item = &str> {
         self.lifecycle.changed_files()
     }
@@ -186,12 +186,12 @@ impl Service {
         if !is_whole || self.configuration.is_task(observed) {
             return None;
         }
-        let (cluster_state, target) = self.configuration.cacheable()?;
+        let (cluster_state, own_copy) = self.configuration.cacheable()?;
         Some(CacheUpdate {
             pod: Arc::clone(self.observer.store().source()?),
             cluster_state: Arc::clone(cluster_state),
-            last_known_good: target.cloned(),
-            is_stable_only: self.rollout.caches_only_own_copy(),
+            own_copy: own_copy.cloned(),
+            caches_only_own_copy: self.rollout.caches_only_own_copy(),
         })
     }
 

@@ -201,7 +201,7 @@ fn rejected_edit_does_not_block_next_container() {
 }
 
 #[test]
-fn unverified_revision_does_not_replace_last_known_good() {
+fn unverified_revision_does_not_replace_stable() {
     let mut shell = up(&[]);
     shell.advance(60 * S);
     shell.see_config("b");
@@ -210,7 +210,7 @@ fn unverified_revision_does_not_replace_last_known_good() {
         shell
             .service
             .cache_update()
-            .map(|cached| cached.last_known_good.is_some())
+            .map(|cached| cached.own_copy.is_some())
     };
     shell.end(Hook::Reconfigure, 0);
     assert_eq!(is_cached(&shell), Some(true));

@@ -179,14 +179,7 @@ impl Pod {
         pod.shell.program.lease = held("db-1/db/u-1/x", 4);
         pod.start_container();
         pod.run(40);
-        assert!(
-            pod.shell
-                .service
-                .snapshot()
-                .revisions
-                .last_known_good
-                .is_some()
-        );
+        assert!(pod.shell.service.snapshot().revisions.stable.is_some());
         pod
     }
 
@@ -372,7 +365,7 @@ impl Pod {
                 cached_at: "earlier".into(),
                 pod: update.pod,
                 cluster_state: Arc::clone(&update.cluster_state),
-                last_known_good: update.last_known_good,
+                own_copy: update.own_copy,
             });
         }
         if self.shell.exit.is_some() {

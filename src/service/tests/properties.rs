@@ -61,7 +61,7 @@ struct Observer {
     revisions: BTreeMap<RevisionId, (String, u32)>,
     /// The edit that the program is healthy with, and for how many ticks.
     healthy: (u32, u32),
-    last_known_good: u32,
+    stable: u32,
     secret: u32,
     /// The number of ticks since the last step.
     quiet: u32,
@@ -73,7 +73,7 @@ impl Observer {
         match step {
             Step::Edit(edit) => pod.edit(edit),
             Step::RenewSecret => pod.renew_secret(),
-            // The annotations and the named ConfigMaps are one source, so a bad edit would block the switch.
+            // The annotations and the ConfigMaps are one source, so a bad edit would block the switch.
             Step::ReplaceSecret if pod.is_api_down || pod.running() != pod.greeting => {}
             Step::ReplaceSecret => {
                 pod.secret_name = if pod.secret_name == "tls" {
@@ -135,11 +135,11 @@ impl Observer {
         let snapshot = pod.shell.service.snapshot();
         let is_reloading = pod.shell.program.running.contains(&Hook::Reconfigure);
         if let (Some(loaded), Some(applied), false) =
-            (&pod.loaded, &snapshot.revisions.applied, is_reloading)
+            (&pod.loaded, &snapshot.revisions.loaded, is_reloading)
         {
             let is_current = snapshot
                 .revisions
-                .current
+                .written
                 .is_some_and(|it| it.id == applied.id);
             let reported = &self.revisions[&applied.id];
             let is_true = *reported == (loaded.greeting.clone(), loaded.secret);
@@ -162,7 +162,7 @@ impl Observer {
         };
         // The margin covers the health checks that end an earlier failure.
         if self.healthy.1 >= 4 * 65 {
-            self.last_known_good = self.healthy.0;
+            self.stable = self.healthy.0;
         }
     }
 
@@ -175,9 +175,9 @@ impl Observer {
                 .any(|edit| content.is(*edit));
             assert!(!is_rejected, "property 2: {content:?} reached the disk");
             assert!(
-                content.number() >= self.last_known_good && content.secret >= self.secret,
+                content.number() >= self.stable && content.secret >= self.secret,
                 "property 4: {content:?} is older than edit {} or Secret {}",
-                self.last_known_good,
+                self.stable,
                 self.secret
             );
             self.secret = content.secret;
@@ -195,7 +195,7 @@ fn run(reloads: bool, elects: bool, scenario: &[Step]) {
         checked: (0, 0),
         revisions: BTreeMap::new(),
         healthy: (0, 0),
-        last_known_good: 0,
+        stable: 0,
         secret: 0,
         quiet: 0,
     };

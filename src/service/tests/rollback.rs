@@ -33,9 +33,9 @@ fn exit_rolls_back_and_reports_failure() {
     let revisions = pod.shell.service.snapshot().revisions;
     let [latest, current, applied, good] = [
         revisions.latest,
-        revisions.current,
-        revisions.applied,
-        revisions.last_known_good,
+        revisions.written,
+        revisions.loaded,
+        revisions.stable,
     ]
     .map(|it| it.expect("a revision").id);
     assert_eq!((&current, &applied), (&good, &good));
@@ -104,7 +104,7 @@ fn second_edit_does_not_excuse_warning_of_first() {
 fn edit_passes_with_earlier_or_temporary_warning() {
     let is_stable = |pod: &Pod| {
         let revisions = pod.shell.service.snapshot().revisions;
-        revisions.last_known_good.map(|it| it.id) == revisions.latest.map(|it| it.id)
+        revisions.stable.map(|it| it.id) == revisions.latest.map(|it| it.id)
     };
     let mut pod = Pod::verified(false, &[]);
     pod.edit(Edit::Good);
@@ -460,11 +460,11 @@ fn user_toml_edit_does_not_retry_failed_revision() {
 }
 
 #[test]
-fn secret_update_is_not_last_known_good_before_window_ends() {
+fn secret_update_is_not_stable_before_window_ends() {
     let mut pod = Pod::verified(true, &[]);
     let is_good = |pod: &Pod| {
         let revisions = pod.shell.service.snapshot().revisions;
-        revisions.last_known_good.map(|it| it.id) == revisions.current.map(|it| it.id)
+        revisions.stable.map(|it| it.id) == revisions.written.map(|it| it.id)
     };
     pod.renew_secret();
     pod.run(20);

@@ -75,14 +75,11 @@ fn good_edit_reaches_one_member_at_a_time() {
         group.run(9);
         assert_eq!(group.running(), [OLD, OLD, &new]);
         let canary = group.pods[2].shell.service.snapshot().revisions;
-        assert_eq!(
-            canary.last_known_good, known.last_known_good,
-            "not stable yet"
-        );
+        assert_eq!(canary.stable, known.stable, "not stable yet");
         let waiting = group.pods[0].shell.service.snapshot().revisions;
         assert_eq!(
             waiting.latest.map(|it| it.id),
-            canary.current.map(|it| it.id)
+            canary.written.map(|it| it.id)
         );
         group.settle(Complete, &new);
         assert_eq!(group.reached(&new), ["db-2", "db-1", "db-0"]);
@@ -94,7 +91,7 @@ fn good_edit_reaches_one_member_at_a_time() {
         for pod in &group.pods {
             let revisions = pod.shell.service.snapshot().revisions;
             assert_eq!(
-                revisions.last_known_good.map(|it| it.id),
+                revisions.stable.map(|it| it.id),
                 revisions.latest.map(|it| it.id)
             );
         }
@@ -302,7 +299,7 @@ fn revert_ends_crash_loop_with_stable_revision() {
 }
 
 #[test]
-fn new_container_starts_with_permission_instead_of_cache() {
+fn new_container_starts_with_grant_instead_of_cache() {
     let mut group = Group::new(3, true);
     let new = group.edit(Edit::Good, 1);
     group.pods[0].kill_container();
@@ -479,7 +476,7 @@ fn cache_keeps_own_copy_until_rollout_is_complete() {
     let canary = group.canary();
     let has_target = |group: &Group| {
         let update = group.pods[canary].shell.service.cache_update();
-        update.expect("a cache").last_known_good.is_some()
+        update.expect("a cache").own_copy.is_some()
     };
     group.until(|group| group.running() == [&new; 3]);
     assert!(has_target(&group));

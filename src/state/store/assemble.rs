@@ -95,7 +95,7 @@ impl Sources {
                 let file = ServiceFile {
                     origin: ObjectKey::new(name.clone(), key),
                     sensitivity: sensitivity(*kind),
-                    folder: object.directory.clone(),
+                    directory: object.directory.clone(),
                     content: content.clone(),
                 };
                 if let Some(earlier) = files.insert(path.clone(), file)
@@ -135,7 +135,7 @@ impl Sources {
 /// Returns the path and a warning for each file whose directory cannot exist, because another file has that name.
 fn nested_under_files(files: &BTreeMap<String, ServiceFile>) -> Vec<(String, String)> {
     let conflict = |(path, file): (&String, &ServiceFile)| {
-        let directory = format!("{}/", file.folder);
+        let directory = format!("{}/", file.directory);
         let (parent, other) = parents(&directory).find_map(|parent| files.get_key_value(parent))?;
         let warning = format!(
             "files: {}: ignoring {path}, because {parent} is a file from {}; rename the file or the directory",

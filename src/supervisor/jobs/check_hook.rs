@@ -1,4 +1,4 @@
-//! Starts the `check` hook with the staged files instead of the current files.
+//! Starts the `check` hook with the staged files instead of the written files.
 
 use std::ffi::OsString;
 use std::time::Duration;

@@ -35,7 +35,7 @@ pub enum Scenario {
     Called(Call),
 }
 
-/// The differences from a working Pod. In the command, `{folder}` expands to the package directory.
+/// The differences from a working Pod. In the command, `{directory}` expands to the package directory.
 pub struct Setup {
     /// The Pod's annotations, without the `kubesup.dev/` prefix.
     pub annotations: &'static [(&'static str, &'static str)],
@@ -60,7 +60,7 @@ impl Setup {
 
 /// An invocation of kubesup.
 ///
-/// `{folder}` expands to a directory with manifests and a kubeconfig for an unreachable cluster. `{taken}` expands to
+/// `{directory}` expands to a directory with manifests and a kubeconfig for an unreachable cluster. `{taken}` expands to
 /// an address that is in use.
 pub struct Call {
     pub args: &'static [&'static str],
@@ -183,7 +183,7 @@ fn in_pod(mistake: &Mistake, setup: &Setup) {
     let args: Vec<String> = setup
         .command
         .iter()
-        .map(|arg| arg.replace("{folder}", &dir))
+        .map(|arg| arg.replace("{directory}", &dir))
         .collect();
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
     kubesup = if args.is_empty() {
@@ -277,7 +277,7 @@ fn run_command(mistake: &Mistake, call: &Call) {
     let taken = listener.local_addr().expect("an address").to_string();
     let path = dir.path().display().to_string();
     let filled = |arg: &str| {
-        let arg = arg.replace("{folder}", &path);
+        let arg = arg.replace("{directory}", &path);
         arg.replace("{taken}", &taken)
     };
     let args: Vec<String> = call.args.iter().map(|arg| filled(arg)).collect();

@@ -466,7 +466,7 @@ fn status_does_not_claim_that_signal_was_confirmed() {
     group.edit("new");
     let signal_second = |mut record: Record| {
         let row = record.rows.get_mut(&PodId::of(&uid(1))).expect("a row");
-        row.outcome = kubesup_rollout::Outcome::Unconfirmed;
+        row.outcome = kubesup_rollout::Outcome::Signaled;
         record
     };
     group.store(signal_second(record("old", "new", &[NEW, NEW, OLD])));

@@ -150,12 +150,10 @@ impl Report {
             format!("revision {latest} successfully rolled out")
         } else if self.phase() == RolloutPhase::Unconfirmed {
             let members = self.summary.members.iter();
-            let unconfirmed = members.filter(|it| {
-                it.row
-                    .is_some_and(|row| row.outcome == Outcome::Unconfirmed)
-            });
+            let unconfirmed =
+                members.filter(|it| it.row.is_some_and(|row| row.outcome == Outcome::Signaled));
             format!(
-                "revision {latest} is delivered, but {} of {} Pods have not confirmed that they loaded it; use \
+                "revision {latest} is signaled, but {} of {} Pods have not confirmed the reload; use \
                  a reload that confirms, or run kubectl rollout restart",
                 unconfirmed.count(),
                 self.summary.members.len()
@@ -277,11 +275,11 @@ impl Report {
         let is_target = row.revision == group.target;
         Some(if is_target && group.failure().is_some() {
             "failed"
-        } else if row.outcome == Outcome::Unconfirmed {
+        } else if row.outcome == Outcome::Signaled {
             "signaled"
         } else if row.revision == group.stable {
             "stable"
-        } else if row.outcome != Outcome::Confirmed || (is_target && row.slot.is_some()) {
+        } else if row.outcome != Outcome::Applied || (is_target && row.slot.is_some()) {
             "latest"
         } else {
             "applied"

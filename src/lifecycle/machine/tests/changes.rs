@@ -5,27 +5,27 @@ use super::*;
 #[test]
 fn config_change_runs_reconfigure_once() {
     let mut life = Harness::new(policy());
-    life.rendered(&[RUN, CONFIG_1, RECONFIGURE]);
+    life.delivered(&[RUN, CONFIG_1, RECONFIGURE]);
     assert_eq!(
-        life.rendered(&[RUN, CONFIG_2, RECONFIGURE]),
+        life.delivered(&[RUN, CONFIG_2, RECONFIGURE]),
         ["start reconfigure"]
     );
     assert_eq!(life.ended(Hook::Reconfigure, 0), [""; 0]);
-    assert_eq!(life.rendered(&[RUN, CONFIG_2, RECONFIGURE]), [""; 0]);
+    assert_eq!(life.delivered(&[RUN, CONFIG_2, RECONFIGURE]), [""; 0]);
     assert_eq!(life.machine.next_deadline(), None);
 }
 
 #[test]
 fn changes_during_reconfigure_trigger_one_more_run() {
     let mut life = Harness::new(policy());
-    life.rendered(&[RUN, CONFIG_1, RECONFIGURE]);
-    life.rendered(&[RUN, CONFIG_2, RECONFIGURE]);
+    life.delivered(&[RUN, CONFIG_1, RECONFIGURE]);
+    life.delivered(&[RUN, CONFIG_2, RECONFIGURE]);
     assert_eq!(
-        life.rendered(&[RUN, ("config/a", "3"), RECONFIGURE]),
+        life.delivered(&[RUN, ("config/a", "3"), RECONFIGURE]),
         [""; 0]
     );
     assert_eq!(
-        life.rendered(&[RUN, ("config/a", "4"), RECONFIGURE]),
+        life.delivered(&[RUN, ("config/a", "4"), RECONFIGURE]),
         [""; 0]
     );
     assert_eq!(life.ended(Hook::Reconfigure, 0), ["start reconfigure"]);
@@ -35,8 +35,8 @@ fn changes_during_reconfigure_trigger_one_more_run() {
 #[test]
 fn failed_reconfigure_is_retried_until_success() {
     let mut life = Harness::new(policy());
-    life.rendered(&[RUN, CONFIG_1, RECONFIGURE]);
-    life.rendered(&[RUN, CONFIG_2, RECONFIGURE]);
+    life.delivered(&[RUN, CONFIG_1, RECONFIGURE]);
+    life.delivered(&[RUN, CONFIG_2, RECONFIGURE]);
     for _ in 0..4 {
         assert_eq!(life.ended(Hook::Reconfigure, 1), [""; 0]);
         assert!(life.machine.status().reconfigure_failure.is_some());
@@ -55,11 +55,11 @@ fn failed_reconfigure_is_retried_until_success() {
 #[test]
 fn revert_after_failed_reconfigure_reruns_hook() {
     let mut life = Harness::new(policy());
-    life.rendered(&[RUN, CONFIG_1, RECONFIGURE]);
-    life.rendered(&[RUN, CONFIG_2, RECONFIGURE]);
+    life.delivered(&[RUN, CONFIG_1, RECONFIGURE]);
+    life.delivered(&[RUN, CONFIG_2, RECONFIGURE]);
     life.ended(Hook::Reconfigure, 1);
     assert_eq!(
-        life.rendered(&[RUN, CONFIG_1, RECONFIGURE]),
+        life.delivered(&[RUN, CONFIG_1, RECONFIGURE]),
         ["start reconfigure"]
     );
     life.ended(Hook::Reconfigure, 0);
@@ -69,8 +69,8 @@ fn revert_after_failed_reconfigure_reruns_hook() {
 #[test]
 fn hung_reconfigure_is_killed_and_retried() {
     let mut life = Harness::new(policy());
-    life.rendered(&[RUN, CONFIG_1, RECONFIGURE]);
-    life.rendered(&[RUN, CONFIG_2, RECONFIGURE]);
+    life.delivered(&[RUN, CONFIG_1, RECONFIGURE]);
+    life.delivered(&[RUN, CONFIG_2, RECONFIGURE]);
     assert_eq!(life.after(60 * S), ["kill reconfigure"]);
     life.ended(Hook::Reconfigure, 137);
     assert_eq!(life.next(), ["start reconfigure"]);
@@ -79,8 +79,8 @@ fn hung_reconfigure_is_killed_and_retried() {
 #[test]
 fn config_change_without_hook_restarts_without_failure() {
     let mut life = Harness::new(policy());
-    life.rendered(&[RUN, CONFIG_1]);
-    assert_eq!(life.rendered(&[RUN, CONFIG_2]), ["signal run 15"]);
+    life.delivered(&[RUN, CONFIG_1]);
+    assert_eq!(life.delivered(&[RUN, CONFIG_2]), ["signal run 15"]);
     assert_eq!(life.ended(Hook::Run, 143), ["start run"]);
     let status = life.machine.status();
     assert_eq!(
@@ -114,10 +114,10 @@ fn environment_change_causes_planned_cancelable_restart() {
     let mut life = Harness::new(policy());
     assert_eq!(life.with_level("info", &same, 3), ["start run"]);
     assert_eq!(life.with_level("info", &same, 3), [""; 0]);
-    assert!(life.machine.has_applied());
+    assert!(life.machine.has_loaded());
 
     assert_eq!(life.with_level("debug", &same, 3), [""; 0]);
-    assert!(life.machine.wants_restart() && !life.machine.has_applied());
+    assert!(life.machine.wants_restart() && !life.machine.has_loaded());
     assert_eq!(life.with_level("info", &same, 3), [""; 0]);
     assert!(!life.machine.wants_restart());
 
@@ -130,7 +130,7 @@ fn environment_change_causes_planned_cancelable_restart() {
         (status.restart_count, last),
         (0, Some(TerminationReason::AppConfigUpdated))
     );
-    assert!(life.machine.has_applied());
+    assert!(life.machine.has_loaded());
 }
 
 #[test]
@@ -140,7 +140,7 @@ fn environment_change_during_backoff_applies_at_restart() {
     life.ended(Hook::Run, 1);
     assert_eq!(life.with_level("debug", &[RUN], 1), [""; 0]);
     assert_eq!(life.next(), ["start run"]);
-    assert!(life.machine.has_applied());
+    assert!(life.machine.has_loaded());
     assert_eq!(life.with_level("debug", &[RUN], 1), [""; 0]);
 }
 
@@ -148,7 +148,7 @@ fn environment_change_during_backoff_applies_at_restart() {
 fn demotion_blocks_other_hooks() {
     let mut life = Harness::new(policy());
     let check = ("hooks/health-check", "");
-    life.rendered(&[RUN, CONFIG_1, RECONFIGURE, check]);
+    life.delivered(&[RUN, CONFIG_1, RECONFIGURE, check]);
     life.ended(Hook::HealthCheck, 0);
     let due = life.machine.next_deadline().expect("a check is due");
     // After a suspend, the check and the demotion are due together.
@@ -159,7 +159,7 @@ fn demotion_blocks_other_hooks() {
     assert_eq!(life.feed(Event::Tick), [""; 0]);
     let edited = [RUN, ("config/a", "3"), RECONFIGURE, check];
     assert_eq!(
-        life.rendered(&edited),
+        life.delivered(&edited),
         [""; 0],
         "an edit during the demotion"
     );
@@ -175,9 +175,9 @@ fn demotion_blocks_other_hooks() {
 #[test]
 fn change_during_init_applies_after_main_process_starts() {
     let mut life = Harness::new(policy());
-    life.rendered(&[RUN, CONFIG_1, RECONFIGURE, ("hooks/init", "")]);
+    life.delivered(&[RUN, CONFIG_1, RECONFIGURE, ("hooks/init", "")]);
     assert_eq!(
-        life.rendered(&[
+        life.delivered(&[
             ("hooks/run", "2"),
             CONFIG_2,
             RECONFIGURE,
@@ -217,7 +217,7 @@ fn reconfigure_status_3_causes_planned_restart() {
             (status.restart_count, last, status.reconfigure_failure),
             (0, Some(TerminationReason::AppConfigUpdated), None)
         );
-        assert!(life.machine.has_applied());
+        assert!(life.machine.has_loaded());
         assert_eq!(life.machine.next_deadline(), None, "once");
         assert!(
             life.notified
@@ -234,7 +234,7 @@ fn requested_restart_survives_later_change() {
     assert_eq!(life.group(&later, 5), [""; 0]);
     assert_eq!(life.permit(), ["signal run 15"]);
     assert_eq!(life.ended(Hook::Run, 143), ["start run"]);
-    assert!(life.machine.has_applied());
+    assert!(life.machine.has_loaded());
 }
 
 #[test]
@@ -249,8 +249,8 @@ fn requested_restart_clears_reconfigure_failure() {
 #[test]
 fn requested_restart_is_ignored_while_terminating() {
     let mut life = Harness::new(policy());
-    life.rendered(&[RUN, CONFIG_1, RECONFIGURE]);
-    life.rendered(&[RUN, CONFIG_2, RECONFIGURE]);
+    life.delivered(&[RUN, CONFIG_1, RECONFIGURE]);
+    life.delivered(&[RUN, CONFIG_2, RECONFIGURE]);
     life.feed(Event::Deleted { grace: 30 * S });
     assert_eq!(life.ended(Hook::Reconfigure, 3), [""; 0]);
     assert_eq!(life.after(10 * S), [""; 0]);
@@ -267,8 +267,8 @@ fn by_setting() -> Policy {
 #[test]
 fn reconfigure_setting_retries_and_reports_error() {
     let mut life = Harness::new(by_setting());
-    life.rendered(&[RUN, CONFIG_1]);
-    assert_eq!(life.rendered(&[RUN, CONFIG_2]), ["start reconfigure"]);
+    life.delivered(&[RUN, CONFIG_1]);
+    assert_eq!(life.delivered(&[RUN, CONFIG_2]), ["start reconfigure"]);
     let fails = |life: &mut Harness, code, output: &[&str]| {
         // A built-in job has no process.
         let job = life.machine.jobs.get_mut(&Hook::Reconfigure);
@@ -289,5 +289,5 @@ fn reconfigure_setting_retries_and_reports_error() {
     );
     assert_eq!(life.next(), ["start reconfigure"]);
     life.ended(Hook::Reconfigure, 0);
-    assert!(life.machine.has_applied());
+    assert!(life.machine.has_loaded());
 }

@@ -12,7 +12,7 @@ fn with_remaining(policy: Policy) -> Harness {
 #[test]
 fn remaining_processes_are_killed_before_post_stop() {
     let mut life = with_remaining(policy());
-    life.rendered(&[RUN, ("hooks/post-stop", "")]);
+    life.delivered(&[RUN, ("hooks/post-stop", "")]);
     life.stop();
     assert_eq!(life.ended(Hook::Run, 0), ["sweep All 15 but the group"]);
     assert_eq!(life.next(), ["kill rest"]);
@@ -24,7 +24,7 @@ fn remaining_processes_are_killed_before_post_stop() {
 #[test]
 fn grace_period_expiry_kills_all_descendants() {
     let mut life = with_remaining(policy());
-    life.rendered(&[RUN, ("hooks/post-stop", "")]);
+    life.delivered(&[RUN, ("hooks/post-stop", "")]);
     life.stop();
     assert_eq!(life.next(), ["kill run", "sweep All 9"]);
     report_remaining(&mut life);
@@ -40,8 +40,8 @@ fn grace_period_expiry_kills_all_descendants() {
         shutdown_timeout: Some(S),
         ..policy()
     });
-    restarts.rendered(&[RUN, CONFIG_1]);
-    restarts.rendered(&[RUN, CONFIG_2]);
+    restarts.delivered(&[RUN, CONFIG_1]);
+    restarts.delivered(&[RUN, CONFIG_2]);
     assert_eq!(
         restarts.next(),
         ["kill run"],
@@ -56,7 +56,7 @@ fn grace_period_expiry_kills_all_descendants() {
 #[test]
 fn shutdown_does_not_wait_for_unkillable_processes() {
     let mut life = with_remaining(policy());
-    life.rendered(&[RUN]);
+    life.delivered(&[RUN]);
     life.stop();
     life.ended(Hook::Run, 0);
     assert_eq!(life.next(), ["kill rest"]);
@@ -83,8 +83,8 @@ fn logged(life: &Harness) -> String {
 #[test]
 fn restart_waits_for_all_descendants() {
     let mut life = with_remaining(policy());
-    life.rendered(&[RUN, CONFIG_1]);
-    life.rendered(&[RUN, CONFIG_2]);
+    life.delivered(&[RUN, CONFIG_1]);
+    life.delivered(&[RUN, CONFIG_2]);
     assert_eq!(
         life.ended(Hook::Run, 143),
         ["sweep Program 15 but the group"]
@@ -100,8 +100,8 @@ fn restart_waits_for_all_descendants() {
 #[test]
 fn shutdown_during_cleanup_includes_all_processes() {
     let mut life = with_remaining(policy());
-    life.rendered(&[RUN, CONFIG_1]);
-    life.rendered(&[RUN, CONFIG_2]);
+    life.delivered(&[RUN, CONFIG_1]);
+    life.delivered(&[RUN, CONFIG_2]);
     life.ended(Hook::Run, 143);
     assert_eq!(life.stop(), ["sweep All 15 but the group"]);
     life.stop();
@@ -117,7 +117,7 @@ fn crash_cleanup_uses_stop_signal_and_5s_grace() {
         ..policy()
     };
     let mut life = with_remaining(stops_at_quit);
-    life.rendered(&[RUN]);
+    life.delivered(&[RUN]);
     assert_eq!(life.ended(Hook::Run, 1), ["sweep Program 3"]);
     assert_eq!(life.next(), ["kill rest"]);
     assert_eq!(life.now, 5 * S);
@@ -130,7 +130,7 @@ fn crash_cleanup_uses_stop_signal_and_5s_grace() {
     assert_eq!(life.next(), ["start run"]);
 
     let mut exiting = with_remaining(policy().with(|settings| settings.on_exit = OnExit::Exit));
-    exiting.rendered(&[RUN]);
+    exiting.delivered(&[RUN]);
     assert_eq!(exiting.ended(Hook::Run, 3), ["sweep All 15"]);
     assert_eq!(exiting.next(), ["kill rest"]);
     assert_eq!(exiting.now, 5 * S);
@@ -140,7 +140,7 @@ fn crash_cleanup_uses_stop_signal_and_5s_grace() {
 #[test]
 fn unkillable_processes_delay_restart_by_10s() {
     let mut life = with_remaining(policy());
-    life.rendered(&[RUN]);
+    life.delivered(&[RUN]);
     life.ended(Hook::Run, 1);
     assert_eq!(life.next(), ["kill rest"]);
     assert_eq!(life.next(), [""; 0]);
@@ -156,7 +156,7 @@ fn unkillable_processes_delay_restart_by_10s() {
 #[test]
 fn clean_exit_with_remaining_processes_suggests_daemon() {
     let mut life = with_remaining(policy());
-    life.rendered(&[RUN]);
+    life.delivered(&[RUN]);
     life.ended(Hook::Run, 0);
     report_remaining(&mut life);
     let text = "exited with status 0 and left 2 processes: 7 (worker) and others: run the program in the foreground (nginx: \
@@ -166,7 +166,7 @@ fn clean_exit_with_remaining_processes_suggests_daemon() {
     assert_eq!(last.summary(), text);
 
     let mut once = with_remaining(policy().with(|settings| settings.on_exit = OnExit::Exit));
-    once.rendered(&[RUN]);
+    once.delivered(&[RUN]);
     once.ended(Hook::Run, 0);
     report_remaining(&mut once);
     assert!(
@@ -179,7 +179,7 @@ fn clean_exit_with_remaining_processes_suggests_daemon() {
 #[test]
 fn demotion_timeout_kills_all_descendants() {
     let mut life = with_remaining(policy());
-    life.rendered(&[RUN]);
+    life.delivered(&[RUN]);
     let killed = ["kill run", "sweep Leadership 9"];
     assert_eq!(life.feed(Event::KillProgram), killed);
     report_remaining(&mut life);
@@ -195,7 +195,7 @@ fn demotion_timeout_kills_all_descendants() {
     );
     // Processes that the first cleanup missed get no grace period.
     assert_eq!(life.ended(Hook::Run, 137), ["sweep Leadership 9"]);
-    assert!(!life.machine.has_applied());
+    assert!(!life.machine.has_loaded());
     assert_eq!(life.feed(Event::CleanedUp), ["start run"]);
     // A later crash gets the normal grace period.
     assert_eq!(life.ended(Hook::Run, 1), ["sweep Program 15"]);
@@ -204,11 +204,11 @@ fn demotion_timeout_kills_all_descendants() {
 #[test]
 fn demotion_timeout_kills_processes_during_restart_cleanup() {
     let mut life = with_remaining(policy());
-    life.rendered(&[RUN, CONFIG_1]);
+    life.delivered(&[RUN, CONFIG_1]);
     life.deliver(DeliveryKind::Demotion, &[RUN, CONFIG_2]);
     life.ended(Hook::Run, 143);
     assert_eq!(life.feed(Event::KillProgram), ["sweep Leadership 9"]);
-    assert!(!life.machine.has_applied());
+    assert!(!life.machine.has_loaded());
     assert_eq!(life.feed(Event::CleanedUp), ["start run"]);
 }
 
@@ -217,7 +217,7 @@ fn restart_waits_for_old_hooks_and_their_descendants() {
     let mut life = Harness::new(policy());
     let health_check = ("hooks/health-check", "h");
     assert_eq!(
-        life.rendered(&[RUN, health_check]),
+        life.delivered(&[RUN, health_check]),
         ["start run", "start health-check"]
     );
     assert_eq!(life.ended(Hook::Run, 1), ["kill health-check"]);
@@ -244,7 +244,7 @@ fn spawn_failure_backs_off_at_least_100ms() {
         life.cannot_start = Some(126);
         let name = hook.0.strip_prefix("hooks/").expect("a hook");
         let start = format!("start {name}");
-        assert_eq!(life.rendered(&[RUN, hook]), [start.as_str()]);
+        assert_eq!(life.delivered(&[RUN, hook]), [start.as_str()]);
         for round in 1..5 {
             assert_eq!(life.next(), [start.as_str()]);
             assert_eq!(life.now, round * S / 10, "{name}");
@@ -261,7 +261,7 @@ fn spawn_failure_backs_off_at_least_100ms() {
         );
     }
     let mut started = Harness::new(no_backoff);
-    started.rendered(&[RUN]);
+    started.delivered(&[RUN]);
     assert_eq!(
         started.ended(Hook::Run, 127),
         ["start run"],
@@ -274,7 +274,7 @@ fn health_check_spawn_failure_waits_at_least_100ms() {
     let mut life = Harness::new(policy().with(|settings| {
         settings.health_check_interval = Duration::from_millis(1);
     }));
-    life.rendered(&[RUN, ("hooks/health-check", "h")]);
+    life.delivered(&[RUN, ("hooks/health-check", "h")]);
     life.ended(Hook::HealthCheck, 2);
     assert_eq!(life.now, Duration::ZERO);
     life.cannot_start = Some(127);

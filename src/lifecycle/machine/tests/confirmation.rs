@@ -57,7 +57,7 @@ impl Harness {
 
     fn end_write(&mut self, data: &[(&str, &str)]) -> Vec<String> {
         self.feed(WRITTEN);
-        self.rendered(&[&[RUN, RECONFIGURE], data].concat())
+        self.delivered(&[&[RUN, RECONFIGURE], data].concat())
     }
 
     fn write(&mut self, data: &[(&str, &str)]) -> Vec<String> {
@@ -88,10 +88,10 @@ fn confirmed_reload_is_applied_with_every_method() {
     for method in METHODS {
         let mut life = confirming(method);
         life.after(59 * S);
-        assert!(!life.machine.has_applied(), "{method:?}");
+        assert!(!life.machine.has_loaded(), "{method:?}");
         assert_eq!(life.machine.may_confirm_until(), Some(120 * S));
         assert_eq!(life.confirm(), NOTHING);
-        assert!(life.machine.has_applied() && !life.machine.status().signaled);
+        assert!(life.machine.has_loaded() && !life.machine.status().signaled);
         let notice = Notice::Reconfigured { signaled: false };
         assert_eq!(life.notified.last(), Some(&notice));
         assert_eq!(life.results(), [DecisionState::Done]);
@@ -115,7 +115,7 @@ fn missing_confirmation_fails_reload_at_timeout() {
         );
         assert_eq!(life.results(), [DecisionState::Failed]);
         life.notify();
-        assert!(!life.machine.has_applied(), "a retry needs a confirmation");
+        assert!(!life.machine.has_loaded(), "a retry needs a confirmation");
         life.confirm();
         assert_eq!(life.machine.status().reconfigure_failure, None);
     }
@@ -140,7 +140,7 @@ fn only_restore_after_refusal_needs_no_confirmation() {
         let mut life = retrying(method);
         life.write(&[CONFIG_1]);
         life.notify();
-        assert!(life.machine.has_applied(), "{method:?}");
+        assert!(life.machine.has_loaded(), "{method:?}");
         assert!(life.now <= 130 * S, "the retry must not delay the restore");
 
         // The program can confirm the restore, which must not count for the next edit.
@@ -152,7 +152,7 @@ fn only_restore_after_refusal_needs_no_confirmation() {
         life.confirm();
         life.write(&[CONFIG_1]);
         life.notify();
-        assert!(!life.machine.has_applied(), "{method:?}");
+        assert!(!life.machine.has_loaded(), "{method:?}");
     }
 }
 
@@ -166,7 +166,7 @@ fn fix_ends_retry_and_needs_own_confirmation() {
         assert_eq!(life.write(&[CONFIG_3]), RELOAD, "{method:?}");
         life.notify();
         life.feed(Event::Confirmed { since: retry });
-        assert!(!life.machine.has_applied(), "{method:?}");
+        assert!(!life.machine.has_loaded(), "{method:?}");
         life.confirm();
         assert_eq!(life.results(), [DecisionState::Failed, DecisionState::Done]);
     }
@@ -179,9 +179,9 @@ fn confirmation_after_another_write_applies_nothing() {
     life.confirm();
     assert_eq!(life.results(), [DecisionState::Superseded]);
     life.notify();
-    assert!(!life.machine.has_applied());
+    assert!(!life.machine.has_loaded());
     life.confirm();
-    assert!(life.machine.has_applied());
+    assert!(life.machine.has_loaded());
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Tests control requests in each lifecycle stage.
+//! Tests control requests in each state.
 
 use super::super::super::control::ControlRequest;
 use super::super::super::decision::DecisionState;
@@ -49,7 +49,7 @@ fn restart_is_immediate_and_not_counted_as_failure() {
 #[test]
 fn concurrent_restart_requests_share_one_restart() {
     let mut life = Harness::new(policy());
-    life.rendered(&[RUN, POST_STOP]);
+    life.delivered(&[RUN, POST_STOP]);
     life.request(ControlRequest::Restart);
     let first = life.ack;
     assert_eq!(life.request(ControlRequest::Restart), [""; 0]);
@@ -64,7 +64,7 @@ fn concurrent_restart_requests_share_one_restart() {
 #[test]
 fn restart_skips_backoff_and_stops_hung_init() {
     let mut life = Harness::new(policy());
-    life.rendered(&[INIT, RUN]);
+    life.delivered(&[INIT, RUN]);
     assert_eq!(life.request(ControlRequest::Restart), ["signal init 15"]);
     assert_eq!(life.ended(Hook::Init, 143), ["start init"]);
     life.ended(Hook::Init, 0);
@@ -75,7 +75,7 @@ fn restart_skips_backoff_and_stops_hung_init() {
     assert_eq!(life.outcome(), Some(DecisionState::Done));
 
     let mut hooked = Harness::new(policy());
-    hooked.rendered(&[RUN, POST_STOP]);
+    hooked.delivered(&[RUN, POST_STOP]);
     assert_eq!(hooked.ended(Hook::Run, 1), ["start post-stop"]);
     assert_eq!(hooked.request(ControlRequest::Restart), [""; 0]);
     assert_eq!(hooked.ended(Hook::PostStop, 0), ["start run"]);
@@ -105,7 +105,7 @@ fn impossible_request_is_rejected_with_reason() {
         assert_eq!(life.request(request), [""; 0], "{request}");
         life.rejection();
     }
-    life.rendered(&[RUN]);
+    life.delivered(&[RUN]);
     assert_eq!(life.request(ControlRequest::Reconfigure), [""; 0]);
     assert!(life.rejection().contains("kubesup restart"));
     life.stop();
@@ -119,7 +119,7 @@ fn impossible_request_is_rejected_with_reason() {
 #[test]
 fn requests_are_rejected_during_demotion() {
     let mut life = Harness::new(policy());
-    life.rendered(&[RUN, RECONFIGURE, HEALTH]);
+    life.delivered(&[RUN, RECONFIGURE, HEALTH]);
     life.feed(Event::DemotionBegun);
     for request in [ControlRequest::Restart, ControlRequest::Reconfigure] {
         assert_eq!(life.request(request), [""; 0], "{request}");
@@ -130,7 +130,7 @@ fn requests_are_rejected_during_demotion() {
 #[test]
 fn reconfigure_request_runs_hook_without_change() {
     let mut life = Harness::new(policy());
-    life.rendered(&[RUN, RECONFIGURE]);
+    life.delivered(&[RUN, RECONFIGURE]);
     assert_eq!(
         life.request(ControlRequest::Reconfigure),
         ["start reconfigure"]

@@ -13,11 +13,11 @@ fn demoted(life: &mut Harness, pairs: &[(&str, &str)]) -> Vec<String> {
 /// Returns a leader whose demotion has just begun.
 fn losing(pairs: &[(&str, &str)]) -> Harness {
     let mut life = Harness::new(policy());
-    life.rendered(pairs);
+    life.delivered(pairs);
     if pairs.contains(&INIT) {
         life.ended(Hook::Init, 0);
     }
-    assert!(life.machine.has_applied());
+    assert!(life.machine.has_loaded());
     assert_eq!(life.feed(Event::DemotionBegun), [""; 0]);
     life
 }
@@ -25,21 +25,21 @@ fn losing(pairs: &[(&str, &str)]) -> Harness {
 #[test]
 fn demotion_waits_for_demoted_files() {
     let mut life = losing(&[RUN, LEADS, RECONFIGURE]);
-    assert!(!life.machine.has_applied());
+    assert!(!life.machine.has_loaded());
     assert_eq!(
         demoted(&mut life, &[RUN, FOLLOWS, RECONFIGURE]),
         ["start reconfigure"]
     );
-    assert!(!life.machine.has_applied());
+    assert!(!life.machine.has_loaded());
     life.ended(Hook::Reconfigure, 0);
-    assert!(life.machine.has_applied());
+    assert!(life.machine.has_loaded());
 }
 
 #[test]
 fn demotion_with_unchanged_files_completes_immediately() {
     let mut life = losing(&[RUN, LEADS]);
     assert_eq!(demoted(&mut life, &[RUN, LEADS]), [""; 0]);
-    assert!(life.machine.has_applied());
+    assert!(life.machine.has_loaded());
 }
 
 #[test]
@@ -50,7 +50,7 @@ fn killed_program_restarts_only_with_demoted_files() {
     assert_eq!(life.after(60 * S), [""; 0], "no job starts");
     assert_eq!(life.machine.next_deadline(), None, "no timer is set");
     assert_eq!(demoted(&mut life, &[RUN, FOLLOWS]), ["start run"]);
-    assert!(life.machine.has_applied());
+    assert!(life.machine.has_loaded());
 }
 
 #[test]
@@ -72,7 +72,7 @@ fn backoff_continues_after_demoted_files_arrive() {
 #[test]
 fn init_reruns_with_demoted_files() {
     let mut life = Harness::new(policy());
-    assert_eq!(life.rendered(&[RUN, INIT, LEADS]), ["start init"]);
+    assert_eq!(life.delivered(&[RUN, INIT, LEADS]), ["start init"]);
     life.feed(Event::DemotionBegun);
     assert_eq!(life.ended(Hook::Init, 0), [""; 0]);
     assert_eq!(demoted(&mut life, &[RUN, INIT, FOLLOWS]), ["start init"]);
@@ -94,21 +94,21 @@ fn hung_reconfigure_setting_is_killed_with_program() {
         ..policy()
     };
     let mut life = Harness::new(by_setting);
-    life.rendered(&[RUN, LEADS]);
+    life.delivered(&[RUN, LEADS]);
     life.feed(Event::DemotionBegun);
     assert_eq!(
         demoted(&mut life, &[RUN, FOLLOWS]),
         ["start reconfigure"],
         "immediately"
     );
-    assert!(!life.machine.has_applied());
+    assert!(!life.machine.has_loaded());
     assert_eq!(
         life.feed(Event::KillProgram),
         ["kill run", "kill reconfigure"]
     );
     life.ended(Hook::Reconfigure, 137);
     assert_eq!(life.ended(Hook::Run, 137), ["start run"]);
-    assert!(life.machine.has_applied());
+    assert!(life.machine.has_loaded());
 }
 
 #[test]
@@ -116,9 +116,9 @@ fn hook_can_demote_by_requesting_restart() {
     let mut life = losing(&[RUN, LEADS, RECONFIGURE]);
     demoted(&mut life, &[RUN, FOLLOWS, RECONFIGURE]);
     assert_eq!(life.ended(Hook::Reconfigure, 3), ["signal run 15"]);
-    assert!(!life.machine.has_applied(), "the program is still running");
+    assert!(!life.machine.has_loaded(), "the program is still running");
     assert_eq!(life.ended(Hook::Run, 143), ["start run"]);
-    assert!(life.machine.has_applied());
+    assert!(life.machine.has_loaded());
 }
 
 #[test]
@@ -132,7 +132,7 @@ fn restart_request_during_drain_stops_program() {
         ..policy()
     };
     let mut life = Harness::new(drains);
-    life.rendered(&[RUN, LEADS, RECONFIGURE]);
+    life.delivered(&[RUN, LEADS, RECONFIGURE]);
     assert_eq!(life.stop(), ["drain"]);
     let files = [RUN, FOLLOWS, RECONFIGURE];
     assert_eq!(demoted(&mut life, &files), ["start reconfigure"]);
@@ -147,16 +147,16 @@ fn signal_reload_uses_restart_for_demotion() {
         reconfigure: ReconfigureKind::Signal,
         ..policy()
     });
-    life.rendered(&[RUN, FOLLOWS]);
+    life.delivered(&[RUN, FOLLOWS]);
     life.after(5 * S);
-    assert_eq!(life.rendered(&[RUN, LEADS]), ["start reconfigure"]);
+    assert_eq!(life.delivered(&[RUN, LEADS]), ["start reconfigure"]);
     life.ended(Hook::Reconfigure, 0);
-    assert!(life.machine.has_applied());
+    assert!(life.machine.has_loaded());
     life.feed(Event::DemotionBegun);
     assert_eq!(demoted(&mut life, &[RUN, FOLLOWS]), ["signal run 15"]);
-    assert!(!life.machine.has_applied());
+    assert!(!life.machine.has_loaded());
     assert_eq!(life.ended(Hook::Run, 143), ["start run"]);
-    assert!(life.machine.has_applied());
+    assert!(life.machine.has_loaded());
 }
 
 #[test]
@@ -177,7 +177,7 @@ fn stray_promotion_is_reverted_by_matching_action() {
             is_stray_promotion: true,
         });
         assert_eq!(demoted(&mut life, &follower), commands, "{stray:?}");
-        assert_eq!(life.machine.has_applied(), commands.is_empty());
+        assert_eq!(life.machine.has_loaded(), commands.is_empty());
     }
 }
 
@@ -185,15 +185,15 @@ fn stray_promotion_is_reverted_by_matching_action() {
 fn hook_exit_during_write_may_promote_stopping_program() {
     let follower = [RUN, FOLLOWS, RECONFIGURE];
     let mut life = Harness::new(policy());
-    life.rendered(&[RUN, CONFIG_1, RECONFIGURE]);
+    life.delivered(&[RUN, CONFIG_1, RECONFIGURE]);
     life.after(60 * S);
-    assert_eq!(life.rendered(&follower), ["start reconfigure"]);
+    assert_eq!(life.delivered(&follower), ["start reconfigure"]);
     life.feed(Event::WriteBegun(files(&[RUN, LEADS, RECONFIGURE])));
     life.ended(Hook::Reconfigure, 0);
     life.stop();
     life.feed(WRITTEN);
-    life.rendered(&[RUN, LEADS, RECONFIGURE]);
+    life.delivered(&[RUN, LEADS, RECONFIGURE]);
     life.feed(Event::DemotionBegun);
     demoted(&mut life, &follower);
-    assert!(!life.machine.has_applied());
+    assert!(!life.machine.has_loaded());
 }

@@ -18,11 +18,11 @@ fn reconfigure_during_check_triggers_another_check() {
     let mut life = Harness::new(policy());
     let check = ("hooks/health-check", "");
     assert_eq!(
-        life.rendered(&[RUN, CONFIG_1, RECONFIGURE, check]),
+        life.delivered(&[RUN, CONFIG_1, RECONFIGURE, check]),
         ["start run", "start health-check"]
     );
     assert_eq!(
-        life.rendered(&[RUN, CONFIG_2, RECONFIGURE, check]),
+        life.delivered(&[RUN, CONFIG_2, RECONFIGURE, check]),
         ["start reconfigure"]
     );
     assert_eq!(life.ended(Hook::Reconfigure, 0), [""; 0], "one at a time");
@@ -41,7 +41,7 @@ fn setting_check_starts_after_delay_without_hook() {
     let mut life = Harness::new(
         checked(OnHealthFailure::Ignore).with(|settings| settings.health_check_start_delay = 7 * S),
     );
-    assert_eq!(life.rendered(&[RUN]), ["start run"]);
+    assert_eq!(life.delivered(&[RUN]), ["start run"]);
     assert_eq!(life.machine.status().health, Health::Unknown);
     assert_eq!(life.next(), ["start health-check"]);
     assert_eq!(life.now, 7 * S);
@@ -53,12 +53,12 @@ fn setting_check_starts_after_delay_without_hook() {
 fn adding_or_removing_hook_takes_effect_immediately() {
     let mut life = Harness::new(policy());
     let check = ("hooks/health-check", "");
-    assert_eq!(life.rendered(&[RUN]), ["start run"]);
+    assert_eq!(life.delivered(&[RUN]), ["start run"]);
     assert_eq!(life.machine.status().health, Health::Ok);
-    assert_eq!(life.rendered(&[RUN, check]), ["start health-check"]);
+    assert_eq!(life.delivered(&[RUN, check]), ["start health-check"]);
     life.ended(Hook::HealthCheck, 2);
     assert_eq!(life.machine.status().health, Health::Critical);
-    assert_eq!(life.rendered(&[RUN]), [""; 0]);
+    assert_eq!(life.delivered(&[RUN]), [""; 0]);
     assert_eq!(life.machine.status().health, Health::Ok);
 }
 
@@ -76,7 +76,7 @@ fn ending_all(life: &mut Harness, code: i32) -> (Duration, Vec<String>) {
 #[test]
 fn consecutive_failures_restart_and_count_as_failure() {
     let mut life = Harness::new(checked(OnHealthFailure::Restart));
-    life.rendered(&[RUN]);
+    life.delivered(&[RUN]);
     let third = (60 * S, vec!["signal run 15".to_owned()]);
     assert_eq!(ending_all(&mut life, 2), third);
     assert_eq!(life.ended(Hook::Run, 143), [""; 0]);
@@ -95,7 +95,7 @@ fn consecutive_failures_restart_and_count_as_failure() {
 #[test]
 fn extra_check_detects_health_within_one_second() {
     let mut life = Harness::new(policy());
-    life.rendered(&[RUN, ("hooks/health-check", "")]);
+    life.delivered(&[RUN, ("hooks/health-check", "")]);
     life.ended(Hook::HealthCheck, 2);
     assert_eq!(life.machine.status().health, Health::Critical);
     assert_eq!(life.next(), ["start health-check"]);
@@ -107,13 +107,13 @@ fn extra_check_detects_health_within_one_second() {
 #[test]
 fn restart_requires_consecutive_failures_and_setting() {
     let mut life = Harness::new(checked(OnHealthFailure::Restart));
-    life.rendered(&[RUN]);
+    life.delivered(&[RUN]);
     for code in [2, 2, 0, 2, 1, 0, 2, 2] {
         assert_eq!(life.ended(Hook::HealthCheck, code), [""; 0]);
         assert_eq!(life.next(), ["start health-check"]);
     }
     let mut ignoring = Harness::new(checked(OnHealthFailure::Ignore));
-    ignoring.rendered(&[RUN]);
+    ignoring.delivered(&[RUN]);
     for _ in 0..20 {
         assert_eq!(ignoring.ended(Hook::HealthCheck, 2), [""; 0]);
         assert_eq!(ignoring.next(), ["start health-check"]);
@@ -124,7 +124,7 @@ fn restart_requires_consecutive_failures_and_setting() {
 #[test]
 fn hung_check_counts_as_failure() {
     let mut life = Harness::new(checked(OnHealthFailure::Restart));
-    life.rendered(&[RUN]);
+    life.delivered(&[RUN]);
     for _ in 0..2 {
         assert_eq!(life.next(), ["kill health-check"]);
         life.ended(Hook::HealthCheck, 137);
@@ -137,7 +137,7 @@ fn hung_check_counts_as_failure() {
 /// Returns the health message after a check that exits after 2 s.
 fn health_message(policy: Policy, code: i32, output: &[&str], cause: ExitCause) -> String {
     let mut life = Harness::new(policy);
-    life.rendered(&[RUN, ("hooks/health-check", "")]);
+    life.delivered(&[RUN, ("hooks/health-check", "")]);
     life.now += 2 * S;
     let output = output.iter().map(|line| (*line).to_owned()).collect();
     life.end(Hook::HealthCheck, code, output, cause);
@@ -185,7 +185,7 @@ fn health_message_includes_first_line_and_exit() {
 #[test]
 fn startup_and_exit_log_no_health_notice() {
     let mut life = Harness::new(policy());
-    life.rendered(&[RUN]);
+    life.delivered(&[RUN]);
     life.ended(Hook::Run, 1);
     let is_health = |notice: &&Notice| matches!(notice, Notice::Health { .. });
     assert_eq!(

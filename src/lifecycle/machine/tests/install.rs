@@ -6,9 +6,9 @@ use super::*;
 fn install_runs_first_and_once_per_package() {
     let mut life = Harness::new(policy());
     let init = ("hooks/init", "1");
-    assert_eq!(life.rendered(&[RUN, INSTALL, init]), ["start install"]);
+    assert_eq!(life.delivered(&[RUN, INSTALL, init]), ["start install"]);
     assert_eq!(
-        life.rendered(&[RUN, INSTALL, init, CONFIG_1]),
+        life.delivered(&[RUN, INSTALL, init, CONFIG_1]),
         [""; 0],
         "one at a time"
     );
@@ -23,25 +23,25 @@ fn install_runs_first_and_once_per_package() {
 
     let mut life = Harness::new(policy());
     life.delivery.is_installed = true;
-    assert_eq!(life.rendered(&[RUN, INSTALL, init]), ["start init"]);
+    assert_eq!(life.delivered(&[RUN, INSTALL, init]), ["start init"]);
 }
 
 #[test]
 fn failed_install_is_retried_within_restart_budget() {
     let mut life = Harness::new(policy());
-    life.rendered(&[RUN, INSTALL]);
+    life.delivered(&[RUN, INSTALL]);
     assert_eq!(life.ended(Hook::Install, 3), [""; 0]);
     assert_eq!(life.next(), ["start install"]);
     assert_eq!(life.ended(Hook::Install, 3), [""; 0]);
     assert_eq!(
-        life.rendered(&[RUN, ("hooks/install", "mended")]),
+        life.delivered(&[RUN, ("hooks/install", "mended")]),
         ["start install"],
         "a new render retries immediately"
     );
     assert_eq!(life.ended(Hook::Install, 0), ["start run"]);
 
     let mut life = Harness::new(policy());
-    life.rendered(&[RUN, INSTALL]);
+    life.delivered(&[RUN, INSTALL]);
     for _ in 0..4 {
         assert_eq!(life.ended(Hook::Install, 3), [""; 0]);
         assert_eq!(life.next(), ["start install"]);
@@ -52,14 +52,14 @@ fn failed_install_is_retried_within_restart_budget() {
 #[test]
 fn shutdown_kills_install() {
     let mut life = Harness::new(policy());
-    life.rendered(&[RUN, INSTALL]);
+    life.delivered(&[RUN, INSTALL]);
     assert_eq!(life.stop(), ["kill install", "finish 0"]);
 }
 
 #[test]
 fn failed_install_is_not_retried_after_deletion() {
     let mut life = Harness::new(policy());
-    life.rendered(&[RUN, INSTALL]);
+    life.delivered(&[RUN, INSTALL]);
     assert_eq!(life.ended(Hook::Install, 3), [""; 0]);
     life.feed(Event::Deleted { grace: 30 * S });
     assert_eq!(life.machine.next_deadline(), None);

@@ -48,7 +48,7 @@ fn restart_drains_then_runs_pre_stop_then_signals() {
     assert!(life.machine.status().is_restarting());
     assert_eq!(life.ended(Hook::Run, 143), ["start run"]);
     let status = life.machine.status();
-    assert!(!status.is_restarting() && life.machine.has_applied());
+    assert!(!status.is_restarting() && life.machine.has_loaded());
     assert_eq!((status.restart_count, status.total_restarts), (0, 1));
 }
 
@@ -68,7 +68,7 @@ fn revert_during_drain_restarts_once() {
     assert_eq!(life.group(&[RUN, CONFIG_1, PRE_STOP], 3), [""; 0]);
     assert_eq!(life.ended(Hook::PreStop, 0), ["signal run 15"]);
     assert_eq!(life.ended(Hook::Run, 143), ["start run"]);
-    assert!(life.machine.has_applied());
+    assert!(life.machine.has_loaded());
 }
 
 #[test]
@@ -78,7 +78,7 @@ fn crash_during_drain_replaces_restart() {
         life.ended(Hook::PreStop, 137);
         life.feed(Event::CleanedUp);
         assert_eq!(life.next(), ["start run"]);
-        assert!(life.machine.has_applied());
+        assert!(life.machine.has_loaded());
     }
 }
 
@@ -109,7 +109,7 @@ fn stop_signal_continues_drain_of_restart() {
 #[test]
 fn pre_stop_leaves_half_of_grace_period_for_program() {
     let mut life = Harness::new(policy());
-    life.rendered(&[RUN, PRE_STOP]);
+    life.delivered(&[RUN, PRE_STOP]);
     assert_eq!(life.stop(), ["start pre-stop"]);
     life.feed(Event::Deleted {
         grace: 8 * S + S / 2,
@@ -133,7 +133,7 @@ fn demotion_interrupts_drain_and_pre_stop() {
     );
 
     let mut shutdown = Harness::new(policy());
-    shutdown.rendered(&[RUN, CONFIG_1, PRE_STOP]);
+    shutdown.delivered(&[RUN, CONFIG_1, PRE_STOP]);
     assert_eq!(shutdown.stop(), ["start pre-stop"]);
     assert_eq!(
         demote(&mut shutdown, &demoted),

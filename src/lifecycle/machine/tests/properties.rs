@@ -229,7 +229,7 @@ impl Harness {
                 return Ok(());
             }
             Step::Any(Move::Render(which)) => {
-                self.rendered(&some_files(which));
+                self.delivered(&some_files(which));
                 return Ok(());
             }
             Step::Any(Move::ChangeFiles) => {
@@ -299,7 +299,7 @@ proptest! {
         let mut witness = Witness::default();
         for a_move in moves {
             let commands = match a_move {
-                Move::Render(which) => life.rendered(&some_files(which)),
+                Move::Render(which) => life.delivered(&some_files(which)),
                 Move::GroupRender(which) => life.group(&some_files(which), 3),
                 Move::Permit(permit) => life.feed(Event::RestartPermitted(permit)),
                 Move::End(job, code) => {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use proptest::prelude::*;
 
 use super::*;
-use crate::machine::rendered::READ_WINDOW;
+use crate::machine::delivery::READ_WINDOW;
 
 const CONFIG_3: (&str, &str) = ("config/a", "3");
 const INIT: (&str, &str) = ("hooks/init", "");
@@ -13,14 +13,14 @@ const INIT: (&str, &str) = ("hooks/init", "");
 #[test]
 fn revert_during_reconfigure_reruns_hook() {
     let mut life = Harness::new(policy());
-    life.rendered(&[RUN, CONFIG_1, RECONFIGURE]);
+    life.delivered(&[RUN, CONFIG_1, RECONFIGURE]);
     life.after(60 * S);
     assert_eq!(
-        life.rendered(&[RUN, CONFIG_2, RECONFIGURE]),
+        life.delivered(&[RUN, CONFIG_2, RECONFIGURE]),
         ["start reconfigure"]
     );
-    life.rendered(&[RUN, CONFIG_3, RECONFIGURE]);
-    life.rendered(&[RUN, CONFIG_2, RECONFIGURE]);
+    life.delivered(&[RUN, CONFIG_3, RECONFIGURE]);
+    life.delivered(&[RUN, CONFIG_2, RECONFIGURE]);
     assert_eq!(life.ended(Hook::Reconfigure, 0), ["start reconfigure"]);
     assert_eq!(life.ended(Hook::Reconfigure, 0), [""; 0]);
     assert_eq!(life.machine.next_deadline(), None);
@@ -39,9 +39,9 @@ fn revert_during_init_is_applied_after_startup() {
                 .chain(hook)
                 .collect::<Vec<_>>()
         };
-        life.rendered(&with(CONFIG_1));
-        life.rendered(&with(CONFIG_2));
-        life.rendered(&with(CONFIG_1));
+        life.delivered(&with(CONFIG_1));
+        life.delivered(&with(CONFIG_2));
+        life.delivered(&with(CONFIG_1));
         assert_eq!(life.ended(Hook::Init, 0), expected);
     }
 }
@@ -177,7 +177,7 @@ proptest! {
             let hook = reconfigures.then_some(RECONFIGURE);
             [RUN, ("config/a", text)].into_iter().chain(init).chain(hook).collect::<Vec<_>>()
         };
-        let commands = life.rendered(&files("1"));
+        let commands = life.delivered(&files("1"));
         reading.observe(commands, life.now);
         let wait = |life: &mut Harness, reading: &mut Reading, until: Duration| {
             for _ in 0..1000 {

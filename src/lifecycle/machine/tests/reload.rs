@@ -15,7 +15,7 @@ fn started(reconfigure: ReconfigureKind, files: &[(&str, &str)]) -> Harness {
         reconfigure,
         ..policy()
     });
-    life.rendered(files);
+    life.delivered(files);
     life
 }
 
@@ -63,10 +63,10 @@ fn action_depends_on_method_hooks_and_directory() {
         for (change, expected) in [(CONFIG_2, for_config), (CERT_2, for_files)] {
             let before = [&[RUN, CONFIG_1, CERT_1], hooks].concat();
             let mut life = settled(kind, &before);
-            let commands = life.rendered(&[&before[..], &[change]].concat());
+            let commands = life.delivered(&[&before[..], &[change]].concat());
             let case = format!("{kind:?} {hooks:?} {change:?}");
             assert_eq!(commands, expected.as_slice(), "{case}");
-            assert_eq!(life.machine.has_applied(), expected.is_none(), "{case}");
+            assert_eq!(life.machine.has_loaded(), expected.is_none(), "{case}");
         }
     }
 }
@@ -74,7 +74,7 @@ fn action_depends_on_method_hooks_and_directory() {
 #[test]
 fn failed_file_updated_is_reported_and_retried_after_revert() {
     let mut life = settled(ReconfigureKind::Hook, &[RUN, FILE_UPDATED, CERT_1]);
-    life.rendered(&[RUN, FILE_UPDATED, CERT_2]);
+    life.delivered(&[RUN, FILE_UPDATED, CERT_2]);
     assert_eq!(life.ended(Hook::FileUpdated, 7), NOTHING);
     assert!(matches!(
         life.notified.last(),
@@ -90,16 +90,16 @@ fn failed_file_updated_is_reported_and_retried_after_revert() {
     assert!(
         failure.is_some_and(|text| text.starts_with("the file-updated hook failed with status 7"))
     );
-    assert!(!life.machine.has_applied());
+    assert!(!life.machine.has_loaded());
     assert_eq!(life.next(), ["start file-updated"]);
     assert_eq!(life.after(60 * S), ["kill file-updated"]);
     life.ended(Hook::FileUpdated, 137);
 
-    let commands = life.rendered(&[RUN, FILE_UPDATED, CERT_1]);
+    let commands = life.delivered(&[RUN, FILE_UPDATED, CERT_1]);
     assert_eq!(commands, ["start file-updated"]);
     assert_eq!(life.changed(), [CERT_1.0]);
     assert_eq!(life.ended(Hook::FileUpdated, 0), NOTHING);
-    assert!(life.machine.has_applied());
+    assert!(life.machine.has_loaded());
     assert_eq!(life.machine.status().reconfigure_failure, None);
 }
 
@@ -107,7 +107,7 @@ fn failed_file_updated_is_reported_and_retried_after_revert() {
 fn change_in_both_directories_runs_hooks_serially() {
     let with = |config, cert| [RUN, RECONFIGURE, FILE_UPDATED, config, cert];
     let mut life = settled(ReconfigureKind::Hook, &with(CONFIG_1, CERT_1));
-    let commands = life.rendered(&with(CONFIG_2, CERT_2));
+    let commands = life.delivered(&with(CONFIG_2, CERT_2));
     assert_eq!(commands, ["start file-updated"]);
     assert_eq!(life.changed(), [CERT_1.0]);
     assert_eq!(life.ended(Hook::FileUpdated, 0), ["start reconfigure"]);
@@ -126,9 +126,9 @@ fn failing_hook_does_not_block_other_hook() {
     ] {
         let start = |hook: Hook| [format!("start {}", hook.name())];
         let mut life = settled(ReconfigureKind::Hook, &with(CONFIG_1, CERT_1));
-        life.rendered(&first);
+        life.delivered(&first);
         life.ended(failing, 1);
-        assert_eq!(life.rendered(&with(CONFIG_2, CERT_2)), start(other));
+        assert_eq!(life.delivered(&with(CONFIG_2, CERT_2)), start(other));
         assert_eq!(life.ended(other, 0), start(failing));
         assert!(life.machine.status().reconfigure_failure.is_some());
     }
@@ -139,10 +139,10 @@ fn changed_files_accumulate_until_reload_succeeds() {
     let same = ("config/same", "");
     let before = [RUN, same, CONFIG_1, CERT_1];
     let mut life = started(ReconfigureKind::Setting, &before);
-    life.rendered(&[RUN, same, CONFIG_2, CERT_1]);
+    life.delivered(&[RUN, same, CONFIG_2, CERT_1]);
     assert_eq!(life.changed(), [CONFIG_1.0]);
     life.ended(Hook::Reconfigure, 1);
-    life.rendered(&[RUN, same, CONFIG_1]);
+    life.delivered(&[RUN, same, CONFIG_1]);
     assert_eq!(life.changed(), [CONFIG_1.0, CERT_1.0]);
     life.ended(Hook::Reconfigure, 0);
     life.feed(Event::Control(ControlRequest::Reconfigure));
@@ -174,7 +174,7 @@ fn exit_kills_hook_and_restart_applies_files() {
     assert_eq!(life.change_service_file(), NOTHING);
     assert_eq!(life.ended(Hook::FileUpdated, 137), NOTHING);
     assert_eq!(life.next(), ["start run"]);
-    assert!(life.machine.has_applied());
+    assert!(life.machine.has_loaded());
     life.stop();
     assert_eq!(life.change_service_file(), NOTHING);
 }
@@ -185,12 +185,12 @@ fn signal_is_held_for_5s_after_each_start() {
     for config in [CONFIG_2, CONFIG_1] {
         let since = life.now;
         assert!(!life.machine.status().signaled);
-        assert_eq!(life.rendered(&[RUN, config]), NOTHING);
+        assert_eq!(life.delivered(&[RUN, config]), NOTHING);
         assert_eq!(
             life.feed(Event::Control(ControlRequest::Reconfigure)),
             NOTHING
         );
-        assert!(!life.machine.has_applied());
+        assert!(!life.machine.has_loaded());
         assert_eq!(life.next(), ["start reconfigure"]);
         assert_eq!(life.now, since + 5 * S);
         life.ended(Hook::Reconfigure, 0);
@@ -206,7 +206,7 @@ fn signal_is_held_until_healthy_or_60s() {
     let held = || {
         let mut life = started(ReconfigureKind::Signal, &[RUN, CHECK, CONFIG_1]);
         life.ended(Hook::HealthCheck, 2);
-        assert_eq!(life.rendered(&[RUN, CHECK, CONFIG_2]), NOTHING);
+        assert_eq!(life.delivered(&[RUN, CHECK, CONFIG_2]), NOTHING);
         assert_eq!(life.after(59 * S), ["start health-check"]);
         life
     };
@@ -220,14 +220,14 @@ fn signal_is_not_held_once_program_was_healthy() {
     life.ended(Hook::HealthCheck, 0);
     assert_eq!(life.next(), ["start health-check"]);
     life.ended(Hook::HealthCheck, 2);
-    let commands = life.rendered(&[RUN, CHECK, CONFIG_2]);
+    let commands = life.delivered(&[RUN, CHECK, CONFIG_2]);
     assert_eq!(commands, ["start reconfigure"]);
 }
 
 #[test]
 fn demotion_does_not_wait_for_held_signal() {
     let mut life = started(ReconfigureKind::Signal, &[RUN, CHECK, CONFIG_1]);
-    life.rendered(&[RUN, CHECK, CONFIG_2]);
+    life.delivered(&[RUN, CHECK, CONFIG_2]);
     let commands = life.demote(&[RUN, CHECK, ("config/a", "3")]);
     assert!(
         commands.contains(&"signal run 15".to_owned()),
@@ -260,14 +260,14 @@ fn none_restarts_for_promotion_and_demotion() {
     assert_eq!(commands, ["signal run 15"]);
     assert_eq!(life.ended(Hook::Run, 143), ["start run"]);
     assert_eq!(life.demote(&[RUN, CONFIG_1]), ["signal run 15"]);
-    assert!(!life.machine.has_applied());
+    assert!(!life.machine.has_loaded());
 }
 
 #[test]
 fn none_reports_change_as_signaled() {
     let mut life = started(ReconfigureKind::None, &[RUN, CONFIG_1]);
     assert!(!life.machine.status().signaled);
-    assert_eq!(life.rendered(&[RUN, CONFIG_2]), NOTHING);
+    assert_eq!(life.delivered(&[RUN, CONFIG_2]), NOTHING);
     assert!(life.machine.status().signaled);
     let state = life.concluded.last().map(|update| update.state);
     assert_eq!(state, Some(crate::decision::DecisionState::Signaled));
@@ -276,9 +276,9 @@ fn none_reports_change_as_signaled() {
 #[test]
 fn none_does_not_restart_if_role_changes_no_file() {
     let mut life = started(ReconfigureKind::None, &[RUN, CONFIG_1]);
-    assert_eq!(life.rendered(&[RUN, CONFIG_2]), NOTHING);
+    assert_eq!(life.delivered(&[RUN, CONFIG_2]), NOTHING);
     let commands = life.deliver(DeliveryKind::Promotion, &[RUN, CONFIG_2]);
     assert_eq!(commands, NOTHING);
     assert_eq!(life.demote(&[RUN, CONFIG_2]), NOTHING);
-    assert!(life.machine.has_applied());
+    assert!(life.machine.has_loaded());
 }

@@ -5,7 +5,7 @@ use super::*;
 #[test]
 fn shutdown_signals_waits_and_runs_post_stop() {
     let mut life = Harness::new(policy());
-    life.rendered(&[RUN, ("hooks/post-stop", "")]);
+    life.delivered(&[RUN, ("hooks/post-stop", "")]);
     assert_eq!(life.stop(), ["signal run 15"]);
     assert_eq!(life.after(20 * S), [""; 0]);
     assert_eq!(life.ended(Hook::Run, 0), ["start post-stop"]);
@@ -16,7 +16,7 @@ fn shutdown_signals_waits_and_runs_post_stop() {
 #[test]
 fn unresponsive_program_is_killed_in_time_for_post_stop() {
     let mut life = Harness::new(policy());
-    life.rendered(&[RUN, ("hooks/post-stop", "")]);
+    life.delivered(&[RUN, ("hooks/post-stop", "")]);
     life.stop();
     assert_eq!(life.next(), ["kill run"]);
     assert_eq!(life.now, 24 * S + S / 2);
@@ -29,7 +29,7 @@ fn unresponsive_program_is_killed_in_time_for_post_stop() {
 #[test]
 fn second_signal_shortens_grace_period() {
     let mut life = Harness::new(policy());
-    life.rendered(&[RUN]);
+    life.delivered(&[RUN]);
     life.stop();
     life.stop();
     assert_eq!(life.machine.next_deadline(), Some(S));
@@ -38,7 +38,7 @@ fn second_signal_shortens_grace_period() {
 #[test]
 fn different_stop_signal_is_forwarded() {
     let mut life = Harness::new(policy());
-    life.rendered(&[RUN]);
+    life.delivered(&[RUN]);
     assert_eq!(life.stop(), ["signal run 15"]);
     assert_eq!(life.feed(Event::Stop { signal: 2 }), ["signal run 2"]);
     assert_eq!(life.stop(), [""; 0], "the signal was already sent");
@@ -49,8 +49,8 @@ fn different_stop_signal_is_forwarded() {
         stop_signal: Some(3),
         ..policy()
     });
-    named.rendered(&[RUN, CONFIG_1]);
-    assert_eq!(named.rendered(&[RUN, CONFIG_2]), ["signal run 3"]);
+    named.delivered(&[RUN, CONFIG_1]);
+    assert_eq!(named.delivered(&[RUN, CONFIG_2]), ["signal run 3"]);
     assert_eq!(
         named.stop(),
         [""; 0],
@@ -69,7 +69,7 @@ fn different_signal_during_drain_sends_both() {
         }),
         ..policy()
     });
-    life.rendered(&[RUN]);
+    life.delivered(&[RUN]);
     assert_eq!(life.stop(), ["drain"]);
     assert_eq!(
         life.feed(Event::Stop { signal: 2 }),
@@ -83,7 +83,7 @@ fn process_target_applies_only_to_main_process() {
         signal_target: SignalTarget::Process,
         ..policy()
     });
-    life.rendered(&[RUN, INIT_HOOK]);
+    life.delivered(&[RUN, INIT_HOOK]);
     life.ended(Hook::Init, 0);
     assert_eq!(life.stop(), ["signal run 15 alone"]);
     assert_eq!(life.next(), ["kill run"]);
@@ -92,7 +92,7 @@ fn process_target_applies_only_to_main_process() {
         signal_target: SignalTarget::Process,
         ..policy()
     });
-    starting.rendered(&[RUN, INIT_HOOK]);
+    starting.delivered(&[RUN, INIT_HOOK]);
     assert_eq!(
         starting.stop(),
         ["signal init 15"],
@@ -111,7 +111,7 @@ fn shutdown_without_deletion_uses_probe_grace_period() {
             drain,
             ..policy()
         });
-        life.rendered(&[RUN]);
+        life.delivered(&[RUN]);
         life
     };
     let mut life = probed(None);
@@ -157,7 +157,7 @@ fn late_deletion_overrides_probe_grace_period() {
             drain,
             ..policy()
         });
-        life.rendered(&[RUN]);
+        life.delivered(&[RUN]);
         life.stop();
         life.now += S / 2;
         life.feed(Event::Deleted { grace: 60 * S });
@@ -173,7 +173,7 @@ fn late_deletion_overrides_probe_grace_period() {
 #[test]
 fn grace_period_starts_at_earlier_deletion() {
     let mut life = Harness::new(policy());
-    life.rendered(&[RUN]);
+    life.delivered(&[RUN]);
     life.feed(Event::Deleted { grace: 30 * S });
     life.after(10 * S);
     life.stop();
@@ -183,7 +183,7 @@ fn grace_period_starts_at_earlier_deletion() {
 #[test]
 fn late_deletion_shortens_running_timers() {
     let mut life = Harness::new(policy());
-    life.rendered(&[RUN]);
+    life.delivered(&[RUN]);
     life.stop();
     life.now += S;
     life.feed(Event::Deleted { grace: 5 * S });
@@ -191,7 +191,7 @@ fn late_deletion_shortens_running_timers() {
     assert_eq!(life.now, 4 * S + S / 2, "counted from the signal");
 
     let mut hook = Harness::new(policy());
-    hook.rendered(&[RUN, ("hooks/post-stop", "")]);
+    hook.delivered(&[RUN, ("hooks/post-stop", "")]);
     hook.stop();
     hook.ended(Hook::Run, 143);
     hook.feed(Event::Deleted { grace: 5 * S });
@@ -200,7 +200,7 @@ fn late_deletion_shortens_running_timers() {
 
     let mut rest = Harness::new(policy());
     rest.has_remaining = true;
-    rest.rendered(&[RUN]);
+    rest.delivered(&[RUN]);
     rest.stop();
     rest.ended(Hook::Run, 143);
     rest.feed(Event::Deleted { grace: 5 * S });
@@ -211,7 +211,7 @@ fn late_deletion_shortens_running_timers() {
 #[test]
 fn second_deletion_only_shortens_grace_period() {
     let mut life = Harness::new(policy());
-    life.rendered(&[RUN]);
+    life.delivered(&[RUN]);
     life.feed(Event::Deleted { grace: 30 * S });
     life.now += 4 * S;
     life.feed(Event::Deleted { grace: 10 * S });
@@ -227,7 +227,7 @@ fn second_deletion_only_shortens_grace_period() {
 #[test]
 fn held_signal_starts_grace_period() {
     let mut life = Harness::new(policy());
-    life.rendered(&[RUN]);
+    life.delivered(&[RUN]);
     life.after(100 * S);
     assert_eq!(life.feed(Event::StopHeld), [""; 0]);
     life.after(4 * S);
@@ -241,24 +241,24 @@ fn shutdown_completes_in_every_stage() {
     assert_eq!(waiting.stop(), ["finish 0"]);
 
     let mut init = Harness::new(policy());
-    init.rendered(&[RUN, ("hooks/init", "")]);
+    init.delivered(&[RUN, ("hooks/init", "")]);
     assert_eq!(init.stop(), ["signal init 15"]);
     assert_eq!(init.ended(Hook::Init, 143), ["finish 0"]);
 
     let mut backoff = Harness::new(policy());
-    backoff.rendered(&[RUN]);
+    backoff.delivered(&[RUN]);
     backoff.ended(Hook::Run, 1);
     assert_eq!(backoff.stop(), ["finish 0"]);
 
     let mut restarting = Harness::new(policy());
-    restarting.rendered(&[RUN, CONFIG_1]);
-    restarting.rendered(&[RUN, CONFIG_2]);
+    restarting.delivered(&[RUN, CONFIG_1]);
+    restarting.delivered(&[RUN, CONFIG_2]);
     assert_eq!(restarting.stop(), [""; 0]);
     assert_eq!(restarting.ended(Hook::Run, 143), ["finish 0"]);
 
     let mut reconfiguring = Harness::new(policy());
-    reconfiguring.rendered(&[RUN, CONFIG_1, RECONFIGURE]);
-    reconfiguring.rendered(&[RUN, CONFIG_2, RECONFIGURE]);
+    reconfiguring.delivered(&[RUN, CONFIG_1, RECONFIGURE]);
+    reconfiguring.delivered(&[RUN, CONFIG_2, RECONFIGURE]);
     assert_eq!(reconfiguring.stop(), ["signal run 15", "kill reconfigure"]);
 
     // Shutdown does not wait for a restart permit.
@@ -272,9 +272,9 @@ fn shutdown_completes_in_every_stage() {
 #[test]
 fn deletion_disables_restart_and_reconfigure() {
     let mut life = Harness::new(policy());
-    life.rendered(&[RUN, CONFIG_1]);
+    life.delivered(&[RUN, CONFIG_1]);
     life.feed(Event::Deleted { grace: 30 * S });
-    assert_eq!(life.rendered(&[RUN, CONFIG_2]), [""; 0]);
+    assert_eq!(life.delivered(&[RUN, CONFIG_2]), [""; 0]);
     assert_eq!(life.ended(Hook::Run, 9), ["finish 9"]);
 }
 
@@ -284,8 +284,8 @@ fn hooks_exit_with_program_and_results_are_ignored() {
         settings.service_min_backoff_period = Duration::ZERO;
     }));
     let all = [RUN, CONFIG_1, RECONFIGURE, ("hooks/health-check", "")];
-    life.rendered(&all);
-    life.rendered(&[RUN, CONFIG_2, RECONFIGURE, ("hooks/health-check", "")]);
+    life.delivered(&all);
+    life.delivered(&[RUN, CONFIG_2, RECONFIGURE, ("hooks/health-check", "")]);
     assert_eq!(
         life.ended(Hook::Run, 1),
         ["kill health-check", "kill reconfigure"]
@@ -315,8 +315,8 @@ fn shutdown_kills_running_hooks() {
         ]
     };
     let mut life = Harness::new(policy());
-    life.rendered(&all(CONFIG_1));
-    life.rendered(&all(CONFIG_2));
+    life.delivered(&all(CONFIG_1));
+    life.delivered(&all(CONFIG_2));
     let mut commands = life.stop();
     commands.sort();
     assert_eq!(
@@ -337,7 +337,7 @@ fn package_stop_signal_overrides_received_signal() {
         stop_signal: Some(3),
         ..policy()
     });
-    life.rendered(&[RUN]);
+    life.delivered(&[RUN]);
     assert_eq!(life.stop(), ["signal run 3"]);
 }
 
@@ -346,8 +346,8 @@ fn rewritten_stop_signal_applies_to_restart() {
     let mut life = Harness::new(policy().with(|settings| {
         settings.rewrite_signal = RewriteSignals::parse("TERM=QUIT").expect("a table");
     }));
-    life.rendered(&[RUN, CONFIG_1]);
-    assert_eq!(life.rendered(&[RUN, CONFIG_2]), ["signal run 3"]);
+    life.delivered(&[RUN, CONFIG_1]);
+    assert_eq!(life.delivered(&[RUN, CONFIG_2]), ["signal run 3"]);
     life.ended(Hook::Run, 0);
     assert_eq!(life.stop(), ["signal run 3"]);
 }
@@ -360,8 +360,8 @@ fn declared_signal_applies_only_if_none_was_received() {
     };
     let restart = |policy| {
         let mut life = Harness::new(policy);
-        life.rendered(&[RUN, CONFIG_1]);
-        life.rendered(&[RUN, CONFIG_2])
+        life.delivered(&[RUN, CONFIG_1]);
+        life.delivered(&[RUN, CONFIG_2])
     };
     assert_eq!(restart(declared()), ["signal run 2"]);
     let rewritten = declared().with(|settings| {
@@ -375,6 +375,6 @@ fn declared_signal_applies_only_if_none_was_received() {
     assert_eq!(restart(package), ["signal run 3"]);
 
     let mut life = Harness::new(declared());
-    life.rendered(&[RUN]);
+    life.delivered(&[RUN]);
     assert_eq!(life.stop(), ["signal run 15"]);
 }

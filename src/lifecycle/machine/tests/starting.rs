@@ -6,7 +6,7 @@ use super::*;
 fn startup_runs_init_main_process_and_health_check() {
     let mut life = Harness::new(policy());
     assert_eq!(
-        life.rendered(&[RUN, ("hooks/init", ""), ("hooks/health-check", "")]),
+        life.delivered(&[RUN, ("hooks/init", ""), ("hooks/health-check", "")]),
         ["start init"]
     );
     assert_eq!(
@@ -22,7 +22,7 @@ fn startup_runs_init_main_process_and_health_check() {
 #[test]
 fn files_are_restored_before_first_job() {
     let mut life = Harness::new(policy());
-    life.rendered(&[RUN, ("hooks/init", "")]);
+    life.delivered(&[RUN, ("hooks/init", "")]);
     life.ended(Hook::Init, 0);
     assert_eq!(
         life.started_after_restore,
@@ -34,7 +34,7 @@ fn files_are_restored_before_first_job() {
     assert_eq!(life.started_after_restore, [Hook::Init; 2]);
 
     let mut life = Harness::new(policy());
-    life.rendered(&[RUN]);
+    life.delivered(&[RUN]);
     life.ended(Hook::Run, 1);
     life.next();
     assert_eq!(life.started_after_restore, [Hook::Run; 2]);
@@ -43,7 +43,7 @@ fn files_are_restored_before_first_job() {
 #[test]
 fn health_follows_process_state_without_check() {
     let mut life = Harness::new(policy());
-    life.rendered(&[RUN]);
+    life.delivered(&[RUN]);
     assert_eq!(life.machine.status().health, Health::Ok);
     life.ended(Hook::Run, 0);
     assert_eq!(life.machine.status().health, Health::Critical);
@@ -52,7 +52,7 @@ fn health_follows_process_state_without_check() {
 #[test]
 fn failed_init_runs_post_stop_and_backs_off() {
     let mut life = Harness::new(policy());
-    life.rendered(&[RUN, ("hooks/init", ""), ("hooks/post-stop", "")]);
+    life.delivered(&[RUN, ("hooks/init", ""), ("hooks/post-stop", "")]);
     assert_eq!(life.ended(Hook::Init, 3), ["start post-stop"]);
     assert_eq!(life.ended(Hook::PostStop, 0), [""; 0]);
     assert_eq!(life.machine.status().phase, Phase::BackingOff);
@@ -66,7 +66,7 @@ fn failed_init_runs_post_stop_and_backs_off() {
 #[test]
 fn fifth_crash_exits_with_program_status() {
     let mut life = Harness::new(policy());
-    life.rendered(&[RUN]);
+    life.delivered(&[RUN]);
     for _ in 0..4 {
         assert_eq!(life.ended(Hook::Run, 7), [""; 0]);
         assert_eq!(life.next(), ["start run"]);
@@ -78,7 +78,7 @@ fn fifth_crash_exits_with_program_status() {
 #[test]
 fn on_exit_exit_propagates_status_after_post_stop() {
     let mut life = Harness::new(policy().with(|settings| settings.on_exit = OnExit::Exit));
-    life.rendered(&[RUN, ("hooks/post-stop", "")]);
+    life.delivered(&[RUN, ("hooks/post-stop", "")]);
     assert_eq!(life.ended(Hook::Run, 42), ["start post-stop"]);
     assert_eq!(life.ended(Hook::PostStop, 1), ["finish 42"]);
 }
@@ -86,7 +86,7 @@ fn on_exit_exit_propagates_status_after_post_stop() {
 #[test]
 fn failure_within_one_second_is_startup_failure() {
     let mut life = Harness::new(policy());
-    life.rendered(&[RUN]);
+    life.delivered(&[RUN]);
     life.now += S / 2;
     life.ended(Hook::Run, 7);
     let ended = life.machine.status().last_end.expect("an exit");
@@ -115,7 +115,7 @@ fn failure_within_one_second_is_startup_failure() {
 fn post_run_is_retried_with_backoff() {
     let mut life = Harness::new(policy());
     assert_eq!(
-        life.rendered(&[RUN, ("hooks/post-run", "")]),
+        life.delivered(&[RUN, ("hooks/post-run", "")]),
         ["start run", "start post-run"]
     );
     let mut delays = Vec::new();
@@ -133,12 +133,12 @@ fn post_run_is_retried_with_backoff() {
 #[test]
 fn start_delayed_by_write_uses_delivered_files() {
     let mut life = Harness::new(policy());
-    life.rendered(&[RUN, CONFIG_1]);
+    life.delivered(&[RUN, CONFIG_1]);
     life.feed(Event::WriteBegun(files(&[RUN, CONFIG_2])));
     life.ended(Hook::Run, 1);
     assert_eq!(life.after(60 * S), [""; 0]);
     assert_eq!(life.feed(WRITTEN), [""; 0]);
     assert_eq!(life.feed(Event::PolicyChanged(policy())), [""; 0]);
-    assert_eq!(life.rendered(&[RUN, CONFIG_2]), ["start run"]);
-    assert!(life.machine.has_applied());
+    assert_eq!(life.delivered(&[RUN, CONFIG_2]), ["start run"]);
+    assert!(life.machine.has_loaded());
 }

@@ -53,14 +53,14 @@ impl Layers {
     }
 
     /// Merges only the ConfigMap and Secret layers. Returns `None` if no such layer exists.
-    pub fn applied(&self) -> Option<Value> {
+    pub fn service_config(&self) -> Option<Value> {
         let is_applied = |layer: &&Layer| !matches!(layer.origin, Origin::Named(_));
         let mut layers = self.stack.iter().filter(is_applied);
-        let mut applied = layers.next()?.table.clone();
+        let mut service_config = layers.next()?.table.clone();
         for layer in layers {
-            merge_unchecked(&mut applied, &layer.table);
+            merge_unchecked(&mut service_config, &layer.table);
         }
-        Some(Value::Object(applied))
+        Some(Value::Object(service_config))
     }
 
     /// Returns the paths of the values that come from Secrets.

@@ -13,7 +13,7 @@ use crate::config_maps;
 pub(crate) struct Revision {
     pub(crate) inputs: Arc<Inputs>,
     pub(crate) base: BasePackage,
-    /// The named ConfigMaps of `inputs`.
+    /// The ConfigMaps of `inputs`.
     pub(crate) config_maps: ConfigMapRevision,
 }
 
@@ -64,7 +64,7 @@ impl Revision {
         Revision::new(inputs, local.base.clone())
     }
 
-    /// Returns whether both revisions refer to the same named ConfigMaps, whatever their content.
+    /// Returns whether both revisions refer to the same ConfigMaps, whatever their content.
     pub(crate) fn has_same_names(&self, other: &Revision) -> bool {
         let own = &self.inputs.sources.references;
         let theirs = &other.inputs.sources.references;

@@ -480,9 +480,9 @@ fn edit_refused_during_startup_is_not_own_copy() {
         world.run(2);
         world.change(Change::Edit(edit));
         world.assert_settles(Failed, Old);
-        let stages = world.container(3).service.snapshot().revisions;
+        let revisions = world.container(3).service.snapshot().revisions;
         assert_eq!(
-            stages.last_known_good.unwrap().id.config_maps().to_string(),
+            revisions.stable.unwrap().id.config_maps().to_string(),
             Old.config_maps(0).id().to_string()
         );
     }

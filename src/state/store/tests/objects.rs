@@ -1,4 +1,4 @@
-//! Tests for named ConfigMaps and Secrets that are missing, deleted or recreated.
+//! Tests for ConfigMaps and Secrets that are missing, deleted or recreated.
 
 use super::*;
 

@@ -23,7 +23,7 @@ impl Lifecycle {
     }
 
     pub(super) fn on_write_ended(&mut self, is_torn: bool, is_stray_promotion: bool, now: Now) {
-        let (Some(files), Some(known)) = (self.writing.take(), &self.rendered) else {
+        let (Some(files), Some(known)) = (self.writing.take(), &self.delivered) else {
             return;
         };
         if is_stray_promotion {
@@ -37,7 +37,7 @@ impl Lifecycle {
         }
     }
 
-    pub(super) fn on_rendered(
+    pub(super) fn on_delivered(
         &mut self,
         delivery: Delivery,
         change: Option<u64>,
@@ -45,7 +45,7 @@ impl Lifecycle {
         commands: &mut Vec<Command>,
     ) {
         let is_unchanged = self.environment == delivery.environment
-            && self.rendered.as_ref() == Some(&delivery.files)
+            && self.delivered.as_ref() == Some(&delivery.files)
             && !self.stray.is_torn();
         self.environment = delivery.environment;
         self.prefers_restart = delivery.prefers_restart;
@@ -56,14 +56,14 @@ impl Lifecycle {
             DeliveryKind::Promotion
                 if self.watches_files() && !self.differing_data(&delivery.files).is_empty() =>
             {
-                self.applied.restart_requested();
+                self.loaded.restart_requested();
             }
             DeliveryKind::Promotion | DeliveryKind::Change => {}
         }
         if is_unchanged {
             self.record_unchanged_render(change, commands);
         } else {
-            self.set_rendered(delivery.files, change, now, commands);
+            self.set_delivered(delivery.files, change, now, commands);
         }
         match (delivery.kind, self.state) {
             (DeliveryKind::Demotion, _) if self.serves() => self.reconcile(now, commands),
@@ -79,7 +79,7 @@ impl Lifecycle {
     }
 
     /// Records new files on disk. A process that is reading the files may have seen either version.
-    fn set_rendered(
+    fn set_delivered(
         &mut self,
         files: Arc<Files>,
         change: Option<u64>,
@@ -91,15 +91,15 @@ impl Lifecycle {
         written.extend(self.differing_data(&files));
         self.reconfigure.overwritten(&written);
         if self.stray.read || self.may_be_reading(now) {
-            self.applied.mark_unknown(written);
+            self.loaded.mark_unknown(written);
         }
-        self.rendered = Some(files);
+        self.delivered = Some(files);
         self.reconfigure.reset_backoff();
     }
 
     /// Returns the configuration and service files that differ from the last render.
     fn differing_data(&self, files: &Files) -> PathSet {
-        let known = self.rendered.as_ref();
+        let known = self.delivered.as_ref();
         known.map_or_else(PathSet::new, |known| action::differing_data(known, files))
     }
 

@@ -1,4 +1,4 @@
-//! Makes the files on disk match the selected revision and the cluster state, and validates candidates.
+//! Makes the files on disk match the accepted revision and the cluster state, and validates candidates.
 //!
 //! One [`DiskUpdate`] runs at a time, through `Rendering -> Checking -> Writing`. An update that does not reach the
 //! disk leaves the files unchanged.
@@ -17,7 +17,7 @@ use kubesup_state::{ClusterState, Leader};
 use super::message::Output;
 use super::revisions::{Candidate, Revision};
 use crate::Write;
-use crate::error::{ApplyError, DiskError};
+use crate::error::{DiskError, UpdateError};
 use crate::request::{Purpose, RenderRequest};
 use crate::snapshot::RevisionInfo;
 
@@ -51,7 +51,7 @@ const FIRST_CHECK_SLICE: Duration = Duration::from_secs(5);
 #[derive(Debug, Clone)]
 pub(crate) struct DiskUpdate {
     pub(crate) purpose: Purpose,
-    /// The changes that the update validates. `None` if the revision is already selected.
+    /// The changes that the update validates. `None` if the revision is already accepted.
     pub(crate) candidate: Option<Candidate>,
     pub(crate) revision: Revision,
     pub(crate) info: RevisionInfo,
@@ -76,7 +76,7 @@ impl DiskUpdate {
         self.cluster_state.election.is_self_leader()
     }
 
-    /// Returns the update with the time at which its revision reached the stage that `previous` was in.
+    /// Returns the update with the time at which its revision reached the state that `previous` was in.
     pub(crate) fn succeeding(mut self, previous: Option<&DiskUpdate>, wall: u64) -> DiskUpdate {
         self.info.since = match previous {
             Some(previous) if previous.info.id == self.info.id => previous.info.since,
@@ -112,24 +112,24 @@ struct OnDisk {
     files: Arc<Files>,
 }
 
-/// The last update for the selected revision, which did not reach the disk.
+/// The last update for the accepted revision, which did not reach the disk.
 #[derive(Debug)]
 struct FailedRefresh {
     update: DiskUpdate,
-    error: Option<ApplyError>,
+    error: Option<UpdateError>,
     retry_at: Option<Duration>,
     failures: u32,
 }
 
 /// The state of the render, check and write pipeline.
 #[derive(Debug, Default)]
-pub(crate) struct Applier {
+pub(crate) struct DiskUpdater {
     work: Work,
     on_disk: Option<OnDisk>,
     failed: Option<FailedRefresh>,
-    /// Whether the selected revision must be rendered again, even if nothing has changed.
+    /// Whether the accepted revision must be rendered again, even if nothing has changed.
     is_invalidated: bool,
-    /// Whether the last update was a candidate that did not reach the disk. The selected revision then has priority.
+    /// Whether the last update was a candidate that did not reach the disk. The accepted revision then has priority.
     has_candidate_failed: bool,
     /// Whether a killed hook has not exited yet.
     has_killed_hook: bool,
@@ -142,7 +142,7 @@ pub(crate) fn backoff(failures: u32) -> Duration {
     exponential(INITIAL_BACKOFF, failures, MAX_BACKOFF)
 }
 
-impl Applier {
+impl DiskUpdater {
     /// Returns the update whose files are on disk.
     pub(crate) fn written(&self) -> Option<&DiskUpdate> {
         self.on_disk.as_ref().map(|on_disk| &on_disk.update)
@@ -180,8 +180,8 @@ impl Applier {
         matches!(self.work, Work::Idle)
     }
 
-    /// Returns why the selected revision and the cluster state are not on disk.
-    pub(crate) fn error(&self) -> Option<&ApplyError> {
+    /// Returns why the accepted revision and the cluster state are not on disk.
+    pub(crate) fn error(&self) -> Option<&UpdateError> {
         self.failed.as_ref()?.error.as_ref()
     }
 
@@ -193,7 +193,7 @@ impl Applier {
         }
     }
 
-    /// Returns whether the selected revision goes before the next candidate.
+    /// Returns whether the accepted revision goes before the next candidate.
     pub(crate) fn has_candidate_failed(&self) -> bool {
         self.has_candidate_failed
     }
@@ -216,30 +216,30 @@ impl Applier {
     }
 
     /// Returns whether the last attempt to write this revision has ended, whether or not it succeeded.
-    pub(crate) fn has_attempted(&self, revision: &Revision) -> bool {
+    pub(crate) fn has_result_for(&self, revision: &Revision) -> bool {
         let failed = self.failed.as_ref().map(|failed| &failed.update);
         let mut updates = self.written().into_iter().chain(failed);
         updates.any(|update| update.revision.has_same_content(revision))
     }
 
-    /// Requests another render of the selected revision.
+    /// Requests another render of the accepted revision.
     pub(crate) fn invalidate(&mut self) {
         self.is_invalidated = true;
     }
 
-    /// Records that a candidate's write failed after it had replaced some files, which the selected revision must repair.
+    /// Records that a candidate's write failed after it had replaced some files, which the accepted revision must repair.
     pub(crate) fn torn(&mut self, update: &DiskUpdate) {
         if update.candidate.is_some() {
             self.is_invalidated = true;
         }
     }
 
-    /// Returns when the selected revision is tried again after a temporary error.
+    /// Returns when the accepted revision is tried again after a temporary error.
     pub(crate) fn retry_at(&self) -> Option<Duration> {
         self.failed.as_ref()?.retry_at
     }
 
-    /// Starts an update. The applier must be idle.
+    /// Starts an update. The updater must be idle.
     pub(crate) fn render(
         &mut self,
         update: DiskUpdate,
@@ -365,7 +365,7 @@ impl Applier {
         ended: Result<Event, Vec<DiskError>>,
         secrets: &Secrets,
         now: Duration,
-    ) -> Option<(DiskUpdate, Write, Option<ApplyError>)> {
+    ) -> Option<(DiskUpdate, Write, Option<UpdateError>)> {
         let has_timed_out = std::mem::take(&mut self.has_killed_hook);
         let Work::Checking(_, _, Some(since)) = self.work else {
             return None;
@@ -373,9 +373,9 @@ impl Applier {
         let (update, write, _) = self.take_check()?;
         let error = match ended {
             Ok(event) => {
-                check_hook::error(&write, &event, has_timed_out, secrets).map(ApplyError::Check)
+                check_hook::error(&write, &event, has_timed_out, secrets).map(UpdateError::Check)
             }
-            Err(errors) => Some(ApplyError::Disk(errors)),
+            Err(errors) => Some(UpdateError::Disk(errors)),
         };
         if error.is_none() {
             self.check_duration = Some(now.saturating_sub(since));
@@ -383,7 +383,7 @@ impl Applier {
         Some((update, write, error))
     }
 
-    /// Keeps a valid update until [`Applier::take_postponed`] is called.
+    /// Keeps a valid update until [`DiskUpdater::take_postponed`] is called.
     pub(crate) fn postpone(&mut self, update: DiskUpdate, write: Write) {
         self.work = Work::Postponed(update, write);
     }
@@ -425,7 +425,7 @@ impl Applier {
     pub(crate) fn failed(
         &mut self,
         update: &DiskUpdate,
-        error: Option<&ApplyError>,
+        error: Option<&UpdateError>,
         retry_at: Option<Duration>,
     ) {
         self.has_candidate_failed = update.candidate.is_some();
