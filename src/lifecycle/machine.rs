@@ -504,10 +504,11 @@ mod injected;
 mod install;
 mod planned_restart;
 mod reload;
-mod rollback;
 mod running;
 mod shutdown;
+mod start;
 mod teardown;
 #[cfg(test)]
 mod tests;
 mod timers;
+mod verification;

@@ -218,22 +218,22 @@ mod tests {
 
     #[test]
     fn request_gets_one_response_and_history_entry() {
-        let mut shell = Simulator::running(&[]);
-        shell.request(1, ControlRequest::Restart);
-        shell.request(2, ControlRequest::Restart);
-        assert_eq!(shell.take_outcomes(), []);
-        shell.end(Hook::Run, 143);
+        let mut simulator = Simulator::running(&[]);
+        simulator.request(1, ControlRequest::Restart);
+        simulator.request(2, ControlRequest::Restart);
+        assert_eq!(simulator.take_outcomes(), []);
+        simulator.end(Hook::Run, 143);
         assert_eq!(
-            shell.take_outcomes(),
+            simulator.take_outcomes(),
             [(1, ControlOutcome::Done), (2, ControlOutcome::Done)]
         );
-        let history = shell.service.history();
+        let history = simulator.service.history();
         let change = history.changes().last().expect("a change");
         assert_eq!(change.cause, "requested by kubesup restart");
         assert_eq!(change.action, ChangeAction::Restart);
         assert_eq!(change.result.state, ChangeState::Applied);
         assert_eq!(
-            shell
+            simulator
                 .logged("received a request to restart the program")
                 .len(),
             2
@@ -242,37 +242,40 @@ mod tests {
 
     #[test]
     fn response_reports_failure_or_supersession() {
-        let mut shell = Simulator::running(&[]);
-        shell.request(1, ControlRequest::Reconfigure);
-        shell.end(Hook::Reconfigure, 4);
-        let (_, answer) = shell.responses.pop().expect("a response");
+        let mut simulator = Simulator::running(&[]);
+        simulator.request(1, ControlRequest::Reconfigure);
+        simulator.end(Hook::Reconfigure, 4);
+        let (_, answer) = simulator.responses.pop().expect("a response");
         assert_eq!(answer.outcome, ControlOutcome::Failed);
         assert!(answer.message.contains("status 4"), "{answer:?}");
-        shell.request(2, ControlRequest::Restart);
-        shell.send(Input::Signal(super::super::Signal::Stop(15)));
-        shell.end(Hook::Run, 143);
-        assert_eq!(shell.take_outcomes(), [(2, ControlOutcome::Superseded)]);
+        simulator.request(2, ControlRequest::Restart);
+        simulator.send(Input::Signal(super::super::Signal::Stop(15)));
+        simulator.end(Hook::Run, 143);
+        assert_eq!(simulator.take_outcomes(), [(2, ControlOutcome::Superseded)]);
         for (number, request) in [
             (3, ControlRequest::Restart),
             (4, ControlRequest::Reconfigure),
         ] {
-            shell.request(number, request);
-            assert_eq!(shell.take_outcomes(), [(number, ControlOutcome::Refused)]);
+            simulator.request(number, request);
+            assert_eq!(
+                simulator.take_outcomes(),
+                [(number, ControlOutcome::Refused)]
+            );
         }
     }
 
     #[test]
     fn request_is_rejected_before_start_or_over_limit() {
-        let mut shell = Simulator::new(&[]);
-        shell.request(1, ControlRequest::Restart);
-        assert_eq!(shell.take_outcomes(), [(1, ControlOutcome::Refused)]);
-        shell.see_pod(json!({}));
-        shell.see_config("a");
+        let mut simulator = Simulator::new(&[]);
+        simulator.request(1, ControlRequest::Restart);
+        assert_eq!(simulator.take_outcomes(), [(1, ControlOutcome::Refused)]);
+        simulator.see_pod(json!({}));
+        simulator.see_config("a");
         for number in 0..20 {
-            shell.request(number, ControlRequest::Restart);
+            simulator.request(number, ControlRequest::Restart);
         }
-        assert_eq!(shell.take_outcomes().len(), 20 - MAX_PENDING);
-        shell.end(Hook::Run, 143);
-        assert_eq!(shell.take_outcomes().len(), MAX_PENDING);
+        assert_eq!(simulator.take_outcomes().len(), 20 - MAX_PENDING);
+        simulator.end(Hook::Run, 143);
+        assert_eq!(simulator.take_outcomes().len(), MAX_PENDING);
     }
 }

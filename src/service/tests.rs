@@ -34,122 +34,134 @@ const S: Duration = Duration::from_secs(1);
 
 #[test]
 fn program_starts_immediately_after_sync() {
-    let mut shell = Simulator::new(&[]);
-    shell.see_pod(json!({}));
-    assert_eq!(shell.service.configuration.gate(), StartGate::WaitsForState);
-    assert_eq!(shell.started, []);
-    shell.see_config("a");
-    assert_eq!(shell.service.configuration.gate(), StartGate::Open);
-    assert_eq!(shell.started, [Hook::Run]);
-    assert_eq!(shell.disk["config/app.conf"], "a leads=false");
+    let mut simulator = Simulator::new(&[]);
+    simulator.see_pod(json!({}));
+    assert_eq!(
+        simulator.service.configuration.gate(),
+        StartGate::WaitsForState
+    );
+    assert_eq!(simulator.started, []);
+    simulator.see_config("a");
+    assert_eq!(simulator.service.configuration.gate(), StartGate::Open);
+    assert_eq!(simulator.started, [Hook::Run]);
+    assert_eq!(simulator.disk["config/app.conf"], "a leads=false");
 }
 
 #[test]
 fn user_toml_is_read_before_first_render() {
-    let mut shell = Simulator::new(&[]);
-    shell.user_toml = Some("greeting = \"own\"".to_owned());
-    shell.see_pod(json!({}));
-    shell.see_config("");
-    assert_eq!(shell.writes.len(), 1, "one write, including user.toml");
-    assert_eq!(shell.disk["config/app.conf"], "own leads=false");
+    let mut simulator = Simulator::new(&[]);
+    simulator.user_toml = Some("greeting = \"own\"".to_owned());
+    simulator.see_pod(json!({}));
+    simulator.see_config("");
+    assert_eq!(simulator.writes.len(), 1, "one write, including user.toml");
+    assert_eq!(simulator.disk["config/app.conf"], "own leads=false");
 }
 
 #[test]
 fn edits_are_debounced_and_unchanged_files_skip_reconfigure() {
-    let mut shell = Simulator::running(&[]);
-    shell.see_config("b");
-    shell.see_config("c");
-    assert_eq!(shell.started, [Hook::Run]);
-    shell.advance(S);
-    assert_eq!(shell.started, [Hook::Run, Hook::Reconfigure]);
-    assert_eq!(shell.disk["config/app.conf"], "c leads=false");
-    shell.end(Hook::Reconfigure, 0);
-    shell.see_config_with("c", "# a remark");
-    shell.advance(S);
-    assert_eq!(shell.started, [Hook::Run, Hook::Reconfigure]);
+    let mut simulator = Simulator::running(&[]);
+    simulator.see_config("b");
+    simulator.see_config("c");
+    assert_eq!(simulator.started, [Hook::Run]);
+    simulator.advance(S);
+    assert_eq!(simulator.started, [Hook::Run, Hook::Reconfigure]);
+    assert_eq!(simulator.disk["config/app.conf"], "c leads=false");
+    simulator.end(Hook::Reconfigure, 0);
+    simulator.see_config_with("c", "# a remark");
+    simulator.advance(S);
+    assert_eq!(simulator.started, [Hook::Run, Hook::Reconfigure]);
 }
 
 /// Returns the IDs of the latest, current and applied revisions.
-fn revisions(shell: &Simulator) -> [Option<String>; 3] {
-    let revisions = shell.service.snapshot().revisions;
+fn revisions(simulator: &Simulator) -> [Option<String>; 3] {
+    let revisions = simulator.service.snapshot().revisions;
     [revisions.latest, revisions.written, revisions.loaded]
         .map(|known| known.map(|known| known.id.to_string()))
 }
 
 #[test]
 fn snapshot_shows_each_state_of_revision() {
-    let mut shell = Simulator::running(&[]);
-    let [a, current, applied] = revisions(&shell);
+    let mut simulator = Simulator::running(&[]);
+    let [a, current, applied] = revisions(&simulator);
     assert!(a.is_some());
     assert_eq!((&current, &applied), (&a, &a));
-    shell.see_config("b");
-    let [b, current, applied] = revisions(&shell);
+    simulator.see_config("b");
+    let [b, current, applied] = revisions(&simulator);
     assert_ne!(b, a);
     assert_eq!((&current, &applied), (&a, &a), "debouncing");
-    shell.advance(S);
+    simulator.advance(S);
     assert_eq!(
-        revisions(&shell),
+        revisions(&simulator),
         [b.clone(), b.clone(), a.clone()],
         "the hook is running"
     );
-    shell.end(Hook::Reconfigure, 0);
-    assert_eq!(revisions(&shell), [b.clone(), b.clone(), b.clone()]);
-    shell.see_config_with("c", "not = toml = at all");
-    shell.advance(S);
-    let [c, current, applied] = revisions(&shell);
+    simulator.end(Hook::Reconfigure, 0);
+    assert_eq!(revisions(&simulator), [b.clone(), b.clone(), b.clone()]);
+    simulator.see_config_with("c", "not = toml = at all");
+    simulator.advance(S);
+    let [c, current, applied] = revisions(&simulator);
     assert_ne!(c, b);
     assert_eq!((&current, &applied), (&b, &b), "rejected");
-    shell.see_config("a");
-    assert_eq!(revisions(&shell)[0], a);
+    simulator.see_config("a");
+    assert_eq!(revisions(&simulator)[0], a);
 }
 
 #[test]
 fn rejected_render_keeps_files_program_and_configuration() {
-    let mut shell = Simulator::running(&[]);
-    shell.see_config_with("b", "not = toml = at all");
-    shell.advance(S);
-    let snapshot = shell.service.snapshot();
+    let mut simulator = Simulator::running(&[]);
+    simulator.see_config_with("b", "not = toml = at all");
+    simulator.advance(S);
+    let snapshot = simulator.service.snapshot();
     assert_eq!(snapshot.rejections.len(), 1, "{:?}", snapshot.rejections);
     let service = snapshot.service.expect("the current configuration");
     assert_eq!(service.cfg["greeting"], "a");
-    assert_eq!((shell.writes.len(), shell.started.len()), (1, 1));
-    shell.see_config("b");
-    shell.advance(S);
-    assert_eq!(shell.service.snapshot().rejections, Vec::<String>::new());
-    assert_eq!(shell.started, [Hook::Run, Hook::Reconfigure]);
+    assert_eq!((simulator.writes.len(), simulator.started.len()), (1, 1));
+    simulator.see_config("b");
+    simulator.advance(S);
+    assert_eq!(
+        simulator.service.snapshot().rejections,
+        Vec::<String>::new()
+    );
+    assert_eq!(simulator.started, [Hook::Run, Hook::Reconfigure]);
 }
 
 #[test]
 fn failed_write_is_rejected_and_retried() {
-    let mut shell = Simulator::running(&[]);
-    shell.fails_writes = true;
-    shell.see_config("b");
-    shell.advance(S);
-    assert_eq!(shell.service.snapshot().rejections, ["the disk is full"]);
-    shell.fails_writes = false;
-    shell.advance(6 * S);
-    assert_eq!(shell.disk["config/app.conf"], "b leads=false");
-    assert_eq!(shell.service.snapshot().rejections, Vec::<String>::new());
+    let mut simulator = Simulator::running(&[]);
+    simulator.fails_writes = true;
+    simulator.see_config("b");
+    simulator.advance(S);
+    assert_eq!(
+        simulator.service.snapshot().rejections,
+        ["the disk is full"]
+    );
+    simulator.fails_writes = false;
+    simulator.advance(6 * S);
+    assert_eq!(simulator.disk["config/app.conf"], "b leads=false");
+    assert_eq!(
+        simulator.service.snapshot().rejections,
+        Vec::<String>::new()
+    );
 }
 
 #[test]
 fn reverted_partial_write_reconfigures_if_possibly_read() {
     // The hook for `b` exits before the partial write of `c`, after that write, or after `b` is restored.
     for (ends_at, hooks) in [(0, 1), (1, 2), (2, 2)] {
-        let mut shell = Simulator::running(&[]);
-        shell.advance(60 * S);
+        let mut simulator = Simulator::running(&[]);
+        simulator.advance(60 * S);
         for (step, greeting) in ["b", "c", "b"].into_iter().enumerate() {
-            shell.tears_writes = greeting == "c";
-            shell.see_config(greeting);
-            shell.advance(S);
+            simulator.tears_writes = greeting == "c";
+            simulator.see_config(greeting);
+            simulator.advance(S);
             if step == ends_at {
-                shell.end(Hook::Reconfigure, 0);
+                simulator.end(Hook::Reconfigure, 0);
             }
         }
-        assert_eq!(shell.disk["config/app.conf"], "b leads=false");
+        assert_eq!(simulator.disk["config/app.conf"], "b leads=false");
         let expected_hooks = vec![Hook::Reconfigure; hooks];
         assert_eq!(
-            shell.started[1..],
+            simulator.started[1..],
             expected_hooks,
             "hook exits at step {ends_at}"
         );
@@ -158,48 +170,51 @@ fn reverted_partial_write_reconfigures_if_possibly_read() {
 
 #[test]
 fn retried_edit_is_recorded_with_key_and_revision() {
-    let mut shell = Simulator::running(&[]);
-    shell.fails_writes = true;
-    shell.see_config("b");
-    shell.advance(S);
-    shell.fails_writes = false;
-    shell.advance(6 * S);
-    let changes = shell.service.history().since(0);
+    let mut simulator = Simulator::running(&[]);
+    simulator.fails_writes = true;
+    simulator.see_config("b");
+    simulator.advance(S);
+    simulator.fails_writes = false;
+    simulator.advance(6 * S);
+    let changes = simulator.service.history().since(0);
     let last = changes.iter().max_by_key(|change| change.id).expect("one");
     let keys: Vec<_> = last.changed.iter().map(|one| one.key.as_deref()).collect();
     assert_eq!(keys, [Some("a.toml")]);
-    assert_eq!(last.revision, revisions(&shell)[1]);
+    assert_eq!(last.revision, revisions(&simulator)[1]);
 }
 
 #[test]
 fn render_timeout_rejects_and_retries() {
-    let mut shell = Simulator::running(&[]);
-    shell.holds_renders = true;
-    shell.see_config("b");
-    shell.advance(S);
-    shell.advance(11 * S);
-    let rejections = shell.service.snapshot().rejections;
+    let mut simulator = Simulator::running(&[]);
+    simulator.holds_renders = true;
+    simulator.see_config("b");
+    simulator.advance(S);
+    simulator.advance(11 * S);
+    let rejections = simulator.service.snapshot().rejections;
     assert!(
         rejections[0].contains("timed out after 10s"),
         "{rejections:?}"
     );
-    assert!(shell.render_canceled);
-    shell.holds_renders = false;
-    shell.finish_render();
-    assert_eq!(shell.disk["config/app.conf"], "a leads=false", "too late");
-    shell.advance(20 * S);
-    assert_eq!(shell.disk["config/app.conf"], "b leads=false");
+    assert!(simulator.render_canceled);
+    simulator.holds_renders = false;
+    simulator.finish_render();
+    assert_eq!(
+        simulator.disk["config/app.conf"], "a leads=false",
+        "too late"
+    );
+    simulator.advance(20 * S);
+    assert_eq!(simulator.disk["config/app.conf"], "b leads=false");
 }
 
 #[test]
 fn shutdown_does_not_wait_for_render() {
-    let mut shell = Simulator::running(&[]);
-    shell.holds_renders = true;
-    shell.see_config("b");
-    shell.advance(S);
-    shell.send(Input::Signal(Signal::Stop(15)));
-    shell.end(Hook::Run, 0);
-    assert_eq!(shell.exit, Some(0));
+    let mut simulator = Simulator::running(&[]);
+    simulator.holds_renders = true;
+    simulator.see_config("b");
+    simulator.advance(S);
+    simulator.send(Input::Signal(Signal::Stop(15)));
+    simulator.end(Hook::Run, 0);
+    assert_eq!(simulator.exit, Some(0));
 }
 
 /// Returns a member of a group that elects a leader.
@@ -222,43 +237,43 @@ fn group_with(reload_method: ReloadMethod) -> Simulator {
             run.text = format!("#!/bin/sh\nexec db {lead}");
         }
     }
-    let mut shell = Simulator::of(package, &given);
-    shell.program.reload_method = reload_method;
-    shell.see_pod(json!({}));
-    shell.see_config("a");
-    let snapshot = shell.service.snapshot();
+    let mut simulator = Simulator::of(package, &given);
+    simulator.program.reload_method = reload_method;
+    simulator.see_pod(json!({}));
+    simulator.see_config("a");
+    let snapshot = simulator.service.snapshot();
     let errors = (&snapshot.observed.problems, &snapshot.rejections);
     assert!(snapshot.service.is_some(), "{errors:?}");
-    shell
+    simulator
 }
 
 fn leader_with(reload_method: ReloadMethod) -> Simulator {
-    let mut shell = group_with(reload_method);
-    shell.see_lease(released(3));
-    shell.advance(S);
-    assert_eq!(shell.led_at_start, [true]);
-    shell
+    let mut simulator = group_with(reload_method);
+    simulator.see_lease(released(3));
+    simulator.advance(S);
+    assert_eq!(simulator.led_at_start, [true]);
+    simulator
 }
 
 fn leader() -> Simulator {
-    let shell = leader_with(ReloadMethod::Hook);
-    assert_eq!(shell.disk["config/app.conf"], "a leads=true");
-    assert_eq!(shell.started, [Hook::Run]);
-    shell
+    let simulator = leader_with(ReloadMethod::Hook);
+    assert_eq!(simulator.disk["config/app.conf"], "a leads=true");
+    assert_eq!(simulator.started, [Hook::Run]);
+    simulator
 }
 
 #[test]
 fn leaderless_group_renders_but_does_not_start() {
-    let mut shell = group();
+    let mut simulator = group();
     assert_eq!(
-        shell.service.configuration.gate(),
+        simulator.service.configuration.gate(),
         StartGate::WaitsForLeader
     );
-    assert_eq!(shell.disk["config/app.conf"], "a leads=false");
-    assert_eq!(shell.started, []);
-    shell.see_lease(released(3));
-    shell.advance(S);
-    assert_eq!(shell.started, [Hook::Run]);
+    assert_eq!(simulator.disk["config/app.conf"], "a leads=false");
+    assert_eq!(simulator.started, []);
+    simulator.see_lease(released(3));
+    simulator.advance(S);
+    assert_eq!(simulator.started, [Hook::Run]);
 }
 
 /// The leader renews every five seconds, and does not render, write files or start hooks.
@@ -299,96 +314,96 @@ fn idle_leader_only_renews_and_follower_sends_no_requests() {
 
 #[test]
 fn failed_renewals_demote_then_kill_program() {
-    let mut shell = leader();
-    shell.acks_lease_writes = false;
-    shell.advance(11 * S);
-    assert_eq!(shell.disk["config/app.conf"], "a leads=false");
-    assert_eq!(shell.started, [Hook::Run, Hook::Reconfigure]);
-    assert!(!shell.killed.contains(&Hook::Run));
-    shell.advance(4 * S);
-    assert!(shell.killed.contains(&Hook::Run));
+    let mut simulator = leader();
+    simulator.acks_lease_writes = false;
+    simulator.advance(11 * S);
+    assert_eq!(simulator.disk["config/app.conf"], "a leads=false");
+    assert_eq!(simulator.started, [Hook::Run, Hook::Reconfigure]);
+    assert!(!simulator.killed.contains(&Hook::Run));
+    simulator.advance(4 * S);
+    assert!(simulator.killed.contains(&Hook::Run));
 }
 
 #[test]
 fn failed_demotion_write_kills_program_and_exits() {
-    let mut shell = leader();
-    shell.acks_lease_writes = false;
-    shell.fails_writes = true;
-    shell.advance(11 * S);
-    assert!(shell.killed.contains(&Hook::Run));
-    assert!(shell.service.is_stopping());
+    let mut simulator = leader();
+    simulator.acks_lease_writes = false;
+    simulator.fails_writes = true;
+    simulator.advance(11 * S);
+    assert!(simulator.killed.contains(&Hook::Run));
+    assert!(simulator.service.is_stopping());
 }
 
 #[test]
 fn stop_signal_is_held_until_lease_is_released() {
-    let mut shell = leader();
-    shell.send(Input::Signal(Signal::Stop(15)));
-    assert_eq!(shell.started, [Hook::Run, Hook::Reconfigure]);
-    assert_eq!(shell.signalled, [], "the program is still running");
-    shell.end(Hook::Reconfigure, 0);
-    shell.advance(S);
-    assert_eq!(shell.signalled, [(Hook::Run, 15)]);
-    shell.end(Hook::Run, 0);
-    shell.advance(S);
-    assert_eq!(shell.exit, Some(0));
+    let mut simulator = leader();
+    simulator.send(Input::Signal(Signal::Stop(15)));
+    assert_eq!(simulator.started, [Hook::Run, Hook::Reconfigure]);
+    assert_eq!(simulator.signalled, [], "the program is still running");
+    simulator.end(Hook::Reconfigure, 0);
+    simulator.advance(S);
+    assert_eq!(simulator.signalled, [(Hook::Run, 15)]);
+    simulator.end(Hook::Run, 0);
+    simulator.advance(S);
+    assert_eq!(simulator.exit, Some(0));
 }
 
 #[test]
 fn second_stop_signal_skips_step_down_wait() {
-    let mut shell = leader();
-    shell.acks_lease_writes = false;
-    shell.send(Input::Signal(Signal::Stop(15)));
-    assert_eq!(shell.signalled, []);
-    shell.send(Input::Signal(Signal::Stop(3)));
-    assert_eq!(shell.signalled, [(Hook::Run, 15), (Hook::Run, 3)]);
+    let mut simulator = leader();
+    simulator.acks_lease_writes = false;
+    simulator.send(Input::Signal(Signal::Stop(15)));
+    assert_eq!(simulator.signalled, []);
+    simulator.send(Input::Signal(Signal::Stop(3)));
+    assert_eq!(simulator.signalled, [(Hook::Run, 15), (Hook::Run, 3)]);
 }
 
 #[test]
 fn step_down_waits_at_most_half_of_grace_period() {
-    let mut shell = leader();
-    shell.see_pods(&[json!({
+    let mut simulator = leader();
+    simulator.see_pods(&[json!({
         "metadata": {"name": "db-0", "namespace": "shop", "uid": "u-0", "annotations": {"kubesup.dev/config": "c"}},
         "spec": {"containers": [{"name": "db", "livenessProbe": {"terminationGracePeriodSeconds": 4}}]},
         "status": {"podIP": "10.0.0.1"},
     })]);
-    shell.advance(S);
-    shell.acks_lease_writes = false;
-    shell.send(Input::Signal(Signal::Stop(15)));
-    shell.advance(S);
-    assert_eq!(shell.signalled, []);
-    shell.advance(S);
-    assert_eq!(shell.signalled, [(Hook::Run, 15)]);
-    assert!(!shell.killed.contains(&Hook::Run));
+    simulator.advance(S);
+    simulator.acks_lease_writes = false;
+    simulator.send(Input::Signal(Signal::Stop(15)));
+    simulator.advance(S);
+    assert_eq!(simulator.signalled, []);
+    simulator.advance(S);
+    assert_eq!(simulator.signalled, [(Hook::Run, 15)]);
+    assert!(!simulator.killed.contains(&Hook::Run));
 }
 
 #[test]
 fn demotion_preempts_running_render() {
-    let mut shell = leader();
-    shell.holds_renders = true;
-    shell.see_config("b");
-    shell.advance(S);
-    shell.acks_lease_writes = false;
-    shell.advance(10 * S);
-    assert!(shell.render_canceled);
-    shell.holds_renders = false;
-    shell.finish_render();
-    assert_eq!(shell.disk["config/app.conf"], "a leads=false");
-    shell.end(Hook::Reconfigure, 0);
-    shell.advance(S);
+    let mut simulator = leader();
+    simulator.holds_renders = true;
+    simulator.see_config("b");
+    simulator.advance(S);
+    simulator.acks_lease_writes = false;
+    simulator.advance(10 * S);
+    assert!(simulator.render_canceled);
+    simulator.holds_renders = false;
+    simulator.finish_render();
+    assert_eq!(simulator.disk["config/app.conf"], "a leads=false");
+    simulator.end(Hook::Reconfigure, 0);
+    simulator.advance(S);
     assert_eq!(
-        shell.disk["config/app.conf"], "b leads=false",
+        simulator.disk["config/app.conf"], "b leads=false",
         "the preempted change is applied"
     );
 }
 
 #[test]
 fn expired_lease_is_handled_before_input() {
-    let mut shell = leader();
+    let mut simulator = leader();
     // kubesup was suspended for longer than the lease duration. The program then exits.
-    shell.now += 60 * S;
-    shell.end(Hook::Run, 1);
-    shell.advance(S);
-    assert_eq!(shell.led_at_start, [true, false]);
+    simulator.now += 60 * S;
+    simulator.end(Hook::Run, 1);
+    simulator.advance(S);
+    assert_eq!(simulator.led_at_start, [true, false]);
 }
 
 #[test]
@@ -400,35 +415,35 @@ fn disk_is_empty_before_first_render() {
 
 #[test]
 fn missing_object_is_reported_until_created() {
-    let mut shell = Simulator::new(&[]);
-    shell.see_pod(json!({}));
-    shell.delete_config();
-    shell.advance(3 * S);
+    let mut simulator = Simulator::new(&[]);
+    simulator.see_pod(json!({}));
+    simulator.delete_config();
+    simulator.advance(3 * S);
     let missing = "ConfigMap shop/c does not exist; create it, or write \"c?\" in the annotation kubesup.dev/config to make it optional";
     assert_eq!(
-        shell.logged("cannot start yet"),
+        simulator.logged("cannot start yet"),
         [format!("cannot start yet: {missing}")]
     );
-    assert_eq!(shell.service.snapshot().waiting, [missing]);
-    shell.see_config("a");
+    assert_eq!(simulator.service.snapshot().waiting, [missing]);
+    simulator.see_config("a");
     assert_eq!(
-        shell.logged("resolved"),
+        simulator.logged("resolved"),
         ["resolved after 3s: ConfigMap shop/c does not exist"]
     );
-    assert_eq!(shell.service.snapshot().waiting, [""; 0]);
-    shell.delete_config();
-    shell.advance(3 * S);
+    assert_eq!(simulator.service.snapshot().waiting, [""; 0]);
+    simulator.delete_config();
+    simulator.advance(3 * S);
     let expected = format!("keeping the current configuration: {missing}");
-    assert_eq!(shell.logged("keeping the current"), [expected]);
+    assert_eq!(simulator.logged("keeping the current"), [expected]);
 }
 
 #[test]
 fn every_start_blocker_is_logged() {
     let pod = |change: Value| {
-        let mut shell = Simulator::new(&[]);
-        shell.see_pods(&[change]);
-        shell.advance(3 * S);
-        shell.logged("cannot start yet: ").concat()
+        let mut simulator = Simulator::new(&[]);
+        simulator.see_pods(&[change]);
+        simulator.advance(3 * S);
+        simulator.logged("cannot start yet: ").concat()
     };
     let named = |name: &str| json!({"metadata": {"name": name, "namespace": "shop", "uid": "u-0"}});
     let text = pod(named("other"));
@@ -450,13 +465,13 @@ fn every_start_blocker_is_logged() {
 fn history_title_names_changed_objects() {
     use crate::history::{Difference, Kind, title};
 
-    let mut shell = Simulator::new(&[]);
-    shell.see_pod(json!({}));
-    shell.see_config("a");
-    shell.advance(S);
-    shell.see_config("b");
-    shell.advance(S);
-    let history = shell.service.snapshot().history;
+    let mut simulator = Simulator::new(&[]);
+    simulator.see_pod(json!({}));
+    simulator.see_config("a");
+    simulator.advance(S);
+    simulator.see_config("b");
+    simulator.advance(S);
+    let history = simulator.service.snapshot().history;
     let change = history.changes().last().expect("an entry");
     let object = &change.changed[0].object;
     assert!(object.starts_with("ConfigMap "), "{object}");

@@ -183,11 +183,11 @@ impl Simulator {
 
     /// Creates a service whose program runs with the greeting `a`.
     pub fn running(given: &[(Key, &str)]) -> Simulator {
-        let mut shell = Simulator::new(given);
-        shell.see_pod(json!({}));
-        shell.see_config("a");
-        assert_eq!(shell.started, [Hook::Run]);
-        shell
+        let mut simulator = Simulator::new(given);
+        simulator.see_pod(json!({}));
+        simulator.see_config("a");
+        assert_eq!(simulator.started, [Hook::Run]);
+        simulator
     }
 
     pub fn see_pod(&mut self, annotations: Value) {

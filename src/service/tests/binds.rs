@@ -5,7 +5,7 @@ use kubesup_state::{Delta, TypedDelta, WatchKey};
 use super::*;
 
 /// Sets the only endpoint of the bound Service `pg`.
-fn see_endpoint(shell: &mut Simulator, ready: bool) {
+fn see_endpoint(simulator: &mut Simulator, ready: bool) {
     let slice = json!({
         "metadata": {"name": "pg-1", "labels": {"kubernetes.io/service-name": "pg"}},
         "addressType": "IPv4", "endpoints": [{"addresses": ["10.2.0.1"], "conditions": {"ready": ready}}],
@@ -19,43 +19,43 @@ fn see_endpoint(shell: &mut Simulator, ready: bool) {
         service: "pg".to_owned(),
     };
     let slice = serde_json::from_value(slice).expect("an EndpointSlice");
-    shell.send(Input::Observed(vec![
+    simulator.send(Input::Observed(vec![
         slices.update(TypedDelta::EndpointSlices(Delta::Reset(vec![slice]))),
         service.update(TypedDelta::Services(Delta::Reset(Vec::new()))),
     ]));
 }
 
 fn with_unready_bind(mode: &str) -> Simulator {
-    let mut shell = Simulator::new(&[(Key::Bind, "db:pg"), (Key::BindingMode, mode)]);
-    shell.see_pod(json!({}));
-    shell.see_config("a");
-    see_endpoint(&mut shell, false);
-    shell
+    let mut simulator = Simulator::new(&[(Key::Bind, "db:pg"), (Key::BindingMode, mode)]);
+    simulator.see_pod(json!({}));
+    simulator.see_config("a");
+    see_endpoint(&mut simulator, false);
+    simulator
 }
 
 const WARNING: &str = "starting although a bind has no ready endpoint";
 
 #[test]
 fn unready_bind_delays_first_start_for_60s() {
-    let mut shell = with_unready_bind("strict");
-    shell.advance(59 * S);
-    assert_eq!(shell.started, []);
-    shell.advance(2 * S);
-    assert_eq!(shell.started, [Hook::Run]);
-    assert_eq!(shell.logged(WARNING).len(), 1);
+    let mut simulator = with_unready_bind("strict");
+    simulator.advance(59 * S);
+    assert_eq!(simulator.started, []);
+    simulator.advance(2 * S);
+    assert_eq!(simulator.started, [Hook::Run]);
+    assert_eq!(simulator.logged(WARNING).len(), 1);
 }
 
 #[test]
 fn ready_endpoint_ends_wait_permanently() {
-    let mut shell = with_unready_bind("strict");
-    shell.advance(5 * S);
-    see_endpoint(&mut shell, true);
-    assert_eq!(shell.started, [Hook::Run]);
-    see_endpoint(&mut shell, false);
-    shell.advance(S);
-    assert_eq!(shell.service.snapshot().binds[0].unsatisfied, None);
-    shell.advance(70 * S);
-    assert_eq!(shell.logged(WARNING), Vec::<String>::new());
+    let mut simulator = with_unready_bind("strict");
+    simulator.advance(5 * S);
+    see_endpoint(&mut simulator, true);
+    assert_eq!(simulator.started, [Hook::Run]);
+    see_endpoint(&mut simulator, false);
+    simulator.advance(S);
+    assert_eq!(simulator.service.snapshot().binds[0].unsatisfied, None);
+    simulator.advance(70 * S);
+    assert_eq!(simulator.logged(WARNING), Vec::<String>::new());
 }
 
 #[test]

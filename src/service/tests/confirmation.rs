@@ -25,7 +25,7 @@ fn group(method: &'static str) -> Group {
 }
 
 fn is_applied(pod: &Pod) -> bool {
-    let snapshot = pod.shell.service.snapshot();
+    let snapshot = pod.simulator.service.snapshot();
     let states = snapshot.revision_states();
     states.applied.map(|it| &it.id) == states.latest.map(|it| &it.id)
 }
@@ -55,7 +55,7 @@ fn one_refusal_fails_edit_on_canary() {
         let message = "the program did not confirm the reload: waited 30s for a new worker process";
         assert_eq!(group.reason(), message);
         let canary = &group.pods[canary];
-        assert_eq!(canary.shell.logged(message).len(), 1, "{method}");
+        assert_eq!(canary.simulator.logged(message).len(), 1, "{method}");
         assert_eq!(canary.starts.len(), 1, "{method}");
     }
 }
@@ -85,9 +85,9 @@ fn reconfigure_request_reports_result_of_its_retry() {
     pod.run(32);
     assert_eq!(pod.disk().expect("files").greeting, OLD, "rolled back");
     let request = ControlRequest::Reconfigure;
-    pod.shell.send(Input::Control { number: 1, request });
+    pod.simulator.send(Input::Control { number: 1, request });
     pod.run(120);
-    assert_ne!(pod.shell.responses[0].1.outcome, ControlOutcome::Done);
+    assert_ne!(pod.simulator.responses[0].1.outcome, ControlOutcome::Done);
 }
 
 #[test]

@@ -13,14 +13,14 @@ const LEADER: [(Key, &str); 2] = [(Key::Topology, "leader"), (Key::RoleLabel, "t
 
 fn leader(flags: &[(Key, &'static str)]) -> Pod {
     let mut pod = Pod::verified(true, &[&LEADER, flags].concat());
-    pod.shell.edit_lease(released(9));
+    pod.simulator.edit_lease(released(9));
     pod.run(5);
     assert!(is_leader(&pod));
     pod
 }
 
 fn is_leader(pod: &Pod) -> bool {
-    pod.shell.service.role() == Some(Role::Leader)
+    pod.simulator.service.role() == Some(Role::Leader)
 }
 
 /// Returns the number of seconds until leadership ends, if it ends within ten minutes.
@@ -52,14 +52,14 @@ fn hung_leader_steps_down() {
 fn one_timeout_does_not_end_leadership() {
     let mut pod = leader(&[(Key::HealthCheckThreshold, "1")]);
     pod.outage = Some(Outage::Hangs);
-    while !pod.shell.killed.contains(&Hook::HealthCheck) {
+    while !pod.simulator.killed.contains(&Hook::HealthCheck) {
         pod.tick();
     }
     // The next check is slow, but passes.
     pod.run(50);
     pod.outage = None;
     assert_eq!(seconds_as_leader(&mut pod), None);
-    assert_eq!(pod.shell.program.lease.term, 10);
+    assert_eq!(pod.simulator.program.lease.term, 10);
 }
 
 #[test]
@@ -67,7 +67,10 @@ fn setting_detects_hang_within_35_seconds() {
     let mut pod = Pod::verified(true, &[SETTING]);
     pod.outage = Some(Outage::Hangs);
     pod.run(35);
-    assert_eq!(pod.shell.service.snapshot().status.health, Health::Critical);
+    assert_eq!(
+        pod.simulator.service.snapshot().status.health,
+        Health::Critical
+    );
 }
 
 #[test]
@@ -75,8 +78,8 @@ fn unhealthy_leader_without_successor_returns_and_rarely_steps_down() {
     let mut pod = leader(&[SETTING]);
     pod.outage = Some(Outage::Unhealthy);
     pod.run(900);
-    assert!(is_leader(&pod), "{:#?}", pod.shell.logged(""));
-    assert_eq!(pod.shell.program.lease.term, 12);
+    assert!(is_leader(&pod), "{:#?}", pod.simulator.logged(""));
+    assert_eq!(pod.simulator.program.lease.term, 12);
 
     pod.outage = None;
     pod.run(10);
@@ -84,14 +87,14 @@ fn unhealthy_leader_without_successor_returns_and_rarely_steps_down() {
     assert!(seconds_as_leader(&mut pod).is_some_and(|it| it <= 26));
 }
 
-fn end_suitability_hook(shell: &mut Simulator, stdout: &str) {
+fn end_suitability_hook(simulator: &mut Simulator, stdout: &str) {
     let ended = Event::Ended {
         job: Hook::Suitability,
         code: 0,
         output: Vec::new(),
         cause: ExitCause::default(),
     };
-    shell.send(Input::SuitabilityResult {
+    simulator.send(Input::SuitabilityResult {
         ended,
         stdout: stdout.into(),
     });
@@ -107,26 +110,26 @@ fn candidate(suitability: &str) -> Simulator {
         };
         package.hooks.insert(hook, source);
     }
-    let mut shell = Simulator::of(package, &[LEADER[0], (Key::Service, "db")]);
-    shell.see_pod(json!({}));
-    shell.see_config("a");
-    shell.program.lease = held("db-1/db/u-1/x", 4);
-    shell.see_lease(shell.program.lease.clone());
-    shell.advance(S);
-    shell.end(Hook::HealthCheck, 2);
-    end_suitability_hook(&mut shell, suitability);
-    shell.started.clear();
-    shell.edit_lease(released(4));
-    shell
+    let mut simulator = Simulator::of(package, &[LEADER[0], (Key::Service, "db")]);
+    simulator.see_pod(json!({}));
+    simulator.see_config("a");
+    simulator.program.lease = held("db-1/db/u-1/x", 4);
+    simulator.see_lease(simulator.program.lease.clone());
+    simulator.advance(S);
+    simulator.end(Hook::HealthCheck, 2);
+    end_suitability_hook(&mut simulator, suitability);
+    simulator.started.clear();
+    simulator.edit_lease(released(4));
+    simulator
 }
 
 #[test]
 fn unhealthy_follower_is_candidate_with_positive_suitability() {
     for (stdout, leads) in [("7", true), ("0", false), ("nonsense", false)] {
-        let mut shell = candidate(stdout);
-        shell.advance(5 * S);
+        let mut simulator = candidate(stdout);
+        simulator.advance(5 * S);
         assert_eq!(
-            shell.service.leadership.leader_term().is_some(),
+            simulator.service.leadership.leader_term().is_some(),
             leads,
             "{stdout}"
         );
@@ -135,13 +138,13 @@ fn unhealthy_follower_is_candidate_with_positive_suitability() {
 
 #[test]
 fn election_waits_for_new_bids() {
-    let mut shell = candidate("7");
-    assert_eq!(shell.started, [Hook::Suitability]);
-    shell.advance(S * 9 / 10);
-    end_suitability_hook(&mut shell, "9");
-    assert!(shell.program.lease.is_released());
+    let mut simulator = candidate("7");
+    assert_eq!(simulator.started, [Hook::Suitability]);
+    simulator.advance(S * 9 / 10);
+    end_suitability_hook(&mut simulator, "9");
+    assert!(simulator.program.lease.is_released());
     assert!(
-        shell
+        simulator
             .program
             .lease
             .bids
@@ -156,7 +159,7 @@ fn leader_keeps_label_through_reloads() {
         let mut pod = leader(&[]);
         pod.edit(edit);
         for _ in 0..200 {
-            pod.shell.advance(S / 4);
+            pod.simulator.advance(S / 4);
             assert!(is_leader(&pod), "{edit:?}");
             pod.tick();
         }

@@ -4,17 +4,21 @@ use super::*;
 
 /// Returns the delays before the restarts of a program that keeps failing.
 fn restart_delays(uid: &str) -> Vec<Duration> {
-    let mut shell = Simulator::new(&[]);
-    shell.see_pods(&[json!({
+    let mut simulator = Simulator::new(&[]);
+    simulator.see_pods(&[json!({
         "metadata": {"name": "db-0", "namespace": "shop", "uid": uid},
         "spec": {"containers": [{"name": "db"}]},
         "status": {"podIP": "10.0.0.1"},
     })]);
     let fail = |_| {
-        shell.end(Hook::Run, 1);
-        let restart_at = shell.service.lifecycle.next_deadline().expect("a backoff");
-        let delay = restart_at.saturating_sub(shell.now);
-        shell.advance(delay);
+        simulator.end(Hook::Run, 1);
+        let restart_at = simulator
+            .service
+            .lifecycle
+            .next_deadline()
+            .expect("a backoff");
+        let delay = restart_at.saturating_sub(simulator.now);
+        simulator.advance(delay);
         delay
     };
     (0..4).map(fail).collect()

@@ -56,67 +56,69 @@ const ALL: &[Step] = &[
     Step::NoLeader,
 ];
 
-fn apply_step(shell: &mut Simulator, step: Step) {
-    let mut lease = shell.program.lease.clone();
+fn apply_step(simulator: &mut Simulator, step: Step) {
+    let mut lease = simulator.program.lease.clone();
     match step {
-        Step::Millis(millis) => shell.advance(Duration::from_millis(millis)),
-        Step::Edit(greeting) => shell.see_config(greeting),
-        Step::Ends(job, code) if shell.program.running.contains(&job) => shell.end(job, code),
-        Step::Signal(signal) => shell.send(Input::Signal(signal)),
-        Step::SlowRenders => shell.holds_renders ^= true,
-        Step::SlowDisk => shell.holds_writes ^= true,
-        Step::FullDisk => shell.fails_writes ^= true,
-        Step::TornWrites => shell.tears_writes ^= true,
+        Step::Millis(millis) => simulator.advance(Duration::from_millis(millis)),
+        Step::Edit(greeting) => simulator.see_config(greeting),
+        Step::Ends(job, code) if simulator.program.running.contains(&job) => {
+            simulator.end(job, code)
+        }
+        Step::Signal(signal) => simulator.send(Input::Signal(signal)),
+        Step::SlowRenders => simulator.holds_renders ^= true,
+        Step::SlowDisk => simulator.holds_writes ^= true,
+        Step::FullDisk => simulator.fails_writes ^= true,
+        Step::TornWrites => simulator.tears_writes ^= true,
         Step::Outage => {
-            shell.acks_lease_writes ^= true;
-            if let Some(LeaseRequest::Write { write, .. }) = shell.lease.last() {
-                shell.send(Input::Lease(LeaseEvent::Written(
+            simulator.acks_lease_writes ^= true;
+            if let Some(LeaseRequest::Write { write, .. }) = simulator.lease.last() {
+                simulator.send(Input::Lease(LeaseEvent::Written(
                     write.id,
                     WriteOutcome::Unknown,
                 )));
             }
         }
-        Step::OneRender if shell.held.is_some() => shell.finish_render(),
-        Step::OneWrite if !shell.held_writes.is_empty() => shell.end_write(),
+        Step::OneRender if simulator.held.is_some() => simulator.finish_render(),
+        Step::OneWrite if !simulator.held_writes.is_empty() => simulator.end_write(),
         Step::Transfer => {
             lease.transfer = Some(Transfer {
                 term: lease.term,
                 to: "db-1".to_owned(),
             });
-            shell.edit_lease(lease);
+            simulator.edit_lease(lease);
         }
         Step::NoLeader if !lease.holder.starts_with("db-0/") => {
-            shell.edit_lease(released(lease.term + 1));
+            simulator.edit_lease(released(lease.term + 1));
         }
         Step::Ends(..) | Step::OneRender | Step::OneWrite | Step::NoLeader => {}
     }
-    shell.program.check(shell.now);
+    simulator.program.check(simulator.now);
 }
 
 /// Runs a scenario followed by a permanent API server outage. Returns when the program first acted as the leader
 /// without a valid Lease.
-fn overstayed(mut shell: Simulator, scenario: &[Step]) -> Option<Duration> {
+fn overstayed(mut simulator: Simulator, scenario: &[Step]) -> Option<Duration> {
     for step in scenario {
-        apply_step(&mut shell, *step);
+        apply_step(&mut simulator, *step);
     }
-    shell.acks_lease_writes = false;
-    apply_step(&mut shell, Step::Millis(20_000));
-    shell.program.overstayed
+    simulator.acks_lease_writes = false;
+    apply_step(&mut simulator, Step::Millis(20_000));
+    simulator.program.overstayed
 }
 
 /// Returns a follower whose program finished reading its files long ago.
 fn follower(told_by: ReloadMethod) -> Simulator {
-    let mut shell = group_with(told_by);
-    shell.program.lease = held("db-1/db/u-1/x", 4);
-    shell.see_lease(shell.program.lease.clone());
+    let mut simulator = group_with(told_by);
+    simulator.program.lease = held("db-1/db/u-1/x", 4);
+    simulator.see_lease(simulator.program.lease.clone());
     for _ in 0..6 {
-        shell.advance(5 * S);
-        let mut lease = shell.program.lease.clone();
+        simulator.advance(5 * S);
+        let mut lease = simulator.program.lease.clone();
         lease.renewed += 5_000_000;
-        shell.edit_lease(lease);
+        simulator.edit_lease(lease);
     }
-    assert_eq!(shell.started, [Hook::Run]);
-    shell
+    assert_eq!(simulator.started, [Hook::Run]);
+    simulator
 }
 
 const RELOAD_METHODS: &[ReloadMethod] = &[
@@ -140,24 +142,24 @@ proptest! {
 
     #[test]
     fn program_is_never_leader_without_lease(leads: bool, told_by in select(RELOAD_METHODS), scenario in prop::collection::vec(select(ALL), 0..30)) {
-        let shell = if leads { leader_with(told_by) } else { follower(told_by) };
-        prop_assert_eq!(overstayed(shell, &scenario), None);
+        let simulator = if leads { leader_with(told_by) } else { follower(told_by) };
+        prop_assert_eq!(overstayed(simulator, &scenario), None);
     }
 }
 
 #[test]
 fn harness_detects_ineffective_kill() {
     for told_by in RELOAD_METHODS {
-        let mut shell = leader_with(*told_by);
-        shell.ignores_kills = true;
-        assert!(overstayed(shell, &[]).is_some(), "{told_by:?}");
+        let mut simulator = leader_with(*told_by);
+        simulator.ignores_kills = true;
+        assert!(overstayed(simulator, &[]).is_some(), "{told_by:?}");
     }
 }
 
 /// Injects a fault while the leader files are written during a `reconfigure` hook, then transfers leadership.
 fn overstayed_after(fault: Step) -> Option<Duration> {
     use Step::{Edit, Ends, Millis, NoLeader, OneWrite, Transfer};
-    let mut shell = follower(ReloadMethod::Hook);
+    let mut simulator = follower(ReloadMethod::Hook);
     for step in [
         Edit("b"),
         Millis(1_000),
@@ -166,11 +168,11 @@ fn overstayed_after(fault: Step) -> Option<Duration> {
         Millis(1_000),
         OneWrite,
     ] {
-        apply_step(&mut shell, step);
+        apply_step(&mut simulator, step);
     }
-    assert_eq!(shell.disk["config/app.conf"], "b leads=true");
+    assert_eq!(simulator.disk["config/app.conf"], "b leads=true");
     let done = Ends(Hook::Reconfigure, 0);
-    overstayed(shell, &[done, fault, Transfer, OneWrite, done])
+    overstayed(simulator, &[done, fault, Transfer, OneWrite, done])
 }
 
 #[test]
@@ -196,12 +198,12 @@ fn interrupted_promotion_delays_release_until_exit() {
 
 #[test]
 fn self_watching_program_restarts_for_promotion() {
-    let mut shell = follower(ReloadMethod::Watch);
-    shell.see_lease(released(9));
-    shell.advance(S);
-    assert_eq!(shell.service.snapshot().status.phase, Phase::Stopping);
-    shell.end(Hook::Run, 143);
-    assert_eq!(shell.led_at_start, [false, true]);
+    let mut simulator = follower(ReloadMethod::Watch);
+    simulator.see_lease(released(9));
+    simulator.advance(S);
+    assert_eq!(simulator.service.snapshot().status.phase, Phase::Stopping);
+    simulator.end(Hook::Run, 143);
+    assert_eq!(simulator.led_at_start, [false, true]);
 }
 
 #[test]
@@ -211,22 +213,27 @@ fn demoted_member_accepts_control_requests() {
         (ReloadMethod::Hook, Hook::Reconfigure),
     ];
     for (told_by, demotes) in cases {
-        let mut shell = leader_with(told_by);
-        shell.edit_lease(held("db-1/db/u-1/x", 5));
-        shell.end(demotes, 0);
-        shell.advance(S);
-        assert_eq!(shell.disk["config/app.conf"], "a leads=false");
+        let mut simulator = leader_with(told_by);
+        simulator.edit_lease(held("db-1/db/u-1/x", 5));
+        simulator.end(demotes, 0);
+        simulator.advance(S);
+        assert_eq!(simulator.disk["config/app.conf"], "a leads=false");
         for number in [1, 2] {
-            shell.send(Input::Control {
+            simulator.send(Input::Control {
                 number,
                 request: ControlRequest::Reconfigure,
             });
         }
         // A signal is held after the restart.
-        shell.advance(5 * S);
-        apply_step(&mut shell, Step::Ends(Hook::Reconfigure, 0));
-        let responses = shell.responses.iter();
+        simulator.advance(5 * S);
+        apply_step(&mut simulator, Step::Ends(Hook::Reconfigure, 0));
+        let responses = simulator.responses.iter();
         let outcomes: Vec<_> = responses.map(|(_, response)| response.outcome).collect();
-        assert_eq!(outcomes, [ControlOutcome::Done; 2], "{:?}", shell.responses);
+        assert_eq!(
+            outcomes,
+            [ControlOutcome::Done; 2],
+            "{:?}",
+            simulator.responses
+        );
     }
 }

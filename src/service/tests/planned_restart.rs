@@ -11,7 +11,7 @@ use super::*;
 const LEADER_TOPOLOGY: [(Key, &str); 2] = [(Key::Topology, "leader"), (Key::RoleLabel, "true")];
 
 /// Reports this member, `db-0`, and other members. `!NAME` is not serving, and `-NAME` is terminating.
-fn see_members(shell: &mut Simulator, others: &[&str]) {
+fn see_members(simulator: &mut Simulator, others: &[&str]) {
     let endpoint = |(index, member): (usize, &&str)| {
         let name = member.trim_start_matches(['!', '-']);
         let uid = if name == "db-0" { "u-0" } else { name };
@@ -35,7 +35,7 @@ fn see_members(shell: &mut Simulator, others: &[&str]) {
         service: "db".into(),
     };
     let update = watch.update(TypedDelta::EndpointSlices(Delta::Reset(vec![slice])));
-    shell.send(Input::Observed(vec![update]));
+    simulator.send(Input::Observed(vec![update]));
 }
 
 /// Returns a package without a `reconfigure` hook.
@@ -56,19 +56,19 @@ fn source(text: &str) -> Source {
 fn edited(package: Package, lease: Option<kubesup_election::Record>, others: &[&str]) -> Simulator {
     let mut flags = vec![(Key::Service, "db")];
     flags.extend(lease.iter().flat_map(|_| LEADER_TOPOLOGY));
-    let mut shell = Simulator::of(package, &flags);
-    shell.service.drains = DrainMode::Yes;
-    shell.see_pod(json!({}));
-    see_members(&mut shell, others);
-    shell.see_config("a");
+    let mut simulator = Simulator::of(package, &flags);
+    simulator.service.drains = DrainMode::Yes;
+    simulator.see_pod(json!({}));
+    see_members(&mut simulator, others);
+    simulator.see_config("a");
     if let Some(lease) = lease {
-        shell.see_lease(lease);
+        simulator.see_lease(lease);
     }
-    shell.advance(40 * S);
-    assert_eq!(phase(&shell), Phase::Running);
-    shell.see_config("b");
-    shell.advance(S);
-    shell
+    simulator.advance(40 * S);
+    assert_eq!(phase(&simulator), Phase::Running);
+    simulator.see_config("b");
+    simulator.advance(S);
+    simulator
 }
 
 fn standalone(others: &[&str]) -> Simulator {
@@ -84,16 +84,16 @@ fn follower(package: Package) -> Simulator {
     edited(package, Some(lease), &["a", "b", "c"])
 }
 
-fn phase(shell: &Simulator) -> Phase {
-    shell.service.snapshot().status.phase
+fn phase(simulator: &Simulator) -> Phase {
+    simulator.service.snapshot().status.phase
 }
 
 /// Returns the number of seconds until the program leaves the `Running` phase.
-fn wait(shell: &mut Simulator) -> u32 {
+fn wait(simulator: &mut Simulator) -> u32 {
     let has_begun = |_: &u32| {
-        let has_begun = phase(shell) != Phase::Running;
+        let has_begun = phase(simulator) != Phase::Running;
         if !has_begun {
-            shell.advance(S);
+            simulator.advance(S);
         }
         has_begun
     };
@@ -110,47 +110,47 @@ fn members_restart_in_waves_by_name() {
         (&["a", "b", "c", "v", "w", "x", "y"], 15),
         (&["-a", "b", "t", "u", "v", "w", "x", "y"], 0),
     ] {
-        let mut shell = standalone(others);
-        assert_eq!(wait(&mut shell), seconds, "{others:?}");
-        assert_eq!(phase(&shell), Phase::Draining, "{others:?}");
+        let mut simulator = standalone(others);
+        assert_eq!(wait(&mut simulator), seconds, "{others:?}");
+        assert_eq!(phase(&simulator), Phase::Draining, "{others:?}");
     }
 }
 
 #[test]
 fn wave_waits_until_probe_can_reveal_previous_wave() {
     for (port, seconds) in [(9631, 41), (8080, 71)] {
-        let mut shell = standalone(&["a"]);
-        shell.see_config("a");
-        shell.see_pods(&[json!({
+        let mut simulator = standalone(&["a"]);
+        simulator.see_config("a");
+        simulator.see_pods(&[json!({
             "metadata": {"name": "db-0", "namespace": "shop", "uid": "u-0", "annotations": {"kubesup.dev/config": "c"}},
             "spec": {"containers": [{"name": "db", "readinessProbe": {"httpGet": {"port": port}}}]},
             "status": {"podIP": "10.0.0.1"},
         })]);
-        shell.advance(60 * S);
-        shell.see_config("b");
-        shell.advance(S);
-        assert_eq!(wait(&mut shell), seconds, "{port}");
+        simulator.advance(60 * S);
+        simulator.see_config("b");
+        simulator.advance(S);
+        assert_eq!(wait(&mut simulator), seconds, "{port}");
     }
 }
 
 #[test]
 fn second_edit_waits_for_remaining_waves_of_first() {
-    let mut shell = standalone(&["x", "y"]);
-    shell.advance(10 * S);
-    shell.end(Hook::Run, 143);
+    let mut simulator = standalone(&["x", "y"]);
+    simulator.advance(10 * S);
+    simulator.end(Hook::Run, 143);
     // `x` has begun to drain, which the endpoints do not show yet.
-    shell.advance(9 * S);
-    shell.see_config("c");
-    shell.advance(S);
-    assert_eq!(wait(&mut shell), 25);
+    simulator.advance(9 * S);
+    simulator.see_config("c");
+    simulator.advance(S);
+    assert_eq!(wait(&mut simulator), 25);
 }
 
 #[test]
 fn restart_of_replica_without_service_logs_warning() {
-    let mut shell = Simulator::of(restarting_package(), &[]);
-    shell.service.drains = DrainMode::Yes;
+    let mut simulator = Simulator::of(restarting_package(), &[]);
+    simulator.service.drains = DrainMode::Yes;
     let owner = json!({"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "db-abc", "uid": "r", "controller": true});
-    shell.see_pods(&[json!({
+    simulator.see_pods(&[json!({
         "metadata": {
             "name": "db-0", "namespace": "shop", "uid": "u-0", "ownerReferences": [owner],
             "labels": {"pod-template-hash": "abc"}, "annotations": {"kubesup.dev/config": "c"},
@@ -159,11 +159,11 @@ fn restart_of_replica_without_service_logs_warning() {
         "status": {"podIP": "10.0.0.1"},
     })]);
     for greeting in ["a", "b"] {
-        shell.see_config(greeting);
-        shell.advance(S);
+        simulator.see_config(greeting);
+        simulator.advance(S);
     }
     assert_eq!(
-        shell
+        simulator
             .logged("restarting without waiting for other replicas")
             .len(),
         1
@@ -177,11 +177,11 @@ fn only_member_restarts_without_drain() {
 
 #[test]
 fn slow_start_delays_all_later_waves() {
-    let mut shell = standalone(&["a", "b"]);
-    see_members(&mut shell, &["!a", "b"]);
-    shell.advance(60 * S);
-    see_members(&mut shell, &["a", "b"]);
-    assert_eq!(wait(&mut shell), 15, "b restarts first");
+    let mut simulator = standalone(&["a", "b"]);
+    see_members(&mut simulator, &["!a", "b"]);
+    simulator.advance(60 * S);
+    see_members(&mut simulator, &["a", "b"]);
+    assert_eq!(wait(&mut simulator), 15, "b restarts first");
 }
 
 #[test]
@@ -191,13 +191,13 @@ fn wait_for_unavailable_members_is_limited() {
         (["a", "-y"], 315, Phase::Draining),
         (["!x", "!y"], 300, Phase::Stopping),
     ] {
-        let mut shell = standalone(&others);
+        let mut simulator = standalone(&others);
         assert_eq!(
-            (wait(&mut shell), phase(&shell)),
+            (wait(&mut simulator), phase(&simulator)),
             (seconds, then),
             "{others:?}"
         );
-        assert_eq!(shell.logged("timed out waiting").len(), 1);
+        assert_eq!(simulator.logged("timed out waiting").len(), 1);
     }
 }
 
@@ -212,86 +212,90 @@ fn failing_program_restarts_immediately() {
 
 #[test]
 fn revert_cancels_restart_and_resets_waves() {
-    let mut shell = standalone(&["a", "b"]);
-    shell.see_config("a");
-    shell.advance(60 * S);
-    assert_eq!(phase(&shell), Phase::Running);
-    shell.see_config("b");
-    shell.advance(S);
-    assert_eq!(wait(&mut shell), 30);
+    let mut simulator = standalone(&["a", "b"]);
+    simulator.see_config("a");
+    simulator.advance(60 * S);
+    assert_eq!(phase(&simulator), Phase::Running);
+    simulator.see_config("b");
+    simulator.advance(S);
+    assert_eq!(wait(&mut simulator), 30);
 }
 
 #[test]
 fn crash_while_waiting_applies_change_without_second_restart() {
-    let mut shell = standalone(&["a", "b"]);
-    shell.end(Hook::Run, 1);
-    shell.advance(5 * S);
-    assert_eq!(shell.started, [Hook::Run, Hook::Run]);
-    shell.see_config("c");
-    shell.advance(S);
-    assert_eq!(wait(&mut shell), 30, "a later edit counts its own waves");
+    let mut simulator = standalone(&["a", "b"]);
+    simulator.end(Hook::Run, 1);
+    simulator.advance(5 * S);
+    assert_eq!(simulator.started, [Hook::Run, Hook::Run]);
+    simulator.see_config("c");
+    simulator.advance(S);
+    assert_eq!(
+        wait(&mut simulator),
+        30,
+        "a later edit counts its own waves"
+    );
 }
 
 #[test]
 fn deletion_cancels_waiting_restart() {
-    let mut shell = standalone(&["a", "b"]);
-    assert_eq!(shell.service.stop_reason(), "restart");
-    shell.see_pods(&[]);
-    shell.advance(400 * S);
-    assert_eq!(phase(&shell), Phase::Running);
-    assert_eq!(shell.service.stop_reason(), "deletion");
+    let mut simulator = standalone(&["a", "b"]);
+    assert_eq!(simulator.service.stop_reason(), "restart");
+    simulator.see_pods(&[]);
+    simulator.advance(400 * S);
+    assert_eq!(phase(&simulator), Phase::Running);
+    assert_eq!(simulator.service.stop_reason(), "deletion");
 }
 
 #[test]
 fn restart_completes_during_api_server_outage() {
-    let mut shell = standalone(&["a", "b"]);
-    shell.send(Input::Observed(vec![WatchUpdate::Error {
+    let mut simulator = standalone(&["a", "b"]);
+    simulator.send(Input::Observed(vec![WatchUpdate::Error {
         watch: WatchKey::EndpointSlices {
             service: "db".into(),
         },
         error: Some(kubesup_state::WatchError::other("connection refused")),
     }]));
-    assert_eq!(wait(&mut shell), 30);
-    shell.advance(10 * S);
-    assert_eq!(shell.signalled, [(Hook::Run, 15)]);
-    shell.end(Hook::Run, 143);
-    shell.send(Input::Lifecycle(Event::Drained(Drained::Gone)));
-    assert_eq!(phase(&shell), Phase::Running);
+    assert_eq!(wait(&mut simulator), 30);
+    simulator.advance(10 * S);
+    assert_eq!(simulator.signalled, [(Hook::Run, 15)]);
+    simulator.end(Hook::Run, 143);
+    simulator.send(Input::Lifecycle(Event::Drained(Drained::Gone)));
+    assert_eq!(phase(&simulator), Phase::Running);
 }
 
 #[test]
 fn leader_keeps_role_until_last_wave_then_steps_down() {
-    let mut shell = edited(restarting_package(), Some(released(3)), &["x", "y"]);
-    shell.advance(28 * S);
-    assert_eq!(shell.service.role(), Some(Role::Leader));
-    assert_eq!(wait(&mut shell), 2);
-    shell.end(Hook::Run, 143);
-    assert_eq!(shell.led_at_start, [true, false]);
-    shell.advance(10 * S);
+    let mut simulator = edited(restarting_package(), Some(released(3)), &["x", "y"]);
+    simulator.advance(28 * S);
+    assert_eq!(simulator.service.role(), Some(Role::Leader));
+    assert_eq!(wait(&mut simulator), 2);
+    simulator.end(Hook::Run, 143);
+    assert_eq!(simulator.led_at_start, [true, false]);
+    simulator.advance(10 * S);
     assert!(
-        shell.program.lease.is_released(),
+        simulator.program.lease.is_released(),
         "another member goes first"
     );
-    assert_eq!(shell.program.overstayed, None);
+    assert_eq!(simulator.program.overstayed, None);
 }
 
 #[test]
 fn only_member_keeps_leadership_through_restart() {
-    let mut shell = edited(restarting_package(), Some(released(3)), &[]);
-    shell.end(Hook::Run, 143);
-    assert_eq!(shell.led_at_start, [true, true]);
+    let mut simulator = edited(restarting_package(), Some(released(3)), &[]);
+    simulator.end(Hook::Run, 143);
+    assert_eq!(simulator.led_at_start, [true, true]);
 }
 
 #[test]
 fn promotion_ends_wait() {
-    let mut shell = follower(restarting_package());
-    assert_eq!(phase(&shell), Phase::Running);
-    shell.see_lease(kubesup_election::Record {
+    let mut simulator = follower(restarting_package());
+    assert_eq!(phase(&simulator), Phase::Running);
+    simulator.see_lease(kubesup_election::Record {
         version: "11".into(),
         ..released(3)
     });
-    shell.advance(S);
-    assert_eq!(phase(&shell), Phase::Stopping);
+    simulator.advance(S);
+    assert_eq!(phase(&simulator), Phase::Stopping);
 }
 
 #[test]
@@ -302,14 +306,14 @@ fn new_leader_ends_wait_only_if_files_change() {
     ] {
         let mut package = restarting_package();
         package.config.insert("leader".into(), source(template));
-        let mut shell = follower(package);
-        assert_eq!(phase(&shell), Phase::Running);
-        shell.see_lease(kubesup_election::Record {
+        let mut simulator = follower(package);
+        assert_eq!(phase(&simulator), Phase::Running);
+        simulator.see_lease(kubesup_election::Record {
             version: "11".into(),
             ..held("b/db/b/n", 4)
         });
-        shell.advance(S);
-        assert_eq!(phase(&shell), then, "{template}");
+        simulator.advance(S);
+        assert_eq!(phase(&simulator), then, "{template}");
     }
 }
 
@@ -322,18 +326,18 @@ fn waiting_restart_does_not_block_cluster_state() {
     package
         .config
         .insert("peers".into(), source("{{len svc.members}}"));
-    let mut shell = edited(package, None, &["a", "b"]);
-    see_members(&mut shell, &["a", "b", "z"]);
-    shell.advance(S);
-    assert_eq!(shell.started, [Hook::Run, Hook::Reconfigure]);
+    let mut simulator = edited(package, None, &["a", "b"]);
+    see_members(&mut simulator, &["a", "b", "z"]);
+    simulator.advance(S);
+    assert_eq!(simulator.started, [Hook::Run, Hook::Reconfigure]);
     assert_eq!(
         (
-            &*shell.disk["config/peers"],
-            &*shell.disk["config/app.conf"]
+            &*simulator.disk["config/peers"],
+            &*simulator.disk["config/app.conf"]
         ),
         ("4", "a leads=false")
     );
-    shell.end(Hook::Reconfigure, 0);
-    assert_eq!(wait(&mut shell), 29);
-    assert_eq!(shell.disk["config/app.conf"], "b leads=false");
+    simulator.end(Hook::Reconfigure, 0);
+    assert_eq!(wait(&mut simulator), 29);
+    assert_eq!(simulator.disk["config/app.conf"], "b leads=false");
 }

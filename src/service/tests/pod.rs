@@ -84,7 +84,7 @@ impl Content {
     reason = "the flags are independent faults"
 )]
 pub struct Pod {
-    pub shell: Simulator,
+    pub simulator: Simulator,
     pub name: String,
     pub uid: String,
     /// The endpoints of a group whose members coordinate. They replace `peers`.
@@ -140,7 +140,7 @@ impl Pod {
             &[(Key::Reconfigure, "restart")]
         };
         Pod {
-            shell: Simulator::new(&[]),
+            simulator: Simulator::new(&[]),
             name: "db-0".into(),
             uid: "u-0".into(),
             endpoints: None,
@@ -176,10 +176,10 @@ impl Pod {
     /// Returns a Pod whose first revision has passed the stability window.
     pub fn verified(reloads: bool, flags: &[(Key, &'static str)]) -> Pod {
         let mut pod = Pod::new(reloads, flags);
-        pod.shell.program.lease = held("db-1/db/u-1/x", 4);
+        pod.simulator.program.lease = held("db-1/db/u-1/x", 4);
         pod.start_container();
         pod.run(40);
-        assert!(pod.shell.service.snapshot().revisions.stable.is_some());
+        assert!(pod.simulator.service.snapshot().revisions.stable.is_some());
         pod
     }
 
@@ -202,22 +202,23 @@ impl Pod {
         package
             .hooks
             .retain(|hook, _| self.reloads || *hook != Hook::Reconfigure);
-        let shell = Simulator::in_pod(&self.name, package, &self.flags);
-        let before = std::mem::replace(&mut self.shell, shell);
+        let simulator = Simulator::in_pod(&self.name, package, &self.flags);
+        let before = std::mem::replace(&mut self.simulator, simulator);
         if self.endpoints.is_some() {
-            self.shell.service.drains = DrainMode::Yes;
+            self.simulator.service.drains = DrainMode::Yes;
         }
-        self.shell.program.lease = held("db-1/db/u-1/x", before.program.lease.term + 1);
+        self.simulator.program.lease = held("db-1/db/u-1/x", before.program.lease.term + 1);
         (self.loaded, self.handled, self.is_checking) = (None, [0; 3], false);
         self.containers += 1;
-        self.shell.service.await_cache();
-        self.shell.send(Input::CacheLoaded(Box::new(LoadedCache {
-            cached: self.cache.clone(),
-            unverified: before.service.unverified(),
-        })));
-        self.shell.acks_lease_writes = !self.is_api_down;
+        self.simulator.service.await_cache();
+        self.simulator
+            .send(Input::CacheLoaded(Box::new(LoadedCache {
+                cached: self.cache.clone(),
+                unverified: before.service.unverified(),
+            })));
+        self.simulator.acks_lease_writes = !self.is_api_down;
         if self.is_api_down {
-            self.shell
+            self.simulator
                 .send(Input::Observed(vec![WatchUpdate::ServerUnreachable]));
         }
         self.sync();
@@ -256,7 +257,7 @@ impl Pod {
             WatchKey::ConfigMap { name: name.into() }.update(TypedDelta::ConfigMaps(parse(object)))
         };
         let secret = json!({"metadata": {"name": self.secret_name}, "stringData": {"tls.crt": self.secret.to_string()}});
-        self.shell.send(Input::Observed(vec![
+        self.simulator.send(Input::Observed(vec![
             WatchKey::Pod.update(TypedDelta::Pods(parse(pod))),
             WatchKey::EndpointSlices {
                 service: "db".into(),
@@ -284,7 +285,7 @@ impl Pod {
 
     pub fn kill_program(&mut self) {
         if self.loaded.take().is_some() {
-            self.shell.send(Input::Lifecycle(Event::Ended {
+            self.simulator.send(Input::Lifecycle(Event::Ended {
                 job: Hook::Run,
                 code: 137,
                 output: Vec::new(),
@@ -298,7 +299,7 @@ impl Pod {
 
     /// Returns the content on disk, if this container has written any.
     pub fn disk(&self) -> Option<Content> {
-        self.shell.writes.last().map(Content::of)
+        self.simulator.writes.last().map(Content::of)
     }
 
     /// Returns the greeting that the program runs with.
@@ -317,30 +318,30 @@ impl Pod {
     }
 
     pub fn tick(&mut self) {
-        self.shell.advance(TICK);
+        self.simulator.advance(TICK);
         self.follow_other_leader();
         self.run_check();
-        let is_running = |pod: &Pod, hook| pod.shell.program.running.contains(&hook);
+        let is_running = |pod: &Pod, hook| pod.simulator.program.running.contains(&hook);
         self.load_at_start();
         if self.watches_files && self.loaded.is_some() {
             self.reload(self.disk());
         }
-        let is_stopped = std::mem::take(&mut self.shell.signalled).contains(&(Hook::Run, 15));
+        let is_stopped = std::mem::take(&mut self.simulator.signalled).contains(&(Hook::Run, 15));
         let exits = self.loaded.as_ref().is_some_and(|loaded| {
             loaded.is(Edit::Crashing)
                 || loaded.is(Edit::Unloadable)
                 || self.outage == Some(Outage::Exits)
                 || self.crashes_with.as_ref() == Some(&loaded.greeting)
                 || self.crashes_with_secret == Some(loaded.secret)
-                || self.exits_at.is_some_and(|at| at <= self.shell.now)
+                || self.exits_at.is_some_and(|at| at <= self.simulator.now)
         });
         if is_running(self, Hook::Run) && (is_stopped || exits) {
-            self.shell.end(Hook::Run, i32::from(!is_stopped));
+            self.simulator.end(Hook::Run, i32::from(!is_stopped));
         } else if is_running(self, Hook::Reconfigure) {
             let disk = self.disk().filter(|disk| !disk.is(Edit::Unloadable));
             let code = i32::from(disk.is_none());
             self.reload(disk);
-            self.shell.end(Hook::Reconfigure, code);
+            self.simulator.end(Hook::Reconfigure, code);
         } else if is_running(self, Hook::HealthCheck) && self.outage != Some(Outage::Hangs) {
             let warns =
                 self.outage == Some(Outage::Warning) || self.running().starts_with("Warning");
@@ -351,16 +352,16 @@ impl Pod {
             } else {
                 2
             };
-            self.shell.end(Hook::HealthCheck, code);
+            self.simulator.end(Hook::HealthCheck, code);
         }
         self.load_at_start();
-        if let Some(since) = self.shell.service.awaited_confirmation()
+        if let Some(since) = self.simulator.service.awaited_confirmation()
             && self.reloaded_at >= Some(since)
         {
-            self.shell
+            self.simulator
                 .send(Input::Lifecycle(Event::Confirmed { since }));
         }
-        if let Some(update) = self.shell.service.cache_update() {
+        if let Some(update) = self.simulator.service.cache_update() {
             self.cache = Some(CachedState {
                 cached_at: "earlier".into(),
                 pod: update.pod,
@@ -368,7 +369,7 @@ impl Pod {
                 own_copy: update.own_copy,
             });
         }
-        if self.shell.exit.is_some() {
+        if self.simulator.exit.is_some() {
             self.was_killed = false;
             self.start_container();
         }
@@ -381,40 +382,40 @@ impl Pod {
             return;
         }
         if !self.watches_files || self.loaded.as_ref() != Some(&content) {
-            self.reloaded_at = Some(self.shell.now);
+            self.reloaded_at = Some(self.simulator.now);
         }
         if self.breaks_reload.as_ref() == Some(&content.greeting)
             && self.running() != content.greeting
         {
-            self.exits_at = Some(self.shell.now + Duration::from_secs(1));
+            self.exits_at = Some(self.simulator.now + Duration::from_secs(1));
         }
         self.loaded = Some(content);
     }
 
     fn load_at_start(&mut self) {
-        let starts = &self.shell.writes_at_start;
+        let starts = &self.simulator.writes_at_start;
         for writes in &starts[std::mem::replace(&mut self.handled[1], starts.len())..] {
-            let content = Content::of(&self.shell.writes[writes - 1]);
+            let content = Content::of(&self.simulator.writes[writes - 1]);
             self.starts.push(content.clone());
             (self.loaded, self.exits_at) = (Some(content), None);
         }
-        if !self.shell.program.running.contains(&Hook::Run) {
+        if !self.simulator.program.running.contains(&Hook::Run) {
             self.loaded = None;
         }
     }
 
     fn run_check(&mut self) {
         let kills = self
-            .shell
+            .simulator
             .killed
             .iter()
             .filter(|hook| **hook == Hook::Check)
             .count();
         let is_killed = std::mem::replace(&mut self.handled[2], kills) != kills;
-        let checks = self.shell.checks.len();
+        let checks = self.simulator.checks.len();
         self.is_checking |= std::mem::replace(&mut self.handled[0], checks) != checks;
         let Some(content) = self
-            .shell
+            .simulator
             .checks
             .last()
             .filter(|_| self.is_checking)
@@ -429,19 +430,19 @@ impl Pod {
             } else {
                 i32::from(content.is(Edit::Refused))
             };
-            self.shell.end_check(code, &[]);
+            self.simulator.end_check(code, &[]);
         }
     }
 
     /// Delivers the renewals of another member that holds the Lease.
     fn follow_other_leader(&mut self) {
-        let mut lease = self.shell.program.lease.clone();
+        let mut lease = self.simulator.program.lease.clone();
         if !self.is_api_down
             && lease.holder.starts_with("db-1/")
-            && self.shell.now.subsec_millis() == 0
+            && self.simulator.now.subsec_millis() == 0
         {
             lease.renewed += 1;
-            self.shell.edit_lease(lease);
+            self.simulator.edit_lease(lease);
         }
     }
 }

@@ -90,23 +90,23 @@ impl Observer {
             }
             Step::ChangeLeader if pod.is_api_down => {}
             Step::ChangeLeader => {
-                let lease = &pod.shell.program.lease;
+                let lease = &pod.simulator.program.lease;
                 let lease = if lease.holder.starts_with("db-1/") {
                     released(lease.term)
                 } else {
                     held("db-1/db/u-1/x", lease.term + 1)
                 };
-                pod.shell.edit_lease(lease);
+                pod.simulator.edit_lease(lease);
             }
             Step::KillProgram => pod.kill_program(),
             Step::KillContainer => pod.kill_container(),
             Step::Dependency(outage) => pod.outage = outage,
             Step::ToggleApiServer => {
                 pod.is_api_down ^= true;
-                pod.shell.acks_lease_writes = !pod.is_api_down;
-                if let Some(LeaseRequest::Write { write, .. }) = pod.shell.lease.last() {
+                pod.simulator.acks_lease_writes = !pod.is_api_down;
+                if let Some(LeaseRequest::Write { write, .. }) = pod.simulator.lease.last() {
                     let unknown = LeaseEvent::Written(write.id, election::WriteOutcome::Unknown);
-                    pod.shell.send(Input::Lease(unknown));
+                    pod.simulator.send(Input::Lease(unknown));
                 }
                 pod.sync();
             }
@@ -132,8 +132,8 @@ impl Observer {
                 "property 1: the disk is outdated"
             );
         }
-        let snapshot = pod.shell.service.snapshot();
-        let is_reloading = pod.shell.program.running.contains(&Hook::Reconfigure);
+        let snapshot = pod.simulator.service.snapshot();
+        let is_reloading = pod.simulator.program.running.contains(&Hook::Reconfigure);
         if let (Some(loaded), Some(applied), false) =
             (&pod.loaded, &snapshot.revisions.loaded, is_reloading)
         {
@@ -149,7 +149,7 @@ impl Observer {
             );
         }
         assert_eq!(
-            pod.shell.program.overstayed, None,
+            pod.simulator.program.overstayed, None,
             "property 6: leader without a Lease"
         );
         let loaded = pod
@@ -167,7 +167,7 @@ impl Observer {
     }
 
     fn check_writes(&mut self) {
-        let writes = &self.pod.shell.writes;
+        let writes = &self.pod.simulator.writes;
         for write in &writes[std::mem::replace(&mut self.checked.1, writes.len())..] {
             let content = Content::of(write);
             let is_rejected = [Edit::Invalid, Edit::Refused, Edit::Hanging]

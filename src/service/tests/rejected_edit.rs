@@ -20,7 +20,7 @@ enum Cause {
 
 /// A member whose `check` and `reconfigure` hooks fail for one greeting each.
 struct Member {
-    shell: Simulator,
+    simulator: Simulator,
     finished_checks: usize,
     /// The file as the program last loaded it.
     loaded: String,
@@ -38,57 +38,58 @@ impl Member {
             text: "#!/bin/sh\n".into(),
         };
         package.hooks.insert(Hook::Check, check);
-        let mut shell = Simulator::of(package, &[(Key::Topology, "leader"), (Key::Service, "db")]);
-        shell.see_pod(json!({}));
-        shell.see_config("a");
-        shell.program.lease = held("db-1/db/u-1/x", 4);
-        shell.see_lease(shell.program.lease.clone());
+        let mut simulator =
+            Simulator::of(package, &[(Key::Topology, "leader"), (Key::Service, "db")]);
+        simulator.see_pod(json!({}));
+        simulator.see_config("a");
+        simulator.program.lease = held("db-1/db/u-1/x", 4);
+        simulator.see_lease(simulator.program.lease.clone());
         let mut member = Member {
-            shell,
+            simulator,
             finished_checks: 0,
             loaded: String::new(),
         };
         member.run(2);
-        assert_eq!(member.shell.started, [Hook::Run]);
+        assert_eq!(member.simulator.started, [Hook::Run]);
         member
     }
 
     /// Advances the clock and finishes each hook within 100 ms.
     fn run(&mut self, seconds: u32) {
-        let shell = &mut self.shell;
+        let simulator = &mut self.simulator;
         for _ in 0..seconds * 10 {
-            shell.advance(S / 10);
-            if let Some(check) = shell.checks.get(self.finished_checks) {
+            simulator.advance(S / 10);
+            if let Some(check) = simulator.checks.get(self.finished_checks) {
                 self.finished_checks += 1;
                 let fails = check.config.files[APP].contains("fails-check");
-                shell.end_check(i32::from(fails), &[]);
+                simulator.end_check(i32::from(fails), &[]);
             }
-            if shell.program.running.contains(&Hook::Reconfigure) {
-                let fails = shell.disk[APP].contains("fails-reload");
+            if simulator.program.running.contains(&Hook::Reconfigure) {
+                let fails = simulator.disk[APP].contains("fails-reload");
                 if !fails {
-                    self.loaded.clone_from(&shell.disk[APP]);
+                    self.loaded.clone_from(&simulator.disk[APP]);
                 }
-                shell.end(Hook::Reconfigure, i32::from(fails));
+                simulator.end(Hook::Reconfigure, i32::from(fails));
             }
         }
     }
 
     fn edit(&mut self, cause: Cause) {
-        let shell = &mut self.shell;
+        let simulator = &mut self.simulator;
         match cause {
-            Cause::Parse => shell.see_config_with("b", "size = ["),
-            Cause::Template => shell.see_config_with("b", "broken = true"),
-            Cause::EnvKey => shell.see_pod(json!({"kubesup.dev/env": "X=c/missing"})),
-            Cause::Check => shell.see_config("fails-check"),
-            Cause::Reload => shell.see_config("fails-reload"),
-            Cause::Annotation => shell.see_pod(json!({"kubesup.dev/debounce": "soon"})),
+            Cause::Parse => simulator.see_config_with("b", "size = ["),
+            Cause::Template => simulator.see_config_with("b", "broken = true"),
+            Cause::EnvKey => simulator.see_pod(json!({"kubesup.dev/env": "X=c/missing"})),
+            Cause::Check => simulator.see_config("fails-check"),
+            Cause::Reload => simulator.see_config("fails-reload"),
+            Cause::Annotation => simulator.see_pod(json!({"kubesup.dev/debounce": "soon"})),
             Cause::MissingConfigMap => {
-                shell.see_pod(json!({"kubesup.dev/config": "c, missing"}));
+                simulator.see_pod(json!({"kubesup.dev/config": "c, missing"}));
                 let watch = WatchKey::ConfigMap {
                     name: "missing".into(),
                 };
                 let update = watch.update(TypedDelta::ConfigMaps(Delta::Reset(Vec::new())));
-                shell.send(Input::Observed(vec![update]));
+                simulator.send(Input::Observed(vec![update]));
             }
         }
     }
@@ -103,12 +104,12 @@ impl Member {
             service: "db".into(),
         };
         let update = watch.update(TypedDelta::EndpointSlices(Delta::Reset(vec![slice])));
-        self.shell.send(Input::Observed(vec![update]));
+        self.simulator.send(Input::Observed(vec![update]));
     }
 
     /// Returns the errors that `/readyz?verbose` and `/v1/status` report.
     fn errors(&self) -> Vec<String> {
-        let snapshot = self.shell.service.snapshot();
+        let snapshot = self.simulator.service.snapshot();
         let mut errors = snapshot.rejections;
         errors.extend(snapshot.observed.problem_lines());
         errors.extend(snapshot.status.reconfigure_failure);
@@ -121,7 +122,7 @@ impl Member {
         assert_eq!(self.loaded, expected, "{:?}", self.errors());
         assert_ne!(self.errors(), [""; 0]);
         assert_eq!(
-            self.shell
+            self.simulator
                 .logged("the previous configuration error no longer applies"),
             [""; 0]
         );
@@ -136,15 +137,15 @@ fn assert_cluster_state_applies(cause: Cause) {
 
     member.set_peers(1);
     member.assert_loaded_despite_error("2 a leads=false");
-    member.shell.edit_lease(released(4));
+    member.simulator.edit_lease(released(4));
     member.assert_loaded_despite_error("2 a leads=true");
     member.set_peers(2);
     member.assert_loaded_despite_error("3 a leads=true");
-    member.shell.edit_lease(held("db-1/db/u-1/x", 6));
+    member.simulator.edit_lease(held("db-1/db/u-1/x", 6));
     member.assert_loaded_despite_error("3 a leads=false");
 
-    member.shell.see_pod(json!({}));
-    member.shell.see_config("fixed");
+    member.simulator.see_pod(json!({}));
+    member.simulator.see_config("fixed");
     member.run(2);
     assert_eq!(member.loaded, "1 fixed leads=false");
     assert_eq!(member.errors(), [""; 0]);
@@ -200,11 +201,11 @@ fn hanging_recheck_does_not_delay_cluster_state() {
     let mut member = Member::follower();
     member.edit(Cause::Check);
     member.run(1);
-    member.shell.advance(5 * S);
-    assert!(member.shell.service.snapshot().checking);
+    member.simulator.advance(5 * S);
+    assert!(member.simulator.service.snapshot().checking);
     member.set_peers(1);
-    member.shell.advance(S);
-    assert_eq!(member.shell.killed, [Hook::Check]);
+    member.simulator.advance(S);
+    assert_eq!(member.simulator.killed, [Hook::Check]);
     member.assert_loaded_despite_error("2 a leads=false");
 }
 
@@ -215,12 +216,12 @@ fn constant_endpoint_changes_do_not_hide_failed_check() {
     // Each check takes longer than the interval between two changes.
     for peers in 1..=8 {
         member.set_peers(peers);
-        member.shell.advance(S / 10);
-        if peers % 2 == 0 && member.shell.checks.len() > member.finished_checks {
-            let check = &member.shell.checks[member.finished_checks];
+        member.simulator.advance(S / 10);
+        if peers % 2 == 0 && member.simulator.checks.len() > member.finished_checks {
+            let check = &member.simulator.checks[member.finished_checks];
             let fails = check.config.files[APP].contains("fails-check");
             member.finished_checks += 1;
-            member.shell.end_check(i32::from(fails), &[]);
+            member.simulator.end_check(i32::from(fails), &[]);
         }
     }
     assert_ne!(member.errors(), [""; 0]);
@@ -232,13 +233,13 @@ fn failed_refresh_is_reported_and_retried() {
     let mut member = Member::follower();
     member.edit(Cause::Parse);
     member.run(1);
-    member.shell.fails_writes = true;
+    member.simulator.fails_writes = true;
     member.set_peers(1);
     member.run(1);
     let errors = member.errors();
     assert_eq!(errors.len(), 2, "{errors:?}");
     assert_eq!(errors[1], "the disk is full");
-    member.shell.fails_writes = false;
+    member.simulator.fails_writes = false;
     member.run(4);
     member.assert_loaded_despite_error("2 a leads=false");
     assert_eq!(member.errors(), errors[..1]);
@@ -251,9 +252,9 @@ fn failed_reload_is_retried_after_rollback() {
     member.set_peers(1);
     member.assert_loaded_despite_error("2 a leads=false");
     for seconds in [75, 730, 730] {
-        member.shell.writes.clear();
+        member.simulator.writes.clear();
         member.run(seconds);
-        let mut writes = member.shell.writes.iter();
+        let mut writes = member.simulator.writes.iter();
         assert!(writes.any(|it| it.config.files[APP].starts_with("2 fails-reload")));
         assert_ne!(member.errors(), [""; 0]);
     }

@@ -7,7 +7,7 @@ use super::*;
 use crate::status_body::FailureBody;
 
 fn rejections(pod: &Pod) -> String {
-    pod.shell.service.snapshot().rejections.join("\n")
+    pod.simulator.service.snapshot().rejections.join("\n")
 }
 
 /// Returns how often the program started with this greeting.
@@ -30,7 +30,7 @@ fn rolled_back(flags: &[(Key, &'static str)]) -> Pod {
 #[test]
 fn exit_rolls_back_and_reports_failure() {
     let pod = rolled_back(&[]);
-    let revisions = pod.shell.service.snapshot().revisions;
+    let revisions = pod.simulator.service.snapshot().revisions;
     let [latest, current, applied, good] = [
         revisions.latest,
         revisions.written,
@@ -48,7 +48,7 @@ fn exit_rolls_back_and_reports_failure() {
         message.ends_with(&format!("rolling back to revision {good}")),
         "{message}"
     );
-    let mut changes = pod.shell.service.history().changes();
+    let mut changes = pod.simulator.service.history().changes();
     let reason = changes
         .find_map(|change| change.result.rollback_reason.clone())
         .expect("a reason");
@@ -61,7 +61,7 @@ fn exit_rolls_back_and_reports_failure() {
         reason: Some(reason),
         pod: None,
     };
-    assert_eq!(pod.shell.service.snapshot().failures, [failure]);
+    assert_eq!(pod.simulator.service.snapshot().failures, [failure]);
 }
 
 #[test]
@@ -103,7 +103,7 @@ fn second_edit_does_not_excuse_warning_of_first() {
 #[test]
 fn edit_passes_with_earlier_or_temporary_warning() {
     let is_stable = |pod: &Pod| {
-        let revisions = pod.shell.service.snapshot().revisions;
+        let revisions = pod.simulator.service.snapshot().revisions;
         revisions.stable.map(|it| it.id) == revisions.latest.map(|it| it.id)
     };
     let mut pod = Pod::verified(false, &[]);
@@ -136,7 +136,7 @@ fn history_records_health_changes_and_rollback() {
     let mut pod = Pod::verified(true, &[]);
     pod.edit(Edit::Unhealthy);
     pod.run(12);
-    let history = pod.shell.service.history();
+    let history = pod.simulator.service.history();
     let health = history.changes().filter_map(|it| it.health.as_deref());
     let health: Vec<_> = health.collect();
     assert!(health.ends_with(&["CRITICAL", "OK"]), "{health:?}");
@@ -199,7 +199,7 @@ fn cluster_state_and_secrets_do_not_reset_window() {
         pod.peers = peers;
         pod.renew_secret();
     }
-    let service = &pod.shell.service;
+    let service = &pod.simulator.service;
     assert!(
         !service
             .configuration
@@ -241,7 +241,12 @@ fn failed_revision_is_retried_twice() {
     let mut pod = rolled_back(&[]);
     for (seconds, attempts) in [(45, 1), (35, 2), (560, 2), (180, 3), (1800, 3)] {
         pod.run(seconds);
-        assert_eq!(starts(&pod, "Crashing-1"), attempts, "{:?}", pod.shell.now);
+        assert_eq!(
+            starts(&pod, "Crashing-1"),
+            attempts,
+            "{:?}",
+            pod.simulator.now
+        );
         assert_eq!((pod.running(), pod.containers), ("Good-0", 1));
     }
 }
@@ -319,16 +324,16 @@ fn restart_request_retries_with_single_restart() {
     let before = pod.starts.len();
     assert_eq!(pod.running(), "Good-0");
     let request = ControlRequest::Restart;
-    pod.shell.send(Input::Control { number: 1, request });
+    pod.simulator.send(Input::Control { number: 1, request });
     pod.run(5);
     assert_eq!((pod.running(), pod.starts.len()), ("Good-1", before + 1));
-    assert_eq!(pod.shell.responses[0].1.outcome, ControlOutcome::Done);
+    assert_eq!(pod.simulator.responses[0].1.outcome, ControlOutcome::Done);
 }
 
 #[test]
 fn sighup_retries_failed_revision() {
     let mut pod = rolled_back(&[]);
-    pod.shell.send(Input::Signal(Signal::Hangup));
+    pod.simulator.send(Input::Signal(Signal::Hangup));
     pod.run(10);
     assert_eq!(starts(&pod, "Crashing-1"), 2);
 }
@@ -360,19 +365,19 @@ fn container_exit_rolls_back() {
 #[test]
 fn restart_waits_for_rollback_files_unless_write_fails() {
     for (fails, greeting) in [(false, "a"), (true, "b")] {
-        let mut shell = Simulator::running(&[(Key::ServiceMinBackoffPeriod, "0s")]);
-        shell.see_config("b");
-        shell.advance(S / 2);
-        shell.end(Hook::Reconfigure, 1);
-        (shell.holds_renders, shell.fails_writes) = (true, fails);
-        shell.end(Hook::Run, 1);
-        shell.advance(S);
-        assert_eq!(shell.led_at_start.len(), 1);
-        shell.holds_renders = false;
-        shell.finish_render();
-        shell.advance(S / 10);
-        assert_eq!(shell.led_at_start.len(), 2);
-        assert_eq!(shell.disk[APP], format!("{greeting} leads=false"));
+        let mut simulator = Simulator::running(&[(Key::ServiceMinBackoffPeriod, "0s")]);
+        simulator.see_config("b");
+        simulator.advance(S / 2);
+        simulator.end(Hook::Reconfigure, 1);
+        (simulator.holds_renders, simulator.fails_writes) = (true, fails);
+        simulator.end(Hook::Run, 1);
+        simulator.advance(S);
+        assert_eq!(simulator.led_at_start.len(), 1);
+        simulator.holds_renders = false;
+        simulator.finish_render();
+        simulator.advance(S / 10);
+        assert_eq!(simulator.led_at_start.len(), 2);
+        assert_eq!(simulator.disk[APP], format!("{greeting} leads=false"));
     }
 }
 
@@ -406,7 +411,7 @@ fn hanging_check_delays_no_promotion_and_times_out_despite_updates() {
     let mut pod = Pod::verified(true, &[(Key::Topology, "leader")]);
     pod.edit(Edit::Hanging);
     pod.tick();
-    pod.shell.edit_lease(released(9));
+    pod.simulator.edit_lease(released(9));
     pod.run(1);
     assert_eq!(pod.loaded.as_ref().map(|it| it.is_leader), Some(true));
     for peers in 1..=20 {
@@ -425,7 +430,7 @@ fn hanging_check_delays_no_promotion_and_times_out_despite_updates() {
 fn failing_check_makes_program_unready_within_ten_seconds() {
     let mut pod = Pod::verified(true, &[(Key::HealthCheck, "tcp://:80")]);
     pod.outage = Some(Outage::Unhealthy);
-    let health = |pod: &Pod| pod.shell.service.snapshot().status.health.to_string();
+    let health = |pod: &Pod| pod.simulator.service.snapshot().status.health.to_string();
     while health(&pod) == "OK" {
         pod.tick();
     }
@@ -450,7 +455,7 @@ fn rollback_keeps_new_secret_reference() {
 #[test]
 fn user_toml_edit_does_not_retry_failed_revision() {
     let mut pod = rolled_back(&[]);
-    pod.shell
+    pod.simulator
         .send(Input::UserToml(Ok(Some(kubesup_render::package::Source {
             origin: "user.toml".into(),
             text: "unused = 1".into(),
@@ -463,7 +468,7 @@ fn user_toml_edit_does_not_retry_failed_revision() {
 fn secret_update_is_not_stable_before_window_ends() {
     let mut pod = Pod::verified(true, &[]);
     let is_good = |pod: &Pod| {
-        let revisions = pod.shell.service.snapshot().revisions;
+        let revisions = pod.simulator.service.snapshot().revisions;
         revisions.stable.map(|it| it.id) == revisions.written.map(|it| it.id)
     };
     pod.renew_secret();
@@ -488,7 +493,7 @@ fn rollback_that_full_disk_blocks_stays_visible() {
     let mut pod = Pod::verified(true, &[]);
     pod.edit(Edit::Unhealthy);
     pod.run(1);
-    pod.shell.fails_writes = true;
+    pod.simulator.fails_writes = true;
     pod.run(7);
     for _ in 0..30 {
         pod.run(1);
@@ -498,7 +503,7 @@ fn rollback_that_full_disk_blocks_stays_visible() {
             "{errors}"
         );
     }
-    assert_eq!(pod.shell.logged("retrying the failed"), [""; 0]);
+    assert_eq!(pod.simulator.logged("retrying the failed"), [""; 0]);
 }
 
 #[test]
@@ -529,7 +534,7 @@ fn kills_by_startup_probe_roll_back() {
     pod.edit(Edit::Unhealthy);
     for _ in 0..2 {
         pod.run(30);
-        pod.shell.send(Input::Signal(Signal::Stop(15)));
+        pod.simulator.send(Input::Signal(Signal::Stop(15)));
     }
     pod.run(10);
     assert_eq!((pod.running(), pod.containers), ("Good-0", 3));
@@ -542,7 +547,7 @@ fn rejected_edit_during_retry_does_not_prevent_rollback() {
     pod.outage = Some(Outage::Unhealthy);
     pod.run(10);
     while pod.running() == "Good-0" {
-        assert!(pod.shell.now < 600 * S, "the edit was not retried");
+        assert!(pod.simulator.now < 600 * S, "the edit was not retried");
         pod.tick();
     }
     pod.edit(Edit::Invalid);
@@ -553,22 +558,22 @@ fn rejected_edit_during_retry_does_not_prevent_rollback() {
 #[test]
 fn renamed_config_map_is_not_rolled_back_to_defaults() {
     use kubesup_state::{Delta, TypedDelta, WatchKey};
-    let mut shell = Simulator::running(&[]);
-    shell.see_config("b");
-    shell.advance(S);
-    shell.end(Hook::Reconfigure, 0);
-    shell.advance(40 * S);
-    shell.see_pod(json!({"kubesup.dev/config": "d"}));
+    let mut simulator = Simulator::running(&[]);
+    simulator.see_config("b");
+    simulator.advance(S);
+    simulator.end(Hook::Reconfigure, 0);
+    simulator.advance(40 * S);
+    simulator.see_pod(json!({"kubesup.dev/config": "d"}));
     let object = json!({"metadata": {"name": "d"}, "data": {"a.toml": "greeting = \"b\""}});
     let objects = Delta::Reset(vec![serde_json::from_value(object).expect("a ConfigMap")]);
     let watch = WatchKey::ConfigMap { name: "d".into() };
-    shell.send(Input::Observed(vec![
+    simulator.send(Input::Observed(vec![
         watch.update(TypedDelta::ConfigMaps(objects)),
     ]));
-    shell.advance(10 * S);
-    shell.end(Hook::Run, 1);
-    shell.advance(5 * S);
-    assert_eq!(shell.disk[APP], "b leads=false");
+    simulator.advance(10 * S);
+    simulator.end(Hook::Run, 1);
+    simulator.advance(5 * S);
+    assert_eq!(simulator.disk[APP], "b leads=false");
 }
 
 #[test]
@@ -588,7 +593,7 @@ fn rollback_is_logged_despite_newer_edit() {
     pod.run(2);
     pod.edit(Edit::Invalid);
     pod.run(10);
-    let lines = pod.shell.logged("revision ");
+    let lines = pod.simulator.logged("revision ");
     let rollbacks = lines.iter().filter(|it| it.contains("rolling back"));
     assert_eq!(rollbacks.count(), 1, "{lines:?}");
 }
@@ -598,10 +603,13 @@ fn secret_precedes_retry_that_it_causes() {
     let mut pod = Pod::verified(true, &[]);
     pod.edit(Edit::Unloadable);
     pod.run(10);
-    let before = pod.shell.writes.len();
+    let before = pod.simulator.writes.len();
     pod.renew_secret();
     pod.run(10);
-    let writes: Vec<_> = pod.shell.writes[before..].iter().map(Content::of).collect();
+    let writes: Vec<_> = pod.simulator.writes[before..]
+        .iter()
+        .map(Content::of)
+        .collect();
     assert!(writes.iter().all(|it| it.secret == 1), "{writes:?}");
     assert!(writes.iter().any(|it| it.is(Edit::Unloadable)));
 }

@@ -14,20 +14,20 @@ const OLD: &str = "Good-0";
 
 /// Returns the number of reloads in this container.
 fn reloads(pod: &Pod) -> usize {
-    let started = pod.shell.started.iter();
+    let started = pod.simulator.started.iter();
     started.filter(|hook| **hook == Hook::Reconfigure).count()
 }
 
 /// Returns the cause of each history entry.
 fn causes(pod: &Pod) -> Vec<String> {
-    let changes = pod.shell.service.history().changes();
+    let changes = pod.simulator.service.history().changes();
     changes.map(|change| change.cause.clone()).collect()
 }
 
 #[test]
 fn failed_edit_is_not_cached_during_rollback() {
     let cached = |pod: &Pod| {
-        let update = pod.shell.service.cache_update().expect("an own copy");
+        let update = pod.simulator.service.cache_update().expect("an own copy");
         let state = update.into_state(String::new());
         crate::config_maps::revision(&state.cluster_state.inputs.sources).id()
     };
@@ -37,7 +37,7 @@ fn failed_edit_is_not_cached_during_rollback() {
     group.until(|group| group.running()[2] == bad);
     assert_eq!(cached(&group.pods[2]), stable);
 
-    group.pods[2].shell.holds_renders = true;
+    group.pods[2].simulator.holds_renders = true;
     group.until(|group| group.state().is_some_and(|it| it.phase() == Failed));
     assert_eq!(group.running()[2], bad);
     assert_eq!(cached(&group.pods[2]), stable);
@@ -68,15 +68,15 @@ fn good_edit_reaches_one_member_at_a_time() {
         let mut group = Group::new(3, reloads);
         let (version, known) = (
             group.version,
-            group.pods[2].shell.service.snapshot().revisions,
+            group.pods[2].simulator.service.snapshot().revisions,
         );
         let new = group.edit(Edit::Good, 1);
         group.until(|group| group.running()[2] == new);
         group.run(9);
         assert_eq!(group.running(), [OLD, OLD, &new]);
-        let canary = group.pods[2].shell.service.snapshot().revisions;
+        let canary = group.pods[2].simulator.service.snapshot().revisions;
         assert_eq!(canary.stable, known.stable, "not stable yet");
-        let waiting = group.pods[0].shell.service.snapshot().revisions;
+        let waiting = group.pods[0].simulator.service.snapshot().revisions;
         assert_eq!(
             waiting.latest.map(|it| it.id),
             canary.written.map(|it| it.id)
@@ -89,7 +89,7 @@ fn good_edit_reaches_one_member_at_a_time() {
         let writes = if reloads { 3 } else { 4 };
         assert_eq!(group.version - version, 3 * writes);
         for pod in &group.pods {
-            let revisions = pod.shell.service.snapshot().revisions;
+            let revisions = pod.simulator.service.snapshot().revisions;
             assert_eq!(
                 revisions.stable.map(|it| it.id),
                 revisions.latest.map(|it| it.id)
@@ -120,27 +120,31 @@ fn bad_edit_stops_at_canary_and_new_pod_starts_stable() {
         );
         group.add(|_| {});
         group.settle(Failed, OLD);
-        let (version, writes) = (group.version, group.pods[2].shell.writes.len());
+        let (version, writes) = (group.version, group.pods[2].simulator.writes.len());
         group.run(90);
         assert_eq!(group.version, version, "{edit:?}");
-        assert_eq!(group.pods[2].shell.writes.len(), writes, "no local retry");
+        assert_eq!(
+            group.pods[2].simulator.writes.len(),
+            writes,
+            "no local retry"
+        );
         assert_eq!(group.reached(&bad).len(), reached, "{edit:?}");
         for pod in &group.pods {
-            let rejections = pod.shell.service.rejections();
+            let rejections = pod.simulator.service.rejections();
             assert!(
                 matches!(&rejections[..], [one] if one.contains(reason)),
                 "{rejections:?}"
             );
             let state = group.state().expect("a state");
             let recorded = state.failure().expect("a failure");
-            let failure = pod.shell.service.snapshot().failures.remove(0);
+            let failure = pod.simulator.service.snapshot().failures.remove(0);
             assert_eq!(failure.message, rejections[0]);
             assert_eq!(failure.pod.as_ref(), Some(&recorded.pod));
             assert_eq!(failure.reason.as_ref(), Some(&recorded.reason));
         }
         let fixed = group.edit(Edit::Good, 2);
         group.settle(Complete, &fixed);
-        assert_eq!(group.pods[2].shell.service.rejections(), [""; 0]);
+        assert_eq!(group.pods[2].simulator.service.rejections(), [""; 0]);
     }
 }
 
@@ -217,7 +221,7 @@ fn secret_rotates_while_target_has_failed() {
         group.until(|group| group.pods.iter().all(has_secret));
         group.settle(Failed, OLD);
         assert_eq!(group.max_unavailable, 1, "each restart has a slot");
-        assert!(group.pods[0].shell.logged("without a slot").is_empty());
+        assert!(group.pods[0].simulator.logged("without a slot").is_empty());
     }
 }
 
@@ -249,7 +253,7 @@ fn unready_member_delays_restarts() {
     let new = group.edit(Edit::Good, 1);
     group.run(40);
     assert_eq!(group.running()[..3], [OLD; 3]);
-    let status = group.pods[0].shell.service.snapshot().rollout;
+    let status = group.pods[0].simulator.service.snapshot().rollout;
     let waiting = status.and_then(|it| it.body.waiting.clone());
     assert_eq!(
         waiting.as_deref(),
@@ -408,7 +412,7 @@ fn bad_secret_stops_at_first_member() {
         group.each(Pod::renew_secret);
         group.run(400);
         assert_eq!(group.max_unavailable, 1, "{reloads}");
-        let status = group.pods[0].shell.service.snapshot().rollout;
+        let status = group.pods[0].simulator.service.snapshot().rollout;
         let waiting = status
             .and_then(|it| it.body.waiting.clone())
             .unwrap_or_default();
@@ -442,12 +446,12 @@ fn return_to_own_copy_is_rollback_without_check() {
     let bad = group.edit(Edit::Crashing, 1);
     let canary = group.canary();
     group.until(|group| !group.reached(&bad).is_empty());
-    let checks = group.pods[canary].shell.checks.len();
+    let checks = group.pods[canary].simulator.checks.len();
     group.settle(Failed, OLD);
     let pod = &group.pods[canary];
-    assert_eq!(pod.shell.checks.len(), checks);
+    assert_eq!(pod.simulator.checks.len(), checks);
     assert!(pod.starts.iter().all(|it| it.greeting == OLD));
-    let mut changes = pod.shell.service.history().changes();
+    let mut changes = pod.simulator.service.history().changes();
     assert!(changes.any(|change| change.action == ChangeAction::RollBack));
 }
 
@@ -475,7 +479,7 @@ fn cache_keeps_own_copy_until_rollout_is_complete() {
     let new = group.edit(Edit::Good, 1);
     let canary = group.canary();
     let has_target = |group: &Group| {
-        let update = group.pods[canary].shell.service.cache_update();
+        let update = group.pods[canary].simulator.service.cache_update();
         update.expect("a cache").own_copy.is_some()
     };
     group.until(|group| group.running() == [&new; 3]);
@@ -492,7 +496,7 @@ fn canary_rolls_back_during_outage_and_reports_later() {
     group.set_api_down(true);
     group.run(100);
     assert_eq!(group.running(), [OLD; 3]);
-    assert_eq!(group.pods[2].shell.service.rejections().len(), 1);
+    assert_eq!(group.pods[2].simulator.service.rejections().len(), 1);
     group.pods[0].kill_container();
     group.run(5);
     assert_eq!(group.running(), [OLD; 3], "started from the cache");
@@ -511,7 +515,11 @@ fn unusable_state_holds_edits_until_reset() {
     group.run(60);
     assert_eq!(group.running(), [OLD, OLD, OLD, &new]);
     for pod in &group.pods {
-        assert!(!pod.shell.logged("rollout error: cannot parse").is_empty());
+        assert!(
+            !pod.simulator
+                .logged("rollout error: cannot parse")
+                .is_empty()
+        );
     }
     group.store(None);
     group.settle(Complete, &new);
@@ -539,7 +547,7 @@ fn new_pod_starts_with_latest_if_stored_copy_is_missing() {
     let pod = &group.pods[index];
     assert_eq!(pod.starts[0].greeting, bad);
     assert!(
-        !pod.shell
+        !pod.simulator
             .logged("rollout error: cannot use the stored copy")
             .is_empty()
     );
@@ -555,7 +563,12 @@ fn revoked_write_permission_pauses_rollout() {
     group.write_error = Some("403 forbidden");
     group.run(40);
     assert_eq!(group.running(), [OLD, OLD, &new]);
-    assert!(!group.pods[2].shell.logged("rollout error: 403").is_empty());
+    assert!(
+        !group.pods[2]
+            .simulator
+            .logged("rollout error: 403")
+            .is_empty()
+    );
     group.write_error = None;
     group.settle(Complete, &new);
 }
@@ -582,14 +595,14 @@ fn parallel_local_mode_and_tasks_make_no_requests() {
     let canary = [(Key::Service, "db"), (Key::Rollout, "canary")];
     let task = [canary[0], canary[1], (Key::Once, "true")];
     for (flags, is_local) in [(&canary[..1], false), (&canary, true), (&task, false)] {
-        let mut shell = Simulator::new(flags);
+        let mut simulator = Simulator::new(flags);
         if is_local {
-            shell.service.election_mode = ElectionMode::Standalone;
+            simulator.service.election_mode = ElectionMode::Standalone;
         }
-        shell.see_pod(json!({}));
-        shell.see_config("a");
+        simulator.see_pod(json!({}));
+        simulator.see_config("a");
         assert_eq!(
-            (shell.started, shell.rollout),
+            (simulator.started, simulator.rollout),
             (vec![Hook::Run], Vec::new())
         );
     }

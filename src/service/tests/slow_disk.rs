@@ -6,23 +6,23 @@ use super::*;
 use crate::test_support::simulator::Simulator;
 
 /// Starts a write of `b` while the program runs with `a`.
-fn writing(mut shell: Simulator) -> Simulator {
-    shell.holds_writes = true;
-    shell.see_config("b");
-    shell.advance(S);
-    shell
+fn writing(mut simulator: Simulator) -> Simulator {
+    simulator.holds_writes = true;
+    simulator.see_config("b");
+    simulator.advance(S);
+    simulator
 }
 
 #[test]
 fn restart_waits_for_complete_write() {
-    let mut shell = writing(Simulator::running(&[]));
-    shell.end(Hook::Run, 1);
-    shell.advance(20 * S);
-    assert_eq!(shell.started, [Hook::Run]);
-    shell.end_write();
-    shell.advance(20 * S);
+    let mut simulator = writing(Simulator::running(&[]));
+    simulator.end(Hook::Run, 1);
+    simulator.advance(20 * S);
+    assert_eq!(simulator.started, [Hook::Run]);
+    simulator.end_write();
+    simulator.advance(20 * S);
     assert_eq!(
-        shell.started,
+        simulator.started,
         [Hook::Run, Hook::Run],
         "no reconfigure follows"
     );
@@ -30,60 +30,60 @@ fn restart_waits_for_complete_write() {
 
 #[test]
 fn delayed_restart_uses_old_files_if_write_fails() {
-    let mut shell = Simulator::running(&[]);
-    shell.fails_writes = true;
-    let mut shell = writing(shell);
-    shell.end(Hook::Run, 1);
-    shell.advance(20 * S);
-    shell.end_write();
-    assert_eq!(shell.started, [Hook::Run, Hook::Run]);
+    let mut simulator = Simulator::running(&[]);
+    simulator.fails_writes = true;
+    let mut simulator = writing(simulator);
+    simulator.end(Hook::Run, 1);
+    simulator.advance(20 * S);
+    simulator.end_write();
+    assert_eq!(simulator.started, [Hook::Run, Hook::Run]);
 }
 
 #[test]
 fn shutdown_does_not_wait_for_write() {
-    let mut shell = writing(Simulator::running(&[]));
-    shell.send(Input::Signal(Signal::Stop(15)));
-    assert_eq!(shell.signalled, [(Hook::Run, 15)]);
-    shell.end(Hook::Run, 0);
-    assert_eq!(shell.exit, Some(0));
+    let mut simulator = writing(Simulator::running(&[]));
+    simulator.send(Input::Signal(Signal::Stop(15)));
+    assert_eq!(simulator.signalled, [(Hook::Run, 15)]);
+    simulator.end(Hook::Run, 0);
+    assert_eq!(simulator.exit, Some(0));
 }
 
 #[test]
 fn stalled_write_blocks_neither_renewal_nor_kill() {
-    let mut shell = writing(leader());
-    let request_count = shell.lease.len();
-    shell.advance(60 * S);
+    let mut simulator = writing(leader());
+    let request_count = simulator.lease.len();
+    simulator.advance(60 * S);
     assert!(
-        shell.lease.len() >= request_count + 11,
+        simulator.lease.len() >= request_count + 11,
         "{:?}",
-        &shell.lease[request_count..]
+        &simulator.lease[request_count..]
     );
-    assert!(!shell.killed.contains(&Hook::Run));
-    shell.acks_lease_writes = false;
-    shell.advance(15 * S);
-    assert!(shell.killed.contains(&Hook::Run));
+    assert!(!simulator.killed.contains(&Hook::Run));
+    simulator.acks_lease_writes = false;
+    simulator.advance(15 * S);
+    assert!(simulator.killed.contains(&Hook::Run));
 }
 
 #[test]
 fn slow_write_is_logged() {
-    let mut shell = writing(Simulator::running(&[]));
-    shell.advance(3 * S);
-    let logged = shell.logged("keeping the current configuration: still writing files to");
+    let mut simulator = writing(Simulator::running(&[]));
+    simulator.advance(3 * S);
+    let logged = simulator.logged("keeping the current configuration: still writing files to");
     assert_eq!(logged.len(), 1, "{logged:?}");
-    shell.end_write();
-    assert_eq!(shell.logged("resolved").len(), 1);
+    simulator.end_write();
+    assert_eq!(simulator.logged("resolved").len(), 1);
 }
 
 #[test]
 fn first_start_includes_leadership_acquired_during_write() {
-    let mut shell = writing(group());
-    shell.see_lease(released(3));
-    shell.advance(S);
-    shell.end_write();
-    assert_eq!(shell.started, []);
-    shell.holds_writes = false;
-    shell.end_write();
-    shell.advance(S);
-    let started = (&*shell.started, &*shell.led_at_start);
+    let mut simulator = writing(group());
+    simulator.see_lease(released(3));
+    simulator.advance(S);
+    simulator.end_write();
+    assert_eq!(simulator.started, []);
+    simulator.holds_writes = false;
+    simulator.end_write();
+    simulator.advance(S);
+    let started = (&*simulator.started, &*simulator.led_at_start);
     assert_eq!(started, (&[Hook::Run][..], &[true][..]));
 }

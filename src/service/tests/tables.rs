@@ -10,49 +10,49 @@ type Case = (&'static str, fn(&mut Simulator));
 #[test]
 fn failed_demotion_kills_program_or_keeps_lease() {
     let cases: [Case; 4] = [
-        ("renewals fail", |shell| {
-            shell.acks_lease_writes = false;
-            shell.advance(10 * S);
+        ("renewals fail", |simulator| {
+            simulator.acks_lease_writes = false;
+            simulator.advance(10 * S);
         }),
-        ("another holds the Lease", |shell| {
-            let Some(LeaseRequest::Write { write, .. }) = shell.lease.last().cloned() else {
+        ("another holds the Lease", |simulator| {
+            let Some(LeaseRequest::Write { write, .. }) = simulator.lease.last().cloned() else {
                 panic!("expected a Lease write");
             };
             // The watch delivers this member's write, then the other member's write.
             for (version, mut record) in [("11", write.record), ("12", held("db-1/db/u-1/x", 5))] {
                 record.version = version.into();
-                shell.send(Input::Lease(LeaseEvent::Seen(LeaseSnapshot {
+                simulator.send(Input::Lease(LeaseEvent::Seen(LeaseSnapshot {
                     lease: election::Lease::Present(record),
                     fencing_token: None,
                     observed_by: election::ObservedBy::Changed,
                 })));
             }
         }),
-        ("a stop", |shell| {
-            shell.send(Input::Signal(Signal::Stop(15)));
+        ("a stop", |simulator| {
+            simulator.send(Input::Signal(Signal::Stop(15)));
         }),
-        ("the Pod is gone", |shell| shell.see_pods(&[])),
+        ("the Pod is gone", |simulator| simulator.see_pods(&[])),
     ];
     for (case, trigger) in cases {
         for obeys in [true, false] {
-            let mut shell = leader();
-            trigger(&mut shell);
-            assert_eq!(shell.disk["config/app.conf"], "a leads=false", "{case}");
-            assert_eq!(shell.started, [Hook::Run, Hook::Reconfigure], "{case}");
+            let mut simulator = leader();
+            trigger(&mut simulator);
+            assert_eq!(simulator.disk["config/app.conf"], "a leads=false", "{case}");
+            assert_eq!(simulator.started, [Hook::Run, Hook::Reconfigure], "{case}");
             if obeys {
-                shell.end(Hook::Reconfigure, 0);
+                simulator.end(Hook::Reconfigure, 0);
             }
-            shell.advance(4 * S);
+            simulator.advance(4 * S);
             // A member that shuts down keeps the Lease while its program may act as the leader.
             let leaves = case == "a stop";
             assert_eq!(
-                shell.killed.contains(&Hook::Run),
+                simulator.killed.contains(&Hook::Run),
                 !obeys && !leaves,
                 "{case}"
             );
             let is_release = |request: &LeaseRequest| matches!(request, LeaseRequest::Write { write, .. } if write.purpose == Purpose::Release);
             if leaves {
-                assert_eq!(shell.lease.iter().any(is_release), obeys, "{case}");
+                assert_eq!(simulator.lease.iter().any(is_release), obeys, "{case}");
             }
         }
     }
@@ -61,28 +61,33 @@ fn failed_demotion_kills_program_or_keeps_lease() {
 #[test]
 fn rejection_changes_no_files_and_counts_no_action() {
     let cases: [Case; 4] = [
-        ("a.toml", |shell| shell.see_config_with("b", "= =")),
-        ("the disk is full", |shell| shell.fails_writes = true),
-        ("timed out", |shell| shell.holds_renders = true),
-        ("unreadable", |shell| {
-            shell.see_config("a");
-            shell.send(Input::Package(Err(ConfigErrors::of(
+        ("a.toml", |simulator| simulator.see_config_with("b", "= =")),
+        ("the disk is full", |simulator| {
+            simulator.fails_writes = true
+        }),
+        ("timed out", |simulator| simulator.holds_renders = true),
+        ("unreadable", |simulator| {
+            simulator.see_config("a");
+            simulator.send(Input::Package(Err(ConfigErrors::of(
                 ConfigErrorKind::Package,
                 ["unreadable"],
             ))));
         }),
     ];
     for (expected, trigger) in cases {
-        let mut shell = Simulator::running(&[]);
-        shell.actions.clear();
-        shell.see_config("b");
-        trigger(&mut shell);
-        shell.advance(11 * S);
-        let rejections = shell.service.snapshot().rejections.concat();
+        let mut simulator = Simulator::running(&[]);
+        simulator.actions.clear();
+        simulator.see_config("b");
+        trigger(&mut simulator);
+        simulator.advance(11 * S);
+        let rejections = simulator.service.snapshot().rejections.concat();
         assert!(rejections.contains(expected), "{expected}: {rejections}");
-        assert_eq!(shell.disk["config/app.conf"], "a leads=false", "{expected}");
-        assert_eq!(shell.started, [Hook::Run], "{expected}");
-        assert_eq!(shell.actions, [""; 0], "{expected}");
+        assert_eq!(
+            simulator.disk["config/app.conf"], "a leads=false",
+            "{expected}"
+        );
+        assert_eq!(simulator.started, [Hook::Run], "{expected}");
+        assert_eq!(simulator.actions, [""; 0], "{expected}");
     }
 }
 
@@ -95,17 +100,17 @@ fn reconfigure_is_counted_once_per_change() {
         (&["b", "a"], &[], 0),
     ];
     for (edits, codes, counted) in cases {
-        let mut shell = Simulator::running(&[]);
+        let mut simulator = Simulator::running(&[]);
         for greeting in edits {
-            shell.see_config(greeting);
+            simulator.see_config(greeting);
         }
-        shell.advance(S);
+        simulator.advance(S);
         for code in codes {
-            shell.end(Hook::Reconfigure, *code);
-            shell.advance(5 * S);
+            simulator.end(Hook::Reconfigure, *code);
+            simulator.advance(5 * S);
         }
-        shell.actions.retain(|action| *action == "reconfigure");
-        assert_eq!(shell.actions.len(), counted, "{edits:?} {codes:?}");
+        simulator.actions.retain(|action| *action == "reconfigure");
+        assert_eq!(simulator.actions.len(), counted, "{edits:?} {codes:?}");
     }
 }
 
@@ -121,10 +126,14 @@ fn leader_depends_on_lease_and_elapsed_time() {
         (held("", 3), 20, Some((true, 4))),
         (released(2_147_483_647), 60, None),
     ] {
-        let mut shell = group();
-        shell.see_lease(lease.clone());
-        shell.advance(seconds * S);
-        let leader = shell.service.leadership.election(clocks(shell.now)).leader;
+        let mut simulator = group();
+        simulator.see_lease(lease.clone());
+        simulator.advance(seconds * S);
+        let leader = simulator
+            .service
+            .leadership
+            .election(clocks(simulator.now))
+            .leader;
         let leader = leader.map(|leader| (leader.is_self, leader.term));
         assert_eq!(leader, own_and_term, "{lease:?} after {seconds} s");
     }

@@ -126,7 +126,7 @@ impl Group {
                 version: self.version.to_string(),
                 state: RolloutState::parse(self.annotation.as_deref()),
             });
-            self.pods[index].shell.send(Input::Rollout(seen));
+            self.pods[index].simulator.send(Input::Rollout(seen));
         }
     }
 
@@ -148,7 +148,7 @@ impl Group {
             update: self.update,
         });
         let event = RolloutEvent::Workload(owner);
-        self.pods[index].shell.send(Input::Rollout(event));
+        self.pods[index].simulator.send(Input::Rollout(event));
     }
 
     pub fn set_api_down(&mut self, is_down: bool) {
@@ -157,7 +157,7 @@ impl Group {
             pod.is_api_down = is_down;
             pod.sync();
             let error = is_down.then(|| kubesup_state::WatchError::other("connection refused"));
-            pod.shell
+            pod.simulator
                 .send(Input::Rollout(RolloutEvent::WatchError(error)));
             self.notify(index);
         }
@@ -222,8 +222,9 @@ impl Group {
     }
 
     fn tick(&mut self) {
-        let serves =
-            |pod: &Pod| pod.is_healthy() && !pod.shell.service.snapshot().status.is_restarting();
+        let serves = |pod: &Pod| {
+            pod.is_healthy() && !pod.simulator.service.snapshot().status.is_restarting()
+        };
         let endpoints = self.pods.iter().enumerate().map(|(index, pod)| {
             json!({
                 "addresses": [format!("10.0.1.{index}")],
@@ -245,13 +246,13 @@ impl Group {
                 pod.sync();
             }
             pod.tick();
-            for write in pod.shell.writes.iter().rev().take(3) {
+            for write in pod.simulator.writes.iter().rev().take(3) {
                 let reached = (Content::of(write).greeting, pod.name.clone());
                 if !self.reached.contains(&reached) {
                     self.reached.push(reached);
                 }
             }
-            for request in std::mem::take(&mut pod.shell.rollout) {
+            for request in std::mem::take(&mut pod.simulator.rollout) {
                 let RolloutRequest::Send {
                     number, request, ..
                 } = request
@@ -261,7 +262,7 @@ impl Group {
                     continue;
                 };
                 let response = RolloutEvent::Response(number, self.respond(index, request));
-                self.pods[index].shell.send(Input::Rollout(response));
+                self.pods[index].simulator.send(Input::Rollout(response));
             }
         }
     }
@@ -278,7 +279,7 @@ impl Group {
             }
             self.tick();
         }
-        let logs: Vec<_> = self.pods.iter().map(|it| it.shell.logged("")).collect();
+        let logs: Vec<_> = self.pods.iter().map(|it| it.simulator.logged("")).collect();
         panic!("{:?} {:?} {logs:#?}", self.running(), self.state());
     }
 

@@ -22,7 +22,7 @@ const SLEEPS: &str = "#!/bin/sh\nexec sleep 600\n";
 /// The jobs of a service that has a `run` hook and additional hooks.
 struct Service {
     jobs: Jobs,
-    shell: Simulator,
+    simulator: Simulator,
     context: Option<SpawnContext>,
     dir: TempDir,
 }
@@ -40,16 +40,16 @@ impl Service {
             ..Package::default()
         };
         let root = dir.path().display().to_string();
-        let mut shell = Simulator::of(package, &[(Key::Root, &root)]);
-        shell.see_pod(serde_json::json!({}));
-        shell.see_config("");
+        let mut simulator = Simulator::of(package, &[(Key::Root, &root)]);
+        simulator.see_pod(serde_json::json!({}));
+        simulator.see_config("");
         let mut disk = Disk::new(&[]);
-        let write = shell.writes.first().expect("a write request");
+        let write = simulator.writes.first().expect("a write request");
         disk.write(write).expect("the write succeeds");
         disk.copy_run();
         Service {
             jobs: Jobs::new(processes.clone(), Vec::new(), None),
-            shell,
+            simulator,
             context: disk.spawn_context(),
             dir,
         }
@@ -58,7 +58,7 @@ impl Service {
     fn start(&mut self, job: Hook) {
         let started = self
             .jobs
-            .start(job, &self.shell.service, self.context.as_ref());
+            .start(job, &self.simulator.service, self.context.as_ref());
         assert!(
             matches!(started, Some(Event::Started { .. })),
             "{started:?}"
@@ -76,7 +76,7 @@ impl Service {
         let ended = self.jobs.running.next().await;
         let (ended, outcome) = ended.expect("a job");
         assert_eq!(ended, job);
-        match self.jobs.ended(job, outcome, &self.shell.service) {
+        match self.jobs.ended(job, outcome, &self.simulator.service) {
             Event::Ended { code, .. } => code,
             event => panic!("{event:?}"),
         }
