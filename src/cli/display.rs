@@ -9,8 +9,9 @@ pub mod table;
 use std::time::Duration;
 
 use kubesup_settings::printable;
+use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 /// Converts a supervisor's response for display. Escapes every string, because a Pod can send terminal controls.
 pub fn read<T: DeserializeOwned>(response: &Value) -> Result<T, serde_json::Error> {
@@ -27,6 +28,11 @@ fn escaped(value: &Value) -> Value {
             .collect(),
         other => other.clone(),
     }
+}
+
+/// Returns the name that a response uses for an enum variant, such as `roll_back`.
+pub fn name(variant: impl Serialize) -> String {
+    json!(variant).as_str().unwrap_or_default().to_owned()
 }
 
 /// Formats the time between two Unix timestamps as `12s`, `5m`, `3h` or `2d`.

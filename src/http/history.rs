@@ -4,17 +4,11 @@
 use std::sync::Arc;
 
 use kubesup_service::history::{Change, ChangeAction, History};
+use kubesup_service::status_body::HistoryBody;
 use kubesup_settings::duration;
 use kubesup_settings::printable;
+use serde::Deserialize as _;
 use serde::de::value::{Error as Unknown, StrDeserializer};
-use serde::{Deserialize as _, Serialize};
-
-/// The `/v1/history` response.
-#[derive(Debug, Clone, PartialEq, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-pub(super) struct HistoryBody<'a> {
-    changes: Vec<&'a Change>,
-}
 
 /// A filter for history entries.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -77,6 +71,15 @@ impl HistoryQuery {
         Ok(parsed)
     }
 
+    /// Returns the response with the matching entries.
+    pub(super) fn body<'a>(&self, history: &'a History) -> HistoryBody<&'a Change> {
+        let changes = history.changes().rev().map(Arc::as_ref);
+        let changes = changes.filter(|change| self.includes(change));
+        HistoryBody {
+            changes: changes.take(self.limit).collect(),
+        }
+    }
+
     fn includes(&self, change: &Change) -> bool {
         let action_matches = self.actions.is_empty() || self.actions.contains(&change.action);
         action_matches && change.last_seen_at >= self.since
@@ -87,16 +90,6 @@ impl HistoryQuery {
 fn number(text: &str) -> Option<u64> {
     let is_number = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
     is_number.then(|| text.parse().unwrap_or(u64::MAX))
-}
-
-impl<'a> HistoryBody<'a> {
-    pub(super) fn new(history: &'a History, parsed: &HistoryQuery) -> HistoryBody<'a> {
-        let changes = history.changes().rev().map(Arc::as_ref);
-        let changes = changes.filter(|change| parsed.includes(change));
-        HistoryBody {
-            changes: changes.take(parsed.limit).collect(),
-        }
-    }
 }
 
 #[cfg(test)]

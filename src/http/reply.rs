@@ -2,6 +2,7 @@
 
 use axum::body::{Body, Bytes};
 use http::{HeaderValue, StatusCode, header};
+use kubesup_service::status_body::ErrorBody;
 use kubesup_settings::private::{self, Audience};
 use serde::Serialize;
 use serde_json::Value;
@@ -126,19 +127,11 @@ pub(super) fn json_for<T: Serialize>(audience: Audience, value: &T) -> String {
     value.to_string()
 }
 
-/// The body of an error response on kubesup's native (non-Habitat) paths.
-#[derive(Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-pub(super) struct ErrorBody<'a> {
-    status: u16,
-    error: &'a str,
-}
-
 /// Returns a JSON error response for a native path.
 pub(super) fn error(status: StatusCode, error: &str) -> HttpResponse {
     let body = ErrorBody {
         status: status.as_u16(),
-        error,
+        error: error.to_owned(),
     };
     native(status, JSON, json(&body))
 }

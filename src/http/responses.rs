@@ -17,7 +17,7 @@ use super::auth::{Access, Detail};
 use super::census::Census;
 use super::connection_limit::ConnectionLimits;
 use super::health::{self, HealthKey};
-use super::history::{HistoryBody, HistoryQuery};
+use super::history::HistoryQuery;
 use super::members::{self, MembersBody};
 use super::reply::{HttpResponse, json, json_for};
 use super::response_cache::CachedResponse;
@@ -185,7 +185,7 @@ impl Responses {
         let history = self.streams.history();
         let revision = history.sequence();
         let build = || {
-            let body = HistoryBody::new(&history, &HistoryQuery::default());
+            let body = HistoryQuery::default().body(&history);
             (revision, json_for(audience, &body).into())
         };
         self.cache()
@@ -217,7 +217,7 @@ impl Responses {
     /// Returns the filtered history. The result is not cached, because even the full history takes only 1 to 2 ms to
     /// build.
     pub(super) fn filtered_history(&self, filter: &HistoryQuery, audience: Audience) -> Bytes {
-        json_for(audience, &HistoryBody::new(&self.streams.history(), filter)).into()
+        json_for(audience, &filter.body(&self.streams.history())).into()
     }
 
     /// Returns `/metrics`, which is rebuilt regardless of changes because each request updates counters.

@@ -86,24 +86,8 @@ impl History {
             last_seen_at: wall,
             first_seen_at: wall,
             count: 1,
-            previous_container: false,
             cause: truncate::line(cause),
-            changed: Vec::new(),
-            revision: None,
-            edits: Vec::new(),
-            files: Vec::new(),
-            leadership: None,
-            health: None,
-            action: ChangeAction::None,
-            decided: None,
-            reason: None,
-            hooks: Vec::new(),
-            result: ChangeResult {
-                state: ChangeState::Pending,
-                errors: Vec::new(),
-                check_output: None,
-                rollback_reason: None,
-            },
+            ..Change::default()
         }));
         let last = self.changes.back_mut();
         Arc::make_mut(last.expect("invariant: a change was just pushed"))

@@ -1,6 +1,6 @@
-//! Defines the body of `/v1/status` for both the server and the CLI.
+//! Defines the bodies of `/v1/status`, `/v1/history` and errors for both the server and the CLI.
 //!
-//! Missing fields take their defaults, because the CLI may query a supervisor of another version.
+//! Missing status fields take their defaults, because the CLI may query a supervisor of another version.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -58,6 +58,24 @@ pub struct StatusBody<C> {
     pub omitted_watches: usize,
     /// The most recent changes, newest first.
     pub last_changes: Vec<C>,
+}
+
+/// The `/v1/history` response.
+#[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct HistoryBody<C> {
+    /// The entries, newest first.
+    pub changes: Vec<C>,
+}
+
+/// The body of an error response on kubesup's native (non-Habitat) paths.
+#[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct ErrorBody {
+    /// The HTTP status code.
+    pub status: u16,
+    /// The reason.
+    pub error: String,
 }
 
 /// The leader of the service group.

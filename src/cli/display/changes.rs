@@ -3,56 +3,14 @@
 use std::fmt::Write as _;
 
 use jiff::Timestamp;
-use kubesup_settings::printable;
-use serde::Deserialize;
+use kubesup_service::history::{Change, ChangeAction, ChangeState, Difference, HookRun};
+use kubesup_service::status_body::HistoryBody;
+use kubesup_settings::{Hook, printable};
+use serde::Deserialize as _;
+use serde_json::{Value, json};
 
+use super::name;
 use super::table::{ColorMode, Tone, colored};
-
-/// An entry of `/v1/history`.
-#[derive(Debug, Clone, PartialEq, Deserialize, Default)]
-#[serde(default)]
-pub struct Change {
-    /// The entry number.
-    pub id: u64,
-    /// A sequence number that increases with each update of the entry.
-    pub sequence: u64,
-    /// The time of the change, in Unix seconds.
-    pub last_seen_at: u64,
-    /// The cause of the change.
-    pub cause: String,
-    /// The action that the change required.
-    pub action: String,
-    revision: Option<String>,
-    changed: Vec<Changed>,
-    files: Vec<String>,
-    hooks: Vec<Hook>,
-    result: Outcome,
-}
-
-#[derive(Debug, Clone, PartialEq, Deserialize, Default)]
-#[serde(default)]
-struct Changed {
-    object: String,
-    key: Option<String>,
-    change: String,
-}
-
-#[derive(Debug, Clone, PartialEq, Deserialize, Default)]
-#[serde(default)]
-struct Hook {
-    hook: String,
-    pid: Option<i32>,
-    exit_code: Option<i32>,
-    duration_ms: Option<u64>,
-    output: Vec<String>,
-}
-
-#[derive(Debug, Clone, PartialEq, Deserialize, Default)]
-#[serde(default)]
-struct Outcome {
-    state: String,
-    errors: Vec<String>,
-}
 
 /// The valid values of `--action`.
 pub const ACTIONS: [&str; 8] = [
@@ -66,87 +24,115 @@ pub const ACTIONS: [&str; 8] = [
     "stop",
 ];
 
-impl Change {
-    /// Returns a single-line summary.
-    pub fn summary(&self) -> String {
-        let state = match self.result.state.as_str() {
-            "" | "applied" => String::new(),
-            "failed" if self.action == "roll_back" => String::new(),
-            "rejected" if self.action == "reject" => String::new(),
-            state => format!(" ({state})"),
+/// Returns the entries of a `/v1/history` response, each with its JSON.
+pub fn parse_history(text: &str) -> Result<Vec<(Change, Value)>, serde_json::Error> {
+    let body: HistoryBody<Value> = serde_json::from_str(text)?;
+    Ok(body
+        .changes
+        .into_iter()
+        .map(|it| (parse(&it), it))
+        .collect())
+}
+
+/// Converts an entry, which can come from another version of kubesup. A missing field takes its default. A field that
+/// this version cannot read, such as a new action, is appended to the cause as JSON.
+pub fn parse(entry: &Value) -> Change {
+    if let Ok(change) = Change::deserialize(entry) {
+        return change;
+    }
+    let mut change = Change::default();
+    // The summary shows every other state.
+    change.result.state = ChangeState::Applied;
+    let mut unreadable = Vec::new();
+    let fields = |change: &Change| json!(change).as_object().cloned().unwrap_or_default();
+    for key in fields(&change).keys() {
+        let Some(value) = entry.get(key) else {
+            continue;
         };
-        match self.action.as_str() {
-            "" | "none" => format!("{}{state}", self.cause),
-            action => format!("{action}{state}: {}", self.cause),
+        let mut extended = fields(&change);
+        extended.insert(key.clone(), value.clone());
+        match serde_json::from_value(extended.into()) {
+            Ok(extended) => change = extended,
+            Err(_) => unreadable.push(format!("; {key}: {value}")),
         }
     }
+    change.cause.extend(unreadable);
+    change
+}
 
-    fn tone(&self) -> Tone {
-        match self.result.state.as_str() {
-            "failed" | "rejected" => Tone::Error,
-            "pending" => Tone::Warning,
-            "superseded" => Tone::Faint,
-            _ => Tone::Plain,
-        }
-    }
-
-    /// Formats the summary, followed by indented details. `pod` labels the entry if the output covers several Pods.
-    pub fn lines(&self, pod: Option<&str>, color: ColorMode) -> String {
-        let seconds = i64::try_from(self.last_seen_at).unwrap_or(i64::MAX);
-        let at = Timestamp::from_second(seconds)
-            .map_or_else(|_| self.last_seen_at.to_string(), |at| at.to_string());
-        let pod = pod.map(|pod| format!("{pod}  ")).unwrap_or_default();
-        let heading = format!("{at}  {pod}{}", self.summary());
-        let mut text = colored(&printable::line(&heading), self.tone(), color);
-        text.push('\n');
-        let mut add = |name: &str, value: &str| {
-            // Writing to a String cannot fail.
-            let _ = writeln!(text, "    {name:<10}{}", printable::line(value));
-        };
-        if let Some(revision) = &self.revision {
-            add("revision", revision);
-        }
-        for Changed {
-            object,
-            key,
-            change,
-        } in &self.changed
-        {
-            match key {
-                Some(key) => add(change, &format!("{object}, {key}")),
-                None => add(change, object),
-            }
-        }
-        if !self.files.is_empty() {
-            add("files", &self.files.join(", "));
-        }
-        for hook in &self.hooks {
-            add("step", &hook.summary());
-            for line in &hook.output {
-                add("", line);
-            }
-        }
-        for error in &self.result.errors {
-            add("error", error);
-        }
-        text
+/// Returns a single-line summary.
+pub fn summary(change: &Change) -> String {
+    let state = match (change.action, change.result.state) {
+        (_, ChangeState::Applied)
+        | (ChangeAction::RollBack, ChangeState::Failed)
+        | (ChangeAction::Reject, ChangeState::Rejected) => String::new(),
+        (_, state) => format!(" ({})", name(state)),
+    };
+    match change.action {
+        ChangeAction::None => format!("{}{state}", change.cause),
+        action => format!("{}{state}: {}", name(action), change.cause),
     }
 }
 
-impl Hook {
-    fn summary(&self) -> String {
-        let known = kubesup_settings::Hook::named(&self.hook);
-        let name = known.map_or_else(|| self.hook.clone(), kubesup_settings::Hook::subject);
-        match (self.exit_code, self.duration_ms) {
-            (Some(code), Some(milliseconds)) => {
-                format!("{name} exited with status {code} after {milliseconds} ms")
-            }
-            (Some(code), None) => format!("{name} exited with status {code}"),
-            (None, _) => match self.pid {
-                Some(pid) => format!("{name} is running, pid {pid}"),
-                None => format!("{name} is starting"),
-            },
+fn tone(change: &Change) -> Tone {
+    match change.result.state {
+        ChangeState::Failed | ChangeState::Rejected => Tone::Error,
+        ChangeState::Pending => Tone::Warning,
+        ChangeState::Superseded => Tone::Faint,
+        ChangeState::Applied | ChangeState::Signaled => Tone::Plain,
+    }
+}
+
+/// Formats and escapes the summary, followed by indented details. `pod` labels the entry if the output covers several
+/// Pods.
+pub fn lines(change: &Change, pod: Option<&str>, color: ColorMode) -> String {
+    let seconds = i64::try_from(change.last_seen_at).unwrap_or(i64::MAX);
+    let at = Timestamp::from_second(seconds)
+        .map_or_else(|_| change.last_seen_at.to_string(), |at| at.to_string());
+    let pod = pod.map(|pod| format!("{pod}  ")).unwrap_or_default();
+    let heading = format!("{at}  {pod}{}", summary(change));
+    let mut text = colored(&printable::line(&heading), tone(change), color);
+    text.push('\n');
+    let mut add = |name: &str, value: &str| {
+        // Writing to a String cannot fail.
+        let _ = writeln!(text, "    {name:<10}{}", printable::line(value));
+    };
+    if let Some(revision) = &change.revision {
+        add("revision", revision);
+    }
+    for difference @ Difference { object, key, .. } in &change.changed {
+        match key {
+            Some(key) => add(&name(difference.change), &format!("{object}, {key}")),
+            None => add(&name(difference.change), object),
         }
+    }
+    if !change.files.is_empty() {
+        add("files", &change.files.join(", "));
+    }
+    for hook in &change.hooks {
+        add("step", &hook_summary(hook));
+        for line in &hook.output {
+            add("", line);
+        }
+    }
+    for error in &change.result.errors {
+        add("error", error);
+    }
+    text
+}
+
+fn hook_summary(run: &HookRun) -> String {
+    let known = Hook::named(run.hook);
+    let name = known.map_or_else(|| run.hook.to_owned(), Hook::subject);
+    match (run.exit_code, run.duration_ms) {
+        (Some(code), Some(milliseconds)) => {
+            format!("{name} exited with status {code} after {milliseconds} ms")
+        }
+        (Some(code), None) => format!("{name} exited with status {code}"),
+        (None, _) => match run.pid {
+            Some(pid) => format!("{name} is running, pid {pid}"),
+            None => format!("{name} is starting"),
+        },
     }
 }
 
@@ -156,7 +142,7 @@ pub struct ChangeFilter {
     /// The earliest time to include, in Unix seconds.
     pub since: Option<u64>,
     /// The actions to include. An empty list includes all actions.
-    pub actions: Vec<String>,
+    pub actions: Vec<ChangeAction>,
 }
 
 impl ChangeFilter {
@@ -169,24 +155,22 @@ impl ChangeFilter {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
 
     use super::*;
 
     fn change() -> Change {
-        serde_json::from_value(json!({
+        parse(&json!({
             "id": 7, "sequence": 12, "last_seen_at": 1_764_000_000, "cause": "configuration changed",
             "changed": [{"object": "ConfigMap shop/demo", "key": "app.toml", "change": "changed"}],
             "files": ["config/app.conf"], "revision": "3f9ac0ffee12", "leadership": null, "action": "reconfigure", "reason": null,
             "hooks": [{"hook": "reconfigure", "pid": 42, "started_at": 1, "exit_code": 4, "duration_ms": 31, "output": ["no\u{1b}[2J"]}],
             "result": {"state": "failed", "errors": ["the reload failed with status 4"]},
         }))
-        .expect("a change")
     }
 
     #[test]
     fn formats_cause_objects_hooks_and_result() {
-        insta::assert_snapshot!(change().lines(Some("demo-0"), ColorMode::None), @r"
+        insta::assert_snapshot!(lines(&change(), Some("demo-0"), ColorMode::None), @r"
         2025-11-24T16:00:00Z  demo-0  reconfigure (failed): configuration changed
             revision  3f9ac0ffee12
             changed   ConfigMap shop/demo, app.toml
@@ -200,21 +184,59 @@ mod tests {
     #[test]
     fn rejection_summary_omits_redundant_state() {
         let mut change = change();
-        change.action = "reject".to_owned();
-        change.result.state = "rejected".to_owned();
-        assert_eq!(change.summary(), "reject: configuration changed");
+        change.action = ChangeAction::Reject;
+        change.result.state = ChangeState::Rejected;
+        assert_eq!(summary(&change), "reject: configuration changed");
+    }
+
+    #[test]
+    fn unknown_action_keeps_other_fields() {
+        let mut entry = json!(change());
+        entry["action"] = json!("pause");
+        entry["new_field"] = json!(1);
+        let expected = Change {
+            action: ChangeAction::None,
+            cause: r#"configuration changed; action: "pause""#.to_owned(),
+            ..change()
+        };
+        assert_eq!(parse(&entry), expected);
+    }
+
+    #[test]
+    fn flag_accepts_every_action() {
+        let error = ChangeAction::deserialize(json!("?")).expect_err("an unknown action");
+        let expected = format!("one of `{}`", ACTIONS.join("`, `"));
+        assert!(error.to_string().ends_with(&expected), "{error}");
+    }
+
+    #[test]
+    fn terminal_controls_from_pod_are_escaped() {
+        let text = "\u{1b}]0;title\u{7}";
+        for (kind, count) in [(text, 5), ("added", 4)] {
+            let objects = json!([{"object": text, "key": text, "change": kind}]);
+            let change = parse(&json!({"cause": text, "action": text, "changed": objects}));
+            let lines = lines(&change, None, ColorMode::None);
+            assert!(!lines.contains(['\u{1b}', '\u{7}']), "{lines:?}");
+            assert_eq!(lines.matches("title").count(), count, "{lines:?}");
+        }
     }
 
     #[test]
     fn filters_by_time_and_action() {
-        let matches_change = |since, actions: &[&str]| {
-            let actions = actions.iter().map(|word| (*word).to_owned()).collect();
+        let matches_change = |since, actions: &[ChangeAction]| {
+            let actions = actions.to_vec();
             ChangeFilter { since, actions }.matches_change(&change())
         };
         assert!(
             matches_change(None, &[])
-                && matches_change(Some(1_764_000_000), &["restart", "reconfigure"])
+                && matches_change(
+                    Some(1_764_000_000),
+                    &[ChangeAction::Restart, ChangeAction::Reconfigure]
+                )
         );
-        assert!(!matches_change(Some(1_764_000_001), &[]) && !matches_change(None, &["restart"]));
+        assert!(
+            !matches_change(Some(1_764_000_001), &[])
+                && !matches_change(None, &[ChangeAction::Restart])
+        );
     }
 }

@@ -7,12 +7,12 @@ use std::time::Duration;
 use kubesup_service::status_body::{CheckBody, RevisionBody, RolloutBody, StatusBody, WatchBody};
 use kubesup_settings::truncate;
 
-use super::changes::Change;
+use super::changes;
 use super::table::{Cell, ColorMode, Tone, cell, labeled_line, plain, table};
 use super::{age, ago};
 
 /// The displayed fields of `/v1/status`.
-pub type Status = StatusBody<Change>;
+pub type Status = StatusBody<serde_json::Value>;
 
 /// The level of detail in a table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -329,11 +329,11 @@ pub fn single(status: &Status, now: u64, width: Width, color: ColorMode) -> Stri
     if let Some(line) = status.rollout.as_ref().map(rollout_summary) {
         labeled_line(&mut text, "rollout", &line, Tone::Plain, color);
     }
-    if let Some(change) = status.last_changes.first() {
+    if let Some(change) = status.last_changes.first().map(changes::parse) {
         let summary = format!(
             "{} ago: {}",
             ago(change.last_seen_at, now),
-            change.summary()
+            changes::summary(&change)
         );
         labeled_line(&mut text, "last change", &summary, Tone::Plain, color);
     }

@@ -7,7 +7,7 @@ use http::Method;
 use kubesup_render::package::values::Values;
 use kubesup_service::history::{Change, ChangeAction};
 use kubesup_service::snapshot::Snapshot;
-use kubesup_service::status_body::StatusBody;
+use kubesup_service::status_body::{ErrorBody, HistoryBody, StatusBody};
 use kubesup_settings::Key;
 use schemars::generate::{SchemaGenerator, SchemaSettings};
 use schemars::{JsonSchema, Schema};
@@ -18,9 +18,7 @@ use super::schemas::{assert_golden, validation_errors};
 use super::{Redaction, TestRouter};
 use crate::census::Census;
 use crate::health;
-use crate::history::HistoryBody;
 use crate::members::MembersBody;
-use crate::reply::ErrorBody;
 use crate::services::Item;
 use crate::telemetry::ROUTES;
 
@@ -219,8 +217,8 @@ fn native_routes(builder: &mut DocumentBuilder) {
     let status = (200, "The status", builder.json::<StatusBody<Change>>());
     let summary = "Get the readiness, revisions, watches and recent changes";
     builder.route("/v1/status", summary, &[], &[status]);
-    let history = builder.json::<HistoryBody<'static>>();
-    let error = builder.json::<ErrorBody<'static>>();
+    let history = builder.json::<HistoryBody<Change>>();
+    let error = builder.json::<ErrorBody>();
     let decision = builder.schemas.subschema_for::<ChangeAction>();
     let ago = json!({"type": "string", "pattern": "^[0-9]{1,9}(s|m|h)$"});
     let query = [

@@ -12,7 +12,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use super::{Difference, LeadershipChange};
 
 /// A history entry: an event and its consequences.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Default, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Change {
     /// The entry ID, starting at 1.
@@ -68,7 +68,7 @@ pub struct Edited {
 }
 
 /// The action that a change required.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(
     feature = "schema",
     derive(schemars::JsonSchema),
@@ -77,6 +77,7 @@ pub struct Edited {
 #[serde(rename_all = "snake_case")]
 pub enum ChangeAction {
     /// No action.
+    #[default]
     None,
     /// Files were written without notifying the program.
     RenderOnly,
@@ -120,7 +121,7 @@ pub struct HookRun {
 type HookName = &'static str;
 
 /// The result of a change.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Default, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(
     feature = "schema",
     derive(schemars::JsonSchema),
@@ -140,7 +141,7 @@ pub struct ChangeResult {
 }
 
 /// The state of a change.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(
     feature = "schema",
     derive(schemars::JsonSchema),
@@ -149,6 +150,7 @@ pub struct ChangeResult {
 #[serde(rename_all = "snake_case")]
 pub enum ChangeState {
     /// The action is in progress.
+    #[default]
     Pending,
     /// The action is complete.
     Applied,

@@ -62,7 +62,7 @@ fn apply_step(simulator: &mut Simulator, step: Step) {
         Step::Millis(millis) => simulator.advance(Duration::from_millis(millis)),
         Step::Edit(greeting) => simulator.see_config(greeting),
         Step::Ends(job, code) if simulator.program.running.contains(&job) => {
-            simulator.end(job, code)
+            simulator.end(job, code);
         }
         Step::Signal(signal) => simulator.send(Input::Signal(signal)),
         Step::SlowRenders => simulator.holds_renders ^= true,

@@ -63,7 +63,7 @@ fn rejection_changes_no_files_and_counts_no_action() {
     let cases: [Case; 4] = [
         ("a.toml", |simulator| simulator.see_config_with("b", "= =")),
         ("the disk is full", |simulator| {
-            simulator.fails_writes = true
+            simulator.fails_writes = true;
         }),
         ("timed out", |simulator| simulator.holds_renders = true),
         ("unreadable", |simulator| {

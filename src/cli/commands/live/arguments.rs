@@ -3,9 +3,11 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, ValueEnum};
 use kubesup_cluster::port_forward::{KubeconfigOptions, PodSelection};
 use kubesup_lifecycle::control::ControlRequest;
+use kubesup_service::history::ChangeAction;
 use kubesup_settings::duration;
 
 use crate::commands::run::ClusterFlags;
@@ -87,8 +89,12 @@ pub struct HistoryFilter {
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     pub since: Option<Duration>,
     /// Comma-separated list of actions to show [default: all]
-    #[arg(long = "action", value_name = "ACTION", value_delimiter = ',', value_parser = ACTIONS)]
-    pub actions: Vec<String>,
+    #[arg(long = "action", value_name = "ACTION", value_delimiter = ',', value_parser = action_parser())]
+    pub actions: Vec<ChangeAction>,
+}
+
+fn action_parser() -> impl TypedValueParser<Value = ChangeAction> {
+    PossibleValuesParser::new(ACTIONS).try_map(|name| serde_json::from_value(name.into()))
 }
 
 impl HistoryFilter {

@@ -5,8 +5,8 @@ use std::time::Duration;
 use http::{Method, Request, StatusCode, header};
 use hyper::body::Bytes;
 use kubesup_os::http_client;
+use kubesup_service::status_body::ErrorBody;
 use serde::de::DeserializeOwned;
-use serde_json::Value;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::timeout;
 
@@ -134,11 +134,10 @@ impl Response {
         if self.0.status == StatusCode::OK {
             return Ok(text);
         }
-        let body: Value = serde_json::from_str(&text).unwrap_or_default();
-        let reason = body.get("error").and_then(Value::as_str);
+        let body = serde_json::from_str::<ErrorBody>(&text);
         Err(RequestError::Status {
             status: self.0.status,
-            reason: reason.unwrap_or("no reason given").to_owned(),
+            reason: body.map_or_else(|_| "no reason given".to_owned(), |body| body.error),
         })
     }
 

@@ -10,6 +10,8 @@ use http::Method;
 use k8s_openapi::api::core::v1::Pod;
 use kubesup_cluster::port_forward::{self, Cluster, Forwarded, PodSelection, SelectedPod};
 use kubesup_manifests::inject::{NotInjected, inject, injected_container};
+use kubesup_service::history::Change;
+use kubesup_service::status_body::HistoryBody;
 use kubesup_settings::Key;
 use serde_json::{Value, json};
 use tokio::time::{Instant, interval_at, timeout};
@@ -22,7 +24,7 @@ use crate::ProcessEnv;
 use crate::commands::failure::{EXIT_FAILURE, EXIT_QUERY_FAILED, Failure, print_error};
 use crate::commands::group_target::PodSettings;
 use crate::display;
-use crate::display::changes::Change;
+use crate::display::changes::{lines, parse_history};
 use crate::display::status::{self, Status, Width};
 use crate::display::table::ColorMode;
 
@@ -112,7 +114,7 @@ pub(super) async fn history(
     let mut changes: Vec<(Change, String, Value)> = Vec::new();
     let mut failures = Vec::new();
     for pod_result in &all {
-        match pod_result.response.as_deref().map(changes_of) {
+        match pod_result.response.as_deref().map(parse_history) {
             Ok(Ok(found)) => changes.extend(
                 found
                     .into_iter()
@@ -136,12 +138,12 @@ pub(super) async fn history(
                     value
                 })
                 .collect();
-            document(&json!({"changes": changes}).to_string(), output)?;
+            document(&json!(HistoryBody { changes }).to_string(), output)?;
         }
         Output::Table | Output::Wide => {
             let color = color_mode(process_env);
             for (change, pod, _) in &changes {
-                print_escaped(&change.lines(Some(pod), color))?;
+                print_escaped(&lines(change, Some(pod), color))?;
             }
         }
     }
@@ -357,16 +359,6 @@ fn as_json(pod_result: &Reported) -> Value {
     }
 }
 
-fn changes_of(text: &str) -> Result<Vec<(Change, Value)>, serde_json::Error> {
-    let body: Value = serde_json::from_str(text)?;
-    body.get("changes")
-        .and_then(Value::as_array)
-        .into_iter()
-        .flatten()
-        .map(|value| Ok((display::read(value)?, value.clone())))
-        .collect()
-}
-
 /// A temporary progress line on a terminal.
 #[derive(Default)]
 struct Progress {
@@ -389,21 +381,5 @@ impl Drop for Progress {
         if self.is_shown {
             let _ = write!(std::io::stderr(), "\r\u{1b}[K");
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn terminal_controls_from_pod_are_escaped() {
-        let text = "\u{1b}]0;title\u{7}";
-        let objects = json!([{"object": text, "key": text, "change": text}]);
-        let body = json!({"changes": [{"cause": text, "action": text, "changed": objects}]});
-        let changes = changes_of(&body.to_string()).expect("a history");
-        let lines = changes[0].0.lines(None, ColorMode::None);
-        assert!(!lines.contains(['\u{1b}', '\u{7}']), "{lines:?}");
-        assert_eq!(lines.matches("title").count(), 5, "{lines:?}");
     }
 }

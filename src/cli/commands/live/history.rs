@@ -1,7 +1,8 @@
 //! Implements `kubesup history` for the local supervisor, including `--follow`.
 
 use http::Method;
-use serde::Deserialize;
+use kubesup_service::history::Change;
+use kubesup_service::status_body::HistoryBody;
 use serde_json::{Value, json};
 
 use super::arguments::{HistoryFilter, Output};
@@ -10,13 +11,7 @@ use super::output::{color_mode, document, now, print_escaped};
 use super::supervisor::Supervisor;
 use crate::commands::failure::Failure;
 use crate::commands::inspect::print;
-use crate::display::changes::{Change, ChangeFilter};
-
-/// The response of `/v1/history`.
-#[derive(Deserialize)]
-struct History {
-    changes: Vec<Value>,
-}
+use crate::display::changes::{ChangeFilter, lines, parse, parse_history};
 
 /// The maximum size of a `/v1/watch` event, in bytes.
 ///
@@ -33,18 +28,14 @@ pub(super) async fn show(
     let wanted = filter.resolve(now());
     let response = supervisor.get("/v1/history").await?;
     let text = response.text().await?;
-    let history: History = serde_json::from_str(&text)
-        .map_err(|error| RequestError::InvalidResponse(error.to_string()))?;
-    let mut changes = Vec::new();
-    for value in history.changes {
-        changes.push((read(&value)?, value));
-    }
+    let mut changes =
+        parse_history(&text).map_err(|error| RequestError::InvalidResponse(error.to_string()))?;
     let last_event_id = changes.iter().map(|(change, _)| change.sequence).max();
     changes.retain(|(change, _)| wanted.matches_change(change));
     match output {
         Output::Json | Output::Yaml if !follow => {
             let changes: Vec<Value> = changes.into_iter().map(|(_, value)| value).collect();
-            document(&json!({"changes": changes}).to_string(), output)?;
+            document(&json!(HistoryBody { changes }).to_string(), output)?;
         }
         _ => {
             for (change, value) in changes.iter().rev() {
@@ -64,10 +55,6 @@ pub(super) async fn show(
     Ok(0)
 }
 
-fn read(value: &Value) -> Result<Change, RequestError> {
-    crate::display::read(value).map_err(|error| RequestError::InvalidResponse(error.to_string()))
-}
-
 fn print_change(
     supervisor: &Supervisor,
     change: &Change,
@@ -76,7 +63,7 @@ fn print_change(
 ) -> Result<(), Failure> {
     match output {
         Output::Table | Output::Wide => {
-            print_escaped(&change.lines(None, color_mode(&supervisor.process_env)))?;
+            print_escaped(&lines(change, None, color_mode(&supervisor.process_env)))?;
         }
         Output::Json => print(&format!("{value}\n"))?,
         Output::Yaml => print(&format!(
@@ -111,7 +98,7 @@ async fn follow(
             };
             let value: Value = serde_json::from_str(data)
                 .map_err(|error| RequestError::InvalidResponse(error.to_string()))?;
-            let change = read(&value)?;
+            let change = parse(&value);
             if filter.matches_change(&change) {
                 print_change(supervisor, &change, &value, output)?;
             }

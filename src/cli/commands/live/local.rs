@@ -3,9 +3,8 @@
 use std::time::Duration;
 
 use http::Method;
-use kubesup_lifecycle::control::ControlRequest;
+use kubesup_lifecycle::control::{ControlOutcome, ControlRequest, ControlResponse};
 use kubesup_settings::printable;
-use serde::Deserialize;
 
 use super::arguments::{Output, Subcommand};
 use super::history;
@@ -13,18 +12,12 @@ use super::output::{color_mode, document, now, print_escaped};
 use super::supervisor::Supervisor;
 use crate::commands::failure::{EXIT_FAILURE, Failure, print_error};
 use crate::commands::inspect::print;
+use crate::display::name;
 use crate::display::status::{self, Width};
 use crate::display::table::ColorMode;
 
 /// The polling interval of `kubesup status --watch`.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-
-/// The response to a control request.
-#[derive(Deserialize)]
-struct ControlReply {
-    outcome: String,
-    message: String,
-}
 
 /// Runs the command and returns its exit status.
 pub(super) async fn run(supervisor: &Supervisor, subcommand: Subcommand) -> Result<i32, Failure> {
@@ -111,12 +104,12 @@ async fn send_control(
         }
         Err(error) => return Err(error),
     };
-    let reply: ControlReply = response.json().await?;
-    if reply.outcome == "done" {
+    let reply: ControlResponse = response.json().await?;
+    if reply.outcome == ControlOutcome::Done {
         print_escaped(&format!("{}\n", printable::line(&reply.message)))?;
         return Ok(0);
     }
-    print_error(&format!("{}: {}", reply.outcome, reply.message));
+    print_error(&format!("{}: {}", name(reply.outcome), reply.message));
     Ok(EXIT_FAILURE)
 }
 
