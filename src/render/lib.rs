@@ -1,7 +1,7 @@
 //! Renders a package with the cluster state.
 //!
-//! [`package`] merges the configuration layers, [`template`] renders Handlebars templates, and [`renderer`] combines both into
-//! the rendered files or a list of errors.
+//! [`package`] merges the configuration layers, [`template`] renders Handlebars templates, and [`renderer`] combines
+//! both into the rendered files or a list of errors.
 
 pub mod error;
 pub mod mounts;

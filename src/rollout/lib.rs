@@ -28,8 +28,8 @@
 //!    a new template uses the stable revision only in place of a failed revision.
 //! 3. **Kubernetes rolls out a release that changes the Pod template.** During the workload's update, only a failing
 //!    member of the new template applies an edit. If that template is undone, the edit is [held](Event::Held) until
-//!    [`RolloutState::retry`] or the next edit. Each edit waits five seconds for an update to begin. A return to the own copy
-//!    does not wait.
+//!    [`RolloutState::retry`] or the next edit. Each edit waits five seconds for an update to begin. A return to the
+//!    own copy does not wait.
 //! 4. **One canary goes first,** and also tries each edit that arrives before it has finished. Members delay their
 //!    writes, so that it is an available follower if possible. An available member can replace a canary that was down.
 //!    If the edit repairs such a canary, the other members that are down follow immediately.
@@ -50,8 +50,8 @@
 //! 8. **The target becomes stable** one stability window after every available member has it, or when the next edit
 //!    arrives in that window. A revision that is the own copy of all members also becomes stable. In each case, a
 //!    program must have [applied](Outcome::Applied) the revision. Until then, the rollout is
-//!    [unconfirmed](Stage::Unconfirmed): running programs return to the target from a later edit, but new programs do not.
-//!    [`Control::Files`] needs no confirmation. The window does not run during a rolling update or after an undo.
+//!    [unconfirmed](Stage::Unconfirmed): running programs return to the target from a later edit, but new programs do
+//!    not. [`Control::Files`] needs no confirmation. The window does not run during a rolling update or after an undo.
 //! 9. **A Secret or a watched file takes a slot too,** unless the member is down. If fewer Pods work afterward, no
 //!    working member loads a Secret or an edit until the group has recovered. A working Pod that a rolling update is
 //!    about to replace loads no Secret.
@@ -64,8 +64,8 @@
 //! With [`Scope::Alone`], a member sends no requests, and is always available. It has the same states, and these
 //! differences:
 //!
-//! - It needs no slot. It grants each edit that has not failed, and tries the edit as soon as that is on disk. A rejected
-//!   edit therefore fails nothing.
+//! - It needs no slot. It grants each edit that has not failed, and tries the edit as soon as that is on disk. A
+//!   rejected edit therefore fails nothing.
 //! - A revision becomes stable after this member's own stability window.
 //! - The [`Handover`] carries a failure to the next container, in place of the state object.
 //! - No other Pod can test the edit, so an exit or a refused reload counts even if the member was down. For the same
@@ -79,8 +79,8 @@
 //! - **Use only the ConfigMaps of the [`Member::grant`],** and report them in [`Local::written`]. Validation,
 //!   rendering and the `check` hook apply as usual. Do not roll them back or retry them. While it grants nothing, the
 //!   service may start from its offline cache.
-//! - **Report the [`AttemptProgress`] of each [`AttemptSpec::number`]**, whether or not the program worked before, and also
-//!   after the stability window. The member decides whether a failure counts.
+//! - **Report the [`AttemptProgress`] of each [`AttemptSpec::number`]**, whether or not the program worked before, and
+//!   also after the stability window. The member decides whether a failure counts.
 //! - **Ask before every planned restart**, including one that applies the attempted revision: set
 //!   [`Local::wants_restart`], and wait for [`Member::may_restart`]. Then step down if necessary, drain and restart,
 //!   even if the permission ends. A restart after an exit, or for a change of leadership, needs no permission.
@@ -99,8 +99,8 @@
 //! - `kubesup rollout status` prints a [`Summary`]. With `--wait`, it builds a [`ConfigMapRevision`] of
 //!   [`Group::config_maps`], and waits while [`Summary::phase_of`] its revision is `Progressing`. It fails if that
 //!   revision [is held](Summary::is_held).
-//! - `kubesup rollout retry` and `promote` call [`RolloutState::retry`] or [`RolloutState::promote`], and send [`Patch::new`]. After
-//!   a conflict, they read the state and start again.
+//! - `kubesup rollout retry` and `promote` call [`RolloutState::retry`] or [`RolloutState::promote`], and send
+//!   [`Patch::new`]. After a conflict, they read the state and start again.
 
 mod blob;
 mod client;

@@ -131,7 +131,7 @@ pub enum SecretProgress {
 /// A member's decisions about the ConfigMaps. The default grants nothing.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Grant {
-    /// The current attempt, which is granted unless `edits` covers the latest revision. `None` until the member has decided.
+    /// The current attempt, which is granted unless `edits` covers the latest revision.
     pub attempt: Option<AttemptSpec>,
     /// The edits that are granted before their attempt begins.
     pub edits: Edits,

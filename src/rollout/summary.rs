@@ -206,8 +206,9 @@ pub enum Problem {
 }
 
 impl Summary {
-    /// Describes `state`. A caller that has read `binaryData` should also check the stable revision's stored copy, and add
-    /// a [`Problem::StoredCopy`] if [`Group::stored_size`] is set and the stored copy is missing or cannot be decoded.
+    /// Describes `state`. A caller that has read `binaryData` should also check the stable revision's stored copy, and
+    /// add a [`Problem::StoredCopy`] if [`Group::stored_size`] is set and the stored copy is missing or cannot be
+    /// decoded.
     pub fn new(state: &RolloutState, peers: &[Peer], workload: Option<&Workload>) -> Summary {
         let group = state.group.as_ref();
         let mut members: Vec<_> = peers

@@ -1,4 +1,7 @@
 //! Decides whether an error of the program counts against its revision.
+//!
+//! A killed container cannot decide. During an attempt, the member therefore records whether an exit counts, in its row
+//! or its [`Handover`](crate::Handover), and the next container acts on that record.
 
 use std::time::Duration;
 

@@ -1,4 +1,13 @@
-//! Defines the states of a member. ARCHITECTURE.md has the diagram.
+//! Defines the states of a member. ARCHITECTURE.md has the diagram, which omits these transitions:
+//!
+//! - A new edit, a return or a retry can begin in any state.
+//! - In a group, a change that tests nothing, such as files without a reload, skips `Trying`.
+//! - `Starting` leads to `Trying` if the program becomes healthy before it has loaded an edit.
+//! - Without the canary, a container whose cache has an own copy and no failure begins in `Trying`.
+//! - `Trying` withdraws an edit, and tries the previous revision, if the group cannot afford the edit's restart.
+//! - A return skips `Returning` if the edit was never written, or if the program has never been healthy.
+//! - A member that follows the failure of another member returns through `Trying`, with a slot.
+//! - `Retrying` also returns if another member works without the edit.
 
 use std::time::Duration;
 

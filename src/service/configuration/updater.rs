@@ -227,7 +227,8 @@ impl DiskUpdater {
         self.is_invalidated = true;
     }
 
-    /// Records that a candidate's write failed after it had replaced some files, which the accepted revision must repair.
+    /// Records that a candidate's write failed after it had replaced some files, which the accepted revision must
+    /// repair.
     pub(crate) fn torn(&mut self, update: &DiskUpdate) {
         if update.candidate.is_some() {
             self.is_invalidated = true;

@@ -60,8 +60,8 @@ impl Setup {
 
 /// An invocation of kubesup.
 ///
-/// `{directory}` expands to a directory with manifests and a kubeconfig for an unreachable cluster. `{taken}` expands to
-/// an address that is in use.
+/// `{directory}` expands to a directory with manifests and a kubeconfig for an unreachable cluster. `{taken}` expands
+/// to an address that is in use.
 pub struct Call {
     pub args: &'static [&'static str],
     pub environment: &'static [(&'static str, &'static str)],
