@@ -249,7 +249,7 @@ impl StateSource {
                     StartError::Unavailable(problem)
                 })?;
                 let Handle {
-                    wanted_rx,
+                    watches_rx,
                     updates_tx: observations_tx,
                     stop_watching: enough,
                     ..
@@ -261,7 +261,7 @@ impl StateSource {
                     kubesup_manifests::run(
                         *load_options,
                         reader,
-                        wanted_rx,
+                        watches_rx,
                         observations_tx,
                         changes,
                         shutdown,
@@ -317,7 +317,7 @@ fn serve_requests(
     kubesup_cluster::watch::run(
         connection,
         identity,
-        supervisor.wanted_rx,
+        supervisor.watches_rx,
         supervisor.updates_tx,
         freshness_tx,
         shutdown,

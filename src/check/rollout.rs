@@ -1,6 +1,6 @@
 //! Checks that a group rolls out its edits, and that a canary rollout can detect a bad edit.
 
-use kubesup_settings::{Hook, Key, ObjectKind, Origin, Reconfigure, Rollout};
+use kubesup_settings::{Hook, Key, ObjectKind, Origin, Reconfigure, RolloutMode};
 
 use crate::finding::Finding;
 use crate::rbac;
@@ -8,7 +8,7 @@ use crate::rule::Rule;
 use crate::target::Target;
 
 pub(crate) fn findings(target: &Target<'_>) -> Vec<Finding> {
-    if target.settings.rollout != Rollout::Canary {
+    if target.settings.rollout != RolloutMode::Canary {
         return no_service(target)
             .into_iter()
             .chain(unset(target))

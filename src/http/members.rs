@@ -3,7 +3,7 @@
 use std::sync::{Arc, Weak};
 
 use kubesup_service::snapshot::{CurrentConfig, Snapshot};
-use kubesup_state::{Member, ObservedState};
+use kubesup_state::{ObservedState, ServiceMember};
 use serde::Serialize;
 
 /// Maximum number of members that `/v1/members` returns.
@@ -45,7 +45,7 @@ impl MembersKey {
         MembersKey {
             view: Arc::downgrade(&snapshot.observed),
             service: snapshot
-                .service
+                .config
                 .as_ref()
                 .map(Arc::downgrade)
                 .unwrap_or_default(),
@@ -62,7 +62,7 @@ impl<'a> MembersBody<'a> {
     /// configuration.
     pub(super) fn new(snapshot: &'a Snapshot) -> MembersBody<'a> {
         let current = snapshot
-            .service
+            .config
             .as_deref()
             .map(|service| &*service.cluster_state);
         let Some(observed) = snapshot.observed.state.as_deref().or(current) else {
@@ -87,7 +87,7 @@ impl<'a> MembersBody<'a> {
     }
 }
 
-fn member_body<'a>(member: &'a Member, me: &str, leader: Option<&str>) -> MemberBody<'a> {
+fn member_body<'a>(member: &'a ServiceMember, me: &str, leader: Option<&str>) -> MemberBody<'a> {
     let names = member.names.unpack();
     MemberBody {
         name: names.hostname,

@@ -20,7 +20,7 @@ use super::reply::{self, HttpResponse};
 pub(super) fn line(snapshot: &Snapshot, detail: Detail) -> String {
     let ready = readiness::is_ready(&readiness::checks(snapshot));
     let ready = if ready { "ready" } else { "not ready" };
-    match &snapshot.service {
+    match &snapshot.config {
         Some(service) if detail == Detail::All => {
             format!("kubesup: {} is {ready}\n", service.settings.service_group())
         }

@@ -127,7 +127,7 @@ pub fn summary(checks: &[Check]) -> String {
 
 /// Passes permanently after the first sync. The `watches` and `config` checks report later problems.
 fn synced(snapshot: &Snapshot) -> Vec<String> {
-    if snapshot.service.is_some() || snapshot.observed.state.is_some() {
+    if snapshot.config.is_some() || snapshot.observed.state.is_some() {
         return Vec::new();
     }
     if snapshot.observed.problems.is_empty() {
@@ -158,7 +158,7 @@ fn watches(snapshot: &Snapshot) -> Vec<String> {
 
 /// Checks that the group has a leader. Returns `None` for the standalone topology.
 fn leader(snapshot: &Snapshot) -> Option<Vec<String>> {
-    let service = snapshot.service.as_ref()?;
+    let service = snapshot.config.as_ref()?;
     let lease = service
         .settings
         .lease_name()
@@ -188,13 +188,13 @@ fn rendered(snapshot: &Snapshot) -> Vec<String> {
     if snapshot.waiting_for_binds {
         return vec!["waiting for binds before rendering".to_owned()];
     }
-    match (&snapshot.service, snapshot.rejections.is_empty()) {
+    match (&snapshot.config, snapshot.config_errors.is_empty()) {
         (Some(_), _) => Vec::new(),
         (None, true) if snapshot.checking => {
             vec!["the check is validating the first configuration".to_owned()]
         }
         (None, true) => vec!["the configuration has not been rendered yet".to_owned()],
-        (None, false) => truncate::lines(&snapshot.rejections),
+        (None, false) => truncate::lines(&snapshot.config_errors),
     }
 }
 
@@ -241,11 +241,11 @@ fn healthy(snapshot: &Snapshot) -> Vec<String> {
 }
 
 fn config(snapshot: &Snapshot) -> Vec<String> {
-    if snapshot.service.is_none() {
+    if snapshot.config.is_none() {
         return Vec::new();
     }
     let parts = [
-        &snapshot.rejections,
+        &snapshot.config_errors,
         &snapshot.observed.problem_lines(),
         &snapshot.pending,
     ];

@@ -131,7 +131,7 @@ impl Responses {
 
     /// Returns the current configuration.
     pub(super) fn service(&self) -> Option<Arc<CurrentConfig>> {
-        self.snapshots.borrow().service.clone()
+        self.snapshots.borrow().config.clone()
     }
 
     /// Returns whether group-wide data is redacted.
@@ -153,7 +153,7 @@ impl Responses {
     pub(super) fn document(&self, document: Document) -> Option<Bytes> {
         let mut cache = self.cache();
         let snapshot = self.snapshots.borrow();
-        let service = snapshot.service.as_ref()?;
+        let service = snapshot.config.as_ref()?;
         let status = document.shows_status().then_some(&snapshot.status);
         let cached = cache.documents.get_mut(document as usize)?;
         Some(cached.get(

@@ -97,7 +97,7 @@ pub(super) fn body(
 ) -> StatusBody<&Change> {
     let checks = readiness::checks(snapshot);
     let status = &snapshot.status;
-    let service = snapshot.service.as_deref();
+    let service = snapshot.config.as_deref();
     let settings = service
         .map(|service| &service.settings)
         .or(snapshot.observed.settings.as_ref());
@@ -140,7 +140,7 @@ pub(super) fn body(
         configuration: ConfigurationBody {
             generation: service.map_or(0, |service| service.generation),
             revision: written.map(|written| written.id.to_string()),
-            rejections: truncate::lines(&snapshot.rejections),
+            rejections: truncate::lines(&snapshot.config_errors),
             failures: snapshot
                 .failures
                 .iter()

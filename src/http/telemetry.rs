@@ -140,7 +140,7 @@ fn gauge_values<'a>(snapshot: &Snapshot, watches: &Watches) -> GaugeValues<'a> {
     };
     let mut members = [("ready", 0), ("not_ready", 0), ("terminating", 0)];
     let all = snapshot
-        .service
+        .config
         .iter()
         .flat_map(|service| service.cluster_state.members.values());
     for member in all {
@@ -156,7 +156,7 @@ fn gauge_values<'a>(snapshot: &Snapshot, watches: &Watches) -> GaugeValues<'a> {
         }
     }
     let watches = watches.sample().into_iter();
-    let service = snapshot.service.as_ref();
+    let service = snapshot.config.as_ref();
     let leader = service.and_then(|service| service.cluster_state.election.leader.as_ref());
     let checks = readiness::checks(snapshot);
     let settings = service.map(|service| &service.settings);
@@ -174,7 +174,7 @@ fn gauge_values<'a>(snapshot: &Snapshot, watches: &Watches) -> GaugeValues<'a> {
         term: leader.map(|leader| leader.term),
         generation: service.map_or(0, |service| service.generation),
         revisions: revision_states(snapshot.revision_states()),
-        rejected: !snapshot.rejections.is_empty(),
+        rejected: !snapshot.config_errors.is_empty(),
         unapplied: is_unapplied(snapshot),
         rollout_phase: (snapshot.rollout.as_ref()).and_then(|it| it.body.phase.clone()),
         checks: checks

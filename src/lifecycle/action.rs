@@ -53,12 +53,12 @@ impl LoadedFiles {
 
     /// Records the `run` hook that the main process started from, which may be newer than the other files.
     pub(crate) fn main_started(&mut self, delivered: &Files) {
-        self.take(delivered, |part| part == Part::Run);
+        self.take(delivered, |kind| kind == FileKind::Run);
     }
 
     /// Records that a reload hook succeeded with these files.
     pub(crate) fn reloaded(&mut self, hook: Hook, delivered: &Files) {
-        self.take(delivered, |part| part.hook(delivered) == Some(hook));
+        self.take(delivered, |kind| kind.hook(delivered) == Some(hook));
         self.reconfigures &= hook != Hook::Reconfigure;
     }
 
@@ -80,7 +80,7 @@ impl LoadedFiles {
     /// Records a write, which loads the hooks that are read again for each run. A program that watches its own files
     /// also loads the files that `reconfigure` would reload.
     pub(crate) fn written(&mut self, delivered: &Files, by: ReconfigureKind) {
-        self.take(delivered, |part| part == Part::Other);
+        self.take(delivered, |kind| kind == FileKind::Other);
         if by == ReconfigureKind::None {
             self.reloaded(Hook::Reconfigure, delivered);
         }
@@ -89,14 +89,16 @@ impl LoadedFiles {
     /// Returns the changed configuration and service files that this hook reloads.
     pub(crate) fn changed_for(&self, hook: Hook, delivered: &Files) -> PathSet {
         let paths = self.changed(delivered);
-        let paths = paths.filter(|path| is_data(path) && part(path).hook(delivered) == Some(hook));
+        let paths =
+            paths.filter(|path| is_data(path) && kind_of(path).hook(delivered) == Some(hook));
         paths.cloned().collect()
     }
 
     /// Returns whether `reconfigure` would reload only the files that the program is last known to have loaded.
     pub(crate) fn is_restored_by(&self, delivered: &Files) -> bool {
-        let is_reloaded =
-            |path: &String| is_data(path) && part(path).hook(delivered) == Some(Hook::Reconfigure);
+        let is_reloaded = |path: &String| {
+            is_data(path) && kind_of(path).hook(delivered) == Some(Hook::Reconfigure)
+        };
         let known = self.files.as_ref();
         known.is_some_and(|files| !differing(files, delivered).any(is_reloaded))
     }
@@ -109,19 +111,19 @@ impl LoadedFiles {
             .chain(&self.unknown)
     }
 
-    fn changed_parts(&self, delivered: &Files) -> BTreeSet<Part> {
-        let parts = self.changed(delivered).map(|path| part(path));
-        parts
-            .chain(self.reconfigures.then_some(Part::Config))
+    fn changed_kinds(&self, delivered: &Files) -> BTreeSet<FileKind> {
+        let kinds = self.changed(delivered).map(|path| kind_of(path));
+        kinds
+            .chain(self.reconfigures.then_some(FileKind::Config))
             .collect()
     }
 
     /// Updates the selected kinds of files, including removals. Has no effect before the program first starts.
-    fn take(&mut self, delivered: &Files, wanted: impl Fn(Part) -> bool) {
-        self.unknown.retain(|path| !wanted(part(path)));
+    fn take(&mut self, delivered: &Files, matches: impl Fn(FileKind) -> bool) {
+        self.unknown.retain(|path| !matches(kind_of(path)));
         if let Some(files) = &mut self.files {
-            files.retain(|path, _| !wanted(part(path)) || delivered.contains_key(path));
-            for (path, text) in delivered.iter().filter(|(path, _)| wanted(part(path))) {
+            files.retain(|path, _| !matches(kind_of(path)) || delivered.contains_key(path));
+            for (path, text) in delivered.iter().filter(|(path, _)| matches(kind_of(path))) {
                 if files.get(path) != Some(text) {
                     files.insert(path.clone(), text.clone());
                 }
@@ -156,17 +158,17 @@ pub fn required_action(
     if loaded.files.is_none() {
         return Action::RenderOnly;
     }
-    let changed = loaded.changed_parts(delivered);
+    let changed = loaded.changed_kinds(delivered);
     let needs_restart = match by {
-        ReconfigureKind::Restart => changed.iter().any(|part| part.is_data()),
+        ReconfigureKind::Restart => changed.iter().any(|kind| kind.is_data()),
         ReconfigureKind::None => false,
-        _ => changed.contains(&Part::Config) && !can_reconfigure(delivered, by),
+        _ => changed.contains(&FileKind::Config) && !can_reconfigure(delivered, by),
     };
-    if changed.contains(&Part::Init) {
+    if changed.contains(&FileKind::Init) {
         Action::Restart(TerminationReason::InitHookUpdated)
-    } else if changed.contains(&Part::Run) {
+    } else if changed.contains(&FileKind::Run) {
         Action::Restart(TerminationReason::RunHookUpdated)
-    } else if changed.contains(&Part::PostRun) {
+    } else if changed.contains(&FileKind::PostRun) {
         Action::Restart(TerminationReason::PostRunHookUpdated)
     } else if loaded.environment != environment || loaded.restarts || needs_restart {
         Action::Restart(TerminationReason::AppConfigUpdated)
@@ -190,15 +192,15 @@ pub(crate) fn can_reconfigure(delivered: &Files, by: ReconfigureKind) -> bool {
 
 /// Returns the reload hooks that must run to apply these files.
 pub(crate) fn due_hooks(loaded: &LoadedFiles, delivered: &Files, by: ReconfigureKind) -> Vec<Hook> {
-    hooks_for(&loaded.changed_parts(delivered), delivered, by)
+    hooks_for(&loaded.changed_kinds(delivered), delivered, by)
 }
 
-fn hooks_for(changed: &BTreeSet<Part>, delivered: &Files, by: ReconfigureKind) -> Vec<Hook> {
+fn hooks_for(changed: &BTreeSet<FileKind>, delivered: &Files, by: ReconfigureKind) -> Vec<Hook> {
     let is_due = |hook: &Hook| {
         // The setting overrides the `reconfigure` hook, so an edit to that hook has no effect.
-        let counts = |part: &Part| part.is_data() || by == ReconfigureKind::Hook;
-        let mut parts = changed.iter().copied().filter(counts);
-        parts.any(|part| part.hook(delivered) == Some(*hook))
+        let counts = |kind: &FileKind| kind.is_data() || by == ReconfigureKind::Hook;
+        let mut kinds = changed.iter().copied().filter(counts);
+        kinds.any(|kind| kind.hook(delivered) == Some(*hook))
             && (*hook == Hook::FileUpdated || can_reconfigure(delivered, by))
     };
     RELOAD_HOOKS.into_iter().filter(is_due).collect()
@@ -213,13 +215,13 @@ pub(crate) fn differing_data(before: &Files, after: &Files) -> PathSet {
 
 /// Returns the differing files that can have a lasting effect on a running program.
 pub(crate) fn possibly_loaded(known: &Files, stray: &Files) -> PathSet {
-    let paths = differing(known, stray).filter(|path| part(path) != Part::Other);
+    let paths = differing(known, stray).filter(|path| kind_of(path) != FileKind::Other);
     paths.cloned().collect()
 }
 
 /// The role of a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Part {
+enum FileKind {
     Init,
     Run,
     PostRun,
@@ -230,41 +232,43 @@ enum Part {
     Other,
 }
 
-impl Part {
+impl FileKind {
     /// Returns whether the program itself reads this kind of file.
     fn is_data(self) -> bool {
-        matches!(self, Part::Config | Part::ServiceFile)
+        matches!(self, FileKind::Config | FileKind::ServiceFile)
     }
 
     /// Returns the reload hook for this kind of file.
     fn hook(self, delivered: &Files) -> Option<Hook> {
         match self {
-            Part::ServiceFile if delivered.contains_key(Hook::FileUpdated.path()) => {
+            FileKind::ServiceFile if delivered.contains_key(Hook::FileUpdated.path()) => {
                 Some(Hook::FileUpdated)
             }
-            Part::ServiceFile | Part::Config | Part::Reconfigure => Some(Hook::Reconfigure),
-            Part::Init | Part::Run | Part::PostRun | Part::Other => None,
+            FileKind::ServiceFile | FileKind::Config | FileKind::Reconfigure => {
+                Some(Hook::Reconfigure)
+            }
+            FileKind::Init | FileKind::Run | FileKind::PostRun | FileKind::Other => None,
         }
     }
 }
 
 fn is_data(path: &str) -> bool {
-    part(path).is_data()
+    kind_of(path).is_data()
 }
 
-fn part(path: &str) -> Part {
+fn kind_of(path: &str) -> FileKind {
     // Only the `install` hook reads these files.
     if path.starts_with("config_install/") {
-        return Part::Other;
+        return FileKind::Other;
     }
     match path.strip_prefix("hooks/").map(Hook::named) {
-        None if path.starts_with("files/") => Part::ServiceFile,
-        None => Part::Config,
-        Some(Some(Hook::Init)) => Part::Init,
-        Some(Some(Hook::Run)) => Part::Run,
-        Some(Some(Hook::PostRun)) => Part::PostRun,
-        Some(Some(Hook::Reconfigure)) => Part::Reconfigure,
-        Some(_) => Part::Other,
+        None if path.starts_with("files/") => FileKind::ServiceFile,
+        None => FileKind::Config,
+        Some(Some(Hook::Init)) => FileKind::Init,
+        Some(Some(Hook::Run)) => FileKind::Run,
+        Some(Some(Hook::PostRun)) => FileKind::PostRun,
+        Some(Some(Hook::Reconfigure)) => FileKind::Reconfigure,
+        Some(_) => FileKind::Other,
     }
 }
 

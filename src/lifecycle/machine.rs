@@ -11,7 +11,7 @@ use kubesup_settings::EnvironmentDigest;
 use kubesup_settings::SignalTarget;
 
 use super::health::HealthChecks;
-use super::reconfigure::Reconfigure;
+use super::reconfigure::ReloadState;
 use super::restart::{Jitter, Restarts};
 use super::status::{Ended, Health, LastProcess, Phase, Status, TerminationReason};
 use super::stop::{Signals, Stop};
@@ -43,7 +43,7 @@ pub struct Lifecycle {
     /// Whether a demotion has begun whose files are not on disk yet.
     awaits_demotion: bool,
     verification: Verification,
-    first_check: FirstCheck,
+    first_check: FirstCheckWait,
     cleanup_mode: CleanupMode,
     /// The running jobs and their deadlines.
     jobs: BTreeMap<Hook, Running>,
@@ -52,7 +52,7 @@ pub struct Lifecycle {
     starts: u64,
     /// The planned restart, with its permit once it may begin.
     restart_due: Option<(Option<RestartPermit>, TerminationReason)>,
-    reconfigure: Reconfigure,
+    reconfigure: ReloadState,
     decisions: Decisions,
     /// The main process, from its spawn to its exit. It outlives [`RunState::Running`] during a drain and a stop.
     process: Option<Process>,
@@ -110,7 +110,7 @@ impl Stray {
 
 /// Delays the first main process until the `check` hook has passed.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-struct FirstCheck {
+struct FirstCheckWait {
     is_awaited: bool,
     /// The files with which `init` has already run for this start.
     initialized: Option<Arc<Files>>,
@@ -206,13 +206,13 @@ impl Lifecycle {
             writing: None,
             awaits_demotion: false,
             verification: Verification::default(),
-            first_check: FirstCheck::default(),
+            first_check: FirstCheckWait::default(),
             cleanup_mode: CleanupMode::Graceful,
             jobs: BTreeMap::new(),
             restarts: Restarts::default(),
             starts: 0,
             restart_due: None,
-            reconfigure: Reconfigure::default(),
+            reconfigure: ReloadState::default(),
             decisions: Decisions::default(),
             process: None,
             health: Health::Unknown,
@@ -340,7 +340,7 @@ impl Lifecycle {
         if let Some(delivered) = &self.delivered {
             self.loaded.started(delivered, self.environment);
         }
-        self.reconfigure = Reconfigure::default();
+        self.reconfigure = ReloadState::default();
         self.restart_due = None;
         self.prefers_restart = false;
         self.cleanup_mode = CleanupMode::Graceful;

@@ -36,8 +36,8 @@ pub(super) enum ReloadStep {
 
 /// The reload state of one main process.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub(super) struct Reconfigure {
-    pub(super) attempt: Option<RunningReload>,
+pub(super) struct ReloadState {
+    pub(super) running: Option<RunningReload>,
     /// When to retry after a failure, or to send a held signal.
     pub(super) retry_at: Option<Duration>,
     /// Whether a health check has succeeded.
@@ -59,11 +59,11 @@ pub(super) struct Reconfigure {
     last: Option<ReloadError>,
 }
 
-impl Reconfigure {
+impl ReloadState {
     /// Records a write. A running hook may read either version.
     pub(super) fn overwritten(&mut self, paths: &PathSet) {
-        if let Some(attempt) = &mut self.attempt {
-            attempt.overwritten.extend(paths.iter().cloned());
+        if let Some(reload) = &mut self.running {
+            reload.overwritten.extend(paths.iter().cloned());
         }
     }
 
@@ -171,7 +171,7 @@ mod tests {
     use super::super::restart::{INITIAL_BACKOFF, MAX_BACKOFF};
     use super::*;
 
-    fn fail(reconfigure: &mut Reconfigure, jitter: &mut Jitter) -> Duration {
+    fn fail(reconfigure: &mut ReloadState, jitter: &mut Jitter) -> Duration {
         let error = ReloadError {
             hook: Hook::Reconfigure,
             failure: ReloadFailure::Status(4),
@@ -181,7 +181,7 @@ mod tests {
 
     #[test]
     fn backoff_caps_at_60s_and_resets_on_new_render() {
-        let mut reconfigure = Reconfigure::default();
+        let mut reconfigure = ReloadState::default();
         let mut jitter = Jitter::new(1);
         let mut backoff = || fail(&mut reconfigure, &mut jitter);
         assert!(backoff() <= INITIAL_BACKOFF);
@@ -193,7 +193,7 @@ mod tests {
 
     #[test]
     fn success_clears_failure_of_same_hook() {
-        let mut reconfigure = Reconfigure::default();
+        let mut reconfigure = ReloadState::default();
         fail(&mut reconfigure, &mut Jitter::new(1));
         reconfigure.succeeded(Hook::FileUpdated);
         assert!(
@@ -202,6 +202,6 @@ mod tests {
                 .is_some_and(|text| text.contains("status 4"))
         );
         reconfigure.succeeded(Hook::Reconfigure);
-        assert_eq!(reconfigure, Reconfigure::default());
+        assert_eq!(reconfigure, ReloadState::default());
     }
 }

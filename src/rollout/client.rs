@@ -29,7 +29,7 @@ pub enum Watch {
 
 /// A change of the state, and the events to report if it succeeds.
 #[derive(Debug)]
-pub struct Write {
+pub struct StateWrite {
     pub next: RolloutState,
     pub store: Option<ConfigMapRevision>,
     pub events: Vec<Event>,
@@ -230,7 +230,7 @@ impl Client {
         &mut self,
         me: PodId,
         reads: Vec<Request>,
-        write: Option<Write>,
+        write: Option<StateWrite>,
         urgency: Urgency,
         now: Duration,
     ) -> Option<Request> {

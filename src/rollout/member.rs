@@ -195,7 +195,7 @@ impl Member {
             caches_only_own_copy: self.decision.caches_only_own_copy,
             own_copy: self.own_copy().cloned(),
             may_return: self.attempted().is_some_and(|it| self.can_return_from(it)),
-            is_watching: phase == Some(RolloutPhase::Progressing) || self.since.slot.is_some(),
+            checks_often: phase == Some(RolloutPhase::Progressing) || self.since.slot.is_some(),
         }
     }
 
@@ -224,7 +224,7 @@ impl Member {
             return Handover::default();
         }
         // Without a health check or the kubelet's verdict, a program is healthy from its start until it exits.
-        if self.history < ContainerHistory::Verified && self.is_first_attempt() {
+        if self.history < ContainerHistory::StayedReady && self.is_first_attempt() {
             handover.unproven_start = self.attempted();
         }
         handover.expiries = self.retries.expiries;
@@ -372,7 +372,7 @@ impl Member {
         track(&mut self.since.live, is_live, now);
         self.track_attempt(now);
         let history = if self.has_passed_window(now) {
-            ContainerHistory::Verified
+            ContainerHistory::StayedReady
         } else if !self.is_down() {
             ContainerHistory::Available
         } else if self.local.health == MemberHealth::Healthy {
@@ -411,10 +411,10 @@ impl Member {
             Some(AttemptProgress::Healthy | AttemptProgress::Verified)
         );
         let has_error = self.cause().is_some();
-        let is_loaded = is_healthy || (self.local.applied == self.attempted() && !has_error);
+        let is_in_use = is_healthy || (self.local.applied == self.attempted() && !has_error);
         let readiness = if is_healthy && !self.is_down() {
             Readiness::Ready
-        } else if is_loaded && !self.local.wants_restart && self.is_seen_unready() {
+        } else if is_in_use && !self.local.wants_restart && self.is_seen_unready() {
             Readiness::Unready
         } else if has_error && self.local.health == MemberHealth::Failing {
             Readiness::Failing
@@ -422,7 +422,7 @@ impl Member {
             Readiness::Pending
         };
         let reached = match readiness {
-            Readiness::Ready if self.has_passed_window(now) => PodMilestone::Verified,
+            Readiness::Ready if self.has_passed_window(now) => PodMilestone::StayedReady,
             Readiness::Ready => PodMilestone::Worked,
             _ => PodMilestone::Begun,
         };
@@ -433,15 +433,15 @@ impl Member {
         if attempt.readiness != readiness {
             (attempt.readiness, attempt.readiness_since) = (readiness, now);
         }
-        if is_loaded {
-            attempt.loaded_at.get_or_insert(now);
+        if is_in_use {
+            attempt.in_use_since.get_or_insert(now);
         }
     }
 
     /// Makes the transitions that keep the attempted revision.
     fn settle(&mut self) {
         let is_new = self.history == ContainerHistory::New;
-        let is_stable = self.attempted() == self.own_copy().map(ConfigMapRevision::id);
+        let is_own_copy = self.attempted() == self.own_copy().map(ConfigMapRevision::id);
         let is_lifted =
             self.recorded_failure().is_none() && (self.is_alone() || self.group().is_some());
         let awaits_reload = self.config.control != Control::Files
@@ -450,7 +450,7 @@ impl Member {
         self.state = match std::mem::take(&mut self.state) {
             // The program has become healthy with its previous revision, so it tests this one.
             MemberState::Starting(attempt)
-                if !is_new && awaits_reload && attempt.loaded_at.is_none() =>
+                if !is_new && awaits_reload && attempt.in_use_since.is_none() =>
             {
                 self.baseline = Baseline::Working;
                 MemberState::Trying {
@@ -459,7 +459,7 @@ impl Member {
                 }
             }
             MemberState::Starting(attempt) if !is_new => MemberState::Steady(attempt),
-            MemberState::Trying { attempt, .. } if is_stable && attempt.has_worked() => {
+            MemberState::Trying { attempt, .. } if is_own_copy && attempt.has_worked() => {
                 MemberState::Steady(attempt)
             }
             MemberState::Returning { attempt, .. } if attempt.has_worked() => {
@@ -493,7 +493,7 @@ impl Member {
                 attempt,
                 has_exited: false,
             } if self.is_seen_unready() => {
-                let since = attempt.loaded_at.unwrap_or(attempt.since);
+                let since = attempt.in_use_since.unwrap_or(attempt.since);
                 Some(since.saturating_add(recovery))
             }
             _ => None,
@@ -520,7 +520,7 @@ impl Member {
             _ => false,
         };
         let has_spread = group.rows.iter().all(|(id, row)| {
-            let is_applying = row.slot.is_some() && !row.is_own_copy;
+            let is_applying = row.slot.is_some() && !row.is_fallback;
             !is_applying && (row.revision == group.target || !self.roster.is_available(*id))
         });
         (is_open && has_spread).then_some(group.target)
@@ -537,7 +537,7 @@ impl Member {
         !is_exempt
     }
 
-    /// Returns whether the state can grant a slot.
+    /// Returns whether the state can provide a slot.
     fn can_claim(&self) -> bool {
         let is_foreign = self.client.state().group.is_some() && self.group().is_none();
         *self.client.watch() == Watch::Live
@@ -546,7 +546,7 @@ impl Member {
             && self.roster.peers().len() <= crate::MAX_MEMBERS
     }
 
-    /// Returns the time at which a restart or a Secret proceeds without a slot, because the state cannot grant one.
+    /// Returns the time at which a restart or a Secret proceeds without a slot, because the state cannot provide one.
     /// Members time out one after another, because they usually start waiting together.
     fn slot_deadline(&self) -> Option<Duration> {
         let is_waiting = (self.local.wants_restart && !self.may_restart())
@@ -608,7 +608,7 @@ impl Member {
     /// Returns the kind of the error that the service reports for the attempted revision.
     fn cause(&self) -> Option<Cause> {
         match self.progress()? {
-            AttemptProgress::Failed(cause, _) => Some(*cause),
+            AttemptProgress::Error(cause, _) => Some(*cause),
             _ => None,
         }
     }
@@ -629,7 +629,7 @@ impl Member {
 
     /// Returns whether this may be one of many containers that keep exiting, whatever their revision is.
     fn may_be_crash_looping(&self) -> bool {
-        self.has_restarted && self.history < ContainerHistory::Verified
+        self.has_restarted && self.history < ContainerHistory::StayedReady
     }
 
     /// Returns the progress of the attempted revision.
@@ -670,7 +670,7 @@ impl Member {
             || (is_listed && self.history < ContainerHistory::Available)
     }
 
-    /// Returns whether a change may be the fix that this member needs, and no slot can be granted for it.
+    /// Returns whether a change may be the fix that this member needs, and no slot is available for it.
     fn may_fix_without_slot(&self) -> bool {
         if self.group().is_none() && *self.client.watch() == Watch::Live {
             // Only a member that has been available can create the group.

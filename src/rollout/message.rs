@@ -143,7 +143,7 @@ pub struct Grant {
     /// Whether a rollback can follow a failure of the program.
     pub may_return: bool,
     /// Whether health checks must run often, because the rollout is incomplete or waits for this member.
-    pub is_watching: bool,
+    pub checks_often: bool,
 }
 
 /// The edits that a service may write before the member begins an attempt with them.
@@ -172,7 +172,7 @@ impl Grant {
         };
     }
 
-    /// Returns the ConfigMaps to validate and write if these are the latest, or `None` if the member has not decided.
+    /// Returns `latest` if it is granted, or otherwise the attempted ConfigMaps, if any.
     pub fn resolve<'a>(&'a self, latest: &'a ConfigMapRevision) -> Option<&'a ConfigMapRevision> {
         if self.covers(latest) {
             return Some(latest);
@@ -219,16 +219,16 @@ pub struct AttemptSpec {
 /// The progress of the attempted revision on this member.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum AttemptProgress {
-    /// The service is validating or applying the revision, or is waiting for a health check. The progress returns to
+    /// The program has not loaded the revision, or is waiting for a health check. The progress returns to
     /// this value while the check reports a new warning.
-    Applying,
+    Pending,
     /// The program has passed a health check that began after it loaded the revision. If the reload reports no result,
     /// the check must begin late enough for the program to have reloaded.
     Healthy,
     /// The program stayed healthy for the stability window. A later planned restart does not reset this.
     Verified,
     /// The program does not work. The reason is stored in a ConfigMap, so it must not contain private text.
-    Failed(Cause, String),
+    Error(Cause, String),
 }
 
 /// The kind of a failure.
@@ -373,7 +373,7 @@ impl fmt::Display for Event {
             }
             Event::StoredCopy(revision) => write!(
                 f,
-                "loading the stored copy of stable revision {revision}, because the latest revision has failed or is unproven"
+                "loading the stored copy of stable revision {revision}, because the latest revision has failed or is not stable yet"
             ),
         }
     }

@@ -1,4 +1,4 @@
-//! Defines the state that a group shares, and its JSON format.
+//! Defines the state that a group shares, and its JSON format, which keeps the earlier names of some items.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -113,10 +113,11 @@ pub struct Row {
     pub revision: ConfigMapRevisionId,
     /// The member's slot.
     pub slot: Option<Slot>,
-    /// What the program has made of `revision`.
+    /// The program's result with `revision`.
     pub outcome: Outcome,
     /// Whether the member returns to `revision` if an edit fails.
-    pub is_own_copy: bool,
+    #[serde(rename = "isOwnCopy")]
+    pub is_fallback: bool,
     /// Whether an exit of the container fails `revision`, because the program worked before it received the revision.
     pub exit_fails: bool,
     /// The Pod's template, or else the workload's template at the time that the Pod first read it.
@@ -127,7 +128,7 @@ pub struct Row {
     pub settings: RolloutSettings,
 }
 
-/// What a program has made of the revision in its row.
+/// A program's result with the revision in its row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Outcome {
@@ -321,7 +322,7 @@ impl Group {
         // A canary that still has the previous edit also tries this one, so that no second Pod has an unproven edit.
         let canary = self.canary.filter(|canary| {
             let row = self.rows.get(&canary.pod);
-            !canary.was_down && row.is_some_and(|row| !row.is_own_copy)
+            !canary.was_down && row.is_some_and(|row| !row.is_fallback)
         });
         (self.target, self.is_release) = (latest, false);
         self.begin();
@@ -374,14 +375,14 @@ impl Group {
             (self.stable, self.stored_size) = (revision, None);
         }
         self.is_release &= revision != self.target;
-        self.end_trial(revision);
+        self.mark_as_fallback(revision);
     }
 
     /// Records that the members that run `revision` can no longer fail it, and return to it from later edits.
-    pub(crate) fn end_trial(&mut self, revision: ConfigMapRevisionId) {
+    pub(crate) fn mark_as_fallback(&mut self, revision: ConfigMapRevisionId) {
         for row in self.rows.values_mut() {
             if row.revision == revision {
-                (row.is_own_copy, row.exit_fails) = (true, false);
+                (row.is_fallback, row.exit_fails) = (true, false);
             }
         }
     }
@@ -419,7 +420,7 @@ mod grouped {
     use super::{BTreeMap, Deserialize, PodId, Row, Serialize};
 
     #[derive(Serialize, Deserialize)]
-    struct Group {
+    struct SharedRow {
         row: Row,
         pods: Vec<PodId>,
     }
@@ -429,15 +430,19 @@ mod grouped {
         for (id, row) in rows {
             groups.entry(*row).or_default().push(*id);
         }
-        to.collect_seq(groups.into_iter().map(|(row, pods)| Group { row, pods }))
+        to.collect_seq(
+            groups
+                .into_iter()
+                .map(|(row, pods)| SharedRow { row, pods }),
+        )
     }
 
     pub fn deserialize<'de, D: Deserializer<'de>>(
         from: D,
     ) -> Result<BTreeMap<PodId, Row>, D::Error> {
-        let groups = Vec::<Group>::deserialize(from)?.into_iter();
+        let groups = Vec::<SharedRow>::deserialize(from)?.into_iter();
         Ok(groups
-            .flat_map(|Group { row, pods }| pods.into_iter().map(move |id| (id, row)))
+            .flat_map(|SharedRow { row, pods }| pods.into_iter().map(move |id| (id, row)))
             .collect())
     }
 }

@@ -13,7 +13,7 @@ pub struct LoadedCache {
     /// The cached cluster state, including the accepted revision.
     pub cached: Option<CachedState>,
     /// The record of the revision that was unverified or failed when kubesup exited.
-    pub unverified: Option<UnverifiedRevision>,
+    pub handover: Option<HandoverRecord>,
 }
 
 /// The state to cache for the next start.
@@ -60,7 +60,7 @@ impl CacheUpdate {
 
 /// The record of a revision that has not passed the stability window, or was rolled back.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub struct UnverifiedRevision {
+pub struct HandoverRecord {
     /// The UID of this Pod.
     pub pod: String,
     /// The container's image. Another image gets a new attempt.

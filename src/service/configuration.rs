@@ -14,21 +14,21 @@
 //! Most inputs only record an event. Each [`Input::Tick`] then derives the next job from the state and the [`Facts`],
 //! so no caller needs to know which work an event makes due.
 
+mod admission;
 mod binds;
 mod current;
 mod intake;
 mod message;
 mod min_members;
+mod pipeline;
 mod probes;
+mod program_results;
 mod revisions;
 mod schedule;
-mod secrets;
 mod start_gate;
 mod startup;
 mod status;
 mod updater;
-mod updates;
-mod verification;
 mod verifier;
 mod warning;
 
@@ -37,6 +37,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use admission::Admission;
 use current::CurrentState;
 use intake::Intake;
 use kubesup_render::package::BasePackage;
@@ -48,7 +49,6 @@ pub use probes::ProbeResults;
 pub(crate) use revisions::Revision;
 use revisions::Revisions;
 use schedule::NextJob;
-use secrets::Admission;
 pub use start_gate::StartGate;
 pub(crate) use startup::{EX_CONFIG, exit_cause};
 use startup::{EX_USAGE, Startup};
@@ -281,7 +281,7 @@ impl Configuration {
             return;
         };
         let inputs = Arc::clone(&state.inputs);
-        if let Some(latest) = self.latest().map(|it| &it.inputs)
+        if let Some(latest) = self.debounced_latest().map(|it| &it.inputs)
             && !Arc::ptr_eq(latest, &inputs)
             && latest
                 .sources
@@ -307,7 +307,7 @@ impl Configuration {
     fn on_grant(&mut self, grant: Grant, facts: &Facts<'_>) {
         let has_changed = self.revisions.grant(grant, facts.is_offline());
         // Without a group, no slot is waiting, and a retry must not overtake the Secret that caused it.
-        if has_changed && self.revisions.has_rollout() {
+        if has_changed && self.revisions.in_group() {
             self.interrupt_change(facts.now());
         }
         self.track_attempt();
@@ -334,7 +334,7 @@ impl Configuration {
             return None;
         }
         if self.follows_only_binds(facts) {
-            return self.render_binds(facts);
+            return self.render_while_terminating(facts);
         }
         if self.is_frozen(facts) {
             return None;

@@ -53,7 +53,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-pub use cache::{CacheUpdate, LoadedCache, UnverifiedRevision};
+pub use cache::{CacheUpdate, HandoverRecord, LoadedCache};
 pub use configuration::{ProbeResults, StartGate};
 pub use error::DiskError;
 use kubesup_election::{self as election, ElectionConfig, Moment};

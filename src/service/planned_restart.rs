@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kubesup_lifecycle::{Lifecycle, RestartPermit};
-use kubesup_state::{ClusterState, Leader, Member, ObservedState};
+use kubesup_state::{ClusterState, Leader, ObservedState, ServiceMember};
 
 use crate::configuration::{Configuration, RestartTurn};
 use crate::leadership::Leadership;
@@ -63,7 +63,7 @@ impl WavePosition {
                 .filter(|member| *member.member_id != *id)
         };
         let peers = || others().filter(|member| !member.terminating);
-        let is_available = |member: &&Arc<Member>| member.serving && !member.terminating;
+        let is_available = |member: &&Arc<ServiceMember>| member.serving && !member.terminating;
         let wave_size = ((peers().count() + 1) * WAVE_PERCENT / 100).max(1);
         let own_key = me.map(|me| sort_key(me, leader));
         let earlier = peers().filter(|peer| Some(sort_key(peer, leader)) < own_key);
@@ -83,7 +83,7 @@ impl WavePosition {
 }
 
 /// Returns the sort key of a member: by name, with the leader last.
-fn sort_key<'m>(member: &'m Member, leader: Option<&Leader>) -> (bool, &'m str, &'m str) {
+fn sort_key<'m>(member: &'m ServiceMember, leader: Option<&Leader>) -> (bool, &'m str, &'m str) {
     let is_leader = leader.is_some_and(|leader| *leader.member_id == *member.member_id);
     let names = member.names.unpack();
     (
@@ -151,7 +151,7 @@ pub(super) struct Situation<'a> {
     pub(super) configuration: &'a Configuration,
     pub(super) program: &'a Lifecycle,
     pub(super) leadership: &'a Leadership,
-    /// The rollout, which grants slots.
+    /// The rollout, which provides slots.
     pub(super) rollout: &'a mut Rollout,
     pub(super) outputs: &'a mut Vec<Output>,
 }

@@ -246,14 +246,14 @@ impl Recorder {
         outputs: &mut Vec<Output>,
     ) {
         self.history.record_step(event, commands, now);
-        let records = commands.iter().filter_map(|it| self.delivery_record(it));
+        let records = commands.iter().filter_map(|it| self.load_record(it));
         outputs.extend(records.map(Output::Log));
         let updates = self.count(event, commands, now);
         outputs.extend(updates.into_iter().map(Output::Metric));
     }
 
-    /// Returns the log record for a command that makes the program load a new revision.
-    fn delivery_record(&self, command: &Command) -> Option<LogRecord> {
+    /// Returns the log record for a command that reports an applied or signaled revision.
+    fn load_record(&self, command: &Command) -> Option<LogRecord> {
         let Command::Concluded(concluded) = command else {
             return None;
         };

@@ -43,7 +43,7 @@ pub enum Purpose {
     /// The inputs or the cluster state changed.
     Change,
     /// A change to the binds of a terminating Pod.
-    Binds,
+    Terminating,
     /// The program must be demoted in this term.
     Demotion(u64),
     /// The program failed, and returns to an earlier revision that already passed its check.
@@ -93,7 +93,7 @@ impl RenderRequest {
             config: (!waits).then(|| {
                 let config = renderer.make(cluster_state, base, settings, paths)?;
                 match purpose {
-                    Purpose::Change | Purpose::Binds => {
+                    Purpose::Change | Purpose::Terminating => {
                         renderer.stage(config, cluster_state, settings, paths)
                     }
                     Purpose::Demotion(_) | Purpose::Rollback => Ok(config),

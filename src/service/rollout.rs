@@ -20,7 +20,7 @@ pub use status::RolloutStatus;
 
 use crate::configuration::{self, Configuration, Facts, Report, Revision};
 use crate::error::{RevisionError, Rollback, UpdateError};
-use crate::{LogRecord, Output, UnverifiedRevision, config_maps, policy};
+use crate::{HandoverRecord, LogRecord, Output, config_maps, policy};
 
 /// An operation on the group's rollout state.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -88,7 +88,7 @@ pub(super) struct Rollout {
     /// The last rollback, for the status.
     rollback: Option<Rollback>,
     /// The record of the previous container.
-    previous: Option<UnverifiedRevision>,
+    previous: Option<HandoverRecord>,
     /// Whether the member has asked for a new container.
     wants_exit: bool,
     status: Arc<RolloutStatus>,
@@ -123,7 +123,7 @@ impl Rollout {
     }
 
     /// Keeps the record of the previous container for the member.
-    pub(super) fn continue_after(&mut self, previous: Option<UnverifiedRevision>) {
+    pub(super) fn continue_after(&mut self, previous: Option<HandoverRecord>) {
         self.previous = previous;
     }
 
@@ -218,7 +218,7 @@ impl Rollout {
         outputs: &mut Vec<Output>,
     ) -> Option<configuration::Input> {
         let (now, state) = (facts.now(), facts.observed.state.as_ref()?);
-        let latest = configuration.latest()?;
+        let latest = configuration.debounced_latest()?;
         if self.has_joined && !configuration.is_live() {
             return None;
         }
@@ -394,7 +394,7 @@ impl Rollout {
         let previous = std::mem::replace(&mut self.grant, grant.clone()).attempt;
         if previous != grant.attempt {
             self.failure = None;
-            if let (Some(previous), Some(Report::Failed(error))) = (previous, report) {
+            if let (Some(previous), Some(Report::Error(error))) = (previous, report) {
                 self.failure = Some((previous.config_maps.id(), error));
             }
             self.refresh_status();
@@ -451,10 +451,10 @@ impl Rollout {
 
 fn to_progress(report: &Report) -> AttemptProgress {
     let error = match report {
-        Report::Applying => return AttemptProgress::Applying,
+        Report::Pending => return AttemptProgress::Pending,
         Report::Healthy => return AttemptProgress::Healthy,
         Report::Verified => return AttemptProgress::Verified,
-        Report::Failed(error) => error,
+        Report::Error(error) => error,
     };
     let cause = match error {
         RevisionError::Reload(_) | RevisionError::Rejected(UpdateError::NeedsRestart) => {
@@ -465,5 +465,5 @@ fn to_progress(report: &Report) -> AttemptProgress {
         _ => Cause::Exit,
     };
     // Other Pods read the reason, so it must not quote the output of a hook.
-    AttemptProgress::Failed(cause, private::omit(&error.to_string()))
+    AttemptProgress::Error(cause, private::omit(&error.to_string()))
 }

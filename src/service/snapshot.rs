@@ -26,7 +26,7 @@ pub struct Snapshot {
     /// The observed state, including missing objects.
     pub observed: Arc<ObservedState>,
     /// The current configuration, or `None` until a configuration is accepted.
-    pub service: Option<Arc<CurrentConfig>>,
+    pub config: Option<Arc<CurrentConfig>>,
     /// The Secret values of recent configurations, which must be redacted from hook output.
     pub recent_secrets: Arc<Secrets>,
     /// The stdout and stderr of the last health check, before redaction. The supervisor sets this field.
@@ -51,9 +51,9 @@ pub struct Snapshot {
     pub missing_members: Option<String>,
     /// Whether the `check` hook is validating an update.
     pub checking: bool,
-    /// Why the latest revision was rejected, one line each. Empty if it was accepted.
-    pub rejections: Vec<String>,
-    /// The details of the `rejections` that describe a rollback or a failed rollout.
+    /// Why the latest revision was rejected or has failed, or why the cluster state is not written, one line each.
+    pub config_errors: Vec<String>,
+    /// The details of the `config_errors` that describe a rollback or a failed rollout.
     pub failures: Vec<FailureBody>,
     /// The files that another process changed or removed. kubesup restores them when the program next starts.
     pub drifted: Vec<String>,
@@ -82,7 +82,7 @@ impl Snapshot {
         } else {
             states.applied = self.revisions.loaded.as_ref();
         }
-        if self.rejections.is_empty() {
+        if self.config_errors.is_empty() {
             return states;
         }
         if self.has_rolled_back() {
@@ -93,7 +93,7 @@ impl Snapshot {
         states
     }
 
-    /// Returns whether [`Snapshot::rejections`] describes a rollback, by the group or by this member.
+    /// Returns whether [`Snapshot::config_errors`] describes a rollback, by the group or by this member.
     fn has_rolled_back(&self) -> bool {
         if let Some(rollout) = &self.rollout
             && rollout.body.failure.is_some()
@@ -110,12 +110,12 @@ impl Snapshot {
     /// Returns whether both snapshots are the same. Pointer comparison is sufficient, because unchanged parts are
     /// shared.
     pub fn is_same(&self, other: &Snapshot) -> bool {
-        let same_service = match (&self.service, &other.service) {
+        let same_config = match (&self.config, &other.config) {
             (Some(mine), Some(theirs)) => Arc::ptr_eq(mine, theirs),
             (None, None) => true,
             _ => false,
         };
-        same_service
+        same_config
             && Arc::ptr_eq(&self.observed, &other.observed)
             && Arc::ptr_eq(&self.history, &other.history)
             && Arc::ptr_eq(&self.recent_secrets, &other.recent_secrets)
@@ -124,7 +124,7 @@ impl Snapshot {
             && self.role == other.role
             && self.suitability_error == other.suitability_error
             && self.rollout.as_ref().map(Arc::as_ptr) == other.rollout.as_ref().map(Arc::as_ptr)
-            && self.rejections == other.rejections
+            && self.config_errors == other.config_errors
             && self.failures == other.failures
             && self.drifted == other.drifted
             && self.binds == other.binds

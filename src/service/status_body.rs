@@ -131,7 +131,7 @@ pub struct RevisionsBody {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(!default))]
 #[serde(default)]
 pub struct RolloutBody {
-    /// `Progressing`, `Complete` or `Failed`, or `null` until a member has joined.
+    /// `Progressing`, `Complete`, `Unconfirmed` or `Failed`, or `null` until a member has joined.
     pub phase: Option<String>,
     /// The revision that this member is applying or running.
     pub revision: Option<String>,

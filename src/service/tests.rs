@@ -72,7 +72,7 @@ fn edits_are_debounced_and_unchanged_files_skip_reconfigure() {
     assert_eq!(simulator.started, [Hook::Run, Hook::Reconfigure]);
 }
 
-/// Returns the IDs of the latest, current and applied revisions.
+/// Returns the IDs of the latest, written and loaded revisions.
 fn revisions(simulator: &Simulator) -> [Option<String>; 3] {
     let revisions = simulator.service.snapshot().revisions;
     [revisions.latest, revisions.written, revisions.loaded]
@@ -112,14 +112,19 @@ fn rejected_render_keeps_files_program_and_configuration() {
     simulator.see_config_with("b", "not = toml = at all");
     simulator.advance(S);
     let snapshot = simulator.service.snapshot();
-    assert_eq!(snapshot.rejections.len(), 1, "{:?}", snapshot.rejections);
-    let service = snapshot.service.expect("the current configuration");
+    assert_eq!(
+        snapshot.config_errors.len(),
+        1,
+        "{:?}",
+        snapshot.config_errors
+    );
+    let service = snapshot.config.expect("the current configuration");
     assert_eq!(service.cfg["greeting"], "a");
     assert_eq!((simulator.writes.len(), simulator.started.len()), (1, 1));
     simulator.see_config("b");
     simulator.advance(S);
     assert_eq!(
-        simulator.service.snapshot().rejections,
+        simulator.service.snapshot().config_errors,
         Vec::<String>::new()
     );
     assert_eq!(simulator.started, [Hook::Run, Hook::Reconfigure]);
@@ -132,14 +137,14 @@ fn failed_write_is_rejected_and_retried() {
     simulator.see_config("b");
     simulator.advance(S);
     assert_eq!(
-        simulator.service.snapshot().rejections,
+        simulator.service.snapshot().config_errors,
         ["the disk is full"]
     );
     simulator.fails_writes = false;
     simulator.advance(6 * S);
     assert_eq!(simulator.disk["config/app.conf"], "b leads=false");
     assert_eq!(
-        simulator.service.snapshot().rejections,
+        simulator.service.snapshot().config_errors,
         Vec::<String>::new()
     );
 }
@@ -190,7 +195,7 @@ fn render_timeout_rejects_and_retries() {
     simulator.see_config("b");
     simulator.advance(S);
     simulator.advance(11 * S);
-    let rejections = simulator.service.snapshot().rejections;
+    let rejections = simulator.service.snapshot().config_errors;
     assert!(
         rejections[0].contains("timed out after 10s"),
         "{rejections:?}"
@@ -242,8 +247,8 @@ fn group_with(reload_method: ReloadMethod) -> Simulator {
     simulator.see_pod(json!({}));
     simulator.see_config("a");
     let snapshot = simulator.service.snapshot();
-    let errors = (&snapshot.observed.problems, &snapshot.rejections);
-    assert!(snapshot.service.is_some(), "{errors:?}");
+    let errors = (&snapshot.observed.problems, &snapshot.config_errors);
+    assert!(snapshot.config.is_some(), "{errors:?}");
     simulator
 }
 

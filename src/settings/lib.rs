@@ -57,7 +57,7 @@ pub use min_members::MinMembers;
 pub use reconfigure::{Confirmation, Credentials, Reconfigure};
 pub use remaining::RemainingProcesses;
 pub use resolve::resolve;
-pub use rollout::{MaxUnavailable, Rollout, rollout_state_name};
+pub use rollout::{MaxUnavailable, RolloutMode, rollout_state_name};
 pub use supervision::{
     HealthCheck, LogFormat, OnHealthFailure, Output, POST_STOP_SHARE, RemapExit, RewriteSignals,
     RunAs, SignalTarget, TerminationLog,
@@ -111,7 +111,7 @@ impl Settings {
     /// Returns the name of the ConfigMap with the group's rollout state, or `None` unless `rollout` is `canary`.
     pub fn rollout_state_name(&self) -> Option<String> {
         let service = self.service.as_ref()?;
-        (self.rollout == Rollout::Canary).then(|| rollout_state_name(service, &self.group))
+        (self.rollout == RolloutMode::Canary).then(|| rollout_state_name(service, &self.group))
     }
 
     /// Returns the ConfigMap mounts whose files an injected kubesup writes.
@@ -133,7 +133,7 @@ impl Settings {
     /// Returns whether kubesup contacts the API server from a Pod. With the label alone, it reads only volumes.
     pub fn uses_api_server(&self) -> bool {
         self.injection.is_none()
-            || self.rollout == Rollout::Canary
+            || self.rollout == RolloutMode::Canary
             || !self.needs_api_server().is_empty()
     }
 
@@ -144,7 +144,7 @@ impl Settings {
             Key::MinMembers => self.raw_values.get(key).map(String::as_str) != key.default(),
             Key::Bind => true,
             // An injected Pod reads its volumes until it can join the rollout.
-            Key::Service => self.injection.is_none() || self.rollout != Rollout::Canary,
+            Key::Service => self.injection.is_none() || self.rollout != RolloutMode::Canary,
             _ => key.scope() == keys::KeyScope::Live,
         };
         self.raw_values

@@ -24,7 +24,7 @@ use super::supervision::{
 use super::table::table;
 use super::{
     BindingMode, Confirmation, Credentials, FileModes, Key, LogFormat, MaxUnavailable, MinMembers,
-    OnConflict, OnExit, Reconfigure, RoleLabel, Rollout, Settings, Topology,
+    OnConflict, OnExit, Reconfigure, RoleLabel, RolloutMode, Settings, Topology,
 };
 
 /// Resolves the layers, with the Pod's layer between `below_pod` and `above_pod`.
@@ -57,7 +57,7 @@ pub fn resolve(layers: &Layers, pod: Option<&Layer>) -> Result<Settings, Vec<Pro
     if let (Some(pod), None) = (pod, &settings.service) {
         let features = [
             ("the leader topology", settings.topology == Topology::Leader),
-            ("rollout: canary", settings.rollout == Rollout::Canary),
+            ("rollout: canary", settings.rollout == RolloutMode::Canary),
         ];
         for (feature, _) in features.into_iter().filter(|(_, is_used)| *is_used) {
             reader.problems.push(Problem {
@@ -119,7 +119,7 @@ fn read(from: &mut Reader<'_>) -> Settings {
     let mut settings = fields(from);
     if settings.once {
         settings.on_exit = OnExit::Exit;
-        settings.rollout = Rollout::Parallel;
+        settings.rollout = RolloutMode::Parallel;
     }
     if let Some((key, reason)) = confirmation_conflict(&settings) {
         from.problem(key, reason.to_owned());

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 /// How the members of a group apply a ConfigMap edit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum Rollout {
+pub enum RolloutMode {
     /// All members apply the edit immediately.
     #[default]
     Parallel,

@@ -35,8 +35,8 @@ macro_rules! table {
                 { user_toml: Option<PathBuf> = text().map(PathBuf::from) };
             Cache ["cache" "DIR" Local Unset("/kubesup/cache")]
                 "Cache directory for starting without the API server, or \"none\" to disable [default: ROOT/cache]"
-                + "The cache contains the Pod, the members, and the ConfigMaps and Secrets that the program has \
-                 applied. Use a directory that survives container restarts, such as an emptyDir volume. \
+                + "The cache contains the Pod, the members, and the ConfigMaps and Secrets that kubesup has \
+                 written. Use a directory that survives container restarts, such as an emptyDir volume. \
                  Local mode has no cache."
                 { cache: CacheSettings = cache() };
             CacheSecrets ["cache-secrets" "BOOL" Local Is("false")]
@@ -167,7 +167,7 @@ macro_rules! table {
                    watches its own files."
                 { reconfigure: Option<Reconfigure> = parsed(Reconfigure::parse) };
             ReconfigureConfirm ["reconfigure-confirm" "EVIDENCE" Pod Unset("workers")]
-                "Evidence that the program accepted a reload: \"workers\" (it has a new worker process) or \
+                "Evidence that the program completed a reload: \"workers\" (it has a new worker process) or \
                  output:TEXT (it prints the text)"
                 + "Without this evidence within reconfigure-timeout, the reload fails. Works with the reconfigure \
                  hook, and with every reload method except restart. output:TEXT implies output: pipe."
@@ -321,8 +321,8 @@ macro_rules! table {
                 + "\"canary\" requires a Service and the ConfigMap kubesup.SERVICE.GROUP.rollout (see \
                  manifests/components/rollout). It behaves as \"parallel\" without a cluster, and in Jobs and init \
                  containers."
-                { rollout: Rollout =
-                    one_of(&[("parallel", Rollout::Parallel), ("canary", Rollout::Canary)]).unwrap_or_default() };
+                { rollout: RolloutMode =
+                    one_of(&[("parallel", RolloutMode::Parallel), ("canary", RolloutMode::Canary)]).unwrap_or_default() };
             RolloutMaxUnavailable ["rollout-max-unavailable" "N" Pod Is("25%")]
                 "Maximum number or percentage of members that can apply an edit, load a Secret or restart together in a rollout"
                 + "A percentage is rounded down, to a minimum of one member. Use the same rollout settings for all \

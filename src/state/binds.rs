@@ -15,7 +15,7 @@ use kubesup_settings::names::EXPORT_PREFIX;
 use kubesup_settings::names::SERVICE_LABEL;
 use serde::{Deserialize, Serialize};
 
-use super::members::{self, DEFAULT_PORT, Member, Members, Slice};
+use super::members::{self, DEFAULT_PORT, Members, ServiceMember, Slice};
 use super::validate::{self, InvalidValues};
 use super::{Delta, LocalPod, Problem, WatchError, WatchKey};
 
@@ -64,7 +64,7 @@ pub enum BoundLeader {
     /// The Lease has no holder.
     Vacant,
     /// The `member_id` of the Lease holder, which may no longer be a member.
-    Member(String),
+    ServiceMember(String),
 }
 
 impl BoundGroup {
@@ -72,8 +72,8 @@ impl BoundGroup {
     ///
     /// kube-proxy uses the ready endpoints, and otherwise the terminating endpoints that still serve. With
     /// `publishNotReadyAddresses`, every endpoint is ready, so this function first prefers those that can serve.
-    pub fn alive(&self) -> impl Iterator<Item = &Member> {
-        let preferences: [fn(&Member) -> bool; 3] = [
+    pub fn alive(&self) -> impl Iterator<Item = &ServiceMember> {
+        let preferences: [fn(&ServiceMember) -> bool; 3] = [
             |member| member.ready && member.serving && !member.terminating,
             |member| member.ready,
             |member| member.serving && member.terminating,
@@ -89,12 +89,12 @@ impl BoundGroup {
     }
 
     /// Returns whether the Service's ports or exports provide this member's `cfg.port`.
-    fn has_port(&self, member: &Member) -> bool {
+    fn has_port(&self, member: &ServiceMember) -> bool {
         self.exports.contains_key(DEFAULT_PORT) || member.default_port(&self.port_names).is_some()
     }
 
     /// Returns the leader, or otherwise the member that is most likely to serve a request.
-    pub fn first(&self) -> Option<&Member> {
+    pub fn first(&self) -> Option<&ServiceMember> {
         let members = self.members.values().map(AsRef::as_ref);
         self.leader()
             .or_else(|| self.alive().min_by_key(|member| !member.serving))
@@ -102,8 +102,8 @@ impl BoundGroup {
     }
 
     /// Returns the member that is the leader.
-    pub fn leader(&self) -> Option<&Member> {
-        let BoundLeader::Member(id) = &self.leader else {
+    pub fn leader(&self) -> Option<&ServiceMember> {
+        let BoundLeader::ServiceMember(id) = &self.leader else {
             return None;
         };
         self.members.get(id.as_str()).map(AsRef::as_ref)
@@ -123,7 +123,7 @@ struct ServiceInfo {
 
 impl ServiceInfo {
     /// Returns the Service's own address as a member, or `None` if the Service is headless.
-    fn address(&self, dns_name: &str, own: &LocalPod) -> Option<Member> {
+    fn address(&self, dns_name: &str, own: &LocalPod) -> Option<ServiceMember> {
         let hostname = self.external_name.as_deref().unwrap_or(dns_name);
         let mut addresses: Vec<_> = self
             .cluster_ips
@@ -135,7 +135,7 @@ impl ServiceInfo {
             addresses.push(hostname);
         }
         let ports = self.ports.iter().cloned().collect();
-        Some(Member::of_service(hostname, &addresses, ports, own))
+        Some(ServiceMember::of_service(hostname, &addresses, ports, own))
     }
 }
 
@@ -382,7 +382,9 @@ fn leader(lease: &Lease) -> BoundLeader {
     let spec = lease.spec.as_ref();
     let holder = spec.and_then(|spec| spec.holder_identity.as_deref());
     match holder.and_then(identity_parts) {
-        Some([_, _, uid, _]) if validate::is_uid(uid) => BoundLeader::Member(uid.replace('-', "")),
+        Some([_, _, uid, _]) if validate::is_uid(uid) => {
+            BoundLeader::ServiceMember(uid.replace('-', ""))
+        }
         _ => BoundLeader::Vacant,
     }
 }

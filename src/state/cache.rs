@@ -170,7 +170,7 @@ mod tests {
 
     use super::*;
     use crate::test_support::UID;
-    use crate::{Member, Object, Part, Sources};
+    use crate::{Object, Part, ServiceMember, Sources};
 
     fn cached() -> CachedState {
         let object = Object {
@@ -228,7 +228,7 @@ mod tests {
         let member = |number: u32| {
             let member = json!({"member_id": format!("{number:032x}"), "names": "10.0.0.1\ndb-0\n\n\n\n\n", "ports": ports,
                 "ready": number & 1 != 0, "serving": number & 2 != 0, "terminating": number & 4 != 0});
-            let member: Arc<Member> = serde_json::from_value(member).expect("a member");
+            let member: Arc<ServiceMember> = serde_json::from_value(member).expect("a member");
             (Arc::clone(&member.member_id), member)
         };
         let mut many = cached();

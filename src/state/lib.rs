@@ -38,7 +38,7 @@ use k8s_openapi::api::discovery::v1::EndpointSlice;
 pub use kubesup_rollout::Blob;
 use kubesup_rollout::WorkloadRef;
 use kubesup_settings::Settings;
-pub use members::{DEFAULT_PORT, Member, Members, Names, peers, stable_id};
+pub use members::{DEFAULT_PORT, Members, Names, ServiceMember, peers, stable_id};
 pub use pod::Container;
 pub use pod::{DEFAULT_GRACE_SECONDS, LocalPod};
 pub use problem::{Problem, Warning, WarningKind, WatchError, WatchErrorKind};
@@ -232,7 +232,7 @@ impl ClusterState {
     }
 
     /// Returns whether everything except the inputs is equal.
-    pub fn has_same_cluster_state(&self, other: &ClusterState) -> bool {
+    pub fn equals_except_inputs(&self, other: &ClusterState) -> bool {
         self.election == other.election
             && self.pod == other.pod
             && self.members == other.members

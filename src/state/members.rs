@@ -22,7 +22,7 @@ pub const DEFAULT_PORT: &str = "port";
 
 /// A member of the group: one endpoint of the group's Service.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
-pub struct Member {
+pub struct ServiceMember {
     /// The Pod's UID without dashes, or a stable hash of the address and service if the endpoint has no Pod.
     pub member_id: Arc<str>,
     /// The member's names and addresses.
@@ -38,13 +38,13 @@ pub struct Member {
 }
 
 /// The members of a group by `member_id`. Sharing them with the slices halves the memory use of large groups.
-pub type Members = BTreeMap<Arc<str>, Arc<Member>>;
+pub type Members = BTreeMap<Arc<str>, Arc<ServiceMember>>;
 
 /// A compact representation of an EndpointSlice. The API object is several times larger.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Slice {
     /// One member for each endpoint, with `ip` as its only address.
-    members: Vec<Arc<Member>>,
+    members: Vec<Arc<ServiceMember>>,
     /// The values that failed validation.
     invalid_values: InvalidValues,
 }
@@ -114,7 +114,7 @@ fn member<'a>(
     service: &str,
     ports: &Arc<BTreeMap<String, i32>>,
     invalid_values: &mut InvalidValues,
-) -> Option<Member> {
+) -> Option<ServiceMember> {
     let address = endpoint
         .addresses
         .first()
@@ -157,7 +157,7 @@ fn member<'a>(
         zone: zone.unwrap_or_default(),
     };
     let member_id = uid.map_or_else(|| stable_id(address, service), |uid| uid.replace('-', ""));
-    Some(Member {
+    Some(ServiceMember {
         member_id: member_id.into(),
         names: names.pack(&[address]),
         ready: conditions
@@ -248,7 +248,7 @@ pub fn peers(slices: &[EndpointSlice], service: &str) -> Vec<Peer> {
     members.values().map(|member| member.peer()).collect()
 }
 
-impl Member {
+impl ServiceMember {
     /// Returns the rollout's view of this member.
     pub fn peer(&self) -> Peer {
         let names = self.names.unpack();
@@ -278,12 +278,12 @@ impl Member {
         addresses: &[&str],
         ports: BTreeMap<String, i32>,
         own: &LocalPod,
-    ) -> Member {
+    ) -> ServiceMember {
         let names = Names {
             hostname,
             ..Names::default()
         };
-        let mut member = Member {
+        let mut member = ServiceMember {
             member_id: stable_id("", hostname).into(),
             names: names.pack(&[]),
             ready: true,
@@ -297,13 +297,13 @@ impl Member {
 
     /// Returns whether an endpoint with the same ID is a second server on that host: it has no Pod, and one of the
     /// ports has another number.
-    fn is_other_server(&self, listed: &Member) -> bool {
+    fn is_other_server(&self, listed: &ServiceMember) -> bool {
         let differs = |(name, number)| self.ports.get(name).is_some_and(|own| own != number);
         listed.names.unpack().pod_name.is_none() && listed.ports.iter().any(differs)
     }
 
     /// Merges the conditions and ports from another copy of the same endpoint.
-    fn add(&mut self, listed: &Member) {
+    fn add(&mut self, listed: &ServiceMember) {
         if listed.ready {
             self.ready = true;
         }
@@ -358,7 +358,7 @@ fn is_ipv6(address: &str) -> bool {
 }
 
 /// Returns the entry for this member that is used until a slice lists it.
-fn local_member(own: &LocalPod) -> Member {
+fn local_member(own: &LocalPod) -> ServiceMember {
     let names = Names {
         ip: &own.ip,
         hostname: &own.hostname,
@@ -368,7 +368,7 @@ fn local_member(own: &LocalPod) -> Member {
         zone: "",
     };
     let addresses: Vec<_> = own.ips.iter().map(String::as_str).collect();
-    Member {
+    ServiceMember {
         member_id: own.member_id().into(),
         names: names.pack(&addresses),
         ready: false,

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use kubesup_os::clock;
 use kubesup_os::metrics::Metrics;
-use kubesup_service::{CacheUpdate, Input, LoadedCache, Service, UnverifiedRevision};
+use kubesup_service::{CacheUpdate, HandoverRecord, Input, LoadedCache, Service};
 use tokio::time::Instant;
 use tracing::{info, warn};
 
@@ -50,10 +50,10 @@ pub(super) struct CacheWriter {
     /// Whether the latest state still needs to be written.
     is_due: bool,
     not_before: Instant,
-    unverified: Option<UnverifiedRevision>,
-    /// The write of the unverified revision in progress. A newer value is written afterward.
+    handover: Option<HandoverRecord>,
+    /// The write of the handover in progress. A newer value is written afterward.
     recording: Blocking<std::io::Result<()>>,
-    last_recorded: Option<UnverifiedRevision>,
+    last_recorded: Option<HandoverRecord>,
     /// The errors logged since the last successful write.
     logged_errors: BTreeSet<String>,
     metrics: Metrics,
@@ -87,7 +87,7 @@ impl CacheWriter {
             latest: None,
             is_due: false,
             not_before: Instant::now(),
-            unverified: None,
+            handover: None,
             recording: Blocking::default(),
             last_recorded: None,
             logged_errors: BTreeSet::new(),
@@ -107,7 +107,7 @@ impl CacheWriter {
         }
         // Until the first render, the record of the previous container is the only one.
         if service.current().is_some() {
-            self.unverified = service.unverified();
+            self.handover = service.handover();
             self.record();
         }
         let Some(cache_update) = service.cache_update() else {
@@ -120,17 +120,16 @@ impl CacheWriter {
         }
     }
 
-    /// Starts recording the unverified revision if it has changed.
+    /// Starts recording the handover if it has changed.
     fn record(&mut self) {
         let Some(cache) = self.cache.clone() else {
             return;
         };
-        if !self.recording.is_busy() && self.last_recorded != self.unverified {
-            self.last_recorded = self.unverified.clone();
-            let unverified = self.unverified.clone();
-            self.recording = Blocking::spawn("cache", move || {
-                cache.record_unverified(unverified.as_ref())
-            });
+        if !self.recording.is_busy() && self.last_recorded != self.handover {
+            self.last_recorded = self.handover.clone();
+            let handover = self.handover.clone();
+            self.recording =
+                Blocking::spawn("cache", move || cache.record_handover(handover.as_ref()));
         }
     }
 
@@ -155,7 +154,7 @@ impl CacheWriter {
         true
     }
 
-    /// Writes the unverified revision and the latest state, with a timeout.
+    /// Writes the handover and the latest state, with a timeout.
     pub(super) async fn finish(&mut self) {
         let all = async {
             while self.wait_for_record().await {}
@@ -173,8 +172,8 @@ impl CacheWriter {
         if let Some(read) = self.reading.wait().await {
             self.reading = Blocking::default();
             let loaded = read.unwrap_or_default();
-            self.last_recorded.clone_from(&loaded.unverified);
-            self.unverified.clone_from(&loaded.unverified);
+            self.last_recorded.clone_from(&loaded.handover);
+            self.handover.clone_from(&loaded.handover);
             return Some(Input::CacheLoaded(Box::new(loaded)));
         }
         self.advance().await;
@@ -259,9 +258,9 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn shutdown_records_pending_unverified_revision() {
+    async fn shutdown_records_pending_handover() {
         let (mut writer, dir) = writer();
-        writer.unverified = Some(UnverifiedRevision::default());
+        writer.handover = Some(HandoverRecord::default());
         writer.record();
         writer.finish().await;
         assert!(dir.path().join("unverified").exists());

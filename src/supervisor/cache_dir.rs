@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use kubesup_os::files::trust;
 use kubesup_os::process::users;
-use kubesup_service::{LoadedCache, UnverifiedRevision};
+use kubesup_service::{HandoverRecord, LoadedCache};
 use kubesup_settings::CacheSettings;
 use kubesup_settings::cache::Secrets;
 use kubesup_state::CachedState;
@@ -19,16 +19,16 @@ use tracing::{debug, info};
 
 /// The file that stores the cached cluster state and the own copy.
 const STATE_FILE: &str = "state";
-/// The file that records the unverified revision.
-const UNVERIFIED_FILE: &str = "unverified";
+/// The file that records the handover.
+const HANDOVER_FILE: &str = "unverified";
 /// The prefix of all of kubesup's temporary files.
 const TEMPORARY: &str = ".kubesup-";
 /// The mode of the cache directory. Only kubesup's user has access.
 const PRIVATE: u32 = 0o700;
-/// Maximum size in bytes of the file that records the unverified revision.
+/// Maximum size in bytes of the file that records the handover.
 ///
 /// The file contains only a revision ID, a UID, an image name and a few numbers.
-const MAX_UNVERIFIED_BYTES: u64 = 4096;
+const MAX_HANDOVER_BYTES: u64 = 4096;
 /// The `statfs` type of a tmpfs (`linux/magic.h`).
 const TMPFS: FsWord = 0x0102_1994;
 
@@ -85,7 +85,7 @@ impl Cache {
         // A program that has never been healthy leaves only the record of its start.
         LoadedCache {
             cached: self.read_state(pod_uid),
-            unverified: self.read_unverified(pod_uid),
+            handover: self.read_handover(pod_uid),
         }
     }
 
@@ -105,11 +105,11 @@ impl Cache {
         state.ok()
     }
 
-    /// Returns the unverified revision that a previous container of this Pod recorded.
-    fn read_unverified(&self, pod_uid: &str) -> Option<UnverifiedRevision> {
-        let bytes = read(&self.directory.join(UNVERIFIED_FILE), MAX_UNVERIFIED_BYTES).ok()?;
-        let unverified: UnverifiedRevision = serde_json::from_slice(&bytes).ok()?;
-        (unverified.pod == pod_uid).then_some(unverified)
+    /// Returns the handover that a previous container of this Pod recorded.
+    fn read_handover(&self, pod_uid: &str) -> Option<HandoverRecord> {
+        let bytes = read(&self.directory.join(HANDOVER_FILE), MAX_HANDOVER_BYTES).ok()?;
+        let handover: HandoverRecord = serde_json::from_slice(&bytes).ok()?;
+        (handover.pod == pod_uid).then_some(handover)
     }
 
     /// Saves the state for the next startup. If only one revision fits, saves the own copy, because the next
@@ -154,17 +154,17 @@ impl Cache {
         })
     }
 
-    /// Records the unverified revision, or removes the record for `None`.
-    pub fn record_unverified(&self, unverified: Option<&UnverifiedRevision>) -> io::Result<()> {
-        let Some(unverified) = unverified else {
-            return match fs::remove_file(self.directory.join(UNVERIFIED_FILE)) {
+    /// Records the handover, or removes the record for `None`.
+    pub fn record_handover(&self, handover: Option<&HandoverRecord>) -> io::Result<()> {
+        let Some(handover) = handover else {
+            return match fs::remove_file(self.directory.join(HANDOVER_FILE)) {
                 Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
                 _ => Ok(()),
             };
         };
         self.create_directory()?;
-        self.replace(UNVERIFIED_FILE, |file| {
-            file.write_all(&serde_json::to_vec(unverified)?)
+        self.replace(HANDOVER_FILE, |file| {
+            file.write_all(&serde_json::to_vec(handover)?)
         })
     }
 
@@ -381,24 +381,22 @@ mod tests {
     }
 
     #[test]
-    fn unverified_revision_needs_no_cached_state() {
+    fn handover_needs_no_cached_state() {
         let dir = tempfile::tempdir().expect("a directory");
         let cache = cache(dir.path());
         cache
-            .record_unverified(None)
+            .record_handover(None)
             .expect("clearing a missing record succeeds");
-        let record_unverified = UnverifiedRevision {
+        let record_handover = HandoverRecord {
             pod: UID.into(),
             image: "demo:1".into(),
-            ..UnverifiedRevision::default()
+            ..HandoverRecord::default()
         };
         cache
-            .record_unverified(Some(&record_unverified))
+            .record_handover(Some(&record_handover))
             .expect("the write succeeds");
-        assert_eq!(cache.read(UID).unverified, Some(record_unverified));
-        cache
-            .record_unverified(None)
-            .expect("the test owns the file");
-        assert_eq!(cache.read(UID).unverified, None);
+        assert_eq!(cache.read(UID).handover, Some(record_handover));
+        cache.record_handover(None).expect("the test owns the file");
+        assert_eq!(cache.read(UID).handover, None);
     }
 }

@@ -34,7 +34,7 @@ const MAX_CONTROL_REQUESTS: usize = 16;
 #[derive(Debug)]
 pub struct Handle {
     /// The required watches.
-    pub wanted_rx: watch::Receiver<DesiredWatches>,
+    pub watches_rx: watch::Receiver<DesiredWatches>,
     /// The sender for watch updates. The service stops if all senders are dropped.
     pub updates_tx: mpsc::Sender<WatchUpdate>,
     /// The published snapshots of the service.
@@ -68,7 +68,7 @@ pub struct SupervisorChannels {
 impl Handle {
     /// Creates the channels with the initial watches and the metrics registry.
     pub fn new(wanted: DesiredWatches, metrics: Metrics) -> (Handle, SupervisorChannels) {
-        let (wanted_tx, wanted_rx) = watch::channel(wanted);
+        let (watches_tx, watches_rx) = watch::channel(wanted);
         let (updates_tx, updates_rx) = mpsc::channel(UPDATE_CAPACITY);
         let (snapshots_tx, snapshots_rx) = watch::channel(Snapshot::default());
         let (requests_tx, requests_rx) = mpsc::channel(REQUEST_CAPACITY);
@@ -78,7 +78,7 @@ impl Handle {
         let (control_tx, control_rx) = mpsc::channel(MAX_CONTROL_REQUESTS);
         let stop_watching = CancellationToken::new();
         let handle = Handle {
-            wanted_rx,
+            watches_rx,
             updates_tx,
             snapshots_rx,
             requests_rx,
@@ -91,7 +91,7 @@ impl Handle {
         let channels = SupervisorChannels {
             publisher: Publisher {
                 snapshots_tx,
-                wanted_tx,
+                watches_tx,
                 metrics,
             },
             updates_rx,

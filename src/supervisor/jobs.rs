@@ -48,7 +48,7 @@ pub(super) enum JobEnd {
     /// A process exited.
     Exit(Exit),
     /// A built-in action finished. `None` if the action was aborted, for example by a timeout.
-    Probe(Option<ProbeResult>),
+    Builtin(Option<ProbeResult>),
     /// The `check` hook with this PID is still running after `SIGKILL`.
     Abandoned(i32),
 }
@@ -71,7 +71,7 @@ pub(super) struct Jobs {
     /// The PIDs of the `check` hooks that `SIGKILL` did not end.
     abandoned_checks: Vec<i32>,
     /// The running built-in actions.
-    probes: BTreeMap<Hook, AbortHandle>,
+    builtins: BTreeMap<Hook, AbortHandle>,
     /// The output of exited children whose pipes are still open.
     pub(super) late_output: FuturesUnordered<Copying>,
     cleanup: Option<ActiveCleanup>,
@@ -113,7 +113,7 @@ impl Jobs {
             health_output: None,
             children: Vec::new(),
             abandoned_checks: Vec::new(),
-            probes: BTreeMap::new(),
+            builtins: BTreeMap::new(),
             late_output: FuturesUnordered::new(),
             cleanup: None,
             log_filter: LogFilter::default(),
@@ -177,7 +177,7 @@ impl Jobs {
             self.cleanup = None;
         }
         if let Some(builtin) = self.action(job, service) {
-            self.start_probe(job, builtin);
+            self.start_builtin(job, builtin);
             return None;
         }
         let Some(command) = self.command(job, service, context) else {
@@ -220,19 +220,19 @@ impl Jobs {
         }
     }
 
-    fn start_probe(&mut self, job: Hook, probing: impl Future<Output = ProbeResult> + 'static) {
-        let (probing, handle) = abortable(probing);
-        self.probes.insert(job, handle);
-        self.running.push(Box::pin(
-            async move { (job, JobEnd::Probe(probing.await.ok())) },
-        ));
+    fn start_builtin(&mut self, job: Hook, builtin: impl Future<Output = ProbeResult> + 'static) {
+        let (builtin, handle) = abortable(builtin);
+        self.builtins.insert(job, handle);
+        self.running.push(Box::pin(async move {
+            (job, JobEnd::Builtin(builtin.await.ok()))
+        }));
     }
 
     /// Records the end of a job and returns its event.
     pub(super) fn ended(&mut self, job: Hook, outcome: JobEnd, service: &Service) -> Event {
         let exit = match outcome {
-            JobEnd::Probe(result) => {
-                self.probes.remove(&job);
+            JobEnd::Builtin(result) => {
+                self.builtins.remove(&job);
                 let code = result.as_ref().map_or(KILLED, |result| result.code);
                 let output = result
                     .and_then(|result| result.reason)
@@ -329,8 +329,8 @@ impl Jobs {
 
     /// Sends `SIGKILL` to the process group of a job, or aborts a built-in action.
     pub(super) fn kill(&mut self, job: Hook) {
-        if let Some(probe) = self.probes.get(&job) {
-            probe.abort();
+        if let Some(builtin) = self.builtins.get(&job) {
+            builtin.abort();
         }
         for child in self.children.iter_mut().filter(|child| child.job == job) {
             let is_sent = self.processes.signal_group(child.pid, KILL);

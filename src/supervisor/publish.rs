@@ -12,14 +12,14 @@ use tokio::sync::watch;
 /// The channels and metrics through which the state is published.
 pub(super) struct Publisher {
     pub(super) snapshots_tx: watch::Sender<Snapshot>,
-    pub(super) wanted_tx: watch::Sender<DesiredWatches>,
+    pub(super) watches_tx: watch::Sender<DesiredWatches>,
     pub(super) metrics: Metrics,
 }
 
 impl Publisher {
     /// Publishes the current state, and notifies subscribers only of changes.
     pub(super) fn publish(&self, service: &Service, health_output: Option<Arc<[String; 2]>>) {
-        self.wanted_tx.send_if_modified(|published| {
+        self.watches_tx.send_if_modified(|published| {
             let changed = published != service.desired_watches();
             if changed {
                 published.clone_from(service.desired_watches());

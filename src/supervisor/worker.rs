@@ -1,7 +1,7 @@
 //! Renders revisions on a dedicated thread, so that slow rendering does not delay probes, Lease renewals, signals or
 //! shutdown.
 //!
-//! Only a single render runs at a time. Afterward, only the latest pending revision is rendered.
+//! Only a single render runs at a time.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;

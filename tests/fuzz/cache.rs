@@ -42,7 +42,7 @@ fn run_offline_start(cached: CachedState) {
     shell.service.await_cache();
     let loaded = LoadedCache {
         cached: Some(cached),
-        unverified: None,
+        handover: None,
     };
     shell.send(Input::CacheLoaded(Box::new(loaded)));
     shell.advance(Duration::from_secs(30));

@@ -80,7 +80,7 @@ fn record(stable: &str, target: &str, rows: &[(&str, Option<Slot>)]) -> Record {
             slot: *slot,
             outcome: kubesup_rollout::Outcome::Applied,
             template_hash: None,
-            is_own_copy: *greeting == stable,
+            is_fallback: *greeting == stable,
             exit_fails: false,
             template: None,
             settings,

@@ -178,7 +178,7 @@ fn forged_stable_revision_reaches_only_new_pods_which_report_it() {
     group.expect_status("a forged failure");
     group.expect_start(2, "forged");
     let event = format!(
-        "demo-2 RolloutStoredCopy: loading the stored copy of stable revision {forged}, because the latest revision has failed or is unproven"
+        "demo-2 RolloutStoredCopy: loading the stored copy of stable revision {forged}, because the latest revision has failed or is not stable yet"
     );
     group.until(&event, Group::events, |events| events.contains(&event));
     let cause = format!("loading revision {forged} from the stored copy in the rollout state");

@@ -266,7 +266,7 @@ fn page_shows_revision_and_progress_of_each_member() {
     let browser = Browser::at(group.kubesup(0).address());
     let text = browser.wait_text("#rollout", "Progressing");
     assert!(
-        text.contains(&format!("latest revision {}", group.latest)),
+        text.contains(&format!("target revision {}", group.latest)),
         "{text}"
     );
     browser.wait_text("#rollout", "waiting for the workload's rolling update");

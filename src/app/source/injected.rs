@@ -17,7 +17,7 @@ use kubesup_cluster::freshness::Freshness;
 use kubesup_cluster::prerequisites::{self, Unmet};
 use kubesup_cluster::timeouts::Timeouts;
 use kubesup_settings::cache::OFFLINE_TIMEOUT;
-use kubesup_settings::{Layer, Layers, Rollout, Settings};
+use kubesup_settings::{Layer, Layers, RolloutMode, Settings};
 use kubesup_state::{LocalPod, PodIdentity, WatchError, WatchUpdate, pod};
 use kubesup_supervisor::Handle;
 use kubesup_supervisor::cache_dir::Cache;
@@ -79,7 +79,7 @@ impl Injected {
         settings: &Settings,
     ) -> Result<(), StartError> {
         let updates = supervisor.updates_tx.clone();
-        let edits = if settings.rollout == Rollout::Canary && settings.notifies_program() {
+        let edits = if settings.rollout == RolloutMode::Canary && settings.notifies_program() {
             Edits::Wait
         } else {
             Edits::Follow

@@ -388,7 +388,7 @@ function rolloutSection(rollout) {
   const [rows, footer] = limitRows('rollout', members, rollout.omitted_members, 'kubesup rollout status');
   return [
     phase && el('p', {class: 'spaced'}, badge(ROLLOUT_STYLES[phase] ?? 'muted', phase), ' Stable revision ', code(stable),
-      target !== stable && [phase === 'Failed' ? ', failed revision ' : ', latest revision ', code(target)]),
+      target !== stable && [phase === 'Failed' ? ', failed revision ' : ', target revision ', code(target)]),
     waiting && el('p', {class: 'spaced muted'}, `The rollout is ${waiting}.`),
     rows.length > 0 && table('Rollout', [['Name', ''], ['Revision', 'mono'], ['State', 'compact']], rows.map(member => [
       [member.pod, !member.available && el('small', null, ' unavailable')], member.revision,

@@ -186,7 +186,7 @@ impl Fixture {
             .expect("a rendered configuration");
         Snapshot {
             observed: Arc::new(observed_state),
-            service: Some(Arc::new(CurrentConfig {
+            config: Some(Arc::new(CurrentConfig {
                 file_incarnations: service_files::incarnations(
                     &state.inputs.files,
                     &BTreeMap::new(),

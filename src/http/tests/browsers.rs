@@ -13,7 +13,8 @@ fn with_peer() -> Fixture {
 
 fn rejected() -> Snapshot {
     let mut snapshot = with_peer().snapshot();
-    snapshot.rejections = vec!["ConfigMap shop/demo-config: server.prot: no such key".to_owned()];
+    snapshot.config_errors =
+        vec!["ConfigMap shop/demo-config: server.prot: no such key".to_owned()];
     snapshot.status.pid = None;
     snapshot
 }

@@ -55,7 +55,7 @@ fn busy_history() -> History {
 #[tokio::test]
 async fn native_responses_are_truncated_to_1_mib() {
     let mut snapshot = demo().snapshot();
-    snapshot.rejections = many(80_000);
+    snapshot.config_errors = many(80_000);
     snapshot.pending = many(80_000);
     snapshot.status.pid = None;
     snapshot.status.reconfigure_failure = Some("\u{1}".repeat(3_000_000));
@@ -185,8 +185,8 @@ async fn large_responses_are_cached_and_rate_limited() {
     );
     // A change appears only after the rebuild cooldown.
     let mut other = snapshot.clone();
-    let service = other.service.as_deref().cloned();
-    other.service = service.map(Arc::new);
+    let service = other.config.as_deref().cloned();
+    other.config = service.map(Arc::new);
     router.snapshots.send_replace(other);
     let again = router.get(path).await;
     assert_eq!(again.body.as_ptr(), first.body.as_ptr(), "{path}");

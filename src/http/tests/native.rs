@@ -107,7 +107,7 @@ async fn failed_required_check_returns_503_with_reason() {
         ),
         (
             Snapshot {
-                rejections: vec!["it does not render".to_owned()],
+                config_errors: vec!["it does not render".to_owned()],
                 ..demo().unrendered()
             },
             "rendered",
@@ -173,7 +173,7 @@ async fn outage_and_rejected_revision_are_informational() {
         );
     });
     let rejected = Snapshot {
-        rejections: vec!["port is no integer".to_owned()],
+        config_errors: vec!["port is no integer".to_owned()],
         pending: vec!["group is blue".to_owned()],
         ..demo().snapshot()
     };
@@ -225,11 +225,11 @@ fn missing_leader_is_informational() {
     let leader = leader.expect("a check");
     assert_eq!(leader.requirement, Requirement::Informational);
     assert_eq!(leader.reasons, ["no leader: the election is in progress"]);
-    let mut service = CurrentConfig::clone(snapshot.service.as_ref().expect("a service"));
+    let mut service = CurrentConfig::clone(snapshot.config.as_ref().expect("a service"));
     let mut state = ClusterState::clone(&service.cluster_state);
     state.election.progress = Progress::Finished;
     service.cluster_state = Arc::new(state);
-    snapshot.service = Some(Arc::new(service));
+    snapshot.config = Some(Arc::new(service));
     assert_eq!(failing(&snapshot).get("leader"), None);
     let alone = readiness::checks(&demo().snapshot());
     assert!(alone.iter().all(|check| check.name != "leader"));

@@ -352,7 +352,7 @@ async fn responses_match_description() {
         Snapshot::default(),
         demo().snapshot(),
         Snapshot {
-            rejections: vec!["port is no integer".to_owned()],
+            config_errors: vec!["port is no integer".to_owned()],
             ..demo()
                 .with(Key::Org, "acme")
                 .with(Key::Bind, "db:postgres")

@@ -187,7 +187,7 @@ fn render_context_matches_schema() {
         .with(Key::Bind, "db:postgres")
         .bound("10.0.1.1", json!({}))
         .snapshot();
-    let service = snapshot.service.expect("a service");
+    let service = snapshot.config.expect("a service");
     let reach = Reach {
         sys: true,
         svc: true,

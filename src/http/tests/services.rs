@@ -443,7 +443,7 @@ async fn census_config_includes_only_configmaps_and_secrets() {
 async fn census_lists_service_files_without_content() {
     let census_with = async |content: &str| {
         let mut snapshot = demo().snapshot();
-        let service = Arc::make_mut(snapshot.service.as_mut().expect("a service"));
+        let service = Arc::make_mut(snapshot.config.as_mut().expect("a service"));
         let file = kubesup_state::ServiceFile {
             origin: kubesup_state::ObjectKey::new("ConfigMap shop/dashboards", "a.json"),
             sensitivity: Sensitivity::Public,
@@ -467,7 +467,7 @@ async fn census_lists_service_files_without_content() {
 fn elected(change: impl FnOnce(&mut kubesup_state::Election)) -> Snapshot {
     let members = demo().member("demo-1", "10.0.0.2", json!({}));
     let mut snapshot = members.with(Key::Topology, "leader").snapshot();
-    let service = Arc::make_mut(snapshot.service.as_mut().expect("a service"));
+    let service = Arc::make_mut(snapshot.config.as_mut().expect("a service"));
     change(&mut Arc::make_mut(&mut service.cluster_state).election);
     snapshot
 }
@@ -521,13 +521,13 @@ async fn leaderless_election_is_running_or_no_quorum() {
 async fn census_shows_leader_of_bound_group() {
     let bound = demo().with(Key::Bind, "db:postgres");
     let mut snapshot = bound.bound("10.0.1.1", json!({})).snapshot();
-    let service = Arc::make_mut(snapshot.service.as_mut().expect("a service"));
+    let service = Arc::make_mut(snapshot.config.as_mut().expect("a service"));
     let group = Arc::make_mut(&mut service.cluster_state)
         .binds
         .get_mut("db");
     let group = group.expect("the bind");
     let id = group.members.keys().next().expect("a member").to_string();
-    group.leader = kubesup_state::BoundLeader::Member(id.clone());
+    group.leader = kubesup_state::BoundLeader::ServiceMember(id.clone());
     let census = TestRouter::new(snapshot).get("/census").await.json();
     let group = &census["census_groups"]["postgres.default"];
     assert_eq!(

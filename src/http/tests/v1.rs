@@ -62,7 +62,7 @@ impl TestRouter {
 #[tokio::test]
 async fn status_shows_watches_configuration_and_recent_changes() {
     let mut snapshot = Snapshot {
-        rejections: vec!["port is no integer".to_owned()],
+        config_errors: vec!["port is no integer".to_owned()],
         ..demo().snapshot()
     };
     let mut observed = (*snapshot.observed).clone();

@@ -46,9 +46,9 @@ impl Lifecycle {
 
     /// Returns the reload that waits for its confirmation, and its timeout.
     fn confirming(&self) -> Option<(&RunningReload, Duration)> {
-        let attempt = self.reconfigure.attempt.as_ref()?;
-        match attempt.step {
-            ReloadStep::Confirming { until } => Some((attempt, until)),
+        let reload = self.reconfigure.running.as_ref()?;
+        match reload.step {
+            ReloadStep::Confirming { until } => Some((reload, until)),
             ReloadStep::Notifying => None,
         }
     }
@@ -59,14 +59,14 @@ impl Lifecycle {
 
     /// Returns the time from which evidence counts, if a reload waits for [`Event::Confirmed`](crate::Event::Confirmed).
     pub fn awaited_confirmation(&self) -> Option<Duration> {
-        let (attempt, _) = self.confirming()?;
+        let (reload, _) = self.confirming()?;
         if self.writing.is_some() || self.stray.is_torn() {
             // The evidence could be for the files of that write.
             None
         } else if self.watches_files() {
             Some(self.changed_at)
         } else {
-            Some(attempt.since)
+            Some(reload.since)
         }
     }
 
@@ -75,11 +75,11 @@ impl Lifecycle {
     pub fn may_confirm_until(&self) -> Option<Duration> {
         let settings = &self.policy.settings;
         settings.reconfigure_confirm.as_ref()?;
-        let running = self.reconfigure.attempt.as_ref().map(|attempt| {
-            if self.is_retry(attempt) {
-                attempt.since + SIGNAL_BURST.min(settings.reconfigure_timeout)
+        let running = self.reconfigure.running.as_ref().map(|reload| {
+            if self.is_retry(reload) {
+                reload.since + SIGNAL_BURST.min(settings.reconfigure_timeout)
             } else {
-                attempt.since + settings.reconfigure_timeout
+                reload.since + settings.reconfigure_timeout
             }
         });
         // kubesup cannot hold the reload of such a program during its startup, so it holds the files.
@@ -91,96 +91,96 @@ impl Lifecycle {
         running.max(reading).max(self.reconfigure.quiet_until)
     }
 
-    fn is_retry(&self, attempt: &RunningReload) -> bool {
-        self.reconfigure.incomplete.as_ref() == Some(&attempt.files)
+    fn is_retry(&self, reload: &RunningReload) -> bool {
+        self.reconfigure.incomplete.as_ref() == Some(&reload.files)
     }
 
     /// Continues a reload whose hook or method has succeeded.
     pub(super) fn await_confirmation(
         &mut self,
-        mut attempt: RunningReload,
+        mut reload: RunningReload,
         now: Now,
         commands: &mut Vec<Command>,
     ) {
         // A program that has refused the previous reload still has these files, and may report nothing.
-        if self.reconfigure.incomplete.is_some() && self.loaded.is_restored_by(&attempt.files) {
+        if self.reconfigure.incomplete.is_some() && self.loaded.is_restored_by(&reload.files) {
             self.reconfigure.quiet_until = Some(now.mono + SIGNAL_BURST);
-            return self.reloaded(attempt, now, commands);
+            return self.reloaded(reload, now, commands);
         }
-        let until = attempt.since + self.policy.settings.reconfigure_timeout;
-        attempt.step = ReloadStep::Confirming { until };
-        self.reconfigure.attempt = Some(attempt);
+        let until = reload.since + self.policy.settings.reconfigure_timeout;
+        reload.step = ReloadStep::Confirming { until };
+        self.reconfigure.running = Some(reload);
     }
 
     pub(super) fn on_confirmed(&mut self, since: Duration, now: Now, commands: &mut Vec<Command>) {
         if self.awaited_confirmation() != Some(since) {
             return;
         }
-        let Some(attempt) = self.reconfigure.attempt.take() else {
+        let Some(reload) = self.reconfigure.running.take() else {
             return;
         };
-        if let Some(Confirmation::Output(_)) = self.confirmation(attempt.hook) {
+        if let Some(Confirmation::Output(_)) = self.confirmation(reload.hook) {
             self.reconfigure.quiet_until = Some(now.mono + RELOAD_GAP);
         }
-        if attempt.overwritten.is_empty() {
+        if reload.overwritten.is_empty() {
             self.reconfigure.signaled_at = None;
-            self.reloaded(attempt, now, commands);
+            self.reloaded(reload, now, commands);
         } else {
-            self.repeat_with_newer_files(attempt, now, commands);
+            self.repeat_with_newer_files(reload, now, commands);
         }
     }
 
     /// Due at the timeout, or as soon as the program can reload newer files that must not wait for it.
     pub(super) fn confirmation_deadline(&self) -> Option<Duration> {
-        let (attempt, until) = self.confirming()?;
-        Some(if !self.is_superseded(attempt) {
+        let (reload, until) = self.confirming()?;
+        Some(if !self.is_superseded(reload) {
             until
         } else if self.is_urgent || self.watches_files() {
             Duration::ZERO
         } else {
             // The next reload is held until then, unless the confirmation arrives first.
-            until.min(attempt.since + SIGNAL_BURST)
+            until.min(reload.since + SIGNAL_BURST)
         })
     }
 
     /// Returns whether newer files end the wait. A first attempt normally keeps waiting, so that frequent changes of the
     /// cluster state cannot hide a refusal.
-    fn is_superseded(&self, attempt: &RunningReload) -> bool {
+    fn is_superseded(&self, reload: &RunningReload) -> bool {
         let is_rollback = || {
             let delivered = self.delivered.as_ref();
             delivered.is_some_and(|files| self.loaded.is_restored_by(files))
         };
-        !attempt.overwritten.is_empty()
-            && (self.is_retry(attempt) || self.is_urgent || self.watches_files() || is_rollback())
+        !reload.overwritten.is_empty()
+            && (self.is_retry(reload) || self.is_urgent || self.watches_files() || is_rollback())
     }
 
     /// Ends a reload that the program has not confirmed.
     pub(super) fn end_confirmation(&mut self, now: Now, commands: &mut Vec<Command>) {
-        let Some(attempt) = self.reconfigure.attempt.take() else {
+        let Some(reload) = self.reconfigure.running.take() else {
             return;
         };
-        match self.confirmation(attempt.hook) {
-            Some(expected) if !self.is_superseded(&attempt) => {
+        match self.confirmation(reload.hook) {
+            Some(expected) if !self.is_superseded(&reload) => {
                 let failure = ReloadFailure::Unconfirmed {
                     expected: expected.clone(),
                     timeout: self.policy.settings.reconfigure_timeout,
                 };
-                self.reload_failed(attempt, failure, now, commands);
+                self.reload_failed(reload, failure, now, commands);
             }
             _ => {
-                self.reconfigure.quiet_until = Some(attempt.since + SIGNAL_BURST);
-                self.repeat_with_newer_files(attempt, now, commands);
+                self.reconfigure.quiet_until = Some(reload.since + SIGNAL_BURST);
+                self.repeat_with_newer_files(reload, now, commands);
             }
         }
     }
 
     fn repeat_with_newer_files(
         &mut self,
-        attempt: RunningReload,
+        reload: RunningReload,
         now: Now,
         commands: &mut Vec<Command>,
     ) {
-        self.record_incomplete(attempt);
+        self.record_incomplete(reload);
         self.hook_continues(commands);
         self.reconcile(now, commands);
     }

@@ -97,7 +97,7 @@ impl Lifecycle {
         self.reconfigure.reset_backoff();
     }
 
-    /// Returns the configuration and service files that differ from the last render.
+    /// Returns the configuration and service files that differ from the delivered files.
     fn differing_data(&self, files: &Files) -> PathSet {
         let known = self.delivered.as_ref();
         known.map_or_else(PathSet::new, |known| action::differing_data(known, files))

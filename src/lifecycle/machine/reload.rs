@@ -11,7 +11,7 @@ use super::{Lifecycle, RunState, Running};
 use crate::action::{self, RELOAD_HOOKS};
 use crate::decision::DecisionState;
 use crate::exit::RESTART_EXIT_CODE;
-use crate::reconfigure::{Reconfigure, ReloadError, ReloadFailure, ReloadStep, RunningReload};
+use crate::reconfigure::{ReloadError, ReloadFailure, ReloadState, ReloadStep, RunningReload};
 use crate::status::TerminationReason;
 use crate::{Command, Files, Hook, Notice, Now, ReconfigureKind};
 
@@ -62,7 +62,7 @@ impl Lifecycle {
         if self.reconfigure.retry_at.is_some() {
             return;
         }
-        self.reconfigure.attempt = Some(RunningReload {
+        self.reconfigure.running = Some(RunningReload {
             changed: self.loaded.changed_for(hook, &files),
             overwritten: action::PathSet::new(),
             hook,
@@ -77,8 +77,8 @@ impl Lifecycle {
 
     /// Returns the files of the running reload, by path relative to the service directory.
     pub fn changed_files(&self) -> impl Iterator<Item = &str> {
-        let attempt = self.reconfigure.attempt.iter();
-        attempt.flat_map(|attempt| attempt.changed.iter().map(String::as_str))
+        let reload = self.reconfigure.running.iter();
+        reload.flat_map(|reload| reload.changed.iter().map(String::as_str))
     }
 
     /// Returns the latest time at which a start or a reload that has begun is expected to read the files.
@@ -185,38 +185,38 @@ impl Lifecycle {
         commands: &mut Vec<Command>,
     ) {
         self.stray.read |= self.writing.is_some() || self.stray.is_torn();
-        let Some(attempt) = self.reconfigure.attempt.take() else {
+        let Some(reload) = self.reconfigure.running.take() else {
             return;
         };
         match end.code {
-            0 if self.confirmation(attempt.hook).is_some() => {
-                self.await_confirmation(attempt, now, commands);
+            0 if self.confirmation(reload.hook).is_some() => {
+                self.await_confirmation(reload, now, commands);
             }
-            0 => self.reloaded(attempt, now, commands),
+            0 => self.reloaded(reload, now, commands),
             RESTART_EXIT_CODE if !self.is_injected() || self.is_urgent => {
-                self.restart_for_hook(attempt.hook, commands);
+                self.restart_for_hook(reload.hook, commands);
             }
             code => {
                 let failure = match end.error_without_process(ended, now) {
                     Some(cause) => ReloadFailure::NoProcess(cause),
                     None => ReloadFailure::Status(code),
                 };
-                self.reload_failed(attempt, failure, now, commands);
+                self.reload_failed(reload, failure, now, commands);
             }
         }
     }
 
     pub(super) fn reloaded(
         &mut self,
-        attempt: RunningReload,
+        reload: RunningReload,
         now: Now,
         commands: &mut Vec<Command>,
     ) {
-        let signaled = self.is_signal(attempt.hook) && self.confirmation(attempt.hook).is_none();
+        let signaled = self.is_signal(reload.hook) && self.confirmation(reload.hook).is_none();
         commands.push(Command::Notify(Notice::Reconfigured { signaled }));
-        self.reconfigure.succeeded(attempt.hook);
+        self.reconfigure.succeeded(reload.hook);
         self.reconfigure.succeeded_at = Some(now.mono);
-        if attempt.hook == Hook::Reconfigure {
+        if reload.hook == Hook::Reconfigure {
             self.reconfigure.incomplete = None;
         }
         if signaled {
@@ -224,8 +224,8 @@ impl Lifecycle {
             let is_burst = previous.is_some_and(|at| now.mono < at + SIGNAL_BURST);
             self.reconfigure.repeat_at = is_burst.then_some(now.mono + SIGNAL_BURST);
         }
-        self.loaded.reloaded(attempt.hook, &attempt.files);
-        if !self.due_hooks(&attempt.files).is_empty() {
+        self.loaded.reloaded(reload.hook, &reload.files);
+        if !self.due_hooks(&reload.files).is_empty() {
             self.hook_continues(commands);
         } else if signaled {
             self.hook_exited(DecisionState::Signaled, None, commands);
@@ -233,7 +233,7 @@ impl Lifecycle {
             self.hook_exited(DecisionState::Done, None, commands);
         }
         // The hook may have read either version of the files that were written while it ran.
-        self.loaded.mark_unknown(attempt.overwritten);
+        self.loaded.mark_unknown(reload.overwritten);
         // As in Habitat, check the health immediately after a change.
         self.check_after_change(now);
         self.reconcile(now, commands);
@@ -242,7 +242,7 @@ impl Lifecycle {
     /// Restarts at the request of a reload hook.
     fn restart_for_hook(&mut self, hook: Hook, commands: &mut Vec<Command>) {
         self.loaded.restart_requested();
-        self.reconfigure = Reconfigure::default();
+        self.reconfigure = ReloadState::default();
         if self.is_terminating() && !self.is_urgent {
             // Restarts are disabled.
             self.supersede_hooks(commands);
@@ -255,14 +255,14 @@ impl Lifecycle {
 
     pub(super) fn reload_failed(
         &mut self,
-        attempt: RunningReload,
+        reload: RunningReload,
         failure: ReloadFailure,
         now: Now,
         commands: &mut Vec<Command>,
     ) {
-        let hook = attempt.hook;
-        let has_newer_files = self.delivered.as_ref() != Some(&attempt.files);
-        self.record_incomplete(attempt);
+        let hook = reload.hook;
+        let has_newer_files = self.delivered.as_ref() != Some(&reload.files);
+        self.record_incomplete(reload);
         let error = ReloadError { hook, failure };
         // A rollback usually follows a refusal, and must not wait behind another attempt with the same edit.
         let skips_backoff = has_newer_files && !error.is_unconfirmed();
@@ -278,12 +278,12 @@ impl Lifecycle {
     }
 
     /// Records a reload that failed or was killed. The program may have loaded any part of the change.
-    pub(super) fn record_incomplete(&mut self, attempt: RunningReload) {
-        self.loaded.mark_unknown(attempt.changed);
-        self.loaded.mark_unknown(attempt.overwritten);
-        if attempt.hook == Hook::Reconfigure {
+    pub(super) fn record_incomplete(&mut self, reload: RunningReload) {
+        self.loaded.mark_unknown(reload.changed);
+        self.loaded.mark_unknown(reload.overwritten);
+        if reload.hook == Hook::Reconfigure {
             self.loaded.require_reconfigure();
-            self.reconfigure.incomplete = Some(attempt.files);
+            self.reconfigure.incomplete = Some(reload.files);
         }
     }
 }

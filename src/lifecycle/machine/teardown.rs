@@ -318,7 +318,7 @@ impl Lifecycle {
     /// Kills the hooks that belong to this run of the main process.
     pub(super) fn abandon_hooks(&mut self, commands: &mut Vec<Command>) {
         self.supersede_hooks(commands);
-        if let Some(attempt) = self.reconfigure.attempt.take() {
+        if let Some(attempt) = self.reconfigure.running.take() {
             // The hook's progress is unknown, so the program may be the leader until it exits.
             self.record_incomplete(attempt);
         }

@@ -6,7 +6,7 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 
 use kubesup_settings::names::EXPORT_PREFIX;
-use kubesup_state::{BoundGroup, ClusterState, DEFAULT_PORT, Member, validate};
+use kubesup_state::{BoundGroup, ClusterState, DEFAULT_PORT, ServiceMember, validate};
 use serde_json::Value;
 
 use super::PackageMetadata;
@@ -126,7 +126,7 @@ impl Exports<'_> {
     }
 
     /// Returns the member's ports, overridden by the export annotations.
-    pub fn of_member(&self, member: &Member) -> BTreeMap<String, Value> {
+    pub fn of_member(&self, member: &ServiceMember) -> BTreeMap<String, Value> {
         let mut cfg = ports(member, self.port_names);
         cfg.extend(self.annotation_exports.clone());
         cfg
@@ -134,7 +134,7 @@ impl Exports<'_> {
 }
 
 /// Returns the ports of a member as configuration values. `port_names` lists the ports of its Service, if known.
-pub fn ports(member: &Member, port_names: &[String]) -> BTreeMap<String, Value> {
+pub fn ports(member: &ServiceMember, port_names: &[String]) -> BTreeMap<String, Value> {
     let default = member
         .default_port(port_names)
         .map(|number| (DEFAULT_PORT.to_owned(), number.into()));

@@ -210,7 +210,7 @@ pub struct Svc {
 
 impl Svc {
     fn new(input: &Input<'_>) -> Svc {
-        let member = |member: &Arc<kubesup_state::Member>| Member::new(member, input);
+        let member = |member: &Arc<kubesup_state::ServiceMember>| Member::new(member, input);
         let all = || input.state.members.values();
         let leader = leader(input.state)
             .and_then(|id| input.state.members.get(id.as_str()))
@@ -304,7 +304,7 @@ pub struct Member {
 }
 
 impl Member {
-    fn new(member: &kubesup_state::Member, input: &Input<'_>) -> Member {
+    fn new(member: &kubesup_state::ServiceMember, input: &Input<'_>) -> Member {
         let metadata = &input.package.metadata;
         let is_leader = leader(input.state).is_some_and(|id| *id == *member.member_id);
         Member {
@@ -340,7 +340,7 @@ impl Member {
 
 /// Returns a member's ports, overridden by the package's exports. Peers run the same package, so this Pod's
 /// configuration provides their values too.
-fn exports(member: &kubesup_state::Member, input: &Input<'_>) -> BTreeMap<String, Value> {
+fn exports(member: &kubesup_state::ServiceMember, input: &Input<'_>) -> BTreeMap<String, Value> {
     let mut cfg = package::binds::ports(member, &[]);
     cfg.extend(package::exports::evaluate(
         &input.package.metadata.exports,
@@ -364,12 +364,12 @@ pub struct MemberSys {
 }
 
 impl MemberSys {
-    fn new(member: &kubesup_state::Member, paths: &Paths) -> MemberSys {
+    fn new(member: &kubesup_state::ServiceMember, paths: &Paths) -> MemberSys {
         // All members use the same manifest, and therefore the same port.
         MemberSys::of(member, paths.http.map_or(0, |address| address.port()))
     }
 
-    fn of(member: &kubesup_state::Member, http_gateway_port: u16) -> MemberSys {
+    fn of(member: &kubesup_state::ServiceMember, http_gateway_port: u16) -> MemberSys {
         let Names { ip, hostname, .. } = member.names.unpack();
         MemberSys {
             ip: ip.to_owned(),

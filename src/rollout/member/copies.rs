@@ -51,7 +51,8 @@ impl Member {
         }
     }
 
-    pub(super) fn is_own_copy(&self, revision: ConfigMapRevisionId) -> bool {
+    /// Returns whether the revision is the own copy or the signaled copy.
+    pub(super) fn is_fallback(&self, revision: ConfigMapRevisionId) -> bool {
         let mut copies = self.own_copy().into_iter().chain(&self.copies.signaled);
         copies.any(|copy| copy.id() == revision)
     }
@@ -107,7 +108,7 @@ impl Member {
             Scope::Alone { .. } => (
                 self.ready_since().is_some(),
                 self.progress()
-                    .is_some_and(|it| *it != AttemptProgress::Applying),
+                    .is_some_and(|it| *it != AttemptProgress::Pending),
             ),
         };
         let works = is_decided && !self.is_down();

@@ -50,13 +50,13 @@ impl Member {
             || (self.group().is_some_and(|it| it.can_fail(revision))
                 && !self.is_workload_updating());
         // The program works with its previous files.
-        let is_refused = matches!(cause, Cause::Rejected | Cause::Reload)
+        let keeps_old_files = matches!(cause, Cause::Rejected | Cause::Reload)
             && self.local.health == MemberHealth::Healthy;
         let counts = match &self.state {
             MemberState::Waiting | MemberState::Returning { .. } | MemberState::Retrying(_) => {
                 false
             }
-            MemberState::Starting(_) | MemberState::Steady(_) => is_open && is_refused,
+            MemberState::Starting(_) | MemberState::Steady(_) => is_open && keeps_old_files,
             MemberState::Trying { .. } if self.is_witness() => !self.may_lack_quorum(cause),
             // The program did not work before either, and the edit can be a part of the fix.
             MemberState::Trying { attempt, .. } => {
@@ -67,7 +67,7 @@ impl Member {
                     Cause::Exit | Cause::Reload if self.is_alone() => true,
                     _ => is_overdue && self.group().is_none_or(|it| self.is_untested(it)),
                 };
-                is_open && (is_refused || is_conclusive)
+                is_open && (keeps_old_files || is_conclusive)
             }
         };
         if counts {
@@ -107,7 +107,7 @@ impl Member {
     /// Returns the current error of the program or the Pod with the attempted revision.
     pub(super) fn symptom(&self, now: Duration) -> Option<(Cause, &str)> {
         match self.progress()? {
-            AttemptProgress::Failed(cause, reason) => Some((*cause, reason)),
+            AttemptProgress::Error(cause, reason) => Some((*cause, reason)),
             _ if self.readiness_deadline()? <= now => Some((Cause::Health, UNREADY)),
             _ => None,
         }
@@ -124,10 +124,10 @@ impl Member {
         let deadline = self
             .readiness_since(Readiness::Unready)?
             .saturating_add(recovery);
-        match (attempt.milestone, attempt.loaded_at, self.since.live) {
+        match (attempt.milestone, attempt.in_use_since, self.since.live) {
             // A Pod that keeps switching between ready and unready would never get a verdict.
-            (PodMilestone::Begun | PodMilestone::Worked, Some(loaded_at), Some(live)) => {
-                Some(deadline.min(loaded_at.max(live).saturating_add(timeout)))
+            (PodMilestone::Begun | PodMilestone::Worked, Some(in_use_since), Some(live)) => {
+                Some(deadline.min(in_use_since.max(live).saturating_add(timeout)))
             }
             _ => Some(deadline),
         }
@@ -157,7 +157,7 @@ impl Member {
         let is_final = |group: &Group| {
             matches!(group.stage, Stage::Promoted | Stage::Unconfirmed) && group.target == revision
         };
-        self.is_own_copy(revision) || self.group().is_some_and(is_final)
+        self.is_fallback(revision) || self.group().is_some_and(is_final)
     }
 
     /// Returns whether the program worked before or after it received the attempted revision in place.
@@ -191,7 +191,7 @@ impl Member {
     /// failure is ignored only because another member is restarting.
     pub(super) fn is_suspect(&self) -> bool {
         let has_worked = self.state.attempt().is_some_and(Attempt::has_worked);
-        let warns = has_worked && self.progress() == Some(&AttemptProgress::Applying);
+        let warns = has_worked && self.progress() == Some(&AttemptProgress::Pending);
         self.can_fail_target() && (warns || self.cause().is_some_and(|it| self.may_lack_quorum(it)))
     }
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::{Attempt, Baseline, CHECK_DELAY, ContainerHistory, Member, RELEASE_DELAY};
-use crate::client::Write;
+use crate::client::StateWrite;
 use crate::{
     Canary, Cause, ConfigMapRevision, ConfigMapRevisionId, Control, Event, Group, MAX_MEMBERS,
     MAX_STORED_BYTES, Outcome, RolloutState, Row, SecretProgress, Slot, StableTemplate, Stage,
@@ -11,7 +11,7 @@ use crate::{
 
 impl Member {
     /// Returns the write, or `None` if the state needs no change.
-    pub(super) fn plan(&self, now: Duration) -> Option<Write> {
+    pub(super) fn plan(&self, now: Duration) -> Option<StateWrite> {
         let state = self.client.state();
         let mut group = state.group.clone();
         let (mut events, mut store) = (Vec::new(), None);
@@ -45,7 +45,7 @@ impl Member {
             // A state without a group also removes the stored copy that a reset left behind.
             (group, events, store) = (None, Vec::new(), None);
         }
-        Some(Write {
+        Some(StateWrite {
             next: RolloutState::new(group),
             store,
             events,
@@ -214,11 +214,11 @@ impl Member {
         if attempt.revision() != group.target || self.ready_since().is_none() {
             return;
         }
-        let is_verified = self.has_passed_window(now);
+        let has_passed = self.has_passed_window(now);
         let was_down = self.baseline.is_down();
         let is_repaired = was_down && self.is_canary(group);
         match group.stage {
-            Stage::Canary | Stage::Repairing if is_verified && !self.is_workload_updating() => {
+            Stage::Canary | Stage::Repairing if has_passed && !self.is_workload_updating() => {
                 (group.stage, group.canary) = (Stage::Proven, None);
             }
             Stage::Canary if is_repaired => group.stage = Stage::Repairing,
@@ -259,7 +259,7 @@ impl Member {
             }
         };
         let is_unconfirmed = group.stage == Stage::Unconfirmed && revision == group.target;
-        let is_own_copy = self.is_own_copy(revision) || revision == group.stable || is_unconfirmed;
+        let is_fallback = self.is_fallback(revision) || revision == group.stable || is_unconfirmed;
         let is_witness = if revision == attempt.revision() {
             self.is_witness()
         } else {
@@ -278,15 +278,15 @@ impl Member {
             revision,
             slot,
             outcome,
-            is_own_copy,
-            exit_fails: !is_own_copy && is_witness && !self.may_be_crash_looping(),
+            is_fallback,
+            exit_fails: !is_fallback && is_witness && !self.may_be_crash_looping(),
             template: self.template,
             template_hash: self.config.template_hash,
             settings: self.config.settings,
         };
         group.rows.insert(me, row);
         // The canary has withdrawn the edit, or has returned from a previous one.
-        if is_own_copy && group.failure().is_none() && self.is_canary(group) {
+        if is_fallback && group.failure().is_none() && self.is_canary(group) {
             group.canary = None;
             if group.stage == Stage::Repairing {
                 group.stage = Stage::Canary;
@@ -501,7 +501,7 @@ impl Member {
             && common != group.target
             && self.attempted() == Some(common)
             && self.ready_since().is_some()
-            && group.rows.values().all(|row| row.is_own_copy)
+            && group.rows.values().all(|row| row.is_fallback)
             && group.has_outcome(common, Outcome::Applied)
         {
             // The Pods were replaced, and the old stable revision may not work with their template.
@@ -538,7 +538,7 @@ impl Member {
             group.set_stable(group.target);
             group.begin();
         } else if !may_be_applied {
-            group.end_trial(group.target);
+            group.mark_as_fallback(group.target);
             group.stage = Stage::Unconfirmed;
         }
     }

@@ -37,7 +37,7 @@ impl Member {
     fn urgency(&self) -> Urgency {
         let is_suspect = self.cause().is_some()
             && self.is_witness()
-            && self.row().is_some_and(|row| !row.is_own_copy);
+            && self.row().is_some_and(|row| !row.is_fallback);
         if self.failed.is_some() || self.local.terminating || is_suspect {
             return Urgency::Urgent;
         }
@@ -65,7 +65,7 @@ impl Member {
     /// Returns whether only this member has the revision in its row.
     fn is_only_member_with(&self, own: &Row) -> bool {
         let rows = self.group().into_iter().flat_map(|it| it.rows.values());
-        !own.is_own_copy && rows.filter(|row| row.revision == own.revision).count() == 1
+        !own.is_fallback && rows.filter(|row| row.revision == own.revision).count() == 1
     }
 
     fn needed_reads(&self) -> Vec<Request> {

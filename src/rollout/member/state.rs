@@ -77,8 +77,8 @@ impl MemberState {
 pub struct Attempt {
     pub spec: AttemptSpec,
     pub since: Duration,
-    /// When the program had loaded the revision.
-    pub loaded_at: Option<Duration>,
+    /// When the revision was applied, or the program first was healthy with it.
+    pub in_use_since: Option<Duration>,
     pub milestone: PodMilestone,
     pub readiness: Readiness,
     pub readiness_since: Duration,
@@ -89,7 +89,7 @@ impl Attempt {
         Attempt {
             spec,
             since: now,
-            loaded_at: None,
+            in_use_since: None,
             milestone: PodMilestone::Begun,
             readiness: Readiness::Pending,
             readiness_since: now,
@@ -112,7 +112,7 @@ pub enum PodMilestone {
     /// The member has been healthy and available.
     Worked,
     /// The member has been so for a whole stability window.
-    Verified,
+    StayedReady,
 }
 
 /// The current readiness of the Pod with the attempted revision.
@@ -151,5 +151,5 @@ pub enum ContainerHistory {
     /// The Pod has also been available.
     Available,
     /// Both have lasted for a stability window.
-    Verified,
+    StayedReady,
 }

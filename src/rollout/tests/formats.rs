@@ -17,7 +17,7 @@ fn group() -> Group {
         slot,
         outcome: Outcome::Applied,
         template_hash: None,
-        is_own_copy: revision == stable,
+        is_fallback: revision == stable,
         exit_fails: revision == target,
         template: Some(TemplateId::of("template")),
         settings: SETTINGS,

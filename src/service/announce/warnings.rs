@@ -58,7 +58,7 @@ impl WarningTracker {
 /// Returns whether the `health-check` hook ran without a definite result. With the setting, UNKNOWN may only mean that
 /// the threshold was not reached.
 fn is_hook_inconclusive(snapshot: &Snapshot) -> bool {
-    let service = snapshot.service.as_ref();
+    let service = snapshot.config.as_ref();
     let is_hook = service.is_some_and(|service| service.settings.health_check.is_none());
     is_hook && snapshot.status.health_reason.is_some()
 }

@@ -23,7 +23,7 @@ pub(super) struct CurrentState {
     settings: Arc<Settings>,
     pinned: bool,
     http: Option<SocketAddr>,
-    service: Option<Arc<CurrentConfig>>,
+    config: Option<Arc<CurrentConfig>>,
     /// The files that another process changed or removed.
     drifted: Vec<String>,
     /// The warnings from the last accepted render.
@@ -36,7 +36,7 @@ impl CurrentState {
             settings: Arc::new(settings),
             pinned: false,
             http,
-            service: None,
+            config: None,
             drifted: Vec::new(),
             warned: Vec::new(),
         }
@@ -50,8 +50,8 @@ impl CurrentState {
         self.pinned
     }
 
-    pub(super) fn service(&self) -> Option<&Arc<CurrentConfig>> {
-        self.service.as_ref()
+    pub(super) fn config(&self) -> Option<&Arc<CurrentConfig>> {
+        self.config.as_ref()
     }
 
     pub(super) fn drifted(&self) -> &[String] {
@@ -92,20 +92,20 @@ impl CurrentState {
     pub(super) fn publish(
         &mut self,
         cluster_state: &Arc<ClusterState>,
-        config: RenderedConfig,
+        rendered: RenderedConfig,
         outputs: &mut Vec<Output>,
     ) {
         let mut log = |line| outputs.push(Output::Log(line));
         // Log only the warnings that the previous render did not have.
-        for warning in &config.warnings {
+        for warning in &rendered.warnings {
             if !self.warned.contains(warning) {
                 log(LogRecord::warn(warning.to_string()));
             }
         }
-        self.warned.clone_from(&config.warnings);
-        let known = self.service.as_deref();
+        self.warned.clone_from(&rendered.warnings);
+        let known = self.config.as_deref();
         let changed = known.is_none_or(|known| {
-            known.cfg != config.cfg || known.secret_paths != config.secret_paths
+            known.cfg != rendered.cfg || known.secret_paths != rendered.secret_paths
         });
         let generation = known.map_or(0, |known| known.generation) + u64::from(changed);
         if changed {
@@ -119,20 +119,20 @@ impl CurrentState {
         });
         let file_incarnations =
             service_files::incarnations(&cluster_state.inputs.files, files, numbers);
-        self.service = Some(Arc::new(CurrentConfig {
+        self.config = Some(Arc::new(CurrentConfig {
             file_incarnations,
             settings: Arc::clone(&self.settings),
-            package: config.package,
+            package: rendered.package,
             cluster_state: Arc::clone(cluster_state),
-            service_config: config
+            service_config: rendered
                 .service_config
-                .map(|values| config.secret_paths.redact(&values)),
-            redacted: (!config.secret_paths.is_empty())
-                .then(|| config.secret_paths.redact(&config.cfg)),
-            secret_paths: config.secret_paths,
-            values: config.values,
-            environment: config.environment,
-            cfg: config.cfg,
+                .map(|values| rendered.secret_paths.redact(&values)),
+            redacted: (!rendered.secret_paths.is_empty())
+                .then(|| rendered.secret_paths.redact(&rendered.cfg)),
+            secret_paths: rendered.secret_paths,
+            values: rendered.values,
+            environment: rendered.environment,
+            cfg: rendered.cfg,
             generation,
             paths: self.paths(),
         }));

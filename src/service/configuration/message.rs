@@ -126,7 +126,7 @@ pub(crate) enum Output {
     /// The files on disk have a new leader, which affects the program.
     LeaderChanged,
     /// The current configuration changed, other than for a demotion.
-    Accepted,
+    CurrentChanged,
     /// The lifecycle must make the program load the files on disk.
     Deliver(Delivery),
     /// The program has loaded the attempted ConfigMaps, so a health check is due.

@@ -67,7 +67,7 @@ impl ProbeCopies {
         }
     }
 
-    /// Returns when the next round is due. `is_verifying` is true while a change is expected or unproven.
+    /// Returns when the next round is due. `is_verifying` is true while a change is expected or unverified.
     pub(super) fn due(&self, is_verifying: bool) -> Option<Duration> {
         let is_needed = match self.state {
             ProbeState::Baseline | ProbeState::Passing => is_verifying,

@@ -49,9 +49,9 @@ fn has_config_maps(parts: &Parts) -> bool {
     parts.contains(&Part::References) || parts.iter().any(Part::is_config_map)
 }
 
-/// A candidate that did not reach the disk.
+/// A candidate that was rejected, held or interrupted.
 #[derive(Debug)]
-struct Rejection {
+struct Unwritten {
     candidate: Candidate,
     /// `None` if the candidate is held or its validation was interrupted.
     error: Option<UpdateError>,
@@ -78,7 +78,7 @@ pub(crate) struct Revisions {
     /// The accepted revision with the member's own copy, for the cache and the status. `None` until a member of
     /// this Pod has an own copy.
     own_copy: Option<Revision>,
-    rejections: Vec<Rejection>,
+    unwritten: Vec<Unwritten>,
 }
 
 impl Revisions {
@@ -92,7 +92,7 @@ impl Revisions {
         self.own_copy.as_ref()
     }
 
-    /// Returns the inputs with the own copy, which are those of the previous container until they are restored.
+    /// Returns the own copy's inputs, or the cached inputs until `restore` has run.
     pub(crate) fn own_copy_inputs(&self) -> Option<&Arc<Inputs>> {
         let previous = self.previous.as_ref().map(|previous| &previous.own_copy);
         self.own_copy()
@@ -112,7 +112,7 @@ impl Revisions {
     }
 
     /// Returns whether the members of a group take turns.
-    pub(crate) fn has_rollout(&self) -> bool {
+    pub(crate) fn in_group(&self) -> bool {
         self.grant
             .as_ref()
             .is_some_and(|it| it.edits == Edits::Coordinated)
@@ -120,7 +120,7 @@ impl Revisions {
 
     /// Returns whether changed Secrets and watched files wait for the member.
     pub(crate) fn needs_admission(&self) -> bool {
-        self.has_rollout() && self.attempt().is_some()
+        self.in_group() && self.attempt().is_some()
     }
 
     /// Returns whether a rollback can follow a failure of the program.
@@ -139,8 +139,8 @@ impl Revisions {
     }
 
     /// Returns whether the rollout needs the program to be checked often.
-    pub(crate) fn is_watched(&self) -> bool {
-        self.grant.as_ref().is_some_and(|it| it.is_watching)
+    pub(crate) fn checks_often(&self) -> bool {
+        self.grant.as_ref().is_some_and(|it| it.checks_often)
     }
 
     /// Returns whether the latest revision has Secrets that the rollout has not admitted.
@@ -178,12 +178,12 @@ impl Revisions {
     pub(crate) fn has_held(&self) -> bool {
         let plan = self.plan();
         plan.iter()
-            .any(|(_, rejection)| rejection.is_some_and(|it| it.is_held))
+            .any(|(_, entry)| entry.is_some_and(|it| it.is_held))
     }
 
     /// Returns why parts of the granted revision were rejected. Errors can repeat.
     pub(crate) fn errors(&self) -> impl Iterator<Item = &UpdateError> {
-        self.rejections.iter().filter_map(|it| it.error.as_ref())
+        self.unwritten.iter().filter_map(|it| it.error.as_ref())
     }
 
     /// Records the latest revision. `is_offline` means that it comes from the cache.
@@ -202,7 +202,7 @@ impl Revisions {
             },
             _ => Revision::new(inputs, base),
         };
-        if self.has_rollout()
+        if self.in_group()
             && self
                 .latest()
                 .is_some_and(|before| !before.has_same_names(&latest))
@@ -282,9 +282,9 @@ impl Revisions {
             return;
         }
         let changes = self.changes();
-        self.rejections.retain_mut(|rejection| {
-            let parts = &rejection.candidate.parts;
-            rejection.is_outdated |= self.accepted.is_none() || !parts.is_disjoint(&edited);
+        self.unwritten.retain_mut(|entry| {
+            let parts = &entry.candidate.parts;
+            entry.is_outdated |= self.accepted.is_none() || !parts.is_disjoint(&edited);
             !parts.is_disjoint(&changes)
         });
     }
@@ -301,9 +301,9 @@ impl Revisions {
     /// Returns why the ConfigMaps are not accepted, if they were rejected on their own.
     pub(crate) fn config_map_error(&self) -> Option<&UpdateError> {
         let group = self.groups().into_iter().find(has_config_maps)?;
-        let mut current = self.rejections.iter().filter(|it| !it.is_outdated);
-        let rejection = current.find(|it| it.candidate.parts == group)?;
-        rejection.error.as_ref()
+        let mut current = self.unwritten.iter().filter(|it| !it.is_outdated);
+        let entry = current.find(|it| it.candidate.parts == group)?;
+        entry.error.as_ref()
     }
 
     /// Returns the changes, grouped by source. Secrets come first.
@@ -336,8 +336,8 @@ impl Revisions {
     ///
     /// New changes are validated together, then each source separately, and then all sources together. A source that
     /// is already rejected therefore does not delay the others.
-    fn plan(&self) -> Vec<(Parts, Option<&Rejection>)> {
-        let current = || self.rejections.iter().filter(|it| !it.is_outdated);
+    fn plan(&self) -> Vec<(Parts, Option<&Unwritten>)> {
+        let current = || self.unwritten.iter().filter(|it| !it.is_outdated);
         let groups = self.groups();
         let is_new = |group: &&Parts| !current().any(|it| group.is_subset(&it.candidate.parts));
         let new: Parts = groups.iter().filter(is_new).flatten().cloned().collect();
@@ -345,8 +345,8 @@ impl Revisions {
         let plan = [new].into_iter().chain(groups).chain([all]);
         plan.filter(|parts| !parts.is_empty())
             .map(|parts| {
-                let rejection = current().find(|it| it.candidate.parts == parts);
-                (parts, rejection)
+                let entry = current().find(|it| it.candidate.parts == parts);
+                (parts, entry)
             })
             .collect()
     }
@@ -354,7 +354,7 @@ impl Revisions {
     /// Returns the next candidate to validate, with the revision that it would result in.
     pub(crate) fn candidate(&self, now: Duration) -> Option<(Candidate, Revision)> {
         let plan = self.plan();
-        let new = plan.iter().find(|(_, rejection)| rejection.is_none());
+        let new = plan.iter().find(|(_, entry)| entry.is_none());
         let candidate = if let Some((parts, _)) = new {
             Candidate {
                 parts: parts.clone(),
@@ -362,8 +362,8 @@ impl Revisions {
                 checked_for: Duration::ZERO,
             }
         } else {
-            let (at, rejection) = Self::next_retry(&plan)?;
-            (at <= now).then(|| rejection.candidate.clone())?
+            let (at, entry) = Self::next_retry(&plan)?;
+            (at <= now).then(|| entry.candidate.clone())?
         };
         let granted = self.granted.as_ref()?;
         let revision = match &self.accepted {
@@ -374,11 +374,11 @@ impl Revisions {
     }
 
     fn next_retry<'a>(
-        plan: &[(Parts, Option<&'a Rejection>)],
-    ) -> Option<(Duration, &'a Rejection)> {
-        let rejections = plan.iter().filter_map(|(_, rejection)| *rejection);
-        let retries = rejections.filter_map(|rejection| Some((rejection.retry_at?, rejection)));
-        retries.min_by_key(|(at, rejection)| (*at, rejection.candidate.checked_for))
+        plan: &[(Parts, Option<&'a Unwritten>)],
+    ) -> Option<(Duration, &'a Unwritten)> {
+        let unwritten = plan.iter().filter_map(|(_, entry)| *entry);
+        let retries = unwritten.filter_map(|entry| Some((entry.retry_at?, entry)));
+        retries.min_by_key(|(at, entry)| (*at, entry.candidate.checked_for))
     }
 
     /// Returns when a candidate other than `running` is next due.
@@ -386,14 +386,14 @@ impl Revisions {
         let others = self.plan().into_iter();
         let others =
             others.filter(|(parts, _)| running.is_none_or(|running| running.parts != *parts));
-        let due = others
-            .filter_map(|(_, rejection)| rejection.map_or(Some(Duration::ZERO), |it| it.retry_at));
+        let due =
+            others.filter_map(|(_, entry)| entry.map_or(Some(Duration::ZERO), |it| it.retry_at));
         due.min()
     }
 
     /// Returns whether a candidate has never been validated.
     pub(crate) fn has_new_candidate(&self) -> bool {
-        self.plan().iter().any(|(_, rejection)| rejection.is_none())
+        self.plan().iter().any(|(_, entry)| entry.is_none())
     }
 
     /// Returns whether the granted revision still has the content that this candidate was rendered with.
@@ -414,7 +414,7 @@ impl Revisions {
     }
 
     /// Records that a candidate did not reach the disk. Without an error, the validation was only interrupted.
-    pub(crate) fn reject(
+    pub(crate) fn record_unwritten(
         &mut self,
         mut candidate: Candidate,
         revision: &Revision,
@@ -426,17 +426,17 @@ impl Revisions {
             candidate.checked_for = Duration::ZERO;
         }
         let is_granted = self.is_granted(&candidate, revision);
-        let is_replaced = |known: &mut Rejection| {
+        let is_replaced = |known: &mut Unwritten| {
             let parts = &known.candidate.parts;
             *parts == candidate.parts || (known.is_outdated && parts.is_subset(&candidate.parts))
         };
-        for known in self.rejections.extract_if(.., is_replaced) {
+        for known in self.unwritten.extract_if(.., is_replaced) {
             if error.is_none() && !known.is_outdated {
                 error = known.error;
             }
         }
         if self.is_pending(&candidate) {
-            self.rejections.push(Rejection {
+            self.unwritten.push(Unwritten {
                 is_outdated: !is_granted,
                 is_held: retry_at.is_none() && error.is_none(),
                 candidate,
@@ -448,23 +448,23 @@ impl Revisions {
 
     /// Records that a candidate has no errors, but cannot be written until [`Revisions::revalidate`] is called.
     pub(crate) fn hold(&mut self, mut candidate: Candidate, revision: &Revision) {
-        self.rejections
+        self.unwritten
             .retain(|known| known.candidate.parts != candidate.parts);
         (candidate.rejections, candidate.checked_for) = (0, Duration::ZERO);
-        self.reject(candidate, revision, None, None);
+        self.record_unwritten(candidate, revision, None, None);
     }
 
-    /// Makes all rejected candidates due, because the cluster state or the accepted revision has changed.
+    /// Makes all unwritten candidates due, because the cluster state or the accepted revision has changed.
     pub(crate) fn revalidate(&mut self) {
-        for rejection in &mut self.rejections {
-            rejection.retry_at = Some(Duration::ZERO);
+        for entry in &mut self.unwritten {
+            entry.retry_at = Some(Duration::ZERO);
         }
     }
 
     /// Accepts a candidate that is on disk.
     pub(crate) fn accept(&mut self, candidate: &Candidate, revision: Revision) {
-        self.rejections.retain_mut(|rejection| {
-            let parts = &mut rejection.candidate.parts;
+        self.unwritten.retain_mut(|entry| {
+            let parts = &mut entry.candidate.parts;
             parts.retain(|part| !candidate.parts.contains(part));
             !parts.is_empty()
         });
@@ -473,7 +473,7 @@ impl Revisions {
 
     /// Makes this the revision that must be on disk.
     pub(crate) fn set_accepted(&mut self, revision: Revision) {
-        if !self.has_rollout()
+        if !self.in_group()
             && self
                 .accepted()
                 .is_some_and(|it| !it.has_same_names(&revision))
@@ -484,8 +484,8 @@ impl Revisions {
         self.accepted = Some(revision);
         self.update_own_copy();
         let changes = self.changes();
-        self.rejections
-            .retain(|rejection| !rejection.candidate.parts.is_disjoint(&changes));
+        self.unwritten
+            .retain(|entry| !entry.candidate.parts.is_disjoint(&changes));
         self.revalidate();
     }
 

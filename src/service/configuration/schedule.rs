@@ -49,7 +49,7 @@ pub(super) fn next_job(
         }
         let goes_first = match updater.written() {
             Some(written) => {
-                written.cluster_state.election != state.election || updater.has_candidate_failed()
+                written.cluster_state.election != state.election || updater.refresh_goes_first()
             }
             // The program starts with a cached revision only if the latest revision is rejected.
             None => !revisions.has_held() && !revisions.has_new_candidate(),
@@ -89,7 +89,7 @@ fn interruption_time(
     let candidate = update.candidate.as_ref();
     let is_stale = match candidate.and(revisions.accepted()) {
         Some(accepted) => updater.is_stale(accepted, state, now),
-        None => !update.cluster_state.has_same_cluster_state(state),
+        None => !update.cluster_state.equals_except_inputs(state),
     };
     let is_edited = candidate.is_some_and(|it| !revisions.is_granted(it, &update.revision));
     let due = if is_stale || is_edited {

@@ -69,7 +69,7 @@ impl Configuration {
 
     /// Returns the current configuration.
     pub(crate) fn current(&self) -> Option<&Arc<CurrentConfig>> {
-        self.current.service()
+        self.current.config()
     }
 
     /// Returns the files on disk.
@@ -140,7 +140,7 @@ impl Configuration {
     pub(super) fn is_frozen_for(&self, update: &DiskUpdate, facts: &Facts<'_>) -> bool {
         match update.purpose {
             Purpose::Demotion(_) => false,
-            Purpose::Binds => !self.follows_only_binds(facts),
+            Purpose::Terminating => !self.follows_only_binds(facts),
             Purpose::Change | Purpose::Rollback => self.is_frozen(facts),
         }
     }
@@ -209,7 +209,7 @@ impl Configuration {
     }
 
     /// Returns the latest revision after the debounce period, whether or not it is valid or granted.
-    pub(crate) fn latest(&self) -> Option<&Revision> {
+    pub(crate) fn debounced_latest(&self) -> Option<&Revision> {
         self.revisions.latest()
     }
 
@@ -244,7 +244,7 @@ impl Configuration {
             self.revisions.config_map_error()
         };
         let report = match rejection {
-            Some(error) => Report::Failed(RevisionError::Rejected(error.clone())),
+            Some(error) => Report::Error(RevisionError::Rejected(error.clone())),
             None => self.verifier.report(),
         };
         Some((attempt, report))
@@ -268,8 +268,8 @@ impl Configuration {
         let can_roll_back = self.revisions.may_return() && !self.verifier.has_exited();
         let is_labeled = self.current.settings().injection.is_some();
         Verification {
-            checks_often: (!is_decided && !is_frozen) || self.revisions.is_watched(),
-            is_container_ready: (is_labeled && self.revisions.has_rollout())
+            checks_often: (!is_decided && !is_frozen) || self.revisions.checks_often(),
+            is_container_ready: (is_labeled && self.revisions.in_group())
                 .then(|| facts.store.is_container_ready()),
             can_roll_back,
             is_rolling_back: !is_frozen
@@ -280,16 +280,16 @@ impl Configuration {
 
     /// Returns the Pod's readiness and liveness probes that test a program, if a rollout depends on them.
     fn probes<'a>(&self, facts: &Facts<'a>) -> impl Iterator<Item = &'a ProbeTiming> {
-        let (listen, has_rollout) = (
+        let (listen, in_group) = (
             self.current.settings().listen_http,
-            self.revisions.has_rollout(),
+            self.revisions.in_group(),
         );
         let probes = facts
             .observed
             .pod
             .iter()
             .flat_map(|pod| &pod.container.probes.all);
-        probes.filter(move |probe| has_rollout && probe.tests_program(listen))
+        probes.filter(move |probe| in_group && probe.tests_program(listen))
     }
 
     /// Returns what kubesup can do with the program.
@@ -310,7 +310,7 @@ impl Configuration {
     /// Returns the stability window, and the time that the program can take to become healthy.
     pub(crate) fn verification_times(&self, facts: &Facts<'_>) -> (Duration, Duration) {
         let settings = self.current.settings();
-        let timeout = if self.revisions.has_rollout() {
+        let timeout = if self.revisions.in_group() {
             settings.rollout_timeout
         } else {
             STARTUP_TIMEOUT
@@ -335,7 +335,7 @@ impl Configuration {
         let is_probed = settings.injection.is_some()
             || probe.is_some_and(|it| it.tests_program(settings.listen_http));
         let is_unready =
-            is_probed && self.revisions.has_rollout() && !facts.store.is_container_ready();
+            is_probed && self.revisions.in_group() && !facts.store.is_container_ready();
         match (facts.program.condition(), self.probe_copies.condition()) {
             (Condition::Healthy, Condition::Healthy) if is_unready => Condition::Starting,
             (Condition::Healthy, probe_copies) => probe_copies,

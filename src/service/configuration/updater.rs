@@ -76,8 +76,8 @@ impl DiskUpdate {
         self.cluster_state.election.is_self_leader()
     }
 
-    /// Returns the update with the time at which its revision reached the state that `previous` was in.
-    pub(crate) fn succeeding(mut self, previous: Option<&DiskUpdate>, wall: u64) -> DiskUpdate {
+    /// Sets `info.since` to `wall`, unless `previous` has the same revision and an earlier time.
+    pub(crate) fn with_since(mut self, previous: Option<&DiskUpdate>, wall: u64) -> DiskUpdate {
         self.info.since = match previous {
             Some(previous) if previous.info.id == self.info.id => previous.info.since,
             _ => wall,
@@ -88,7 +88,7 @@ impl DiskUpdate {
     /// Returns whether both updates render the same files.
     fn is_same(&self, revision: &Revision, cluster_state: &ClusterState) -> bool {
         self.revision.has_same_content(revision)
-            && self.cluster_state.has_same_cluster_state(cluster_state)
+            && self.cluster_state.equals_except_inputs(cluster_state)
     }
 }
 
@@ -105,7 +105,7 @@ enum Work {
     Writing(DiskUpdate, Arc<RenderedConfig>),
 }
 
-/// The record of the revision on disk. No other type stores it.
+/// The record of the revision on disk.
 #[derive(Debug)]
 struct OnDisk {
     update: DiskUpdate,
@@ -114,7 +114,7 @@ struct OnDisk {
 
 /// The last update for the accepted revision, which did not reach the disk.
 #[derive(Debug)]
-struct FailedRefresh {
+struct UnwrittenRefresh {
     update: DiskUpdate,
     error: Option<UpdateError>,
     retry_at: Option<Duration>,
@@ -126,11 +126,11 @@ struct FailedRefresh {
 pub(crate) struct DiskUpdater {
     work: Work,
     on_disk: Option<OnDisk>,
-    failed: Option<FailedRefresh>,
+    unwritten: Option<UnwrittenRefresh>,
     /// Whether the accepted revision must be rendered again, even if nothing has changed.
     is_invalidated: bool,
     /// Whether the last update was a candidate that did not reach the disk. The accepted revision then has priority.
-    has_candidate_failed: bool,
+    refresh_goes_first: bool,
     /// Whether a killed hook has not exited yet.
     has_killed_hook: bool,
     /// How long a `check` hook is expected to run, once known.
@@ -182,20 +182,23 @@ impl DiskUpdater {
 
     /// Returns why the accepted revision and the cluster state are not on disk.
     pub(crate) fn error(&self) -> Option<&UpdateError> {
-        self.failed.as_ref()?.error.as_ref()
+        self.unwritten.as_ref()?.error.as_ref()
     }
 
     /// Returns how often this update has failed before.
     pub(crate) fn failures(&self, update: &DiskUpdate) -> u32 {
         match &update.candidate {
             Some(candidate) => candidate.rejections,
-            None => self.failed.as_ref().map_or(0, |failed| failed.failures),
+            None => self
+                .unwritten
+                .as_ref()
+                .map_or(0, |unwritten| unwritten.failures),
         }
     }
 
     /// Returns whether the accepted revision goes before the next candidate.
-    pub(crate) fn has_candidate_failed(&self) -> bool {
-        self.has_candidate_failed
+    pub(crate) fn refresh_goes_first(&self) -> bool {
+        self.refresh_goes_first
     }
 
     /// Returns whether rendering this revision and this cluster state can change the disk.
@@ -207,9 +210,9 @@ impl DiskUpdater {
     ) -> bool {
         let is_same = |update: &DiskUpdate| update.is_same(revision, state);
         self.is_invalidated
-            || match &self.failed {
-                Some(failed) => {
-                    !is_same(&failed.update) || failed.retry_at.is_some_and(|at| at <= now)
+            || match &self.unwritten {
+                Some(unwritten) => {
+                    !is_same(&unwritten.update) || unwritten.retry_at.is_some_and(|at| at <= now)
                 }
                 None => !self.written().is_some_and(is_same),
             }
@@ -217,8 +220,8 @@ impl DiskUpdater {
 
     /// Returns whether the last attempt to write this revision has ended, whether or not it succeeded.
     pub(crate) fn has_result_for(&self, revision: &Revision) -> bool {
-        let failed = self.failed.as_ref().map(|failed| &failed.update);
-        let mut updates = self.written().into_iter().chain(failed);
+        let unwritten = self.unwritten.as_ref().map(|unwritten| &unwritten.update);
+        let mut updates = self.written().into_iter().chain(unwritten);
         updates.any(|update| update.revision.has_same_content(revision))
     }
 
@@ -237,7 +240,7 @@ impl DiskUpdater {
 
     /// Returns when the accepted revision is tried again after a temporary error.
     pub(crate) fn retry_at(&self) -> Option<Duration> {
-        self.failed.as_ref()?.retry_at
+        self.unwritten.as_ref()?.retry_at
     }
 
     /// Starts an update. The updater must be idle.
@@ -415,23 +418,23 @@ impl DiskUpdater {
     }
 
     /// Records that an update's files are on disk.
-    pub(crate) fn succeeded(&mut self, update: DiskUpdate, files: Arc<Files>, wall: u64) {
-        let update = update.succeeding(self.written(), wall);
+    pub(crate) fn record_written(&mut self, update: DiskUpdate, files: Arc<Files>, wall: u64) {
+        let update = update.with_since(self.written(), wall);
         self.on_disk = Some(OnDisk { update, files });
-        self.failed = None;
-        self.has_candidate_failed = false;
+        self.unwritten = None;
+        self.refresh_goes_first = false;
     }
 
     /// Records that an update did not reach the disk. `retry_at` is `None` if only a change can help.
-    pub(crate) fn failed(
+    pub(crate) fn record_unwritten(
         &mut self,
         update: &DiskUpdate,
         error: Option<&UpdateError>,
         retry_at: Option<Duration>,
     ) {
-        self.has_candidate_failed = update.candidate.is_some();
+        self.refresh_goes_first = update.candidate.is_some();
         if update.candidate.is_none() {
-            self.failed = Some(FailedRefresh {
+            self.unwritten = Some(UnwrittenRefresh {
                 failures: self.failures(update) + u32::from(error.is_some()),
                 update: update.clone(),
                 error: error.or(self.error()).cloned(),

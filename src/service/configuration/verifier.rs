@@ -50,13 +50,13 @@ pub(crate) enum ProgramState {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Report {
     /// The program has not passed a health check with the attempt's ConfigMaps.
-    Applying,
+    Pending,
     /// The program has passed a health check that began after it loaded them.
     Healthy,
     /// The program has passed the stability window with them.
     Verified,
     /// The attempt has this problem at the moment.
-    Failed(RevisionError),
+    Error(RevisionError),
 }
 
 /// The furthest point that the member's current attempt has reached.
@@ -141,7 +141,7 @@ impl Verifier {
     pub(crate) fn begin(&mut self) {
         *self = Verifier {
             // A change to another part neither excuses the attempt nor gives it more time.
-            deadline: self.deadline.filter(|_| self.is_applying()),
+            deadline: self.deadline.filter(|_| self.awaits_health()),
             last_exit: self.last_exit.take(),
             warning: self.warning,
             attempt: self.attempt,
@@ -183,7 +183,7 @@ impl Verifier {
     }
 
     /// Returns whether the attempt has yet to pass a health check.
-    fn is_applying(&self) -> bool {
+    fn awaits_health(&self) -> bool {
         self.milestone()
             .is_some_and(|it| it < ProgramMilestone::Healthy)
     }
@@ -211,7 +211,7 @@ impl Verifier {
         self.window_end = None;
         self.exits = self.exits.saturating_add(1);
         // The process may be older than the attempt. A restart after failed health checks is a matter of health.
-        let has_change = self.has_begun_loading || self.loaded.is_some() || !self.is_applying();
+        let has_change = self.has_begun_loading || self.loaded.is_some() || !self.awaits_health();
         if has_change && !error.concerns_health() {
             self.last_exit = Some(error);
         }
@@ -240,7 +240,7 @@ impl Verifier {
             && self.loaded.is_some_and(|loaded| {
                 let is_checked =
                     loaded.at <= now && input.program.has_passed_check_since(loaded.at);
-                is_checked || !self.is_applying()
+                is_checked || !self.awaits_health()
             });
         let is_written = self.milestone() != Some(ProgramMilestone::Begun);
         // A result that precedes the change says nothing about it.
@@ -260,7 +260,7 @@ impl Verifier {
         let is_starting = input.condition == Condition::Starting;
         // Later restarts, such as those of a leader that keeps stepping down, must not extend the timeout.
         let is_suspended = input.awaits_kubelet || (input.awaits_restart && self.loaded.is_none());
-        let is_timed = (is_starting || self.is_applying()) && !is_suspended;
+        let is_timed = (is_starting || self.awaits_health()) && !is_suspended;
         self.deadline = is_timed.then(|| self.deadline.unwrap_or(now + input.timeout));
         let is_overdue = self.deadline.is_some_and(|at| at <= now);
         self.health_error = if is_unhealthy && is_written {
@@ -287,7 +287,7 @@ impl Verifier {
         if is_down || warns || input.program.condition() == Condition::Starting {
             self.window_end = None;
         }
-        let is_awaited = is_written && self.is_applying();
+        let is_awaited = is_written && self.awaits_health();
         if !is_healthy || warns || is_awaited || (self.is_verified && self.exits == 0) {
             return;
         }
@@ -343,20 +343,20 @@ impl Verifier {
         let milestone = self.milestone().unwrap_or(ProgramMilestone::Begun);
         if milestone > ProgramMilestone::Begun {
             if let Some(error) = &self.last_exit {
-                return Report::Failed(error.clone());
+                return Report::Error(error.clone());
             }
             if let Some((count, error)) = &self.reload_failures
                 && (*count >= MAX_RELOAD_FAILURES || error.is_unconfirmed())
             {
-                return Report::Failed(RevisionError::Reload(error.clone()));
+                return Report::Error(RevisionError::Reload(error.clone()));
             }
         }
         if let Some(error) = &self.health_error {
-            return Report::Failed(error.clone());
+            return Report::Error(error.clone());
         }
         match milestone {
-            ProgramMilestone::Begun | ProgramMilestone::Written => Report::Applying,
-            _ if self.warning.deadline.is_some() => Report::Applying,
+            ProgramMilestone::Begun | ProgramMilestone::Written => Report::Pending,
+            _ if self.warning.deadline.is_some() => Report::Pending,
             ProgramMilestone::Healthy => Report::Healthy,
             ProgramMilestone::Verified => Report::Verified,
         }

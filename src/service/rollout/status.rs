@@ -30,7 +30,7 @@ pub struct RolloutStatus {
     /// The most recent Events of this member, each with a sequence number that starts at 1.
     pub events: VecDeque<(u64, PodEvent)>,
     /// Why the latest revision is not accepted, if it has failed.
-    rejection: Option<FailureBody>,
+    latest_failure: Option<FailureBody>,
 }
 
 /// Escapes and truncates text that another Pod wrote.
@@ -55,7 +55,7 @@ impl RolloutStatus {
     }
 }
 
-/// Returns the state of a revision in the group. Only the member itself knows whether it was applied or signaled.
+/// Returns the state of a revision in the group. The target is reported as `latest`.
 fn revision_state(revision: ConfigMapRevisionId, group: &Group) -> Option<&'static str> {
     if revision == group.stable {
         Some("stable")
@@ -156,7 +156,7 @@ impl Rollout {
                 reason: rollback.reason(),
                 pod: None,
             }),
-            None => self.status.rejection.clone(),
+            None => self.status.latest_failure.clone(),
         }
     }
 
@@ -167,10 +167,10 @@ impl Rollout {
         let Some((config, member)) = &self.member else {
             return;
         };
-        let (summary, entry) = (member.summary(), member.group());
+        let (summary, group) = (member.summary(), member.group());
         let latest = self.latest;
         let attempted = member.attempt_spec().map(|it| it.config_maps.id());
-        let recorded = entry.and_then(|entry| Some((entry.target, entry.failure()?)));
+        let recorded = group.and_then(|group| Some((group.target, group.failure()?)));
         self.failure.take_if(|(failed, _)| {
             Some(*failed) != latest || recorded.is_some_and(|(target, _)| target == *failed)
         });
@@ -187,15 +187,17 @@ impl Rollout {
             (revision, body)
         });
         let status = Arc::make_mut(&mut self.status);
-        let rejection = failure.clone().filter(|it| Some(it.0) == latest);
-        status.rejection = rejection.filter(|_| attempted != latest).map(|it| it.1);
+        let latest_failure = failure.clone().filter(|it| Some(it.0) == latest);
+        status.latest_failure = latest_failure
+            .filter(|_| attempted != latest)
+            .map(|it| it.1);
         let waiting = summary.waiting;
         status.body = RolloutBody {
-            phase: entry.map(|entry| entry.phase().to_string()),
+            phase: group.map(|group| group.phase().to_string()),
             revision: attempted.map(|it| it.to_string()),
             latest: latest.map(|it| it.to_string()),
-            target: entry.map(|entry| entry.target.to_string()),
-            stable: entry.map(|entry| entry.stable.to_string()),
+            target: group.map(|group| group.target.to_string()),
+            stable: group.map(|group| group.stable.to_string()),
             failure: failure.map(|(_, body)| body.message),
             waiting: waiting.as_ref().map(line),
             errors: summary.problems.iter().map(line).collect(),
@@ -217,7 +219,7 @@ impl Rollout {
             && member.attempt_spec().is_none()
         {
             let text = match member.group() {
-                Some(entry) => format!("stable revision {} is not available", entry.stable),
+                Some(group) => format!("stable revision {} is not available", group.stable),
                 None => "the rollout state has not been read yet".to_owned(),
             };
             blockers.push(blocker(start, text));

@@ -78,7 +78,7 @@ impl Service {
                 }
             }
             From::LeaderChanged => self.restart_gate.leader_changed(),
-            From::Accepted => self.follow_current_configuration(),
+            From::CurrentChanged => self.follow_current_configuration(),
             From::Deliver(delivery) => {
                 let change = self.recorder.pending_change();
                 self.feed(Event::Delivered { delivery, change });
@@ -110,7 +110,7 @@ impl Service {
         let observed = Arc::clone(self.observer.observed());
         self.recorder.await_record();
         self.join_rollout();
-        if settings.rollout == kubesup_settings::Rollout::Canary
+        if settings.rollout == kubesup_settings::RolloutMode::Canary
             && matches!(self.election_mode, ElectionMode::Standalone)
         {
             self.log(LogRecord::warn(

@@ -76,7 +76,7 @@ impl Service {
     }
 
     fn on_cache_loaded(&mut self, mut cache: LoadedCache) {
-        self.rollout.continue_after(cache.unverified.take());
+        self.rollout.continue_after(cache.handover.take());
         let is_task = self.configuration.is_task(self.observer.observed());
         if let Some(previous) = self.observer.load_cache(cache, is_task, &mut self.outputs) {
             self.configure(Configure::Cache(Box::new(previous)));

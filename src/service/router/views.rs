@@ -10,7 +10,7 @@ use kubesup_state::{DesiredWatches, Leader, LocalPod};
 
 use super::Service;
 use crate::Clocks;
-use crate::cache::{CacheUpdate, UnverifiedRevision};
+use crate::cache::{CacheUpdate, HandoverRecord};
 use crate::configuration::{Facts, StartGate};
 use crate::error::UpdateError;
 use crate::history::History;
@@ -89,7 +89,7 @@ impl Service {
         let (configuration, observed) = (&self.configuration, self.observer.observed());
         Snapshot {
             observed: Arc::clone(observed),
-            service: configuration.current().cloned(),
+            config: configuration.current().cloned(),
             recent_secrets: Arc::clone(self.secrets.recent()),
             health_output: None,
             status: self.lifecycle.status(),
@@ -102,7 +102,7 @@ impl Service {
             waiting_for_binds: configuration.gate() == StartGate::WaitsForBinds,
             missing_members: configuration.missing_members().cloned(),
             checking: configuration.is_checking(),
-            rejections: self.rejections(),
+            config_errors: self.rejections(),
             failures: self.rollout.failure().into_iter().collect(),
             drifted: truncate::lines(configuration.drifted()),
             pending: truncate::lines(&configuration.pending_settings(observed)),
@@ -196,11 +196,11 @@ impl Service {
     }
 
     /// Returns the record that the next container needs if this container exits now.
-    pub fn unverified(&self) -> Option<UnverifiedRevision> {
+    pub fn handover(&self) -> Option<HandoverRecord> {
         if self.configuration.is_task(self.observer.observed()) {
             return None;
         }
-        Some(UnverifiedRevision {
+        Some(HandoverRecord {
             handover: self.rollout.handover(self.is_ending())?,
             pod: self.observer.observed().pod.as_ref()?.uid.clone(),
             image: self.configuration.image().to_owned(),

@@ -68,7 +68,7 @@ fn rejected_first_configuration_is_retried_until_fixed() {
     simulator.end_check(1, &["starts", "", &format!("{path}:3: no such option")]);
     let expected =
         "the check hook exited with status 1: starts | config/app.conf:3: no such option";
-    assert_eq!(simulator.service.snapshot().rejections, [expected]);
+    assert_eq!(simulator.service.snapshot().config_errors, [expected]);
     let change = simulator
         .service
         .history()
@@ -118,7 +118,7 @@ fn restart_never_uses_rejected_configuration() {
         2,
         "the current configuration needs no check"
     );
-    assert_eq!(simulator.service.snapshot().rejections, [""; 0]);
+    assert_eq!(simulator.service.snapshot().config_errors, [""; 0]);
 }
 
 #[test]
@@ -180,7 +180,7 @@ fn check_timeout_kills_hook_and_rejects() {
     assert_eq!(simulator.killed, [Hook::Check]);
     simulator.end_check(137, &["asks 10.0.0.1"]);
     let expected = "the check hook timed out after 60s and was killed: asks 10.0.0.1";
-    assert_eq!(simulator.service.snapshot().rejections, [expected]);
+    assert_eq!(simulator.service.snapshot().config_errors, [expected]);
 }
 
 #[test]
@@ -239,7 +239,7 @@ fn demotion_does_not_use_rejected_configuration() {
     }))));
     simulator.advance(S);
     simulator.end_check(1, &[]);
-    assert_eq!(simulator.service.snapshot().rejections.len(), 1);
+    assert_eq!(simulator.service.snapshot().config_errors.len(), 1);
     simulator.acks_lease_writes = false;
     simulator.advance(11 * S);
     assert_eq!(simulator.disk[APP], "default leads=false");
@@ -274,7 +274,7 @@ fn failed_first_check_runs_again_after_init() {
         simulator.advance(S);
         assert_eq!(simulator.started.contains(&Hook::Run), code == 0);
         if code != 0 {
-            assert_eq!(simulator.service.snapshot().rejections.len(), 1);
+            assert_eq!(simulator.service.snapshot().config_errors.len(), 1);
             simulator.see_config("b");
             simulator.advance(S);
             simulator.end_check(0, &[]);

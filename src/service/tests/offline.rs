@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::S;
 use crate::test_support::simulator::Simulator;
-use crate::{Input, LoadedCache, UnverifiedRevision};
+use crate::{HandoverRecord, Input, LoadedCache};
 
 const APP: &str = "config/app.conf";
 
@@ -24,16 +24,12 @@ fn up(given: &[(Key, &str)]) -> Simulator {
 }
 
 /// Returns the next start of the container, with this cache loaded.
-fn next(
-    cached: CachedState,
-    unverified: Option<UnverifiedRevision>,
-    given: &[(Key, &str)],
-) -> Simulator {
+fn next(cached: CachedState, handover: Option<HandoverRecord>, given: &[(Key, &str)]) -> Simulator {
     let mut simulator = Simulator::new(given);
     simulator.service.await_cache();
     let cache = LoadedCache {
         cached: Some(cached),
-        unverified,
+        handover,
     };
     simulator.send(Input::CacheLoaded(Box::new(cache)));
     simulator
@@ -96,7 +92,7 @@ fn unreachable_api_server_starts_program_immediately() {
             assert_eq!(simulator.started, [], "the cache is still loading");
             let cache = LoadedCache {
                 cached: Some(cached),
-                unverified: None,
+                handover: None,
             };
             simulator.send(Input::CacheLoaded(Box::new(cache)));
             simulator
@@ -134,7 +130,7 @@ fn reachable_api_server_with_errors_gets_full_timeout() {
     simulator.send(Input::Observed(vec![watch_error("503")]));
     let cache = LoadedCache {
         cached: Some(cached(&up(&[]))),
-        unverified: None,
+        handover: None,
     };
     simulator.send(Input::CacheLoaded(Box::new(cache)));
     simulator.advance(8 * S);
@@ -182,7 +178,7 @@ fn online_start_waits_for_cache_but_renders_latest() {
     assert_eq!(simulator.started, []);
     let cache = LoadedCache {
         cached: Some(cached(&up(&[]))),
-        unverified: None,
+        handover: None,
     };
     simulator.send(Input::CacheLoaded(Box::new(cache)));
     assert_eq!(simulator.started, [Hook::Run]);
@@ -196,7 +192,7 @@ fn rejected_edit_does_not_block_next_container() {
     simulator.see_config_with("b", "= no TOML");
     assert_eq!(simulator.started, [Hook::Run]);
     assert_eq!(simulator.disk[APP], "a leads=false");
-    let rejections = simulator.service.snapshot().rejections;
+    let rejections = simulator.service.snapshot().config_errors;
     assert!(rejections[0].contains("a.toml"), "{rejections:?}");
     simulator.see_config("b");
     simulator.advance(S);

@@ -214,7 +214,7 @@ impl Pod {
         self.simulator
             .send(Input::CacheLoaded(Box::new(LoadedCache {
                 cached: self.cache.clone(),
-                unverified: before.service.unverified(),
+                handover: before.service.handover(),
             })));
         self.simulator.acks_lease_writes = !self.is_api_down;
         if self.is_api_down {

@@ -110,7 +110,7 @@ impl Member {
     /// Returns the errors that `/readyz?verbose` and `/v1/status` report.
     fn errors(&self) -> Vec<String> {
         let snapshot = self.simulator.service.snapshot();
-        let mut errors = snapshot.rejections;
+        let mut errors = snapshot.config_errors;
         errors.extend(snapshot.observed.problem_lines());
         errors.extend(snapshot.status.reconfigure_failure);
         errors

@@ -7,7 +7,7 @@ use super::*;
 use crate::status_body::FailureBody;
 
 fn rejections(pod: &Pod) -> String {
-    pod.simulator.service.snapshot().rejections.join("\n")
+    pod.simulator.service.snapshot().config_errors.join("\n")
 }
 
 /// Returns how often the program started with this greeting.

@@ -80,7 +80,7 @@ fn rejection_changes_no_files_and_counts_no_action() {
         simulator.see_config("b");
         trigger(&mut simulator);
         simulator.advance(11 * S);
-        let rejections = simulator.service.snapshot().rejections.concat();
+        let rejections = simulator.service.snapshot().config_errors.concat();
         assert!(rejections.contains(expected), "{expected}: {rejections}");
         assert_eq!(
             simulator.disk["config/app.conf"], "a leads=false",

@@ -52,7 +52,7 @@ fn change_skips_check_and_failed_reload_is_retried() {
         simulator.advance(30 * S);
     }
     assert_eq!(simulator.checks.len(), 1);
-    assert_eq!(simulator.service.snapshot().rejections, [""; 0]);
+    assert_eq!(simulator.service.snapshot().config_errors, [""; 0]);
 }
 
 #[test]
@@ -62,7 +62,7 @@ fn change_reloads_while_edit_is_rejected() {
     simulator.advance(S);
     see_file(&mut simulator, "2");
     assert_reloading(&simulator);
-    assert!(!simulator.service.snapshot().rejections.is_empty());
+    assert!(!simulator.service.snapshot().config_errors.is_empty());
 }
 
 #[test]

@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use serde::{Deserialize as _, Deserializer, Serializer};
 
-use super::{Member, Members};
+use super::{Members, ServiceMember};
 
-/// Serializes each member as a tuple. Deserialization requires the field order of [`Member`].
+/// Serializes each member as a tuple. Deserialization requires the field order of [`ServiceMember`].
 pub fn serialize<S: Serializer>(members: &Members, serializer: S) -> Result<S::Ok, S::Error> {
     serializer.collect_seq(members.values().map(|member| {
-        let Member {
+        let ServiceMember {
             member_id,
             names,
             ready,
@@ -24,7 +24,7 @@ pub fn serialize<S: Serializer>(members: &Members, serializer: S) -> Result<S::O
 
 /// Deserializes rows into [`Members`] or `Arc<Members>`.
 pub fn deserialize<'de, D: Deserializer<'de>, M: From<Members>>(from: D) -> Result<M, D::Error> {
-    let rows = Vec::<Arc<Member>>::deserialize(from)?.into_iter();
+    let rows = Vec::<Arc<ServiceMember>>::deserialize(from)?.into_iter();
     let members = rows.map(|member| (Arc::clone(&member.member_id), member));
     Ok(members.collect::<Members>().into())
 }

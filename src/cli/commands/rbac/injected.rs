@@ -10,7 +10,7 @@ use kube::ResourceExt;
 use kubesup_check::rbac::{self, ACCOUNT, MANAGED_BY, ROLLOUT_WRITES, Rule};
 use kubesup_manifests::inject::{LABEL, label};
 use kubesup_settings::injection::peer_service;
-use kubesup_settings::{Rollout, Settings};
+use kubesup_settings::{RolloutMode, Settings};
 use serde::Deserialize as _;
 use serde_json::Value;
 
@@ -155,7 +155,7 @@ pub(crate) fn warn_about_external_config_maps(user: &Inspected, input: &Input) {
     };
     for mount in settings.mounts() {
         let name = &mount.config_map.name;
-        if settings.rollout == Rollout::Canary
+        if settings.rollout == RolloutMode::Canary
             && !is_in_chart(&input.objects.config_maps, name, user)
         {
             warn(&format!(

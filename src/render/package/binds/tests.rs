@@ -6,14 +6,14 @@ use serde_json::json;
 use super::*;
 use crate::package::Bind;
 
-fn member(id: &str, ready: bool, terminating: bool) -> Member {
+fn member(id: &str, ready: bool, terminating: bool) -> ServiceMember {
     let ip = &format!("10.0.0.{id}");
     let names = Names {
         ip,
         hostname: &format!("pg-{id}"),
         ..Names::default()
     };
-    Member {
+    ServiceMember {
         member_id: id.into(),
         names: names.pack(&[ip]),
         ready,
@@ -23,7 +23,7 @@ fn member(id: &str, ready: bool, terminating: bool) -> Member {
     }
 }
 
-fn group(exports: &[(&str, &str)], members: Vec<Member>) -> BoundGroup {
+fn group(exports: &[(&str, &str)], members: Vec<ServiceMember>) -> BoundGroup {
     let exports = exports.iter();
     let members = members.into_iter();
     BoundGroup {
@@ -150,12 +150,12 @@ fn active_member_with_exports_satisfies_bind_when_unready() {
 
 #[test]
 fn exports_come_from_leader_or_first_active_member() {
-    let plain = |id: &str, terminating| Member {
+    let plain = |id: &str, terminating| ServiceMember {
         ports: Arc::new([("port".to_owned(), 5432)].into()),
         ..member(id, true, terminating)
     };
     let with_leader = |leader: &str, members| BoundGroup {
-        leader: BoundLeader::Member(leader.to_owned()),
+        leader: BoundLeader::ServiceMember(leader.to_owned()),
         ..group(&[], members)
     };
     let full = |id| member(id, true, false);

@@ -4,7 +4,7 @@
 //! A template needs a port if a placeholder for that port removes an error or an undefined value from its render.
 
 use kubesup_settings::names::EXPORT_PREFIX;
-use kubesup_state::{DEFAULT_PORT, Member, Members};
+use kubesup_state::{DEFAULT_PORT, Members, ServiceMember};
 use serde_json::Value;
 
 use super::{Input, exports};
@@ -53,7 +53,7 @@ pub(crate) fn needed<'a, P: PartialEq>(
 fn find<'a>(input: &Input<'a>) -> Vec<AmbiguousPort<'a>> {
     let (state, mut found) = (input.state, Vec::new());
     // This Pod has no ports until an EndpointSlice lists it.
-    let has_port = |member: &Member| {
+    let has_port = |member: &ServiceMember| {
         member.ports.is_empty() || exports(member, input).contains_key(DEFAULT_PORT)
     };
     if let Some(service) = &input.settings.service
@@ -68,7 +68,8 @@ fn find<'a>(input: &Input<'a>) -> Vec<AmbiguousPort<'a>> {
     }
     for (name, group) in &state.binds {
         let exports = Exports::of(group);
-        let has_port = |member: &Member| exports.of_member(member).contains_key(DEFAULT_PORT);
+        let has_port =
+            |member: &ServiceMember| exports.of_member(member).contains_key(DEFAULT_PORT);
         if let Some(ports) = choices(&group.members, has_port) {
             found.push(AmbiguousPort {
                 bind: Some(name),
@@ -82,7 +83,7 @@ fn find<'a>(input: &Input<'a>) -> Vec<AmbiguousPort<'a>> {
 }
 
 /// Returns the port names of the first member that has no `cfg.port`.
-fn choices(members: &Members, has_port: impl Fn(&Member) -> bool) -> Option<Vec<&str>> {
+fn choices(members: &Members, has_port: impl Fn(&ServiceMember) -> bool) -> Option<Vec<&str>> {
     let member = members.values().find(|member| !has_port(member))?;
     Some(member.ports.keys().map(String::as_str).collect())
 }

@@ -38,7 +38,7 @@ pub fn population(group: &BoundGroup) -> impl Iterator<Item = Member> + use<'_> 
 impl BindGroup {
     fn new(group: &BoundGroup) -> BindGroup {
         let all: Vec<Member> = population(group).collect();
-        let find = |wanted: &kubesup_state::Member| {
+        let find = |wanted: &kubesup_state::ServiceMember| {
             all.iter()
                 .find(|member| member.member_id == *wanted.member_id)
                 .cloned()
@@ -53,7 +53,7 @@ impl BindGroup {
 
 /// Builds a member. The package behind a bound Service is unknown, so this uses the Service name and version 0.0.0.
 fn bound_member(
-    member: &kubesup_state::Member,
+    member: &kubesup_state::ServiceMember,
     alive: bool,
     group: &BoundGroup,
     exports: &Exports<'_>,
@@ -64,8 +64,12 @@ fn bound_member(
         version: "0.0.0".to_owned(),
         release: "0".repeat(14),
     };
-    let is_leader = matches!(&group.leader, BoundLeader::Member(id) if *id == *member.member_id);
-    let has_election = matches!(group.leader, BoundLeader::Member(_) | BoundLeader::Vacant);
+    let is_leader =
+        matches!(&group.leader, BoundLeader::ServiceMember(id) if *id == *member.member_id);
+    let has_election = matches!(
+        group.leader,
+        BoundLeader::ServiceMember(_) | BoundLeader::Vacant
+    );
     let package = format!(
         "{}/{}/{}/{}",
         pkg.origin, pkg.name, pkg.version, pkg.release
@@ -85,7 +89,7 @@ fn bound_member(
         update_follower: false,
         election_is_running: group.leader == BoundLeader::Vacant,
         election_is_no_quorum: false,
-        election_is_finished: matches!(group.leader, BoundLeader::Member(_)),
+        election_is_finished: matches!(group.leader, BoundLeader::ServiceMember(_)),
         update_election_is_running: false,
         update_election_is_no_quorum: false,
         update_election_is_finished: false,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kubesup_state::{Member, Members, ordinal};
+use kubesup_state::{Members, ServiceMember, ordinal};
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 
@@ -147,7 +147,7 @@ struct Endpoint<'a> {
 }
 
 impl<'a> Endpoint<'a> {
-    fn new(member: &'a Member, domain: Option<&str>) -> Endpoint<'a> {
+    fn new(member: &'a ServiceMember, domain: Option<&str>) -> Endpoint<'a> {
         let names = member.names.unpack();
         let name = names.pod_name.unwrap_or_default();
         Endpoint {

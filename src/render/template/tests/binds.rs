@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use kubesup_state::{BoundGroup, BoundLeader, Member};
+use kubesup_state::{BoundGroup, BoundLeader, ServiceMember};
 use serde_json::{Value, json};
 
 use super::context::{context_with, keys, member};
@@ -11,7 +11,7 @@ use crate::contract;
 use crate::package::redaction::SecretPaths;
 use crate::template::Limits;
 
-fn pg(members: Vec<Member>) -> BoundGroup {
+fn pg(members: Vec<ServiceMember>) -> BoundGroup {
     let members = members.into_iter();
     BoundGroup {
         service_group: "data/pg.blue@acme".to_owned(),
@@ -34,7 +34,7 @@ fn pg(members: Vec<Member>) -> BoundGroup {
 
 /// Member 0 is terminating, member 1 is not ready, and member 2 is ready.
 fn three() -> BoundGroup {
-    let suspect = Member {
+    let suspect = ServiceMember {
         ready: false,
         ..member("1", false)
     };
@@ -96,7 +96,10 @@ fn members_are_ordered_and_exclude_terminating_endpoints() {
 #[test]
 fn lease_holder_is_leader_and_first() {
     let with_leader = |leader| BoundGroup { leader, ..three() };
-    let context = with(&[("db", with_leader(BoundLeader::Member("2".to_owned())))]);
+    let context = with(&[(
+        "db",
+        with_leader(BoundLeader::ServiceMember("2".to_owned())),
+    )]);
     let db = &context["bind"]["db"];
     assert_eq!(db["leader"]["member_id"], "2");
     assert_eq!(db["first"], db["leader"]);
@@ -112,7 +115,10 @@ fn lease_holder_is_leader_and_first() {
     assert_eq!(flags(&db["leader"]), [true, false, false, true]);
     assert_eq!(flags(&db["members"][0]), [false, true, false, true]);
 
-    let gone = with(&[("db", with_leader(BoundLeader::Member("9".to_owned())))]);
+    let gone = with(&[(
+        "db",
+        with_leader(BoundLeader::ServiceMember("9".to_owned())),
+    )]);
     assert_eq!(
         gone["bind"]["db"]["leader"],
         Value::Null,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use kubesup_settings::paths::Paths;
 use kubesup_settings::{Layer, Layers, Origin, Settings, load, resolve};
 use kubesup_state::pod::{Quantities, Resources};
-use kubesup_state::{BoundGroup, ClusterState, Container, LocalPod, Member, Names};
+use kubesup_state::{BoundGroup, ClusterState, Container, LocalPod, Names, ServiceMember};
 use serde_json::{Value, json};
 
 use crate::contract;
@@ -23,7 +23,7 @@ fn settings() -> Settings {
     resolve(&layers, None).expect("settings")
 }
 
-pub(super) fn member(uid: &str, terminating: bool) -> Member {
+pub(super) fn member(uid: &str, terminating: bool) -> ServiceMember {
     let hostname = &format!("db-{uid}");
     let names = Names {
         ip: "10.0.0.1",
@@ -33,7 +33,7 @@ pub(super) fn member(uid: &str, terminating: bool) -> Member {
         node_name: "node",
         zone: "zone",
     };
-    Member {
+    ServiceMember {
         member_id: uid.into(),
         names: names.pack(&[names.ip]),
         ready: true,

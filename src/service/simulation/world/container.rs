@@ -9,8 +9,8 @@ use kubesup_lifecycle::{Command, Drained, Event, ExitCause, Now};
 use kubesup_rollout::Request;
 use kubesup_service::announce::EventTracker;
 use kubesup_service::{
-    CacheUpdate, Clocks, Input, Level, LoadedCache, Output, RolloutRequest, Service,
-    UnverifiedRevision, Write, WriteReport,
+    CacheUpdate, Clocks, HandoverRecord, Input, Level, LoadedCache, Output, RolloutRequest,
+    Service, Write, WriteReport,
 };
 use kubesup_settings::Hook;
 use kubesup_state::{CachedState, Part};
@@ -30,7 +30,7 @@ const SHUTDOWN: Duration = Duration::from_millis(500);
 #[derive(Default)]
 pub struct Cache {
     written: Option<CacheUpdate>,
-    unverified: Option<UnverifiedRevision>,
+    handover: Option<HandoverRecord>,
     pending: Option<CacheUpdate>,
     not_before: Duration,
 }
@@ -46,14 +46,14 @@ impl Cache {
         });
         LoadedCache {
             cached,
-            unverified: self.unverified.clone(),
+            handover: self.handover.clone(),
         }
     }
 
     fn update(&mut self, service: &Service, now: Duration) {
         self.write_if_due(now);
         if service.current().is_some() {
-            self.unverified = service.unverified();
+            self.handover = service.handover();
         }
         let latest = self.pending.as_ref().or(self.written.as_ref());
         if let Some(update) = service.cache_update()

@@ -37,7 +37,7 @@ impl Log {
         self.timeline.is_some()
     }
 
-    /// Returns the Pods that selected the edit, in order.
+    /// Returns the Pods that attempted the edit, in order.
     pub fn selectors(&self, edit: Edit) -> Vec<usize> {
         let selections = self.selections.iter().filter(|it| it.1 == edit);
         selections.map(|it| it.0).collect()

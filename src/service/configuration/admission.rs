@@ -42,13 +42,13 @@ impl Configuration {
     pub(super) fn follow_admission(&mut self, facts: &Facts<'_>) -> Option<Duration> {
         let now = facts.now();
         // A rejected change ends here too, because it leaves nothing to do.
-        let is_written = self.updater.is_idle()
+        let is_processed = self.updater.is_idle()
             && !self.intake.is_pending()
             && !self.awaits_restart
             && !self.revisions.has_new_candidate();
         if self.admission == Admission::Loading
-            && is_written
-            && let Some(at) = super::verification::reloaded_at(facts)
+            && is_processed
+            && let Some(at) = super::program_results::reloaded_at(facts)
         {
             self.admission = Admission::Checking(at);
             self.outputs.push(Output::CheckHealth);

@@ -27,9 +27,9 @@ impl Configuration {
         let Some(candidate) = update.candidate.clone() else {
             return self.updater.invalidate();
         };
-        self.updater.failed(&update, None, None);
+        self.updater.record_unwritten(&update, None, None);
         self.revisions
-            .reject(candidate, &update.revision, None, Some(now));
+            .record_unwritten(candidate, &update.revision, None, Some(now));
     }
 
     /// Cancels the running render or check, unless it belongs to a demotion.
@@ -89,7 +89,7 @@ impl Configuration {
     /// Renders the changed binds of a terminating Pod. Returns when a failed update is next due.
     ///
     /// Uses the revision that the program has loaded. An edit on disk can be refused, or need a restart.
-    pub(super) fn render_binds(&mut self, facts: &Facts<'_>) -> Option<Duration> {
+    pub(super) fn render_while_terminating(&mut self, facts: &Facts<'_>) -> Option<Duration> {
         let (written, binds) = (
             self.updater.written()?,
             &facts.observed.state.as_ref()?.binds,
@@ -107,7 +107,7 @@ impl Configuration {
         if !self.updater.is_stale(&revision, &state, facts.now()) {
             return self.updater.retry_at();
         }
-        self.render(Purpose::Binds, None, revision, &state, facts.now());
+        self.render(Purpose::Terminating, None, revision, &state, facts.now());
         None
     }
 
@@ -177,7 +177,7 @@ impl Configuration {
         let is_unchanged = || {
             let written = old.iter().filter(is_written);
             (old == *new || written.eq(new.iter().filter(is_written)))
-                && self.current.service().is_some_and(|known| {
+                && self.current.config().is_some_and(|known| {
                     known.cluster_state.inputs.files == write.cluster_state.inputs.files
                         && known.environment == write.config.environment
                 })
@@ -192,8 +192,7 @@ impl Configuration {
 
     /// Returns whether to run the command of the `check` setting, which also sees the watched files.
     fn needs_check_in_place(&self, update: &DiskUpdate, write: &Write) -> bool {
-        let (Some(written), Some(current)) = (self.updater.written(), self.current.service())
-        else {
+        let (Some(written), Some(current)) = (self.updater.written(), self.current.config()) else {
             // The command can read a copy that the entrypoint of the previous container made, and so reject a fix.
             return write.settings.injection.is_none();
         };
@@ -201,7 +200,9 @@ impl Configuration {
         let is_promotion = update.is_leader() && !written.is_leader();
         let has_changed = self.updater.files() != write.config.tracked
             || current.environment != write.config.environment;
-        matches!(update.purpose, Purpose::Change | Purpose::Binds) && has_changed && !is_promotion
+        matches!(update.purpose, Purpose::Change | Purpose::Terminating)
+            && has_changed
+            && !is_promotion
     }
 
     /// Handles the exit of the `check` hook or a staging error.
@@ -369,7 +370,7 @@ impl Configuration {
             .publish(&update.cluster_state, rendered, &mut self.outputs);
         self.conclude(&update, Some(&files), None, facts.now());
         self.updater
-            .succeeded(update.clone(), files, facts.clocks.lifecycle.wall);
+            .record_written(update.clone(), files, facts.clocks.lifecycle.wall);
         self.track_attempt();
         if has_new_leader {
             self.outputs.push(Output::LeaderChanged);
@@ -429,7 +430,7 @@ impl Configuration {
 
     /// Updates the start gate after a write. Returns whether the program can have the files.
     fn open_gate(&mut self, update: &DiskUpdate, facts: &Facts<'_>) -> bool {
-        self.outputs.push(Output::Accepted);
+        self.outputs.push(Output::CurrentChanged);
 
         // The leader is unknown during an offline start, so the program runs without a leader.
         let has_leader =
@@ -443,24 +444,24 @@ impl Configuration {
         // one. A terminating Pod no longer follows the election.
         let delivered = self.delivered.as_ref();
         has_leader
-            || update.purpose == Purpose::Binds
+            || update.purpose == Purpose::Terminating
             || delivered.is_some_and(|it| !it.revision.has_same_content(&update.revision))
     }
 
     /// Passes the files on disk to the lifecycle, with the matching environment.
     fn deliver(&mut self, update: DiskUpdate, kind: DeliveryKind, is_installed: bool) {
-        let Some(service) = self.current.service() else {
+        let Some(config) = self.current.config() else {
             return;
         };
         if self.delivered.is_none() {
-            let overridden = startup_log::overridden_hooks(&service.settings, &service.package);
+            let overridden = startup_log::overridden_hooks(&config.settings, &config.package);
             let lines = overridden.into_iter().map(LogRecord::info);
             self.outputs.extend(lines.map(Output::Log));
         }
         let delivery = Delivery {
             kind,
             files: self.updater.files(),
-            environment: service.environment.digest(),
+            environment: config.environment.digest(),
             prefers_restart: self.prefers_restart(&update),
             is_installed,
             awaits_check: self.startup.first_check() != FirstCheck::Normal,
@@ -471,18 +472,19 @@ impl Configuration {
 
     /// Records an update that must wait for a bind, for the leader of a bound group, or for a restart.
     fn hold(&mut self, update: DiskUpdate) {
-        self.updater.failed(&update, None, None);
+        self.updater.record_unwritten(&update, None, None);
         if let Some(candidate) = update.candidate {
             self.revisions.hold(candidate, &update.revision);
         }
     }
 
-    /// Records an update that failed.
+    /// Records an update that has an error.
     pub(super) fn reject(&mut self, update: DiskUpdate, error: UpdateError, facts: &Facts<'_>) {
         self.conclude(&update, None, Some(error.clone()), facts.now());
         let backoff = updater::backoff(self.updater.failures(&update));
         let retry_at = error.is_temporary().then(|| facts.now() + backoff);
-        self.updater.failed(&update, Some(&error), retry_at);
+        self.updater
+            .record_unwritten(&update, Some(&error), retry_at);
         if let Purpose::Demotion(term) = update.purpose {
             self.demotion = Demotion::Settled;
             if self.startup.gate() == StartGate::Open {
@@ -493,7 +495,7 @@ impl Configuration {
             self.outputs.push(Output::CannotStart { errors, code });
         } else if let Some(candidate) = update.candidate {
             self.revisions
-                .reject(candidate, &update.revision, Some(error), retry_at);
+                .record_unwritten(candidate, &update.revision, Some(error), retry_at);
         }
     }
 

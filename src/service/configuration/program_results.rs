@@ -80,7 +80,7 @@ impl Configuration {
         }
     }
 
-    /// Returns whether the accepted revision can change now. A write of a candidate is about to replace it.
+    /// Returns whether the verification may run. It pauses while a candidate is being written.
     fn may_verify(&self, facts: &Facts<'_>) -> bool {
         let writing = self.updater.writing();
         let is_accepting = writing.is_some_and(|update| update.candidate.is_some());
@@ -103,7 +103,7 @@ impl Configuration {
         let has_loaded =
             status.phase == Phase::Running && status.pid.is_some() && facts.program.has_loaded();
         if has_loaded && let Some(delivered) = &self.delivered {
-            self.loaded = Some(delivered.clone().succeeding(self.loaded.as_ref(), wall));
+            self.loaded = Some(delivered.clone().with_since(self.loaded.as_ref(), wall));
             if !status.signaled {
                 self.applied = Some(delivered.revision.clone());
             }
