@@ -46,6 +46,8 @@ pub mod transfer;
 use std::fmt;
 use std::time::Duration;
 
+use serde::{Deserialize, Serialize};
+
 pub use bids::Bids;
 pub use health::ProgramHealth;
 pub use identity::{HolderIdentity, identity_parts};
@@ -279,9 +281,11 @@ pub struct ElectionConfig {
 }
 
 /// The status of the group's election, in Habitat's terms.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default)]
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default, Serialize, Deserialize,
+)]
 pub enum Progress {
-    /// The status is not known yet.
+    /// The group has no election, or the status is not known yet.
     #[default]
     None,
     /// The Lease has no valid holder.

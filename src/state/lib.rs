@@ -35,6 +35,7 @@ use k8s_openapi::api::apps::v1::{DaemonSet, Deployment, StatefulSet};
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{ConfigMap, Pod, Secret, Service};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
+pub use kubesup_election::Progress;
 pub use kubesup_rollout::Blob;
 use kubesup_rollout::WorkloadRef;
 use kubesup_settings::Settings;
@@ -255,20 +256,6 @@ impl Election {
     pub fn is_self_leader(&self) -> bool {
         self.leader.as_ref().is_some_and(|leader| leader.is_self)
     }
-}
-
-/// The election status, in Habitat's terms.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub enum Progress {
-    /// The group has no election, or the status is not known yet.
-    #[default]
-    None,
-    /// The group has no valid leader.
-    InProgress,
-    /// The group has no valid leader, and the API server is unavailable.
-    NoQuorum,
-    /// The group has a leader.
-    Finished,
 }
 
 /// The leader of a group.

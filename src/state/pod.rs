@@ -148,7 +148,7 @@ pub struct Quantities {
 }
 
 /// The annotation in which `kubectl apply` stores the whole manifest. It is large and unused.
-const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
+pub(crate) const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 
 /// The label that names the service.
 const NAME: &str = "app.kubernetes.io/name";

@@ -31,7 +31,7 @@ impl Part {
         }
     }
 
-    /// Returns whether the part is a ConfigMap that a setting names.
+    /// Returns whether the part is a ConfigMap.
     pub fn is_config_map(&self) -> bool {
         matches!(self, Part::ConfigMap(_))
     }

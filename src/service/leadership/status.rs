@@ -56,17 +56,11 @@ impl Leadership {
     }
 
     /// Returns the status of the election.
-    pub fn progress(&self, clocks: Clocks) -> kubesup_state::Progress {
-        let progress = match &self.participation {
+    pub fn progress(&self, clocks: Clocks) -> Progress {
+        match &self.participation {
             Participation::None => Progress::None,
             Participation::Alone(_) => Progress::Finished,
             Participation::Elects(elector) => elector.election.progress(clocks.leadership),
-        };
-        match progress {
-            Progress::None => kubesup_state::Progress::None,
-            Progress::InProgress => kubesup_state::Progress::InProgress,
-            Progress::NoQuorum => kubesup_state::Progress::NoQuorum,
-            Progress::Finished => kubesup_state::Progress::Finished,
         }
     }
 

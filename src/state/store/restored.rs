@@ -29,9 +29,6 @@ impl RestoredState {
     }
 }
 
-/// The annotation in which `kubectl apply` stores the whole manifest.
-const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
-
 /// Returns the Pod without fields that are unused, large or potentially secret.
 pub(super) fn reduced(pod: &Pod) -> Pod {
     let mut pod = pod.clone();
@@ -56,7 +53,7 @@ pub(super) fn reduced(pod: &Pod) -> Pod {
     }
     pod.metadata.managed_fields = None;
     if let Some(annotations) = &mut pod.metadata.annotations {
-        annotations.remove(LAST_APPLIED);
+        annotations.remove(crate::pod::LAST_APPLIED);
     }
     pod
 }
