@@ -24,8 +24,8 @@ root: /kubesup
 # user-toml: /config/user.toml
 
 # Cache directory for starting without the API server, or "none" to disable [default: ROOT/cache]. The cache contains
-# the Pod, the members, and the ConfigMaps and Secrets that the program has applied. Use a directory that survives
-# container restarts, such as an emptyDir volume. Local mode has no cache. Not available as an annotation.
+# the Pod, the members, and the ConfigMaps and Secrets that kubesup has written. Use a directory that survives container
+# restarts, such as an emptyDir volume. Local mode has no cache. Not available as an annotation.
 # cache: /kubesup/cache
 
 # Allow caching Secrets on disk. If false, Secrets are cached only if the cache directory is on a tmpfs. An emptyDir
@@ -152,7 +152,7 @@ start-timeout: 60s
 # files.
 # reconfigure: signal:HUP
 
-# Evidence that the program accepted a reload: "workers" (it has a new worker process) or output:TEXT (it prints the
+# Evidence that the program completed a reload: "workers" (it has a new worker process) or output:TEXT (it prints the
 # text). Without this evidence within reconfigure-timeout, the reload fails. Works with the reconfigure hook, and with
 # every reload method except restart. output:TEXT implies output: pipe.
 # reconfigure-confirm: workers

@@ -79,7 +79,7 @@ impl LoadedFiles {
 
     /// Records a write, which loads the hooks that are read again for each run. A program that watches its own files
     /// also loads the files that `reconfigure` would reload.
-    pub(crate) fn written(&mut self, delivered: &Files, by: ReconfigureKind) {
+    pub(crate) fn record_delivery(&mut self, delivered: &Files, by: ReconfigureKind) {
         self.take(delivered, |kind| kind == FileKind::Other);
         if by == ReconfigureKind::None {
             self.reloaded(Hook::Reconfigure, delivered);
@@ -458,7 +458,7 @@ mod tests {
     fn changes_before_startup_are_render_only() {
         let mut loaded = LoadedFiles::default();
         assert_eq!(required_action(&loaded, &with(&[])), Action::RenderOnly);
-        loaded.written(&with(&[]), ReconfigureKind::Hook);
+        loaded.record_delivery(&with(&[]), ReconfigureKind::Hook);
         assert_eq!(
             required_action(&loaded, &with(&[("config/app.conf", "new")])),
             Action::RenderOnly
@@ -473,7 +473,7 @@ mod tests {
             with(&[hook, ("config/app.conf", "new"), ("hooks/post-stop", "new")]),
         );
         let mut loaded = started(&old);
-        loaded.written(&new, ReconfigureKind::Hook);
+        loaded.record_delivery(&new, ReconfigureKind::Hook);
         assert_eq!(required_action(&loaded, &new), Action::Reconfigure);
         assert_eq!(
             required_action(&loaded, &with(&[hook, ("hooks/post-stop", "new")])),

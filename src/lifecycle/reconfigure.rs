@@ -127,7 +127,7 @@ pub enum ReloadFailure {
     /// No process ran that could log the cause, which is this message.
     NoProcess(String),
     /// The hook or the method succeeded, but the program did not confirm the reload.
-    Unconfirmed {
+    ConfirmationTimeout {
         /// The evidence that kubesup waited for.
         expected: Confirmation,
         /// How long kubesup waited.
@@ -137,8 +137,8 @@ pub enum ReloadFailure {
 
 impl ReloadError {
     /// Returns whether the program refused the reload, as far as `reconfigure-confirm` can determine.
-    pub fn is_unconfirmed(&self) -> bool {
-        matches!(self.failure, ReloadFailure::Unconfirmed { .. })
+    pub fn is_confirmation_timeout(&self) -> bool {
+        matches!(self.failure, ReloadFailure::ConfirmationTimeout { .. })
     }
 }
 
@@ -149,7 +149,7 @@ impl fmt::Display for ReloadError {
                 write!(f, "{} failed with status {code}", self.hook.subject())
             }
             ReloadFailure::NoProcess(cause) => write!(f, "{} failed: {cause}", self.hook.name()),
-            ReloadFailure::Unconfirmed { expected, timeout } => {
+            ReloadFailure::ConfirmationTimeout { expected, timeout } => {
                 write!(f, "the program did not confirm the reload: ")?;
                 match expected {
                     Confirmation::Workers => {

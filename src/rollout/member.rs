@@ -180,7 +180,7 @@ impl Member {
         self.state.attempt().map(|attempt| &attempt.spec)
     }
 
-    /// Returns the revision that this member returns to if an edit fails: the last stable revision that it ran, or else
+    /// Returns the usual fallback of this member: the last stable revision that it ran, or else
     /// the revision with which it first became healthy and available. The service caches it for the next container.
     fn own_copy(&self) -> Option<&ConfigMapRevision> {
         self.copies.own()

@@ -131,11 +131,11 @@ pub enum SecretProgress {
 /// A member's decisions about the ConfigMaps. The default grants nothing.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Grant {
-    /// The current attempt, which is granted unless `edits` covers the latest revision.
+    /// The current attempt. The service uses it unless `edits` covers the latest revision.
     pub attempt: Option<AttemptSpec>,
     /// The edits that are granted before their attempt begins.
     pub edits: Edits,
-    /// The ConfigMaps that the member returns to after a failure.
+    /// The ConfigMaps that the member returns to after a failure, unless it has a signaled copy.
     pub own_copy: Option<ConfigMapRevision>,
     /// Whether the cache must have the own copy instead of the revision on disk. In a group, the next container starts
     /// with the cached revision if it cannot reach the API server.

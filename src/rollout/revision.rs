@@ -12,7 +12,7 @@ use std::sync::Arc;
 use crate::Blob;
 use crate::id::{ConfigMapRevisionId, Digest};
 
-/// The size of the stored copy in a group's rollout state.
+/// The maximum size of the stored copy in a group's rollout state.
 /// Kubernetes limits the data of a ConfigMap to this size.
 /// At the limit, kubesup stores no copy and reports an error. New Pods start with the latest revision, even if
 /// that revision has failed.

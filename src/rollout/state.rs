@@ -41,9 +41,9 @@ pub struct Group {
     /// The size of the stable revision's stored copy in bytes, or `None` if it has none.
     #[serde(rename = "snapshotSize")]
     pub stored_size: Option<usize>,
-    /// The latest revision, as recorded for the group.
+    /// The revision that the group is rolling out, or rolled out last.
     pub target: ConfigMapRevisionId,
-    /// Which members may apply the target.
+    /// Which members may attempt the target.
     pub stage: Stage,
     /// The member that tries the target first, or that retries it after a failure.
     pub canary: Option<Canary>,
@@ -69,7 +69,7 @@ pub struct StableTemplate {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Stage {
-    /// Only the canary may apply the target.
+    /// Only the canary may attempt the target.
     Canary,
     /// The target made an unavailable canary healthy, so the other unavailable members may follow.
     Repairing,
@@ -161,7 +161,7 @@ pub enum RolloutPhase {
     Progressing,
     /// The target is the stable revision.
     Complete,
-    /// The rollout has ended, but a program has only been signaled.
+    /// The rollout has ended, but a program has only been signaled. The target can already be stable.
     Unconfirmed,
     /// The target has failed.
     Failed,

@@ -92,7 +92,7 @@ pub(crate) struct Configuration {
     /// The number of observed changes to the Secrets and the watched files.
     secret_changes: u64,
     /// The own copy when it last passed the stability window, for the status.
-    stable: Option<RevisionInfo>,
+    verified_copy: Option<RevisionInfo>,
     /// Whether a valid edit is kept off the disk until a planned restart may begin.
     awaits_restart: bool,
     /// Whether [`Output::Frozen`] was sent.
@@ -124,7 +124,7 @@ impl Configuration {
             probe_copies: ProbeCopies::default(),
             admission: Admission::default(),
             secret_changes: 0,
-            stable: None,
+            verified_copy: None,
             awaits_restart: false,
             has_frozen: false,
             due: Some(Duration::ZERO),
@@ -210,12 +210,12 @@ impl Configuration {
             self.updater.time_out_check(&mut self.outputs);
         }
         let probes_at = self.run_probe_copies(facts);
-        self.verify(facts);
+        self.follow_program(facts);
         if !self.updater.is_busy() && self.startup.resume_check(facts.program) {
             self.updater.invalidate();
         }
         let next_job_at = self.start_next_job(facts);
-        if self.updater.is_idle() && !self.revisions.has_held() {
+        if self.updater.is_idle() && !self.revisions.has_blocked() {
             self.awaits_restart = false;
         }
         let admission_at = self.follow_admission(facts);

@@ -113,7 +113,7 @@ pub enum Input {
     /// The response to [`Output::Check`]: the hook's exit event, or the errors from staging its files.
     Checked(Result<Event, Vec<DiskError>>),
     /// The response to [`Output::Write`].
-    WriteReport(Result<WriteReport, WriteError>),
+    Written(Result<WriteReport, WriteError>),
     /// The result of an [`Output::Run`] or an [`Output::Drain`].
     Lifecycle(Event),
     /// The `suitability` hook exited.
@@ -177,7 +177,7 @@ pub enum Output {
     /// Stage the files in a separate directory, run the `check` hook there, and respond with [`Input::Checked`]. Only
     /// one check runs at a time.
     Check(Write),
-    /// Write the files that differ and respond with [`Input::WriteReport`]. Only one write runs at a time, and the
+    /// Write the files that differ and respond with [`Input::Written`]. Only one write runs at a time, and the
     /// program does not start during a write.
     Write(Write),
     /// Run the copies of this Pod's probes once, and respond with [`Input::Probed`].

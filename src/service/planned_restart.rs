@@ -236,7 +236,7 @@ impl RestartGate {
         self.leader_changed = true;
     }
 
-    /// Returns the next step of the restart that the program or a held edit needs.
+    /// Returns the next step of the restart that the program or a blocked edit needs.
     pub(super) fn advance(&mut self, situation: &mut Situation<'_>) -> GateAction {
         self.due = self.follow_previous_waves(situation);
         // The waves remain valid while a leader steps down.

@@ -188,7 +188,7 @@ impl RevisionInfo {
     }
 }
 
-/// The current configuration, from which the files on disk were rendered.
+/// The last valid render. Its files are on disk, unless binds or missing members block the start.
 #[derive(Debug, Clone)]
 pub struct CurrentConfig {
     /// The startup settings.

@@ -117,9 +117,9 @@ pub struct RevisionsBody {
     pub applied: Option<RevisionBody>,
     /// The revision that kubesup sent to the program without a confirmation. It replaces `applied`.
     pub signaled: Option<RevisionBody>,
-    /// The last revision with which the program, or the whole group in a rollout, ran for the stability window.
+    /// This Pod's fallback, once the program has passed the stability window with it. See also `rollout.stable`.
     pub stable: Option<RevisionBody>,
-    /// The latest revision, if it failed validation, rendering or the check.
+    /// The latest revision, if it failed validation, rendering or the check with the current cluster state.
     pub rejected: Option<RevisionBody>,
     /// The latest revision, if kubesup rolled it back.
     pub failed: Option<RevisionBody>,
@@ -163,7 +163,7 @@ pub struct RolloutMemberBody {
     pub pod: String,
     /// The revision that the member runs or is applying, or `null` if the member has not joined.
     pub revision: Option<String>,
-    /// The state of that revision in the group: `latest`, `stable` or `failed`. `null` for an older edit.
+    /// The state of that revision in the group: `latest` (the target), `stable` or `failed`. `null` for an older edit.
     pub state: Option<String>,
     /// `joining`, `updating` or `restarting`, or `null` if the member is idle.
     pub activity: Option<String>,

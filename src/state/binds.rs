@@ -64,7 +64,7 @@ pub enum BoundLeader {
     /// The Lease has no holder.
     Vacant,
     /// The `member_id` of the Lease holder, which may no longer be a member.
-    ServiceMember(String),
+    Member(String),
 }
 
 impl BoundGroup {
@@ -103,7 +103,7 @@ impl BoundGroup {
 
     /// Returns the member that is the leader.
     pub fn leader(&self) -> Option<&ServiceMember> {
-        let BoundLeader::ServiceMember(id) = &self.leader else {
+        let BoundLeader::Member(id) = &self.leader else {
             return None;
         };
         self.members.get(id.as_str()).map(AsRef::as_ref)
@@ -382,9 +382,7 @@ fn leader(lease: &Lease) -> BoundLeader {
     let spec = lease.spec.as_ref();
     let holder = spec.and_then(|spec| spec.holder_identity.as_deref());
     match holder.and_then(identity_parts) {
-        Some([_, _, uid, _]) if validate::is_uid(uid) => {
-            BoundLeader::ServiceMember(uid.replace('-', ""))
-        }
+        Some([_, _, uid, _]) if validate::is_uid(uid) => BoundLeader::Member(uid.replace('-', "")),
         _ => BoundLeader::Vacant,
     }
 }

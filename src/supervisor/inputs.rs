@@ -13,7 +13,7 @@ impl Supervisor {
     /// Handles a completed disk task.
     pub(super) fn on_disk_done(&mut self, done: Done) {
         match done {
-            Done::Written(written) => self.inputs.push_back(Input::WriteReport(written)),
+            Done::Written(written) => self.inputs.push_back(Input::Written(written)),
             Done::Staged(Ok(())) => self.starts.add(Hook::Check, Ticket::default()),
             Done::Staged(result) => self.on_staged(result),
             Done::Drifted(paths) => self.inputs.push_back(Input::Drifted(paths)),

@@ -527,7 +527,7 @@ async fn census_shows_leader_of_bound_group() {
         .get_mut("db");
     let group = group.expect("the bind");
     let id = group.members.keys().next().expect("a member").to_string();
-    group.leader = kubesup_state::BoundLeader::ServiceMember(id.clone());
+    group.leader = kubesup_state::BoundLeader::Member(id.clone());
     let census = TestRouter::new(snapshot).get("/census").await.json();
     let group = &census["census_groups"]["postgres.default"];
     assert_eq!(

@@ -161,7 +161,7 @@ impl Lifecycle {
         };
         match self.confirmation(reload.hook) {
             Some(expected) if !self.is_superseded(&reload) => {
-                let failure = ReloadFailure::Unconfirmed {
+                let failure = ReloadFailure::ConfirmationTimeout {
                     expected: expected.clone(),
                     timeout: self.policy.settings.reconfigure_timeout,
                 };

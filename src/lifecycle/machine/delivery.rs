@@ -78,7 +78,7 @@ impl Lifecycle {
         self.defer_until_startup(commands);
     }
 
-    /// Records new files on disk. A process that is reading the files may have seen either version.
+    /// Records the delivered files. A process that is reading the files may have seen either version.
     fn set_delivered(
         &mut self,
         files: Arc<Files>,

@@ -265,7 +265,7 @@ impl Lifecycle {
         self.record_incomplete(reload);
         let error = ReloadError { hook, failure };
         // A rollback usually follows a refusal, and must not wait behind another attempt with the same edit.
-        let skips_backoff = has_newer_files && !error.is_unconfirmed();
+        let skips_backoff = has_newer_files && !error.is_confirmation_timeout();
         let retry = self
             .reconfigure
             .failed(error.clone(), now.mono, &mut self.jitter);

@@ -14,7 +14,7 @@ use super::{Lifecycle, NextStep, Process, RunState, Running};
 use crate::action::{self, Action};
 
 impl Lifecycle {
-    /// Compares the loaded files with the files on disk and starts the required action.
+    /// Compares the loaded files with the delivered files and starts the required action.
     pub(super) fn reconcile(&mut self, now: Now, commands: &mut Vec<Command>) {
         let Some(delivered) = self.delivered.clone() else {
             return;
@@ -30,15 +30,16 @@ impl Lifecycle {
         if !is_allowed && !self.is_urgent {
             return;
         }
-        // A program that watches its own files confirms a change no more than a program that is signaled.
-        let is_unconfirmed = self.reconfigures_by() == ReconfigureKind::None
+        // With `reconfigure: none`, the change counts as signaled.
+        let is_signaled = self.reconfigures_by() == ReconfigureKind::None
             && !self
                 .loaded
                 .changed_for(Hook::Reconfigure, &delivered)
                 .is_empty();
-        self.loaded.written(&delivered, self.reconfigures_by());
+        self.loaded
+            .record_delivery(&delivered, self.reconfigures_by());
         let decision = self.decide_action(reaction, commands);
-        if is_unconfirmed {
+        if is_signaled {
             self.reconfigure.signaled_at = Some(now.mono);
             if let (Some(id), Action::RenderOnly) = (decision, reaction) {
                 self.conclude(id, DecisionState::Signaled, None, commands);
@@ -82,7 +83,7 @@ impl Lifecycle {
     /// leader.
     pub(super) fn method_for(&self, files: &Files, prefers_restart: bool) -> ReconfigureKind {
         // The `file-updated` hook reports a result.
-        let is_unconfirmed =
+        let is_signaled =
             || prefers_restart && !self.loaded.changed_for(Hook::Reconfigure, files).is_empty();
         match self.policy.reconfigure {
             ReconfigureKind::Signal | ReconfigureKind::None
@@ -90,9 +91,7 @@ impl Lifecycle {
             {
                 ReconfigureKind::Setting
             }
-            ReconfigureKind::Signal | ReconfigureKind::None
-                if self.is_urgent || is_unconfirmed() =>
-            {
+            ReconfigureKind::Signal | ReconfigureKind::None if self.is_urgent || is_signaled() => {
                 ReconfigureKind::Restart
             }
             kind => kind,

@@ -52,7 +52,7 @@ impl Member {
         };
         // Without the API server, the next container cannot learn whether the edit that the program is trying has failed.
         let is_trying =
-            self.is_witness() && self.attempted().is_some_and(|it| !self.is_fallback(it));
+            self.is_witness() && self.attempted().is_some_and(|it| !self.has_copy_of(it));
         // The failed edit stays on disk for the first part of a return.
         let caches_only_own_copy = !self.is_alone() && (is_trying || self.state.is_returning());
         Decision {
@@ -122,10 +122,10 @@ impl Member {
         }
         // 4 and 5: every other change needs a slot, unless it may be a fix and the state cannot provide one.
         let next = self.latest_or_fallback()?;
-        let may_apply = self.has_slot_for(next.id())
+        let may_attempt = self.has_slot_for(next.id())
             || self.is_promoted(next.id())
             || self.may_fix_without_slot();
-        may_apply.then_some((Choice::Try, next))
+        may_attempt.then_some((Choice::Try, next))
     }
 
     /// Enters the state for a choice. Returns an event if the member loads the stored copy.
@@ -140,7 +140,7 @@ impl Member {
         let is_stuck = self.local.health != MemberHealth::Healthy
             && self.state.attempt().is_some_and(|it| !it.has_worked());
         let is_stored = self.latest() != Some(revision)
-            && !self.is_fallback(revision)
+            && !self.has_copy_of(revision)
             && matches!(self.client.stored(), Some(Ok(stored)) if *stored == config_maps);
         // A rollback writes its files immediately, which can force a restart even if the member then withdraws them.
         let may_withdraw = choice == Choice::Try
@@ -196,7 +196,7 @@ impl Member {
 
     /// Returns whether a change to the revision undoes a failed or reverted edit.
     pub(super) fn is_return(&self, revision: ConfigMapRevisionId) -> bool {
-        self.is_fallback(revision) || self.latest() != Some(revision)
+        self.has_copy_of(revision) || self.latest() != Some(revision)
     }
 
     fn is_promoted(&self, revision: ConfigMapRevisionId) -> bool {
@@ -282,18 +282,18 @@ impl Member {
         let has_choice = is_failed || self.stable_template().is_some() || self.own_copy().is_some();
         match self.failed_start {
             Some(exited) if has_choice && exited == latest => true,
-            Some(exited) if has_choice && (exited == group.stable || self.is_fallback(exited)) => {
+            Some(exited) if has_choice && (exited == group.stable || self.has_copy_of(exited)) => {
                 false
             }
-            _ => self.has_failed(latest) || self.is_held(group, latest),
+            _ => self.has_failed(latest) || self.is_premature(group, latest),
         }
     }
 
     /// Returns whether the latest revision belongs to another Pod template, or has yet to pass a working canary.
-    fn is_held(&self, group: &Group, latest: ConfigMapRevisionId) -> bool {
+    fn is_premature(&self, group: &Group, latest: ConfigMapRevisionId) -> bool {
         let is_target = group.target == latest;
         if self.attempted() == Some(latest)
-            || self.is_fallback(latest)
+            || self.has_copy_of(latest)
             || (is_target && group.stage == Stage::Promoted)
         {
             return false;

@@ -52,7 +52,7 @@ impl Member {
     }
 
     /// Returns whether the revision is the own copy or the signaled copy.
-    pub(super) fn is_fallback(&self, revision: ConfigMapRevisionId) -> bool {
+    pub(super) fn has_copy_of(&self, revision: ConfigMapRevisionId) -> bool {
         let mut copies = self.own_copy().into_iter().chain(&self.copies.signaled);
         copies.any(|copy| copy.id() == revision)
     }
@@ -91,7 +91,7 @@ impl Member {
             .is_some_and(|it| it.stage == Stage::Unconfirmed && it.target == revision);
         let works =
             |attempt: &Attempt| attempt.has_worked() && attempt.readiness != Readiness::Failing;
-        // The program may have ignored the signaled revision. Once it has worked, bad health does not show that.
+        // The program may have ignored the signaled copy. Any error suggests that, except bad health after it worked.
         let is_doubtful = match self.symptom(now) {
             Some((Cause::Health, _)) => !self.state.attempt().is_some_and(Attempt::has_worked),
             symptom => symptom.is_some(),

@@ -157,7 +157,7 @@ impl Member {
         let is_final = |group: &Group| {
             matches!(group.stage, Stage::Promoted | Stage::Unconfirmed) && group.target == revision
         };
-        self.is_fallback(revision) || self.group().is_some_and(is_final)
+        self.has_copy_of(revision) || self.group().is_some_and(is_final)
     }
 
     /// Returns whether the program worked before or after it received the attempted revision in place.

@@ -252,14 +252,11 @@ impl Member {
             None if old.is_none() && is_new => return,
             None => {
                 let held = old.and_then(|row| row.slot);
-                (
-                    self.revision_on_disk(attempt),
-                    self.next_slot(group, held, now),
-                )
+                (self.row_revision(attempt), self.next_slot(group, held, now))
             }
         };
         let is_unconfirmed = group.stage == Stage::Unconfirmed && revision == group.target;
-        let is_fallback = self.is_fallback(revision) || revision == group.stable || is_unconfirmed;
+        let is_fallback = self.has_copy_of(revision) || revision == group.stable || is_unconfirmed;
         let is_witness = if revision == attempt.revision() {
             self.is_witness()
         } else {
@@ -295,7 +292,7 @@ impl Member {
     }
 
     /// Returns the attempted revision, unless it was rejected and the program still has the previous files.
-    fn revision_on_disk(&self, attempt: &Attempt) -> ConfigMapRevisionId {
+    fn row_revision(&self, attempt: &Attempt) -> ConfigMapRevisionId {
         match (self.cause(), self.written()) {
             (Some(Cause::Rejected), Some(written)) => written,
             _ => attempt.revision(),
@@ -359,7 +356,7 @@ impl Member {
         }
         // The exit of a container that keeps exiting would fail nothing, so another member would try the edit next.
         let can_judge = self.is_down() || !self.may_be_crash_looping();
-        let may_apply = match (&group.stage, group.canary) {
+        let may_attempt = match (&group.stage, group.canary) {
             (Stage::Canary, None) => can_judge,
             (Stage::Canary, Some(_)) if self.is_canary(group) => true,
             (Stage::Canary, Some(other)) => other.was_down && !self.is_down() && can_judge,
@@ -367,10 +364,10 @@ impl Member {
             (Stage::Proven | Stage::Unconfirmed, _) => true,
             (Stage::Promoted | Stage::Failed(_), _) => false,
         };
-        if may_apply && group.stage == Stage::Canary {
+        if may_attempt && group.stage == Stage::Canary {
             group.canary = canary;
         }
-        may_apply.then_some((next, slot))
+        may_attempt.then_some((next, slot))
     }
 
     /// Returns whether the latest revision belongs to this Pod's template.

@@ -51,6 +51,18 @@ fn state() -> RolloutState {
 }
 
 #[test]
+fn renamed_items_keep_serialized_names() {
+    let variants = (Stage::Unconfirmed, Outcome::Signaled, Outcome::Applied);
+    assert_eq!(
+        json!(variants),
+        json!(["delivered", "unconfirmed", "confirmed"])
+    );
+    let group = json!(group());
+    assert_eq!(group["snapshotSize"], 10);
+    assert!(group["rows"][0]["row"]["isOwnCopy"].is_boolean());
+}
+
+#[test]
 fn revision_hash_never_changes() {
     // Computed with Python's hashlib from the description of the format.
     assert_eq!(config_maps("old").id().to_string(), "9c00307ec8ba");

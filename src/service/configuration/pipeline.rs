@@ -128,7 +128,7 @@ impl Configuration {
         update.reads_leaders = result.reads_leaders;
         update.reads_replicas = result.reads_replicas;
         let Some(result) = result.config else {
-            return self.hold(update);
+            return self.block(update);
         };
         let is_task = self.is_task(facts.observed);
         self.startup.evaluate(
@@ -147,7 +147,7 @@ impl Configuration {
                     .publish(&update.cluster_state, rendered, &mut self.outputs);
             }
             self.conclude(&update, None, None, facts.now());
-            return self.hold(update);
+            return self.block(update);
         }
         let write = match result {
             Ok(rendered) => Write {
@@ -172,11 +172,11 @@ impl Configuration {
             return self.needs_check_in_place(update, write);
         }
         // A check cannot prevent a change to a watched file, whose path is absolute.
-        let is_written = |(path, _): &(&String, &String)| !path.starts_with('/');
+        let is_rendered = |(path, _): &(&String, &String)| !path.starts_with('/');
         let (old, new) = (self.updater.files(), &write.config.tracked);
         let is_unchanged = || {
-            let written = old.iter().filter(is_written);
-            (old == *new || written.eq(new.iter().filter(is_written)))
+            let written = old.iter().filter(is_rendered);
+            (old == *new || written.eq(new.iter().filter(is_rendered)))
                 && self.current.config().is_some_and(|known| {
                     known.cluster_state.inputs.files == write.cluster_state.inputs.files
                         && known.environment == write.config.environment
@@ -283,7 +283,7 @@ impl Configuration {
         }
     }
 
-    /// Writes or holds the edit that needs a restart, or validates the held edits again.
+    /// Writes or blocks the edit that needs a restart, or validates the blocked edits again.
     pub(super) fn on_restart_turn(&mut self, turn: RestartTurn) {
         match (self.updater.take_postponed(), turn) {
             (Some((update, write)), RestartTurn::Now) => {
@@ -291,7 +291,7 @@ impl Configuration {
             }
             (Some((update, _)), RestartTurn::Wait) => {
                 self.awaits_restart = true;
-                self.hold(update);
+                self.block(update);
             }
             (None, RestartTurn::Now) => {
                 self.awaits_restart = false;
@@ -471,10 +471,10 @@ impl Configuration {
     }
 
     /// Records an update that must wait for a bind, for the leader of a bound group, or for a restart.
-    fn hold(&mut self, update: DiskUpdate) {
+    fn block(&mut self, update: DiskUpdate) {
         self.updater.record_unwritten(&update, None, None);
         if let Some(candidate) = update.candidate {
-            self.revisions.hold(candidate, &update.revision);
+            self.revisions.block(candidate, &update.revision);
         }
     }
 

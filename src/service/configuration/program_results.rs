@@ -97,7 +97,7 @@ impl Configuration {
     }
 
     /// Records what the program has loaded, and advances the verifier.
-    pub(super) fn verify(&mut self, facts: &Facts<'_>) {
+    pub(super) fn follow_program(&mut self, facts: &Facts<'_>) {
         let (now, wall) = (facts.now(), facts.clocks.lifecycle.wall);
         let status = facts.program.status();
         let has_loaded =
@@ -121,9 +121,10 @@ impl Configuration {
         // After a Secret update, the program has not run with the whole revision yet.
         if self.verifier.is_verified()
             && let Some(own_copy) = self.revisions.accepted_if_own_copy()
-            && self.stable.as_ref().map(|it| &it.id) != Some(own_copy.id())
+            && self.verified_copy.as_ref().map(|it| &it.id) != Some(own_copy.id())
         {
-            self.info(own_copy).advance_to(&mut self.stable, wall);
+            self.info(own_copy)
+                .advance_to(&mut self.verified_copy, wall);
         }
     }
 

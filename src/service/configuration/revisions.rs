@@ -49,7 +49,7 @@ fn has_config_maps(parts: &Parts) -> bool {
     parts.contains(&Part::References) || parts.iter().any(Part::is_config_map)
 }
 
-/// A candidate that was rejected, held or interrupted.
+/// A candidate that was rejected, blocked or interrupted.
 #[derive(Debug)]
 struct Unwritten {
     candidate: Candidate,
@@ -59,7 +59,7 @@ struct Unwritten {
     retry_at: Option<Duration>,
     /// Whether one of the parts has changed since. The errors stay visible until the next result.
     is_outdated: bool,
-    is_held: bool,
+    is_blocked: bool,
 }
 
 /// The state of each revision. See the module documentation.
@@ -174,11 +174,11 @@ impl Revisions {
         !self.changes().is_empty()
     }
 
-    /// Returns whether a candidate is held. See [`Revisions::hold`].
-    pub(crate) fn has_held(&self) -> bool {
+    /// Returns whether a candidate is blocked. See [`Revisions::block`].
+    pub(crate) fn has_blocked(&self) -> bool {
         let plan = self.plan();
         plan.iter()
-            .any(|(_, entry)| entry.is_some_and(|it| it.is_held))
+            .any(|(_, entry)| entry.is_some_and(|it| it.is_blocked))
     }
 
     /// Returns why parts of the granted revision were rejected. Errors can repeat.
@@ -300,14 +300,14 @@ impl Revisions {
 
     /// Returns why the ConfigMaps are not accepted, if they were rejected on their own.
     pub(crate) fn config_map_error(&self) -> Option<&UpdateError> {
-        let group = self.groups().into_iter().find(has_config_maps)?;
+        let group = self.changes_by_source().into_iter().find(has_config_maps)?;
         let mut current = self.unwritten.iter().filter(|it| !it.is_outdated);
         let entry = current.find(|it| it.candidate.parts == group)?;
         entry.error.as_ref()
     }
 
     /// Returns the changes, grouped by source. Secrets come first.
-    fn groups(&self) -> Vec<Parts> {
+    fn changes_by_source(&self) -> Vec<Parts> {
         let changes = self.changes();
         let Some(accepted) = &self.accepted else {
             return changes.into_iter().map(|part| [part].into()).collect();
@@ -338,7 +338,7 @@ impl Revisions {
     /// is already rejected therefore does not delay the others.
     fn plan(&self) -> Vec<(Parts, Option<&Unwritten>)> {
         let current = || self.unwritten.iter().filter(|it| !it.is_outdated);
-        let groups = self.groups();
+        let groups = self.changes_by_source();
         let is_new = |group: &&Parts| !current().any(|it| group.is_subset(&it.candidate.parts));
         let new: Parts = groups.iter().filter(is_new).flatten().cloned().collect();
         let all = groups.iter().flatten().cloned().collect();
@@ -438,7 +438,7 @@ impl Revisions {
         if self.is_pending(&candidate) {
             self.unwritten.push(Unwritten {
                 is_outdated: !is_granted,
-                is_held: retry_at.is_none() && error.is_none(),
+                is_blocked: retry_at.is_none() && error.is_none(),
                 candidate,
                 error,
                 retry_at,
@@ -447,7 +447,7 @@ impl Revisions {
     }
 
     /// Records that a candidate has no errors, but cannot be written until [`Revisions::revalidate`] is called.
-    pub(crate) fn hold(&mut self, mut candidate: Candidate, revision: &Revision) {
+    pub(crate) fn block(&mut self, mut candidate: Candidate, revision: &Revision) {
         self.unwritten
             .retain(|known| known.candidate.parts != candidate.parts);
         (candidate.rejections, candidate.checked_for) = (0, Duration::ZERO);

@@ -52,7 +52,7 @@ pub(super) fn next_job(
                 written.cluster_state.election != state.election || updater.refresh_goes_first()
             }
             // The program starts with a cached revision only if the latest revision is rejected.
-            None => !revisions.has_held() && !revisions.has_new_candidate(),
+            None => !revisions.has_blocked() && !revisions.has_new_candidate(),
         };
         if goes_first {
             return NextJob::Refresh(Purpose::Change, accepted.clone());

@@ -164,7 +164,7 @@ impl Configuration {
             latest: self.intake.latest().cloned(),
             written: self.updater.written().map(|update| update.info.clone()),
             loaded: self.loaded.as_ref().map(|update| update.info.clone()),
-            stable: self.stable.clone(),
+            stable: self.verified_copy.clone(),
         }
     }
 

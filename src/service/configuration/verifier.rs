@@ -346,7 +346,7 @@ impl Verifier {
                 return Report::Error(error.clone());
             }
             if let Some((count, error)) = &self.reload_failures
-                && (*count >= MAX_RELOAD_FAILURES || error.is_unconfirmed())
+                && (*count >= MAX_RELOAD_FAILURES || error.is_confirmation_timeout())
             {
                 return Report::Error(RevisionError::Reload(error.clone()));
             }

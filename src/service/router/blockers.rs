@@ -34,7 +34,7 @@ impl Service {
 
     pub(super) fn blockers(&self) -> Vec<Blocker> {
         let mut reasons = self.missing_inputs();
-        for text in self.rejections() {
+        for text in self.config_errors() {
             reasons.push(Blocker::new(
                 "configuration rejected",
                 text,

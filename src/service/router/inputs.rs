@@ -51,7 +51,7 @@ impl Service {
                 let secrets = self.secrets.printable(self.configuration.current());
                 self.configure(Configure::Checked(ended, secrets));
             }
-            Input::WriteReport(result) => _ = self.configure(Configure::Written(result)),
+            Input::Written(result) => _ = self.configure(Configure::Written(result)),
             Input::Lifecycle(event) => self.on_lifecycle_event(event),
             Input::SuitabilityResult { ended, stdout } => {
                 self.on_suitability_result(&ended, &stdout);

@@ -50,7 +50,7 @@ impl Service {
     }
 
     /// Returns the reasons why the latest revision is not accepted, one line each.
-    pub(crate) fn rejections(&self) -> Vec<String> {
+    pub(crate) fn config_errors(&self) -> Vec<String> {
         [self.failure_lines(), self.error_lines()].concat()
     }
 
@@ -102,7 +102,7 @@ impl Service {
             waiting_for_binds: configuration.gate() == StartGate::WaitsForBinds,
             missing_members: configuration.missing_members().cloned(),
             checking: configuration.is_checking(),
-            config_errors: self.rejections(),
+            config_errors: self.config_errors(),
             failures: self.rollout.failure().into_iter().collect(),
             drifted: truncate::lines(configuration.drifted()),
             pending: truncate::lines(&configuration.pending_settings(observed)),

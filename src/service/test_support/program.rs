@@ -52,7 +52,7 @@ pub struct Program {
 impl Program {
     pub fn on_input(&mut self, input: &Input) {
         match input {
-            Input::WriteReport(_) => self.on_disk = self.writing.pop_front().unwrap_or_default(),
+            Input::Written(_) => self.on_disk = self.writing.pop_front().unwrap_or_default(),
             Input::Lifecycle(Event::Ended { job, code, .. }) => {
                 self.running.remove(job);
                 let has_led = self.leading.remove(job);

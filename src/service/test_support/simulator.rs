@@ -321,7 +321,7 @@ impl Simulator {
     /// Completes the oldest held write.
     pub fn end_write(&mut self) {
         let written = self.held_writes.pop_front().expect("a held write");
-        self.send(Input::WriteReport(written));
+        self.send(Input::Written(written));
     }
 
     pub fn send(&mut self, input: Input) {
@@ -360,7 +360,7 @@ impl Simulator {
                 if self.holds_writes {
                     self.held_writes.push_back(written);
                 } else {
-                    self.inputs.push_front(Input::WriteReport(written));
+                    self.inputs.push_front(Input::Written(written));
                 }
             }
             Output::WatchUserToml(_) | Output::Rescan => {

@@ -130,7 +130,7 @@ fn bad_edit_stops_at_canary_and_new_pod_starts_stable() {
         );
         assert_eq!(group.reached(&bad).len(), reached, "{edit:?}");
         for pod in &group.pods {
-            let rejections = pod.simulator.service.rejections();
+            let rejections = pod.simulator.service.config_errors();
             assert!(
                 matches!(&rejections[..], [one] if one.contains(reason)),
                 "{rejections:?}"
@@ -144,7 +144,7 @@ fn bad_edit_stops_at_canary_and_new_pod_starts_stable() {
         }
         let fixed = group.edit(Edit::Good, 2);
         group.settle(Complete, &fixed);
-        assert_eq!(group.pods[2].simulator.service.rejections(), [""; 0]);
+        assert_eq!(group.pods[2].simulator.service.config_errors(), [""; 0]);
     }
 }
 
@@ -496,7 +496,7 @@ fn canary_rolls_back_during_outage_and_reports_later() {
     group.set_api_down(true);
     group.run(100);
     assert_eq!(group.running(), [OLD; 3]);
-    assert_eq!(group.pods[2].simulator.service.rejections().len(), 1);
+    assert_eq!(group.pods[2].simulator.service.config_errors().len(), 1);
     group.pods[0].kill_container();
     group.run(5);
     assert_eq!(group.running(), [OLD; 3], "started from the cache");
@@ -541,7 +541,7 @@ fn new_pod_starts_with_latest_if_stored_copy_is_missing() {
     let mut group = Group::new(2, true);
     let bad = group.edit(Edit::Crashing, 1);
     group.settle(Failed, OLD);
-    group.snapshots.clear();
+    group.stored_copies.clear();
     let index = group.add(|_| {});
     group.run(30);
     let pod = &group.pods[index];

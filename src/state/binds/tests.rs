@@ -294,7 +294,7 @@ fn bound_group_leader_is_lease_holder() {
     let holder = held(json!("pg-0/pg/a-b-c/nonce"));
     assert_eq!(
         seen(Delta::Apply(holder.clone())),
-        BoundLeader::ServiceMember("abc".to_owned())
+        BoundLeader::Member("abc".to_owned())
     );
     for invalid in [
         json!(""),

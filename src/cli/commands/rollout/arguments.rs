@@ -45,8 +45,8 @@ Examples:
 
 const STATUS: &str = "\
 Exit status: 1 if the rollout failed or a timeout expired, 2 if the rollout state cannot be read or
-edits cannot reach a Pod, otherwise 0. With --wait, 3 means that a program has not confirmed the
-edit. 0 then means that the current content of the ConfigMaps is stable, no rolling update is in
+edits cannot reach a Pod, otherwise 0. With --wait, 3 means that a program has not confirmed its
+reload. 0 then means that the current content of the ConfigMaps is stable, no rolling update is in
 progress, and the desired number of Pods is available and has applied that content. A workload
 without replicas also gives 0.
 

@@ -155,7 +155,7 @@ fn exports_come_from_leader_or_first_active_member() {
         ..member(id, true, terminating)
     };
     let with_leader = |leader: &str, members| BoundGroup {
-        leader: BoundLeader::ServiceMember(leader.to_owned()),
+        leader: BoundLeader::Member(leader.to_owned()),
         ..group(&[], members)
     };
     let full = |id| member(id, true, false);

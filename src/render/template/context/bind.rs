@@ -64,12 +64,8 @@ fn bound_member(
         version: "0.0.0".to_owned(),
         release: "0".repeat(14),
     };
-    let is_leader =
-        matches!(&group.leader, BoundLeader::ServiceMember(id) if *id == *member.member_id);
-    let has_election = matches!(
-        group.leader,
-        BoundLeader::ServiceMember(_) | BoundLeader::Vacant
-    );
+    let is_leader = matches!(&group.leader, BoundLeader::Member(id) if *id == *member.member_id);
+    let has_election = matches!(group.leader, BoundLeader::Member(_) | BoundLeader::Vacant);
     let package = format!(
         "{}/{}/{}/{}",
         pkg.origin, pkg.name, pkg.version, pkg.release
@@ -89,7 +85,7 @@ fn bound_member(
         update_follower: false,
         election_is_running: group.leader == BoundLeader::Vacant,
         election_is_no_quorum: false,
-        election_is_finished: matches!(group.leader, BoundLeader::ServiceMember(_)),
+        election_is_finished: matches!(group.leader, BoundLeader::Member(_)),
         update_election_is_running: false,
         update_election_is_no_quorum: false,
         update_election_is_finished: false,

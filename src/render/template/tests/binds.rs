@@ -96,10 +96,7 @@ fn members_are_ordered_and_exclude_terminating_endpoints() {
 #[test]
 fn lease_holder_is_leader_and_first() {
     let with_leader = |leader| BoundGroup { leader, ..three() };
-    let context = with(&[(
-        "db",
-        with_leader(BoundLeader::ServiceMember("2".to_owned())),
-    )]);
+    let context = with(&[("db", with_leader(BoundLeader::Member("2".to_owned())))]);
     let db = &context["bind"]["db"];
     assert_eq!(db["leader"]["member_id"], "2");
     assert_eq!(db["first"], db["leader"]);
@@ -115,10 +112,7 @@ fn lease_holder_is_leader_and_first() {
     assert_eq!(flags(&db["leader"]), [true, false, false, true]);
     assert_eq!(flags(&db["members"][0]), [false, true, false, true]);
 
-    let gone = with(&[(
-        "db",
-        with_leader(BoundLeader::ServiceMember("9".to_owned())),
-    )]);
+    let gone = with(&[("db", with_leader(BoundLeader::Member("9".to_owned())))]);
     assert_eq!(
         gone["bind"]["db"]["leader"],
         Value::Null,

@@ -249,7 +249,7 @@ impl World {
                 self.check_files(index, content.edit);
                 self.log.steps += 1;
                 self.container(index).disk = Some(content);
-                Input::WriteReport(Ok(WriteReport::default()))
+                Input::Written(Ok(WriteReport::default()))
             }
             Output::Probe(pod) => {
                 let result = self

@@ -25,7 +25,7 @@ pub struct Group {
     update: Option<Update>,
     created: u32,
     pub annotation: Option<String>,
-    pub snapshots: BTreeMap<String, Vec<u8>>,
+    pub stored_copies: BTreeMap<String, Vec<u8>>,
     /// The `resourceVersion` of the state object, which counts the writes.
     pub version: u64,
     /// The response to every write, if set.
@@ -47,7 +47,7 @@ impl Group {
             update: None,
             created: 0,
             annotation: None,
-            snapshots: BTreeMap::new(),
+            stored_copies: BTreeMap::new(),
             version: 1,
             write_error: None,
             suspended: Vec::new(),
@@ -188,7 +188,7 @@ impl Group {
                 Response::Pods(self.pods.iter().map(|it| PodId::of(&it.uid)).collect())
             }
             Request::StoredCopy(revision) => {
-                let bytes = self.snapshots.get(&stored_copy_key(revision));
+                let bytes = self.stored_copies.get(&stored_copy_key(revision));
                 let snapshot = bytes.ok_or(StoredCopyError::Missing);
                 let snapshot =
                     snapshot.and_then(|bytes| ConfigMapRevision::decode(bytes, revision));
@@ -206,12 +206,12 @@ impl Group {
                     return Ok(Response::Conflict);
                 }
                 if patch.get("binaryData") == Some(&Value::Null) {
-                    self.snapshots.clear();
+                    self.stored_copies.clear();
                 }
                 for (key, value) in patch["binaryData"].as_object().into_iter().flatten() {
                     match serde_json::from_value(value.clone()).expect("base64") {
-                        Some(ByteString(bytes)) => self.snapshots.insert(key.clone(), bytes),
-                        None => self.snapshots.remove(key),
+                        Some(ByteString(bytes)) => self.stored_copies.insert(key.clone(), bytes),
+                        None => self.stored_copies.remove(key),
                     };
                 }
                 let annotation = patch["metadata"]["annotations"][STATE_ANNOTATION].as_str();
