@@ -17,10 +17,14 @@ import sys
 import tempfile
 import time
 from collections import Counter
+from collections.abc import Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 
 TIERS = ["test", "test-system", "soak"]
+STOP_SIGNALS = [signal.SIGHUP, signal.SIGINT, signal.SIGTERM]
+# The arguments of `support::temp_dir_in`.
+TEMP_PARENTS = ["/tmp", "/dev/shm", "target/tmp"]
 # The unit tests of these crates only compute.
 COMPUTING = re.compile(r"kubesup_(election|lifecycle|render|rollout|service|settings|state)-")
 # These black-box tests wait for up to a minute or share the browser. In the main queue, they would leave the CPUs idle.
@@ -169,11 +173,48 @@ def run_all(queues: list[Queue]) -> list[Run]:
     return finished
 
 
+def kill_processes(directory: Path) -> bool:
+    """Kills the processes that the tests started, in any process group. Returns whether it found one."""
+    # The environment of a kubesup process with a token is unreadable.
+    markers = {"environ": f"TEST_TEMP_PREFIX={directory.name}", "cmdline": f"--root\0{directory}"}
+    found = False
+    for pid in filter(str.isdigit, os.listdir("/proc")):
+        for file, marker in markers.items():
+            with contextlib.suppress(OSError):
+                if os.fsencode(marker) in Path("/proc", pid, file).read_bytes():
+                    os.kill(int(pid), signal.SIGKILL)
+                    found = True
+    return found
+
+
+@contextlib.contextmanager
+def temporary_directory() -> Iterator[None]:
+    """Gives the tests their own `TMPDIR`. On exit, removes their remaining processes and files."""
+    # The name is short because the path of a socket is limited to 107 bytes.
+    directory = Path(tempfile.mkdtemp(prefix="kubesup-"))
+    try:
+        # Some tests switch to another user.
+        directory.chmod(0o1777)
+        os.environ.update(TMPDIR=str(directory), TEST_TEMP_PREFIX=directory.name)
+        yield
+    finally:
+        for number in STOP_SIGNALS:
+            signal.signal(number, signal.SIG_IGN)
+        # A process that writes to a frozen volume cannot be killed.
+        deadline = time.monotonic() + 30
+        while kill_processes(directory) and time.monotonic() < deadline:
+            time.sleep(0.1)
+        paths = {directory, *(path for parent in TEMP_PARENTS for path in Path(parent).glob(f"{directory.name}*"))}
+        unlock = ["-xdev", "-type", "d", "!", "-perm", "-700", "-exec", "chmod", "700", "{}", ";"]
+        subprocess.run(["find", *paths, *unlock], check=False)
+        subprocess.run(["rm", "-rf", "--one-file-system", *paths], check=False)
+
+
 def main() -> None:
     if sys.argv[1:] not in (["test"], ["test-system"]):
         sys.exit(__doc__)
     tier = sys.argv[1]
-    for number in (signal.SIGHUP, signal.SIGINT, signal.SIGTERM):
+    for number in STOP_SIGNALS:
         signal.signal(number, lambda number, _: sys.exit(128 + number))
     os.chdir(Path(__file__).resolve().parent.parent)
     started = time.monotonic()
@@ -185,7 +226,8 @@ def main() -> None:
     os.environ.setdefault("GOGC", "400")
     # The tests start thousands of programs, and each would load the locale.
     os.environ.pop("LANG", None)
-    runs = run_all(queues)
+    with temporary_directory():
+        runs = run_all(queues)
 
     # Repeat the failures, because a truncated log may show only its end.
     failures = [failure for run in runs if (failure := run.failure())]

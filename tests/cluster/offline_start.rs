@@ -11,13 +11,13 @@ use tempfile::TempDir;
 
 use crate::leader::group::{Group, Timing};
 use crate::support::api_server::ApiServer;
-use crate::support::block_on;
 use crate::support::kubesup::{Builder, Kubesup};
 use crate::support::namespace::{Namespace, minimal_rules};
 use crate::support::package::{RECONFIGURE, TestDir, demo_package};
 use crate::support::tcp_proxy::TcpProxy;
 use crate::support::timing::delays;
 use crate::support::wait_until;
+use crate::support::{block_on, temp_dir_in};
 
 const CONFIG: &str = "demo-config";
 const CACHE_FILE: &str = "cache/state";
@@ -267,7 +267,7 @@ fn secret_is_cached_only_in_memory() {
         json!({"metadata": {"name": "demo-secret"}, "stringData": {"greeting": "secret"}}),
     );
     let disk = env!("CARGO_TARGET_TMPDIR");
-    let on_disk = tempfile::tempdir_in(disk).expect("a directory");
+    let on_disk = temp_dir_in(disk).expect("a directory");
     let on_disk = on_disk.path().join("cache").display().to_string();
     let root = || tempfile::tempdir().expect("a root");
     let kubesup = container.kubesup(root()).flag("--cache", &on_disk).start();
@@ -277,7 +277,7 @@ fn secret_is_cached_only_in_memory() {
     assert!(!Path::new(&on_disk).join("state").exists());
     drop(kubesup);
 
-    let in_memory = tempfile::tempdir_in("/dev/shm").expect("a tmpfs");
+    let in_memory = temp_dir_in("/dev/shm").expect("a tmpfs");
     let in_memory = in_memory.path().join("cache").display().to_string();
     let kubesup = container
         .kubesup(root())

@@ -15,6 +15,8 @@ use proptest::test_runner::FileFailurePersistence;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
+use crate::support::temp_dir_in;
+
 /// Each case renders eight packages, for a total of 10,400 renders.
 const CASES: u32 = 1_300;
 /// The file that stores the seeds of past failures.
@@ -81,7 +83,7 @@ fn package() -> impl Strategy<Value = Package> {
 /// Creates a directory in memory if possible. Disk file systems flush a file that replaces another file, which would
 /// dominate this test.
 fn in_memory() -> TempDir {
-    let directory = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir());
+    let directory = temp_dir_in("/dev/shm").or_else(|_| tempfile::tempdir());
     directory.expect("a directory")
 }
 

@@ -17,7 +17,7 @@ use crate::support::api_server::{ApiServer, User};
 use crate::support::kubectl::{helm, in_namespace, kubectl};
 use crate::support::kubesup::command_with_stdin;
 use crate::support::namespace::Namespace;
-use crate::support::{block_on, repository};
+use crate::support::{block_on, repository, temp_dir_in};
 
 const OVERLAY: &str = "examples/injected";
 
@@ -510,7 +510,7 @@ fn pod_security_admits_only_restricted_pods() {
 #[test]
 #[ignore = "needs an API server and kubectl: run make test"]
 fn init_container_component_sets_kubesup_command() {
-    let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("a directory");
+    let dir = temp_dir_in(env!("CARGO_TARGET_TMPDIR")).expect("a directory");
     let kinds = ["StatefulSet", "Deployment", "DaemonSet"];
     let (component_dir, command) = (dir.path(), "/kubesup/kubesup");
     let shipped = pathdiff(
@@ -587,7 +587,7 @@ fn injection_keeps_command_of_any_container() {
     assert_injected(&pod["containers"][0]);
     assert_eq!(pod["containers"][1], Value::Null);
 
-    let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("a directory");
+    let dir = temp_dir_in(env!("CARGO_TARGET_TMPDIR")).expect("a directory");
     let write = |path: &str, value: Value| {
         std::fs::write(dir.path().join(path), value.to_string()).expect("a file");
     };

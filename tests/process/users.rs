@@ -4,7 +4,7 @@ use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 
 use crate::support::kubesup::Kubesup;
 use crate::support::package::{TestDir, demo_package};
-use crate::support::wait_until;
+use crate::support::{temp_dir_in, wait_until};
 
 const PRINT_IDS: &str =
     "#!/bin/sh\necho $(id -u):$(id -g):$(id -G)\necho again > /dev/stdout\nexec sleep 1000\n";
@@ -216,7 +216,7 @@ fn service_user_keeps_pod_groups_except_root() {
             "hooks/check",
             "#!/bin/sh\ntest -r {{pkg.svc_config_path}}/app.conf\n",
         );
-        let root = tempfile::tempdir_in("/tmp").expect("a root directory");
+        let root = temp_dir_in("/tmp").expect("a root directory");
         std::os::unix::fs::chown(root.path(), None, Some(fs_group)).expect("root");
         let mode = std::fs::Permissions::from_mode(0o2777);
         std::fs::set_permissions(root.path(), mode).expect("a mode");

@@ -9,7 +9,7 @@ use std::process::Command;
 
 use crate::support::kubesup::{Builder, Kubesup, binary};
 use crate::support::package::{TestDir, demo_package};
-use crate::support::{repository, wait_until};
+use crate::support::{repository, temp_dir_in, wait_until};
 
 const MARKER: &str = "only-root-can-read-this";
 
@@ -81,7 +81,7 @@ fn assert_attack_fails(builder: fn(&TestDir) -> Builder, prologue: &str, option:
     // An `emptyDir` on disk, in memory, and with the program's group as the `fsGroup`.
     for (mode, group) in [(0o777, 0), (0o1777, 0), (0o2777, 2000)] {
         // Other users may be able to modify `TMPDIR`.
-        let mut root = tempfile::tempdir_in("/tmp").expect("a root directory");
+        let mut root = temp_dir_in("/tmp").expect("a root directory");
         let path = root.path().to_owned();
         fs::create_dir(path.join("cache")).expect("a directory");
         for volume in [&path, &path.join("cache")] {

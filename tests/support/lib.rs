@@ -54,6 +54,12 @@ pub fn repository() -> &'static Path {
     package.parent().expect("a parent directory")
 }
 
+/// Creates a temporary directory outside `TMPDIR`. If the test is killed, `tests/run.py` finds it by its prefix.
+pub fn temp_dir_in(parent: &str) -> std::io::Result<tempfile::TempDir> {
+    let prefix = std::env::var_os("TEST_TEMP_PREFIX").unwrap_or_else(|| ".tmp".into());
+    tempfile::TempDir::with_prefix_in(prefix, parent)
+}
+
 /// Polls until `check` succeeds. On timeout, panics with the last observed value.
 #[expect(clippy::disallowed_methods, reason = "test timeouts use real time")]
 pub fn wait_for<T, S: Debug>(

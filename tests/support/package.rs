@@ -15,9 +15,10 @@ impl TestDir {
 
     /// Creates a directory that no other user can modify or replace, regardless of `TMPDIR` and the umask.
     pub fn in_tmp() -> Self {
-        let mut builder = tempfile::Builder::new();
-        builder.permissions(std::fs::Permissions::from_mode(0o755));
-        TestDir(builder.tempdir_in("/tmp").expect("a directory"))
+        let dir = super::temp_dir_in("/tmp").expect("a directory");
+        let mode = std::fs::Permissions::from_mode(0o755);
+        std::fs::set_permissions(dir.path(), mode).expect("a mode");
+        TestDir(dir)
     }
 
     /// Creates a directory with a copy of the contents of `source`.
