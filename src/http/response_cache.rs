@@ -1,8 +1,12 @@
 //! Caches a response body that all clients share, and limits how often the body is rebuilt.
 
 use axum::body::Bytes;
-use kubesup_os::clock;
+#[cfg(not(test))]
+use kubesup_os::clock::thread as cpu_time;
 use tokio::time::{Duration, Instant};
+
+#[cfg(test)]
+use super::test_support::cpu_time;
 
 /// After an expensive response is built, kubesup serves the cached body for this multiple of the build time.
 ///
@@ -40,7 +44,7 @@ impl<K> CachedResponse<K> {
         is_current: impl FnOnce(&K) -> bool,
         build: impl FnOnce() -> (K, Bytes),
     ) -> Bytes {
-        self.get_at(Instant::now, clock::thread, is_current, build)
+        self.get_at(Instant::now, cpu_time, is_current, build)
     }
 
     fn get_at(

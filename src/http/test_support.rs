@@ -74,3 +74,15 @@ pub(crate) fn pod_watch() -> Watches {
         }]
     })
 }
+
+#[cfg(test)]
+thread_local! {
+    /// The CPU clock of the response cache. It is stopped by default, so that no response counts as expensive.
+    pub(crate) static CPU_CLOCK: std::cell::Cell<fn() -> Duration> = std::cell::Cell::new(|| Duration::ZERO);
+}
+
+/// Reads [`CPU_CLOCK`].
+#[cfg(test)]
+pub(crate) fn cpu_time() -> Duration {
+    CPU_CLOCK.get()()
+}

@@ -156,6 +156,7 @@ async fn health_output_is_bounded_and_cached() {
 /// With 10,000 members, a response is built once per change, regardless of the number of requests.
 #[tokio::test(start_paused = true)]
 async fn large_responses_are_cached_and_rate_limited() {
+    crate::test_support::CPU_CLOCK.set(kubesup_os::clock::thread);
     let member = |fixture: fixture::Fixture, number: usize| {
         let address = format!(
             "10.{}.{}.{}",
