@@ -104,7 +104,7 @@ impl Chaos {
             "kubesup.dev/config": CONFIG, "kubesup.dev/secrets": SECRET, "kubesup.dev/restart-budget": "unlimited",
             "kubesup.dev/health-check-interval": "2s", "kubesup.dev/health-check-threshold": "2",
         });
-        let group = Group::on(server, Timing::Short, &annotations);
+        let group = Group::on(server, Timing::Tight, &annotations);
         let mut permissions = rules().as_array().expect("rules").clone();
         permissions.push(json!({"apiGroups": [""], "resources": ["configmaps", "secrets"], "resourceNames": [CONFIG, SECRET], "verbs": ["list", "watch"]}));
         // A renewal can arrive while the Lease is deleted. `kubesup rbac` also grants this verb.

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use crate::support::block_on;
 use crate::support::namespace::{Namespace, POD};
 use crate::support::package::demo_package;
-use crate::support::pair::{fast_election_annotations, released_lease};
+use crate::support::pair::released_lease;
 use crate::support::wait_until;
 
 const CONFIG: &str = "demo-config";
@@ -168,7 +168,7 @@ fn leadership_changes_are_recorded_as_events() {
     let rule = json!({"apiGroups": ["coordination.k8s.io"], "resources": ["leases"], "resourceNames": [LEASE], "verbs": ["list", "watch", "update"]});
     let namespace = namespace(&[events_rule(), rule]);
     released_lease(&namespace);
-    namespace.pod(fast_election_annotations());
+    namespace.pod(json!({"kubesup.dev/topology": "leader"}));
     let package = demo_package();
     let kubesup = namespace.kubesup().package(package.path()).start();
     let wait_for_event = |wanted: &'static str| {

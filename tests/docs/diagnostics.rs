@@ -26,7 +26,9 @@ fn wait_for_output(kubesup: &Kubesup, arguments: &[&str], text: &str) -> Outcome
 #[ignore = "needs an API server and kubectl: run make test"]
 fn one_command_answers_each_diagnostic_question() {
     let config_map = json!({"apiGroups": [""], "resources": ["configmaps"], "resourceNames": ["demo-config"], "verbs": ["list", "watch"]});
-    let namespace = pair(&[config_map], &json!({"kubesup.dev/config": "demo-config"}));
+    let annotations =
+        json!({"kubesup.dev/config": "demo-config", "kubesup.dev/lease-duration": "15s"});
+    let namespace = pair(&[config_map], &annotations);
     namespace.config_map("demo-config", json!({"greeting": "hello"}));
     let package = package();
     package

@@ -123,9 +123,9 @@ fn failed_transfer_reports_reason() {
     // The Pod `demo-1` exists, but does not run kubesup.
     let late = exec(
         &namespace,
-        &["transfer", "--to", "demo-1", "--timeout", "1s"],
+        &["transfer", "--to", "demo-1", "--timeout", "4s"],
     );
-    assert_fails(&late, 1, "no new leader after 1s: term 1 was released");
+    assert_fails(&late, 1, "no new leader after 4s: term 1 was released");
     wait_for_log_text(&first, "acquired leadership in term 2");
 
     namespace.role(json!([

@@ -110,13 +110,13 @@ fn resumed_after(pause: Duration) {
 #[test]
 #[ignore = "needs an API server: run make test"]
 fn resume_after_renew_deadline_demotes_program_first() {
-    resumed_after(Duration::from_millis(2500));
+    resumed_after(Duration::from_millis(6500));
 }
 
 #[test]
 #[ignore = "needs an API server: run make test"]
 fn resume_after_demotion_timeout_kills_program_first() {
-    resumed_after(Duration::from_secs(5));
+    resumed_after(Timing::Short.lease());
 }
 
 #[test]

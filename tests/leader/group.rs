@@ -26,7 +26,9 @@ pub const STOP: i32 = 19;
 /// A preset for the Lease timing settings.
 #[derive(Debug, Clone, Copy)]
 pub enum Timing {
-    /// A lease duration of 5 s.
+    /// A lease duration of 5 s, for tests that assert that nothing delays a renewal. Each write has only 400 ms.
+    Tight,
+    /// A lease duration of 10 s, for tests that wait for an expiry.
     Short,
     /// The default settings, with a lease duration of 15 s.
     Defaults,
@@ -35,13 +37,17 @@ pub enum Timing {
 impl Timing {
     pub fn lease(self) -> Duration {
         match self {
-            Timing::Short => Duration::from_secs(5),
+            Timing::Tight => Duration::from_secs(5),
+            Timing::Short => Duration::from_secs(10),
             Timing::Defaults => Duration::from_secs(15),
         }
     }
 
     fn annotations(self) -> Value {
         match self {
+            Timing::Tight => json!({
+                "kubesup.dev/topology": "leader", "kubesup.dev/lease-duration": "5s", "kubesup.dev/demotion-timeout": "1s",
+            }),
             Timing::Short => fast_election_annotations(),
             Timing::Defaults => json!({"kubesup.dev/topology": "leader"}),
         }

@@ -14,7 +14,7 @@ use crate::config::slow_rendering::{SLOW, loop_values};
 #[test]
 #[ignore = "needs an API server: run make test"]
 fn slow_render_blocks_neither_renewal_nor_demotion() {
-    let group = Group::with(Timing::Short, &json!({"kubesup.dev/templates": "slow"}));
+    let group = Group::with(Timing::Tight, &json!({"kubesup.dev/templates": "slow"}));
     group.package.write("default.toml", &loop_values());
     let mut role_rules = rules().as_array().expect("rules").clone();
     role_rules
@@ -31,7 +31,7 @@ fn slow_render_blocks_neither_renewal_nor_demotion() {
 
     // For twice the lease duration, renewals must continue while each render runs until it exceeds a limit.
     let (started, mut edit) = (Instant::now(), 0);
-    while started.elapsed() < Timing::Short.lease() * 2 {
+    while started.elapsed() < Timing::Tight.lease() * 2 {
         assert_eq!(first.kubesup.get("/livez").0, 200);
         edit += 1;
         template(&format!("{SLOW}{edit}"));

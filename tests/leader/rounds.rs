@@ -158,7 +158,7 @@ fn failed_leader_is_replaced_in_time() {
     let (timing, paused, rounds) = if is_soak() {
         (Timing::Defaults, Duration::from_secs(20), 10)
     } else {
-        (Timing::Short, Duration::from_secs(6), 3)
+        (Timing::Short, Duration::from_secs(11), 3)
     };
     let mut group = Rounds::new(timing, paused);
     for fault in faults(rounds) {

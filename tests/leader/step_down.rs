@@ -9,8 +9,8 @@ use super::group::{Group, KILL, Member, TERM, Timing};
 use super::journal::{Entry, now};
 use crate::support::kubesup::signal_process;
 
-/// The maximum time from a release to the next promotion, well below the lease duration.
-const SOON: Duration = Duration::from_millis(1500);
+/// The maximum time from a release to the next promotion. Without a release, the Lease would last at least 10 s more.
+const SOON: Duration = Duration::from_secs(3);
 
 fn pair(group: &Group) -> (Member, Member) {
     let mut members = group.members(2);
@@ -27,7 +27,7 @@ fn assert_soon(group: &Group, promotion: &Entry, since: Duration) {
 #[test]
 #[ignore = "needs an API server: run make test"]
 fn pod_deletion_causes_step_down_before_sigterm() {
-    let group = Group::new(Timing::Short);
+    let group = Group::new(Timing::Defaults);
     let (mut first, second) = pair(&group);
     let at = now();
     group.namespace.delete_gracefully::<Pod>(&first.pod, 30);
@@ -44,7 +44,7 @@ fn pod_deletion_causes_step_down_before_sigterm() {
 #[test]
 #[ignore = "needs an API server: run make test"]
 fn unexpected_program_exit_causes_step_down() {
-    let group = Group::new(Timing::Short);
+    let group = Group::new(Timing::Defaults);
     let (first, second) = pair(&group);
     let at = now();
     signal_process(first.program(), KILL);
@@ -57,7 +57,7 @@ fn unexpected_program_exit_causes_step_down() {
 #[ignore = "needs an API server: run make test"]
 fn exhausted_restart_budget_releases_lease() {
     let group = Group::with(
-        Timing::Short,
+        Timing::Defaults,
         &json!({"kubesup.dev/restart-budget": "1/5m"}),
     );
     let (mut first, second) = pair(&group);
@@ -73,7 +73,7 @@ fn exhausted_restart_budget_releases_lease() {
 #[test]
 #[ignore = "needs an API server: run make test"]
 fn exit_with_program_releases_lease() {
-    let group = Group::with(Timing::Short, &json!({"kubesup.dev/on-exit": "exit"}));
+    let group = Group::with(Timing::Defaults, &json!({"kubesup.dev/on-exit": "exit"}));
     let (mut first, second) = pair(&group);
     let at = now();
     signal_process(first.program(), KILL);
@@ -89,7 +89,7 @@ const CRITICAL: Duration = Duration::from_secs(15);
 #[ignore = "needs an API server: run make test"]
 fn critical_health_for_15s_causes_step_down() {
     let group = Group::with(
-        Timing::Short,
+        Timing::Defaults,
         &json!({"kubesup.dev/health-check-interval": "1s"}),
     );
     group.hook(

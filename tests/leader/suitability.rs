@@ -28,7 +28,7 @@ fn most_suitable_follower_becomes_leader() {
 
 /// Runs one attempt. The error names the member that became the leader out of order.
 fn check_succession_order() -> Result<(), String> {
-    let group = Group::new(Timing::Short);
+    let group = Group::new(Timing::Defaults);
     group.hook(
         "suitability",
         "echo some words\necho more words >&2\necho \" $SUITABILITY\"\n",
@@ -82,7 +82,7 @@ fn check_succession_order() -> Result<(), String> {
 #[test]
 #[ignore = "needs an API server: run make test"]
 fn failing_hook_yields_zero_and_hanging_hook_times_out() {
-    let group = Group::new(Timing::Short);
+    let group = Group::new(Timing::Defaults);
     group.hook(
         "suitability",
         "[ -n \"$HANGS\" ] || exit 3\ntrap '' TERM\necho 1\nsleep 60\n",

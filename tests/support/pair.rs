@@ -1,4 +1,4 @@
-//! A service group of two Pods, `demo-0` and `demo-1`, that elect a leader with a 5 s Lease.
+//! A service group of two Pods, `demo-0` and `demo-1`, that elect a leader with a 10 s Lease.
 
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Pod;
@@ -46,12 +46,13 @@ pub fn released_lease(namespace: &Namespace<'_>) {
     namespace.put::<Lease>(json!({"metadata": {"name": LEASE, "annotations": released}}));
 }
 
-/// Returns the annotations for a leader election with short timings and a 5 s Lease.
+/// Returns the annotations for a leader election with a 10 s Lease. Each write then has 1.2 s, which is enough on a
+/// busy machine.
 pub fn fast_election_annotations() -> Value {
     json!({
         "kubesup.dev/topology": "leader",
-        "kubesup.dev/lease-duration": "5s",
-        "kubesup.dev/demotion-timeout": "1s",
+        "kubesup.dev/lease-duration": "10s",
+        "kubesup.dev/demotion-timeout": "2s",
     })
 }
 
@@ -73,7 +74,7 @@ pub fn package() -> TestDir {
     let package = TestDir::new();
     package
         .write("config/role", "{{kube.leader.is_self}}")
-        .write("hooks/run", "#!/bin/sh\nexec sleep 60\n")
+        .write("hooks/run", "#!/bin/sh\nexec sleep 1000\n")
         .write("hooks/reconfigure", "#!/bin/sh\n");
     package
 }

@@ -257,7 +257,7 @@ fn pipe(path: &Path) {
 #[ignore = "needs an API server: run make test"]
 fn group_survives_combined_attack() {
     let group = Group::with(
-        Timing::Short,
+        Timing::Tight,
         &json!({"kubesup.dev/templates": "slow", "kubesup.dev/config": "values"}),
     );
     group.package.write("default.toml", &loop_values());
