@@ -4,6 +4,7 @@ use std::fmt::Debug;
 use std::path::Path;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use k8s_openapi::api::authorization::v1::SubjectAccessReview;
 use k8s_openapi::api::core::v1::{ConfigMap, Namespace as ApiNamespace, Pod, Service};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use k8s_openapi::api::rbac::v1::{Role, RoleBinding};
@@ -13,9 +14,9 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::api_server::{ApiServer, User};
-use super::block_on;
 use super::kubesup::{Builder, Kubesup};
 use super::tcp_proxy::TcpProxy;
+use super::{block_on, wait_until};
 
 /// The name of the Pod that kubesup runs in.
 pub const POD: &str = "demo-0";
@@ -188,8 +189,13 @@ impl<'a> Namespace<'a> {
         self.role_of(User::Kubesup, rules);
     }
 
-    /// Grants these rules to a user.
-    pub fn role_of(&self, user: User, rules: Value) {
+    /// Grants these rules to a user, and waits until the API server enforces them.
+    pub fn role_of(&self, user: User, mut rules: Value) {
+        static COUNTER: AtomicUsize = AtomicUsize::new(0);
+        // The authorizer reads a cache. A rule for a fictitious resource identifies this version of the Role.
+        let marker = format!("marker-{}", COUNTER.fetch_add(1, Ordering::Relaxed));
+        let rule = json!({"apiGroups": [""], "resources": [marker], "verbs": ["get"]});
+        rules.as_array_mut().expect("rules").push(rule);
         let name = user.name();
         self.put::<Role>(json!({"metadata": {"name": name}, "rules": rules}));
         self.put::<RoleBinding>(json!({
@@ -197,6 +203,15 @@ impl<'a> Namespace<'a> {
             "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "Role", "name": name},
             "subjects": [{"apiGroup": "rbac.authorization.k8s.io", "kind": "User", "name": name}],
         }));
+        let review: SubjectAccessReview = object(json!({"spec": {
+            "user": name, "resourceAttributes": {"namespace": self.name, "resource": marker, "verb": "get"},
+        }}));
+        let reviews = Api::all(self.client());
+        wait_until(
+            "the Role is in effect",
+            || block_on(reviews.create(&PostParams::default(), &review)).expect("a review"),
+            |review| review.status.as_ref().is_some_and(|status| status.allowed),
+        );
     }
 
     /// Returns a builder that runs kubesup as the Pod's entrypoint, with the permissions granted to kubesup.
