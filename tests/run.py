@@ -47,8 +47,6 @@ class Batch:
 class Queue:
     """Batches that run one after another, concurrently with the other queues."""
 
-    # A command that runs its arguments with a different priority.
-    prefix: list[str]
     threads: int
     batches: list[Batch] = field(default_factory=list)
 
@@ -65,7 +63,7 @@ class Run:
         self._log = tempfile.TemporaryFile()
         options = [f"--test-threads={queue.threads}", "--include-ignored", "--exact"]
         self.process = subprocess.Popen(
-            [*queue.prefix, self.batch.executable, *options, *self.batch.tests],
+            [self.batch.executable, *options, *self.batch.tests],
             cwd=self.batch.package,
             stdin=subprocess.DEVNULL,
             stdout=self._log,
@@ -129,10 +127,10 @@ def tiers_of(executable: Path) -> dict[str, str]:
 
 def plan(tier: str) -> tuple[list[Queue], Counter]:
     """Returns the queues of a tier, and the number of tests in each tier."""
-    main = Queue([], int(os.environ.get("RUST_TEST_THREADS", 10)))
-    # The black-box tests of the main queue take the same niceness. See `ApiServer::shared`.
-    waiting = Queue(["nice", "-n", "10"], 4)
-    computing = Queue(["chrt", "--idle", "0"], 2)
+    # Do not lower the priority of a queue. Other work on the machine would starve it.
+    main = Queue(int(os.environ.get("RUST_TEST_THREADS", 10)))
+    waiting = Queue(4)
+    computing = Queue(2)
     counts = Counter()
     for executable, package in build():
         tiers = tiers_of(executable)
@@ -143,6 +141,9 @@ def plan(tier: str) -> tuple[list[Queue], Counter]:
         elif executable.name.startswith("capabilities-"):
             slow = [test for test in tests if WAITING.search(test)]
             parts = [(waiting, slow), (main, [test for test in tests if test not in slow])]
+        elif executable.name.startswith("library-"):
+            # One long test would leave most threads of the main queue idle.
+            parts = [(waiting, tests)]
         else:
             parts = [(main, tests)]
         for queue, part in parts:

@@ -19,11 +19,9 @@ pub(super) async fn within<T>(description: &str, future: impl Future<Output = T>
     timed.unwrap_or_else(|elapsed| panic!("waited {DEADLINE:?} for {description}: {elapsed}"))
 }
 
-/// Returns timeouts that are short enough for tests, but long enough for a busy machine.
+/// Returns the default timeouts with a short backoff.
 pub(super) fn short_timeouts() -> Timeouts {
     Timeouts {
-        response: Duration::from_secs(1),
-        list: Duration::from_secs(2),
         backoff: Duration::from_millis(20)..=Duration::from_millis(160),
         ..Timeouts::default()
     }

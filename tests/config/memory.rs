@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use crate::support::kubesup::Kubesup;
 use crate::support::namespace::Namespace;
 use crate::support::package::{TestDir, demo_package};
-use crate::support::{WAIT_TIMEOUT, wait_for, wait_until};
+use crate::support::{SETUP_TIMEOUT, wait_for, wait_until};
 
 /// The most memory that a ConfigMap may add, in bytes.
 pub const MEMORY_LIMIT: u64 = 64 << 20;
@@ -52,11 +52,10 @@ fn assert_limited_memory(kubesup: &Kubesup, mut put: impl FnMut(&Value)) {
             let marker = format!("{case} {edit}");
             data["marker"] = json!(marker);
             put(&data);
-            wait_until(
-                case,
-                || kubesup.read("files/marker"),
-                |text| *text == marker,
-            );
+            wait_for(case, SETUP_TIMEOUT, || {
+                let text = kubesup.read("files/marker");
+                (text == marker).then_some(()).ok_or(text)
+            });
             assert_peak(case);
         }
     }
@@ -130,7 +129,7 @@ fn config_map_with_80000_keys_uses_limited_memory() {
         let keys = (0..80_000).map(|number| format!("  k{number}{suffix}: '='\n"));
         write(&keys.collect::<Vec<_>>().concat());
         // A debug build needs about 9 seconds of CPU time to parse the file.
-        wait_for("the edit is rejected", 5 * WAIT_TIMEOUT, || {
+        wait_for("the edit is rejected", SETUP_TIMEOUT, || {
             let readyz = kubesup.readyz();
             readyz
                 .contains("[-]config failed")

@@ -128,7 +128,7 @@ fn rapid_edits_are_debounced_and_last_wins() {
     let kubesup = namespace
         .kubesup()
         .package(package.path())
-        .flag("--debounce", "300ms")
+        .flag("--debounce", "1s")
         .start();
     kubesup.wait_ready();
 

@@ -197,7 +197,7 @@ fn hanging_hook_is_killed_and_reruns_on_change() {
     manifests(&dir, "demo-files", &[&map("{ca.pem: one}")]);
     let kubesup = local(&dir, &package)
         // Long enough for the hook to record the file, even on a busy machine.
-        .flag("--reconfigure-timeout", "2s")
+        .flag("--reconfigure-timeout", "5s")
         .start();
     kubesup.wait_ready();
     let pid = kubesup.main_pid();

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use crate::support::kubesup::Kubesup;
 use crate::support::package::{TestDir, demo_package};
-use crate::support::timing::{time_exit_without_cpu_wait, time_without_cpu_wait};
-use crate::support::{wait_for, wait_until};
+use crate::support::timing::{render_cpu_time, time_exit_without_cpu_wait, time_without_cpu_wait};
+use crate::support::{SETUP_TIMEOUT, WAIT_TIMEOUT, wait_for, wait_until};
 
 const TERM: i32 = 15;
 /// A probe that takes longer than this was blocked.
@@ -102,8 +102,12 @@ fn shutdown_does_not_wait_for_render() {
 const STOP: i32 = 19;
 const CONTINUE: i32 = 18;
 /// A template that stays within all limits, and renders slowly enough for the test to interrupt it. A debug build needs
-/// about half a second of CPU time.
-const LONG: &str = "{{#each (range 600)}}{{#each (range 600)}}{{/each}}{{/each}}done\n";
+/// about 0.3 s of CPU time, so the retry can finish within the render timeout on a busy machine.
+const LONG: &str = if cfg!(debug_assertions) {
+    "{{#each (range 400)}}{{#each (range 400)}}{{/each}}{{/each}}done\n"
+} else {
+    "{{#each (range 900)}}{{#each (range 900)}}{{/each}}{{/each}}done\n"
+};
 
 /// Returns whether the render thread is running.
 pub fn is_rendering(kubesup: &Kubesup) -> bool {
@@ -118,12 +122,15 @@ pub fn is_rendering(kubesup: &Kubesup) -> bool {
 fn timed_out_render_is_retried_after_cpu_starvation() {
     let package = demo_package();
     let kubesup = start_with_list(&package);
+    let before = render_cpu_time(&kubesup);
     package.write("config/long.conf", LONG);
-    wait_until(
-        "the render thread is running",
-        || is_rendering(&kubesup),
-        |is_rendering| *is_rendering,
-    );
+    // A runnable thread is not enough, because it may still be waiting for a CPU to finish an earlier render.
+    // `wait_until` polls too slowly to catch the render.
+    let has_started = (0..WAIT_TIMEOUT.as_millis()).any(|_| {
+        std::thread::sleep(Duration::from_millis(1));
+        render_cpu_time(&kubesup) > before + Duration::from_millis(20)
+    });
+    assert!(has_started, "{}", kubesup.log());
     kubesup.signal(STOP);
     // Stay suspended for longer than the render timeout.
     std::thread::sleep(Duration::from_secs(11));
@@ -131,7 +138,7 @@ fn timed_out_render_is_retried_after_cpu_starvation() {
     kubesup.wait_readyz("cannot render the configuration: timed out after");
     wait_for(
         "the template is rendered",
-        Duration::from_secs(40),
+        SETUP_TIMEOUT,
         || match kubesup.read("config/long.conf") {
             text if text == "done\n" => Ok(()),
             text => Err((text, kubesup.readyz(), kubesup.log())),

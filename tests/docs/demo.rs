@@ -1,15 +1,11 @@
 //! Runs the demo from the README as a new user would.
 
 use std::path::Path;
-use std::time::Duration;
 
 use crate::support::kubesup::{Kubesup, http_get, http_get_as};
 use crate::support::package::TestDir;
 use crate::support::port::Port;
-use crate::support::{WAIT_TIMEOUT, repository, wait_for, wait_until};
-
-/// The timeout for `init` to compile the program, which takes about a second on an idle machine.
-const COMPILE_TIMEOUT: Duration = Duration::from_secs(120);
+use crate::support::{SETUP_TIMEOUT, WAIT_TIMEOUT, repository, wait_for, wait_until};
 
 /// Returns an editable copy of the demo that listens on the given port.
 fn copy_demo(port: u16) -> TestDir {
@@ -42,7 +38,7 @@ fn demo_runs_locally_and_applies_config_map_edits() {
     let port = Port::reserve();
     let dir = copy_demo(port.number());
     let mut kubesup = Kubesup::builder().manifests(dir.path()).start();
-    wait_for("the demo is ready", COMPILE_TIMEOUT, || {
+    wait_for("the demo is ready", SETUP_TIMEOUT, || {
         match kubesup.get("/readyz?verbose") {
             (200, _) => Ok(()),
             (_, report) => Err(format!("{report}\n{}", kubesup.log())),

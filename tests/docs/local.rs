@@ -1,17 +1,12 @@
 //! Runs the documented commands that do not require a cluster, against the demo or in a sample project.
 
-use std::time::Duration;
-
 use serde_json::Value;
 
 use super::rules::{BlockKind, Mode, files, known_commands};
 use super::workdir::Workdir;
 use crate::support::kubesup::http_get;
 use crate::support::network::in_own_network;
-use crate::support::{WAIT_TIMEOUT, wait_for};
-
-/// The timeout for the demo's `init` hook to compile the program.
-const COMPILE_TIMEOUT: Duration = Duration::from_secs(120);
+use crate::support::{SETUP_TIMEOUT, WAIT_TIMEOUT, wait_for};
 
 /// Runs all commands of one mode and reports all failures together.
 fn run_all(mode: Mode, mut run: impl FnMut(&str) -> Result<String, String>) {
@@ -38,7 +33,7 @@ fn demo_starts_and_serves_documented_requests() {
         for (command, _) in known {
             let place = Workdir::new();
             let mut demo = place.start(&command.text, &[]);
-            wait_for(&command.text, COMPILE_TIMEOUT, || {
+            wait_for(&command.text, SETUP_TIMEOUT, || {
                 match http_get("127.0.0.1:9631", "/readyz?verbose") {
                     Ok((200, _)) => Ok(()),
                     other => Err(format!("{other:?}\n{}", demo.log())),

@@ -7,8 +7,8 @@ use kubesup_cluster::lease::{self, LeaseWriteResult};
 use kubesup_election::{Purpose, Record, Write, WriteOutcome};
 
 use crate::support::api_server::ApiServer;
-use crate::support::block_on;
 use crate::support::namespace::Namespace;
+use crate::support::{WAIT_TIMEOUT, block_on};
 
 const NAME: &str = "kubesup.demo.default";
 
@@ -24,7 +24,7 @@ fn write(
         record,
     };
     let client = namespace.server.client();
-    let timeout = Duration::from_secs(10);
+    let timeout = WAIT_TIMEOUT;
     block_on(lease::write(
         client,
         &namespace.name,

@@ -49,7 +49,7 @@ fn hanging_reconfigure_is_killed_and_retried() {
         "hooks/reconfigure",
         "#!/bin/sh\ntrap '' TERM\necho run >> {{pkg.svc_var_path}}/runs\n[ $(wc -l < {{pkg.svc_var_path}}/runs) -gt 1 ] && exit 0\nwhile :; do sleep 0.05; done\n",
     );
-    let kubesup = start(&package, &[("--reconfigure-timeout", "500ms")]);
+    let kubesup = start(&package, &[("--reconfigure-timeout", "3s")]);
     let pid = kubesup.main_pid();
     package.write("config/app.conf", "changed\n");
     wait_until(

@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::support::kubesup::Kubesup;
 use crate::support::package::demo_package;
 use crate::support::pid1::AsPid1;
-use crate::support::{wait_for, wait_until};
+use crate::support::{WAIT_TIMEOUT, wait_for, wait_until};
 
 /// The timeout for running 10,000 processes on a loaded machine.
 const BURST_TIMEOUT: Duration = Duration::from_secs(300);
@@ -110,7 +110,7 @@ fn idle_supervisor_rarely_wakes_up() {
         });
         counts.sum()
     };
-    let settled = wait_for("startup has finished", Duration::from_secs(20), || {
+    let settled = wait_for("startup has finished", WAIT_TIMEOUT, || {
         let before = sleeps();
         // The test measures an idle interval and does not wait for a condition.
         std::thread::sleep(Duration::from_millis(500));
@@ -162,11 +162,15 @@ fn zombies_are_rare_while_hooks_run_continuously() {
         samples_with_zombies * 4 <= samples,
         "zombies in {samples_with_zombies} of {samples} samples"
     );
+    wait_until(
+        "more than ten checks have run",
+        || kubesup.read("var/words").lines().count(),
+        |lines| *lines > 20,
+    );
     kubesup.signal(15);
     assert_eq!(kubesup.wait_exit(), 0);
     let output = kubesup.read("var/words");
     let words: Vec<&str> = output.lines().collect();
-    assert!(words.len() > 20, "{} lines", words.len());
     // The shutdown may have interrupted the last check.
     for pair in words.chunks(2) {
         assert!(pair == ["begin", "end"] || pair == ["begin"], "{words:?}");

@@ -12,7 +12,7 @@ use std::time::Duration;
 use crate::support::kubesup::{Builder, Kubesup};
 use crate::support::package::{TestDir, demo_package};
 use crate::support::timing::{time_exit_without_cpu_wait, time_without_cpu_wait};
-use crate::support::{wait_for, wait_until};
+use crate::support::{SETUP_TIMEOUT, wait_for, wait_until};
 
 /// A script that starts a worker in a new session and writes its PID to `old`. The next run prints whether that worker
 /// still exists.
@@ -228,7 +228,7 @@ fn shutdown_meets_deadline_with_thousands_ignoring_sigterm() {
         (1000, "")
     };
     let package = package(&format!(
-        "#!/bin/bash\ntrap '' TERM\nfor i in $(seq {many}); do {prefix} sleep 100 & done\necho up\nwait\n"
+        "#!/bin/bash\ntrap '' TERM\nfor i in $(seq {many}); do {prefix} sleep 1000 & done\necho up\nwait\n"
     ));
     if !is_long {
         // kubesup reserves a quarter of the grace period for `post-stop`, which gives a busy machine some slack.
@@ -239,18 +239,14 @@ fn shutdown_meets_deadline_with_thousands_ignoring_sigterm() {
         "apiVersion: v1\nkind: Pod\nmetadata: {name: demo}\nspec: {terminationGracePeriodSeconds: 12, containers: [{name: demo}]}\n",
     );
     let mut kubesup = kubesup(&package).start();
-    wait_for(
-        "all processes have started",
-        Duration::from_secs(60),
-        || {
-            let output = kubesup.output();
-            if output == "up\n" {
-                Ok(())
-            } else {
-                Err(output)
-            }
-        },
-    );
+    wait_for("all processes have started", SETUP_TIMEOUT, || {
+        let output = kubesup.output();
+        if output == "up\n" {
+            Ok(())
+        } else {
+            Err(output)
+        }
+    });
     let (_, until_seen) = time_without_cpu_wait(kubesup.pid(), || {
         kubesup.signal(15);
         kubesup.wait_readyz("stopping")
@@ -274,18 +270,14 @@ fn probes_stay_fast_during_process_cleanup() {
         "#!/bin/bash\nmkdir {{pkg.svc_var_path}}/once || exec sleep 1000\ntrap '' TERM\nfor i in $(seq 1000); do setsid sleep 1000 & done\necho up\nexit 1\n",
     );
     let kubesup = kubesup(&package).start();
-    wait_for(
-        "the remaining processes are logged",
-        Duration::from_secs(60),
-        || {
-            let log = kubesup.log();
-            if log.contains(": 1000 processes") {
-                Ok(())
-            } else {
-                Err(log)
-            }
-        },
-    );
+    wait_for("the remaining processes are logged", SETUP_TIMEOUT, || {
+        let log = kubesup.log();
+        if log.contains(": 1000 processes") {
+            Ok(())
+        } else {
+            Err(log)
+        }
+    });
     let mut longest = Duration::ZERO;
     while !kubesup.log().contains("killed remaining processes") {
         let (response, took) = time_without_cpu_wait(kubesup.pid(), || kubesup.get("/livez"));

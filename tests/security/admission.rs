@@ -5,7 +5,6 @@
 
 use std::fmt::Debug;
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
 
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::coordination::v1::Lease;
@@ -20,7 +19,7 @@ use crate::support::account::token_of;
 use crate::support::api_server::{ApiServer, client_of};
 use crate::support::kubectl::in_namespace;
 use crate::support::namespace::Namespace;
-use crate::support::{block_on, wait_for};
+use crate::support::{WAIT_TIMEOUT, block_on, wait_for};
 
 /// Locks policy creation. The policies are cluster-scoped, so concurrent attempts to create them conflict.
 pub fn lock_policies() -> MutexGuard<'static, ()> {
@@ -95,16 +94,14 @@ impl Shop {
             namespace,
         };
         // Policies take effect shortly after they are created.
-        wait_for(
-            "the policies are in effect",
-            Duration::from_secs(30),
-            || match shop.patch("web-1", r#"{"metadata": {"labels": {"x": "y"}}}"#) {
+        wait_for("the policies are in effect", WAIT_TIMEOUT, || {
+            match shop.patch("web-1", r#"{"metadata": {"labels": {"x": "y"}}}"#) {
                 Err(rejection) if rejection.contains("kubesup can change only its own Pod") => {
                     Ok(())
                 }
                 other => Err(other),
-            },
-        );
+            }
+        });
         shop
     }
 
@@ -185,16 +182,14 @@ const OTHER: &str = "web-1/main/u-1/x";
 impl Election {
     fn new() -> Election {
         let election = Election { shop: Shop::new() };
-        wait_for(
-            "the policy is in effect",
-            Duration::from_secs(30),
-            || match election.patch(&json!({"spec": {"holderIdentity": OTHER}})) {
+        wait_for("the policy is in effect", WAIT_TIMEOUT, || {
+            match election.patch(&json!({"spec": {"holderIdentity": OTHER}})) {
                 Err(rejection) if rejection.contains("only its own Pod as the Lease holder") => {
                     Ok(())
                 }
                 other => Err(other),
-            },
-        );
+            }
+        });
         election
     }
 
@@ -426,7 +421,7 @@ fn pod_may_change_only_rollout_annotations_and_snapshots() {
         dry_run_patch::<ConfigMap>(client, &shop.namespace.name, name, &patch)
     };
     let label = json!({"metadata": {"labels": {"grafana_dashboard": "1"}}});
-    wait_for("the policy is in effect", Duration::from_secs(30), || {
+    wait_for("the policy is in effect", WAIT_TIMEOUT, || {
         patch_as(&shop.web, STATE, &label)
             .err()
             .filter(|error| error.contains("kubesup cannot"))
@@ -476,7 +471,7 @@ fn pod_may_change_only_rollout_annotations_and_snapshots() {
         .put::<Role>(json!({"metadata": {"name": "edit"}, "rules": [
             {"apiGroups": [""], "resources": ["configmaps"], "verbs": ["patch"]},
         ]}));
-    wait_for("the Role is in effect", Duration::from_secs(30), || {
+    wait_for("the Role is in effect", WAIT_TIMEOUT, || {
         patch_as(&shop.web, "shop-config", &label)
     });
 }
@@ -513,14 +508,12 @@ fn rollout_policy_restricts_only_pods_of_same_namespace() {
             "",
         )
     };
-    wait_for(
-        "the policy rejects the Pod",
-        Duration::from_secs(30),
-        || match label(&member) {
+    wait_for("the policy rejects the Pod", WAIT_TIMEOUT, || {
+        match label(&member) {
             Err(rejection) if rejection.contains("kubesup cannot change the labels") => Ok(()),
             other => Err(other),
-        },
-    );
+        }
+    });
     label(&controller).expect("a Pod of another namespace, such as Argo CD");
     label(&format!(
         "--as=system:serviceaccount:{}:unlabeled",

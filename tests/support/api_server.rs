@@ -11,17 +11,16 @@ use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::{LazyLock, Mutex, OnceLock};
-use std::time::Duration;
 
 use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::{Client, Config};
-use rustix::process::{Pid, Signal, kill_process, setpriority_process};
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use super::kubesup::http_post;
 use super::port::Port;
-use super::{audit, block_on, network, tools, wait_for};
+use super::{SETUP_TIMEOUT, audit, block_on, network, tools, wait_for};
 
 /// A user of the API server, authenticated by a static token.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -124,37 +123,13 @@ pub fn minor_version() -> u32 {
     minor.expect(&text)
 }
 
-/// Lowers the priority of this process and its future children. On Linux, each thread has its own priority.
-fn lower_priority() {
-    for thread in fs::read_dir("/proc/self/task").expect("/proc").flatten() {
-        let id = thread.file_name().to_string_lossy().parse();
-        // The thread may have exited, or may already have a lower priority.
-        let _ = setpriority_process(Pid::from_raw(id.expect("a thread ID")), 10);
-    }
-}
-
-/// Returns whether this process is the executable of the black-box tests.
-fn is_black_box_test() -> bool {
-    let executable = std::env::current_exe().expect("the path of the test executable");
-    let name = executable.file_name().unwrap_or_default();
-    name.to_string_lossy().starts_with("capabilities-")
-}
-
 impl ApiServer {
     /// Returns the API server that all tests share, including tests in a network namespace. Each test uses a separate
     /// Kubernetes namespace.
     pub fn shared() -> &'static ApiServer {
         static SHARED: OnceLock<ApiServer> = OnceLock::new();
         SHARED.get_or_init(|| match network::outer_api_server() {
-            None => {
-                let server = ApiServer::start();
-                // Tests allow 300 ms for a Lease write, and a real API server does not share CPUs with its clients.
-                // Only root could raise the priority of the server.
-                if is_black_box_test() {
-                    lower_priority();
-                }
-                server
-            }
+            None => ApiServer::start(),
             Some((dir, port)) => ApiServer::attach(dir, port),
         })
     }
@@ -338,7 +313,7 @@ impl ApiServer {
         let arguments = [arguments.as_slice(), &self.flags].concat();
         let started = Guarded::start(&self.executable, &arguments, &log);
         *self.program.lock().expect("the lock is not poisoned") = Some(started);
-        wait_for("the API server is ready", Duration::from_secs(60), || {
+        wait_for("the API server is ready", SETUP_TIMEOUT, || {
             let tail = || {
                 fs::read_to_string(&log)
                     .unwrap_or_default()

@@ -525,7 +525,7 @@ pub fn http_get_as(address: &str, path: &str, accept: &str) -> std::io::Result<(
 pub fn http_post(address: &str, path: &str, body: &str) -> std::io::Result<(u16, String)> {
     let length = body.len();
     let rest = format!("Content-Type: application/json\r\nContent-Length: {length}\r\n");
-    http_exchange(address, "POST", path, rest.as_bytes(), body, HTTP_TIMEOUT)
+    http_exchange(address, "POST", path, rest.as_bytes(), body, WAIT_TIMEOUT)
 }
 
 fn http_exchange(

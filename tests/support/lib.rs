@@ -44,6 +44,9 @@ use tokio::runtime::Runtime;
 /// timeout.
 pub const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
+/// The timeout for a step that needs seconds of CPU time, and whose duration no test asserts.
+pub const SETUP_TIMEOUT: Duration = Duration::from_secs(300);
+
 /// The minimum and maximum polling interval. Polling competes for CPU with the processes under test.
 const POLL_INTERVAL_RANGE: (Duration, Duration) =
     (Duration::from_millis(10), Duration::from_millis(200));

@@ -20,7 +20,7 @@ python3 -c 'import ensurepip, sys, venv; sys.exit(sys.version_info < (3, 11))' 2
 for requirement in "$@"; do
   case $requirement in
     utilities)
-      for pair in awk:gawk find:findutils gzip:gzip ps:procps setsid:util-linux chrt:util-linux tar:tar curl:curl \
+      for pair in awk:gawk find:findutils gzip:gzip ps:procps setsid:util-linux tar:tar curl:curl \
         "script:util-linux (Debian bsdutils, Fedora util-linux-script)"; do
         need "${pair%:*}" "install the package ${pair#*:}"
       done

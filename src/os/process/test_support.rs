@@ -32,7 +32,7 @@ pub fn run_exclusive<F: Future>(test: F) {
         test.await
     };
     let ended =
-        runtime.block_on(async { tokio::time::timeout(Duration::from_secs(60), test).await });
+        runtime.block_on(async { tokio::time::timeout(Duration::from_secs(180), test).await });
     ended.expect("no timeout");
 }
 

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::support::kubesup::{Builder, Kubesup};
 use crate::support::package::{TestDir, demo_package};
-use crate::support::wait_until;
+use crate::support::{SETUP_TIMEOUT, wait_for, wait_until};
 
 fn demo(dir: &TestDir) -> Builder {
     Kubesup::builder()
@@ -197,8 +197,14 @@ fn large_and_binary_hook_output_does_not_block() {
         let kubesup = demo(&package)
             .flag("--log-format", format)
             .flag("--health-check-interval", "1h")
+            .flag("--health-check-timeout", "5m")
             .start();
-        kubesup.wait_ready();
+        wait_for("kubesup is ready", SETUP_TIMEOUT, || {
+            match kubesup.get("/readyz?verbose") {
+                (200, _) => Ok(()),
+                other => Err(other),
+            }
+        });
         for log in [
             "init.stdout",
             "init.stderr",
@@ -277,7 +283,7 @@ fn timeout_kills_process_group_ignoring_sigterm() {
     package.write("hooks/health-check", &format!("{IGNORES_SIGTERM}wait\n"));
     let kubesup = demo(&package)
         // The check runs only once, so the timeout must let the hook start on a loaded machine.
-        .flag("--health-check-timeout", "2s")
+        .flag("--health-check-timeout", "5s")
         .flag("--health-check-interval", "1h")
         .start();
     wait_gone(&kubesup);

@@ -44,7 +44,14 @@ async fn closed_connection_triggers_relist() {
 
 #[tokio::test]
 async fn unresponsive_server_is_reported_and_retried() {
-    script(&[config_map_key()], |server, mut harness| async move {
+    let server = Server::start().await;
+    let timeouts = Timeouts {
+        response: Duration::from_secs(1),
+        list: Duration::from_secs(2),
+        ..short_timeouts()
+    };
+    let connection = server.connect(timeouts).await;
+    run_with(&[config_map_key()], connection, |mut harness| async move {
         let silent = server.list("configmaps").await;
         harness.expect_error("no response from").await;
         silent.disconnected().await;
