@@ -186,8 +186,12 @@ fn exit_after_edit_ends_container_and_rolls_back() {
     pod.source.update(&[("app", b"typo")]);
     assert_eq!(kubesup.wait_exit(), 1);
     assert_eq!(kubesup.output(), "first\ntypo\n");
-    // A single exit can have another cause.
     let mut kubesup = run(&pod, pod.kubesup_in(kubesup.into_root()), PROGRAM);
+    // A single exit can have another cause, so the failure expires after about a minute.
+    crate::support::wait_for("the edit is retried", crate::support::SETUP_TIMEOUT, || {
+        let output = kubesup.output();
+        (output == "first\ntypo\n").then_some(()).ok_or(output)
+    });
     assert_eq!(kubesup.wait_exit(), 1);
     run(&pod, pod.kubesup_in(kubesup.into_root()), PROGRAM).wait_printed("first\n");
 }

@@ -10,7 +10,7 @@ use super::journal::{Entry, now};
 use crate::support::kubesup::signal_process;
 
 /// The maximum time from a release to the next promotion. Without a release, the Lease would last at least 10 s more.
-const SOON: Duration = Duration::from_secs(3);
+const SOON: Duration = Duration::from_millis(1500);
 
 fn pair(group: &Group) -> (Member, Member) {
     let mut members = group.members(2);

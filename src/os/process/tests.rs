@@ -128,7 +128,7 @@ fn detects_exit_without_polling_sigchld() {
 #[test]
 fn background_pipe_holder_does_not_delay_exit() {
     with_processes(async |processes| {
-        let started = std::time::Duration::from_secs(20);
+        let started = std::time::Duration::from_secs(5);
         let exit = tokio::time::timeout(
             started,
             finished(&processes, &sh("echo left; sleep 600 & exit 3")),
