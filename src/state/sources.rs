@@ -31,11 +31,6 @@ impl Part {
         }
     }
 
-    /// Returns whether the part is a ConfigMap.
-    pub fn is_config_map(&self) -> bool {
-        matches!(self, Part::ConfigMap(_))
-    }
-
     /// Returns whether the part is a Secret.
     pub fn is_secret(&self) -> bool {
         matches!(self, Part::Secret(_))

@@ -46,7 +46,8 @@ pub(crate) struct Candidate {
 
 /// Returns whether the parts include ConfigMaps, or the annotations that name them.
 fn has_config_maps(parts: &Parts) -> bool {
-    parts.contains(&Part::References) || parts.iter().any(Part::is_config_map)
+    let is_included = |part: &Part| matches!(part, Part::References | Part::ConfigMap(_));
+    parts.iter().any(is_included)
 }
 
 /// A candidate that was rejected, blocked or interrupted.

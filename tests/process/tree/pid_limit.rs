@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::support::kubesup::{Kubesup, signal_process};
-use crate::support::package::demo_package;
-use crate::support::wait_for;
+use crate::support::package::{TestDir, demo_package};
+use crate::support::{wait_for, wait_until};
 
 /// A temporary `pids` cgroup.
 struct Cgroup(PathBuf);
@@ -46,6 +46,8 @@ fn process_limit_is_reported_and_program_recovers() {
     let cgroup = Cgroup::new().expect("a cgroup with a process limit");
     let enter = format!("echo $$ > {}/cgroup.procs; exec \"$@\"", cgroup.0.display());
     let package = demo_package();
+    let user = TestDir::new();
+    let user_toml = user.path().join("new/user.toml").display().to_string();
     let mut kubesup = Kubesup::builder()
         .under(&["sh", "-c", &enter, "sh"])
         .manifests(package.path())
@@ -53,6 +55,7 @@ fn process_limit_is_reported_and_program_recovers() {
         .flag("--service-min-backoff-period", "0s")
         .flag("--service-max-backoff-period", "0s")
         .flag("--restart-budget", "unlimited")
+        .flag("--user-toml", &user_toml)
         .start();
     kubesup.wait_ready();
     cgroup.limit("1").expect("a limit");
@@ -61,6 +64,13 @@ fn process_limit_is_reported_and_program_recovers() {
     assert!(report.contains("has reached the process limit"), "{report}");
     let status = kubesup.get("/v1/status").1;
     assert!(status.contains("has reached the process limit"), "{status}");
+    // A new directory needs a new watch, whose thread cannot start either.
+    user.write("new/user.toml", "greeting = 'at the limit'\n");
+    wait_until(
+        "the file is read",
+        || kubesup.get("/v1/config").1,
+        |config| config.contains("at the limit"),
+    );
     cgroup.limit("max").expect("no limit");
     kubesup.wait_ready();
     kubesup.signal(15);
