@@ -64,12 +64,7 @@ pub const SECRETS: Permission = permission(Feature::OptIn, "", "secrets", WATCH)
 /// Read the replica count of this Pod's StatefulSet.
 pub const STATEFUL_SETS: Permission = permission(Feature::OptIn, "apps", "statefulsets", WATCH);
 /// Record Events on this Pod.
-pub const EVENTS: Permission = permission(
-    Feature::OptIn,
-    "events.k8s.io",
-    "events",
-    &["create", "patch"],
-);
+pub const EVENTS: Permission = permission(Feature::OptIn, "", "events", &["create", "patch"]);
 /// Set the role label on this Pod.
 pub const POD_ROLE: Permission = permission(Feature::OptIn, "", "pods", &["patch"]);
 /// Watch the group's Lease.

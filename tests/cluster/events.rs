@@ -23,7 +23,7 @@ fn namespace(more: &[Value]) -> Namespace<'static> {
 }
 
 fn events_rule() -> Value {
-    json!({"apiGroups": ["events.k8s.io"], "resources": ["events"], "verbs": ["create", "patch"]})
+    json!({"apiGroups": [""], "resources": ["events"], "verbs": ["create", "patch"]})
 }
 
 /// Returns each Event as `TYPE REASON: NOTE`, with its count.

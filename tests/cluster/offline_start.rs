@@ -359,7 +359,7 @@ fn offline_start_records_event_after_reconnect() {
     let container = Container::with_config();
     container.namespace.role(minimal_rules(&[
         json!({"apiGroups": [""], "resources": ["configmaps"], "verbs": ["list", "watch"]}),
-        json!({"apiGroups": ["events.k8s.io"], "resources": ["events"], "verbs": ["create", "patch"]}),
+        json!({"apiGroups": [""], "resources": ["events"], "verbs": ["create", "patch"]}),
     ]));
     let root = container.ran();
     container.proxy.close();

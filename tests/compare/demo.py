@@ -205,7 +205,7 @@ def apply_example(kubectl: Path, ports: Ports) -> None:
     annotations.update({"kubesup.dev/topology": "leader", "kubesup.dev/role-label": "true"})
     objects["Role", "demo"]["rules"] += [
         {"apiGroups": [""], "resources": ["pods"], "verbs": ["patch"]},
-        {"apiGroups": ["events.k8s.io"], "resources": ["events"], "verbs": ["create", "patch"]},
+        {"apiGroups": [""], "resources": ["events"], "verbs": ["create", "patch"]},
         {
             "apiGroups": ["coordination.k8s.io"],
             "resources": ["leases"],

@@ -74,7 +74,7 @@ fn check_log(kubesup: &Kubesup) -> String {
 fn namespace(annotations: Value) -> Namespace<'static> {
     let namespace = Namespace::granting(&[
         json!({"apiGroups": [""], "resources": ["configmaps", "secrets"], "verbs": ["list", "watch"]}),
-        json!({"apiGroups": ["events.k8s.io"], "resources": ["events"], "verbs": ["create", "patch"]}),
+        json!({"apiGroups": [""], "resources": ["events"], "verbs": ["create", "patch"]}),
     ]);
     edit(&namespace, "v1");
     namespace.pod(annotations);

@@ -26,7 +26,7 @@ fn namespace() -> Namespace<'static> {
     let namespace = Namespace::new(ApiServer::shared());
     namespace.role(minimal_rules(&[
         json!({"apiGroups": [""], "resources": ["configmaps"], "resourceNames": [CONFIG], "verbs": ["list", "watch"]}),
-        json!({"apiGroups": ["events.k8s.io"], "resources": ["events"], "verbs": ["create", "patch"]}),
+        json!({"apiGroups": [""], "resources": ["events"], "verbs": ["create", "patch"]}),
     ]));
     namespace.endpoints(&[]);
     namespace.config_map(CONFIG, json!({"greeting": "old"}));

@@ -165,7 +165,7 @@ fn each_component_grants_only_its_rules() {
             &["\"coordination.k8s.io\" leases list,watch,create,update"][..],
         ),
         ("role-label", &["\"\" pods patch"]),
-        ("events", &["\"events.k8s.io\" events create,patch"]),
+        ("events", &["\"\" events create,patch"]),
     ] {
         let dir = format!("manifests/components/{component}");
         let expected = granted_rules.iter().map(|rule| (*rule).to_owned());

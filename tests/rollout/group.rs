@@ -205,7 +205,7 @@ impl Group {
             rule("configmaps", "demo-config", &["list", "watch"]),
             rule("configmaps", "demo-config-2", &["list", "watch"]),
             rule("secrets", "tls", &["list", "watch"]),
-            json!({"apiGroups": ["events.k8s.io"], "resources": ["events"], "verbs": ["create", "patch"]}),
+            json!({"apiGroups": [""], "resources": ["events"], "verbs": ["create", "patch"]}),
         ];
         if !verbs.is_empty() {
             rules.push(rule("configmaps", STATE, verbs));

@@ -127,7 +127,7 @@ fn leaking_package() -> TestDir {
 fn secrets_in_output_reach_no_event_and_no_neighbor() {
     let namespace = Namespace::granting(&[
         json!({"apiGroups": [""], "resources": ["configmaps", "secrets"], "verbs": ["list", "watch"]}),
-        json!({"apiGroups": ["events.k8s.io"], "resources": ["events"], "verbs": ["create", "patch"]}),
+        json!({"apiGroups": [""], "resources": ["events"], "verbs": ["create", "patch"]}),
         json!({"apiGroups": ["coordination.k8s.io"], "resources": ["leases"], "verbs": ["get", "list", "watch", "update"]}),
     ]);
     released_lease(&namespace);

@@ -105,7 +105,7 @@ impl Member {
     fn new() -> Member {
         let namespace = Namespace::granting(&[
             json!({"apiGroups": [""], "resources": ["configmaps"], "verbs": ["list", "watch", "patch"]}),
-            json!({"apiGroups": ["events.k8s.io"], "resources": ["events"], "verbs": ["create", "patch"]}),
+            json!({"apiGroups": [""], "resources": ["events"], "verbs": ["create", "patch"]}),
         ]);
         namespace.config_map("demo", json!({"greeting": "old"}));
         namespace.put::<ConfigMap>(json!({"metadata": {"name": STATE}}));

@@ -3,7 +3,7 @@ kind: Role
 metadata:
   name: kubesup-events
 rules:
-  - apiGroups: [events.k8s.io]
+  - apiGroups: [""]
     resources: [events]
     verbs: [create, patch]
 ---

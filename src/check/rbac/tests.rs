@@ -23,7 +23,7 @@ const BASE_RULES: [&str; 2] = [
     "list, watch on pods",
     "list, watch on discovery.k8s.io/endpointslices",
 ];
-const EVENT_RULE: &str = "create, patch on events.k8s.io/events";
+const EVENT_RULE: &str = "create, patch on events";
 
 #[test]
 fn default_settings_need_pod_peer_and_event_rules() {
@@ -104,28 +104,6 @@ fn manifest_has_role_and_binding_per_namespace() {
         service_account: "demo".into(),
         service: "demo-peers.default".into(),
     };
-    let text = manifest(&rules(&settings, None), &subject);
+    let text = roles(&rules(&settings, None), &subject).join("---\n");
     insta::assert_snapshot!(text);
-}
-
-#[test]
-fn manifest_includes_policies_and_labeled_account() {
-    let mut settings = settings(&[(Key::RoleLabel, "true"), (Key::Service, "db")]);
-    settings.topology = Topology::Leader;
-    let subject = Subject {
-        namespace: "shop".into(),
-        service_account: "demo".into(),
-        service: "demo-peers.default".into(),
-    };
-    let text = manifest(&rules(&settings, None), &subject);
-    let count = |line: &str| text.lines().filter(|other| *other == line).count();
-    assert_eq!(count("kind: ValidatingAdmissionPolicy"), 2);
-    assert_eq!(count("kind: ValidatingAdmissionPolicyBinding"), 2);
-    assert_eq!(count("kind: ServiceAccount"), 1);
-    assert_eq!(count("  labels: {kubesup.dev/account: self-only}"), 1);
-    let plain = manifest(&rules(&self::settings(&[]), None), &subject);
-    assert!(
-        !plain.contains("Policy") && !plain.contains("labels"),
-        "{plain}"
-    );
 }

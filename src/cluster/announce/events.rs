@@ -1,13 +1,12 @@
 //! Writes Kubernetes Events. A repeated event updates the series of the existing Event.
 //!
 //! kube's `Recorder` is not used because it merges Events with the same reason into one series, which loses the second
-//! message.
+//! message. It also uses the group `events.k8s.io`, which a namespace's administrator may be unable to grant.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use k8s_openapi::api::core::v1::ObjectReference;
-use k8s_openapi::api::events::v1::{Event, EventSeries};
+use k8s_openapi::api::core::v1::{Event, EventSeries, ObjectReference};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{MicroTime, ObjectMeta};
 use kube::api::{Patch, PatchParams, PostParams};
 use kube::{Api, Client};
@@ -129,7 +128,7 @@ pub(super) async fn run(
 ///
 /// # RBAC
 ///
-/// rbac, opt-in: "events.k8s.io" events create,patch
+/// rbac, opt-in: "" events create,patch
 async fn write(
     client: &Client,
     local_pod: &LocalPod,
@@ -141,8 +140,8 @@ async fn write(
     if let Some((name, count)) = written.get_mut(pod_event) {
         *count = count.saturating_add(1);
         let series = EventSeries {
-            count: *count,
-            last_observed_time: now.clone(),
+            count: Some(*count),
+            last_observed_time: Some(now.clone()),
         };
         let patch = Patch::Merge(json!({"series": series}));
         let patched = api.patch(name, &PatchParams::default(), &patch).await;
@@ -172,9 +171,9 @@ fn event(local_pod: &LocalPod, pod_event: &PodEvent, now: MicroTime) -> Event {
         },
         action: Some("Supervise".to_owned()),
         event_time: Some(now),
-        note: Some(pod_event.text.clone()),
+        message: Some(pod_event.text.clone()),
         reason: Some(pod_event.reason.to_owned()),
-        regarding: Some(ObjectReference {
+        involved_object: ObjectReference {
             api_version: Some("v1".to_owned()),
             kind: Some("Pod".to_owned()),
             namespace: Some(local_pod.namespace.clone()),
@@ -185,8 +184,8 @@ fn event(local_pod: &LocalPod, pod_event: &PodEvent, now: MicroTime) -> Event {
                 .as_ref()
                 .map(|name| format!("spec.containers{{{name}}}")),
             ..ObjectReference::default()
-        }),
-        reporting_controller: Some(CONTROLLER.to_owned()),
+        },
+        reporting_component: Some(CONTROLLER.to_owned()),
         reporting_instance: Some(local_pod.name.chars().take(128).collect()),
         type_: Some(
             if pod_event.warning {

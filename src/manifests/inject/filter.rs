@@ -2,11 +2,9 @@
 
 use k8s_openapi::api::core::v1::{Pod, PodTemplateSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
-use kubesup_settings::Key;
-use kubesup_settings::keys::ANNOTATION_PREFIX;
-use serde_json::{Value, json};
+use serde_json::Value;
 
-use super::template::{self, INIT_CONTAINER, field};
+use super::template::{self, INIT_CONTAINER};
 use super::{LABEL, NotInjected, injected_container, mounts};
 use crate::deserialize::{self, FieldError, text};
 use crate::files::Files;
@@ -265,13 +263,6 @@ impl Filter<'_> {
         }
         if template::loses_low_port(spec, container) {
             self.result.warnings.push(Warning::LowPort(name.to_owned()));
-        }
-        // A namespace's administrator may be unable to grant the permission for Events.
-        if super::setting(&pod.metadata, container, Key::Events.name()).is_empty()
-            && let Some(template) = object.pointer_mut(pointer)
-        {
-            let key = format!("{ANNOTATION_PREFIX}{}", Key::Events.name());
-            *field(field(field(template, "metadata"), "annotations"), &key) = json!("false");
         }
         self.result.workloads.push(object.clone());
         if let Some(template) = object.pointer_mut(pointer) {

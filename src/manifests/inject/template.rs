@@ -14,7 +14,7 @@ pub(super) const BINARY_DIRECTORY: &str = "/kubesup-image/bin";
 const SAFE_TO_EVICT: &str = "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes";
 
 /// Returns the field of a map, and adds the field if it is missing. A value that is not a map becomes an empty map.
-pub(super) fn field<'a>(map: &'a mut Value, name: &str) -> &'a mut Value {
+fn field<'a>(map: &'a mut Value, name: &str) -> &'a mut Value {
     if !map.is_object() {
         *map = Value::Object(Map::new());
     }

@@ -191,9 +191,9 @@ fn commands_do_not_treat_gate_as_supervisor() {
 }
 
 #[test]
-fn grants_events_only_on_request() {
-    assert!(!injected(&canary()).contains("events.k8s.io"));
-    assert!(injected(&annotate(&canary(), "kubesup.dev/events: 'true'")).contains("events.k8s.io"));
+fn grants_events_unless_disabled() {
+    assert!(injected(&canary()).contains("[events]"));
+    assert!(!injected(&annotate(&canary(), "kubesup.dev/events: 'false'")).contains("[events]"));
 }
 
 #[test]

@@ -145,7 +145,7 @@ impl Mistake {
 /// Creates a namespace with the permissions that all of these Pods have.
 fn namespace() -> Namespace<'static> {
     Namespace::granting(&[
-        json!({"apiGroups": ["events.k8s.io"], "resources": ["events"], "verbs": ["create", "patch"]}),
+        json!({"apiGroups": [""], "resources": ["events"], "verbs": ["create", "patch"]}),
         json!({"apiGroups": [""], "resources": ["configmaps"], "resourceNames": ["demo", "dmeo"], "verbs": ["list", "watch"]}),
         json!({"apiGroups": [""], "resources": ["services"], "resourceNames": ["postgres"], "verbs": ["list", "watch"]}),
     ])
