@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use super::supervision::{HealthCheck, Url};
+use super::supervision::{HealthCheck, Host, Url};
 use crate::signal;
 
 /// The method for notifying the program of a configuration change.
@@ -92,9 +92,9 @@ impl Reconfigure {
             None
         };
         match check {
-            Some(HealthCheck::Http(url)) => Ok(Reconfigure::Http(url)),
+            Some(HealthCheck::Http(url)) if url.host != Host::PodIp => Ok(Reconfigure::Http(url)),
             Some(HealthCheck::Exec(words)) => Ok(Reconfigure::Exec(words)),
-            Some(HealthCheck::Tcp { .. }) | None => Err(format!(
+            _ => Err(format!(
                 "invalid reconfigure method {text:?}: expected signal:HUP, http://:9090/-/reload, exec:COMMAND, restart or none"
             )),
         }
@@ -104,7 +104,6 @@ impl Reconfigure {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::supervision::Host;
 
     #[test]
     fn parses_every_method() {

@@ -231,6 +231,13 @@ pub enum HealthCheck {
         /// The port.
         port: u16,
     },
+    /// Send an empty UDP datagram. The check fails only if the port is closed.
+    Udp {
+        /// The host.
+        host: Host,
+        /// The port.
+        port: u16,
+    },
     /// Run a command without a shell. The exit status has the same meaning as for the hook.
     Exec(Vec<String>),
 }
@@ -253,12 +260,14 @@ pub struct Url {
 pub enum Host {
     /// The IPv4 and IPv6 loopback addresses.
     Localhost,
+    /// The Pod's primary address, to which a Service and the kubelet's probes connect.
+    PodIp,
     /// A specific IP address.
     Address(IpAddr),
 }
 
 impl HealthCheck {
-    /// Parses `http[s]://HOST:PORT/PATH`, `tcp://HOST:PORT` or `exec:COMMAND`.
+    /// Parses `http[s]://HOST:PORT/PATH`, `tcp://HOST:PORT`, `udp://HOST:PORT` or `exec:COMMAND`.
     ///
     /// The host defaults to localhost. See [`command::parse`] for the command syntax.
     pub fn parse(text: &str) -> Result<HealthCheck, String> {
@@ -280,10 +289,13 @@ impl HealthCheck {
                 path: path.to_owned(),
             }));
         }
-        if let Some(rest) = text.strip_prefix("tcp://") {
+        if let Some((scheme @ ("tcp" | "udp"), rest)) = text.split_once("://") {
             let (host, port) = authority_of(rest.trim_end_matches('/'), None)
                 .map_err(|e| format!("{text:?}: {e}"))?;
-            return Ok(HealthCheck::Tcp { host, port });
+            return Ok(match scheme {
+                "tcp" => HealthCheck::Tcp { host, port },
+                _ => HealthCheck::Udp { host, port },
+            });
         }
         if let Some(rest) = text.strip_prefix("exec:") {
             let words = command::parse(rest).map_err(|error| format!("{text:?}: {error}"))?;
@@ -315,6 +327,7 @@ fn authority_of(text: &str, default_port: Option<u16>) -> Result<(Host, u16), St
     };
     let host = match host {
         "" | "localhost" => Host::Localhost,
+"pod-ip" => Host::PodIp,
         _ => Host::Address(host.parse().map_err(|_| {
             format!("invalid host {host:?}: expected an IP address or localhost (DNS names are not supported)")
         })?),

@@ -269,8 +269,8 @@ macro_rules! table {
                  [default: the user that the package specifies, or the user that runs kubesup]"
                 { user: Option<RunAs> = parsed(RunAs::parse) };
             HealthCheck ["health-check" "CHECK" Pod Unset("tcp://:5432")]
-                "Health check to use instead of the health-check hook: http[s]://:PORT/PATH, tcp://:PORT or \
-                 exec:COMMAND"
+                "Health check to use instead of the health-check hook: http[s]://:PORT/PATH, tcp://:PORT, \
+                 udp://:PORT or exec:COMMAND"
                 + "An HTTP status from 200 to 399 indicates success. For exec:, only exit status 0 does."
                 { health_check: Option<HealthCheck> = parsed(HealthCheck::parse) };
             HealthCheckThreshold ["health-check-threshold" "N" Pod Is("3")]

@@ -1,4 +1,4 @@
-//! HTTP and TCP requests to the program, for health checks and reconfiguration. Results use the exit statuses of the
+//! Network requests to the program, for health checks and reconfiguration. Results use the exit statuses of the
 //! equivalent hook.
 
 mod tls;
@@ -6,6 +6,7 @@ mod tls;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::future::join_all;
 use http::header::{HeaderMap, HeaderName, HeaderValue};
@@ -16,7 +17,7 @@ use kubesup_settings::supervision::{Host, Url};
 use kubesup_settings::{HealthCheck, private};
 use kubesup_state::LocalPod;
 use kubesup_state::pod::probes::ProbeCopy;
-use tokio::net::TcpStream;
+use tokio::net::{TcpStream, UdpSocket};
 use tokio::time::timeout;
 use tracing::debug;
 
@@ -24,6 +25,8 @@ use tracing::debug;
 const OK: i32 = 0;
 /// The hook exit status for `CRITICAL`.
 const CRITICAL: i32 = 2;
+/// The time that a UDP check waits for an ICMP error. Inside a Pod, the error normally arrives before `send` returns.
+const ICMP_DELAY: Duration = Duration::from_millis(100);
 
 /// The result of a probe.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -36,20 +39,40 @@ pub(super) struct ProbeResult {
 
 /// Returns a future that runs the configured health check, or `None` for an `exec` check. The lifecycle enforces the
 /// timeout.
-pub(super) fn probe(check: &HealthCheck) -> Option<impl Future<Output = ProbeResult> + use<>> {
-    let (host, port, url) = match check {
-        HealthCheck::Http(url) => (url.host, url.port, Some(url.clone())),
-        HealthCheck::Tcp { host, port } => (*host, *port, None),
+pub(super) fn probe(
+    check: &HealthCheck,
+    pod_ip: Option<IpAddr>,
+) -> Option<impl Future<Output = ProbeResult> + use<>> {
+    let (host, mut target) = match check {
+        HealthCheck::Http(url) => (
+            url.host,
+            format!("GET {} on port {}", private::mark(&url.path), url.port),
+        ),
+        HealthCheck::Tcp { host, port } | HealthCheck::Udp { host, port } => {
+            (*host, format!("port {port}"))
+        }
         HealthCheck::Exec(_) => return None,
     };
-    let target = match &url {
-        Some(url) => format!("GET {} on port {port}", private::mark(&url.path)),
-        None => format!("port {port}"),
+    let (host, fix) = match (host, pod_ip) {
+        (Host::PodIp, Some(address)) => {
+            target = format!("{target} of {address}");
+            (
+                Host::Address(address),
+                "; check that the program listens on this port, and not only on localhost",
+            )
+        }
+        _ => (
+            host,
+            "; check that the program listens on the port in the health-check setting",
+        ),
     };
+    let check = check.clone();
     Some(async move {
-        let result = match url {
-            Some(url) => get(&url, HeaderMap::new()).await,
-            None => connect(host, port).await.map(|_connected| ()),
+        let result = match check {
+            HealthCheck::Http(url) => get(&Url { host, ..url }, HeaderMap::new()).await,
+            HealthCheck::Tcp { port, .. } => connect(host, port).await.map(drop),
+            HealthCheck::Udp { port, .. } => reach(host, port, send_datagram).await.map(drop),
+            HealthCheck::Exec(_) => Err(io::ErrorKind::Unsupported.into()),
         };
         match result {
             Ok(()) => ProbeResult {
@@ -59,9 +82,7 @@ pub(super) fn probe(check: &HealthCheck) -> Option<impl Future<Output = ProbeRes
             Err(error) => {
                 debug!(%error, "health check failed");
                 let suggestion = match error.kind() {
-                    io::ErrorKind::ConnectionRefused => {
-                        "; check that the program listens on the port in the health-check setting"
-                    }
+                    io::ErrorKind::ConnectionRefused => fix,
                     _ => "",
                 };
                 ProbeResult {
@@ -130,13 +151,36 @@ fn probe_headers(custom: &[(String, String)]) -> Result<HeaderMap, http::Error> 
 }
 
 async fn connect(host: Host, port: u16) -> io::Result<(TcpStream, IpAddr)> {
+    reach(host, port, TcpStream::connect).await
+}
+
+/// Fails if the kernel reports that no socket has received an empty datagram.
+async fn send_datagram(to: SocketAddr) -> io::Result<()> {
+    let any: IpAddr = match to {
+        SocketAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),
+        SocketAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),
+    };
+    let socket = UdpSocket::bind((any, 0)).await?;
+    socket.connect(to).await?;
+    socket.send(&[]).await?;
+    tokio::time::sleep(ICMP_DELAY).await;
+    socket.take_error()?.map_or(Ok(()), Err)
+}
+
+/// Calls `open` with each address of the host until it succeeds.
+async fn reach<T, F: Future<Output = io::Result<T>>>(
+    host: Host,
+    port: u16,
+    open: impl Fn(SocketAddr) -> F,
+) -> io::Result<(T, IpAddr)> {
     let addresses = match host {
         Host::Address(address) => vec![address],
+        Host::PodIp => return Err(io::Error::other("the Pod's address is unknown")),
         Host::Localhost => vec![Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into()],
     };
     let mut last = io::Error::from(io::ErrorKind::NotFound);
     for address in addresses {
-        match TcpStream::connect(SocketAddr::new(address, port)).await {
+        match open(SocketAddr::new(address, port)).await {
             Ok(stream) => return Ok((stream, address)),
             Err(error) => last = error,
         }
@@ -193,8 +237,6 @@ async fn send(method: Method, url: &Url, headers: HeaderMap) -> io::Result<Respo
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
     use tokio::net::TcpListener;
     use tokio::time::Instant;
@@ -214,7 +256,7 @@ mod tests {
             std::future::pending::<()>().await;
         };
         tokio::select! {
-            outcome = probe(&check).expect("a probe") => outcome.code,
+            outcome = probe(&check, None).expect("a probe") => outcome.code,
             () = serve => CRITICAL,
         }
     }
@@ -249,14 +291,28 @@ mod tests {
         held.bind(([127, 0, 0, 1], 0).into()).expect("a port");
         let free = held.local_addr().expect("an address").port();
         let refused = HealthCheck::parse(&tcp(free)).expect("a check");
-        let outcome = probe(&refused).expect("a probe").await;
+        let outcome = probe(&refused, None).expect("a probe").await;
         let reason = outcome.reason.expect("a reason");
         assert!(
             reason.starts_with(&format!("port {free}: ")) && reason.contains("refused"),
             "{reason}"
         );
         assert_eq!(outcome.code, CRITICAL);
-        assert!(probe(&HealthCheck::parse("exec:true").expect("a check")).is_none());
+        assert!(probe(&HealthCheck::parse("exec:true").expect("a check"), None).is_none());
+    }
+
+    #[tokio::test]
+    async fn pod_ip_check_fails_if_program_listens_elsewhere() {
+        let tcp = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
+        let udp = std::net::UdpSocket::bind("127.0.0.1:0").expect("a port");
+        for (scheme, address) in [("tcp", tcp.local_addr()), ("udp", udp.local_addr())] {
+            let port = address.expect("an address").port();
+            let check = HealthCheck::parse(&format!("{scheme}://pod-ip:{port}")).expect("a check");
+            for (pod_ip, code) in [("127.0.0.1", OK), ("127.9.9.9", CRITICAL), ("", CRITICAL)] {
+                let result = probe(&check, pod_ip.parse().ok()).expect("a probe").await;
+                assert_eq!(result.code, code, "{scheme} {pod_ip}: {result:?}");
+            }
+        }
     }
 
     /// Probes a server that repeats data indefinitely. Returns the exit status and the longest CPU time between two
@@ -288,7 +344,7 @@ mod tests {
             assert!(begin.elapsed() < Duration::from_secs(5));
             longest
         };
-        let probing = probe(&check).expect("a probe");
+        let probing = probe(&check, None).expect("a probe");
         let (mut code, mut longest) = (None, Duration::ZERO);
         tokio::select! {
             () = serve => {}

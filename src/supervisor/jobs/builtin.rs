@@ -13,7 +13,7 @@ use kubesup_settings::private;
 use kubesup_settings::supervision::Url;
 use kubesup_settings::truncate::ELLIPSIS;
 use kubesup_settings::{Reconfigure, Settings, SignalTarget};
-use kubesup_state::Inputs;
+use kubesup_state::ClusterState;
 use tokio::time::timeout;
 
 use super::{Jobs, credentials};
@@ -35,7 +35,7 @@ impl Jobs {
     /// Returns the built-in action that this job runs now, or `None` if the job is a process.
     pub(super) fn action(&self, job: Hook, service: &Service) -> Option<BuiltinJob> {
         let state = service.current().map(|current| &current.cluster_state);
-        self.builtin(job, service.settings(), state.map(|state| &state.inputs))
+        self.builtin(job, service.settings(), state)
     }
 
     /// Returns the built-in action that the settings define for this job, or `None` if the job is a process.
@@ -43,10 +43,12 @@ impl Jobs {
         &self,
         job: Hook,
         settings: &Settings,
-        inputs: Option<&Arc<Inputs>>,
+        state: Option<&Arc<ClusterState>>,
     ) -> Option<BuiltinJob> {
+        let inputs = state.map(|state| &state.inputs);
+        let pod_ip = state.and_then(|state| state.pod.ip.parse().ok());
         match (job, &settings.health_check, &settings.reconfigure) {
-            (Hook::HealthCheck, Some(check), _) => Some(Box::pin(probe::probe(check)?)),
+            (Hook::HealthCheck, Some(check), _) => Some(Box::pin(probe::probe(check, pod_ip)?)),
             (Hook::Reconfigure, _, Some(Reconfigure::Signal(signal))) => {
                 // Unlike a stop signal, the default target is the main process, as in systemd. The signal could
                 // terminate worker processes.
