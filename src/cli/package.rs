@@ -14,6 +14,7 @@ use entry::{FileId, entries, existing, metadata, text};
 use kubesup_os::files::watched_file;
 use kubesup_render::package::error::{DirectoryError, DirectoryWarning, WarningKind};
 use kubesup_render::package::ident::Ident;
+use kubesup_render::package::shebang::shebang;
 use kubesup_render::package::{BasePackage, CommandLine, LocalLayers, Package, PackageMetadata};
 use kubesup_settings::Hook;
 use kubesup_settings::path;
@@ -87,6 +88,27 @@ pub fn installed(directory: &Path) -> Option<Ident> {
     Ident::parse(text.trim()).ok()
 }
 
+/// Returns the command for a top-level `run` file. Habitat's build writes that script without execute permission, so
+/// the command names its interpreter.
+fn run_command(run: PathBuf) -> CommandLine {
+    let script = text(&run).map(|source| source.text).unwrap_or_default();
+    match shebang(&script) {
+        Ok(line) => CommandLine {
+            program: line.interpreter.into(),
+            args: line
+                .argument
+                .into_iter()
+                .map(Into::into)
+                .chain([run.into()])
+                .collect(),
+        },
+        Err(_) => CommandLine {
+            program: run.into(),
+            args: Vec::new(),
+        },
+    }
+}
+
 /// A directory of config file templates.
 #[derive(Debug, Clone, Copy)]
 enum Tree {
@@ -131,10 +153,7 @@ impl Reader {
         {
             found = true;
             // As in Habitat, a top-level `run` file is the program if the package has no `run` hook.
-            self.package.command = Some(CommandLine {
-                program: run.into_os_string(),
-                args: Vec::new(),
-            });
+            self.package.command = Some(run_command(run));
         }
         if !found {
             self.warnings.push(DirectoryWarning {

@@ -102,7 +102,9 @@ fn reads_identifier_and_environment_of_installed_package() {
     .map(|path| packages.join(path).display().to_string())
     .join(":");
     assert_eq!(package.metadata.env["PATH"], path);
-    assert_eq!(package.command.unwrap().program, directory.join("run"));
+    let command = package.command.unwrap();
+    assert_eq!(command.program, "/bin/sh");
+    assert_eq!(command.args, [directory.join("run")]);
     assert_eq!(installed(&directory).unwrap().name, "web");
     assert_eq!(installed(image.path()), None);
 }
