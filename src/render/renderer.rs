@@ -109,8 +109,8 @@ impl Renderer {
             return Err(ConfigErrors::of(
                 Kind::Package,
                 [format!(
-                    "no program to run: pass a command after -- (run -f and render -f ignore the container's command), \
-                     add hooks/run to package {}, or list a ConfigMap with a run key in kubesup.dev/hooks",
+                    "no program to run: pass a command after --, add hooks/run to package {}, or list a ConfigMap with \
+                     a run key in kubesup.dev/hooks",
                     package.metadata.name
                 )],
             ));
@@ -146,8 +146,13 @@ impl Renderer {
         if !dangling_links.is_empty() {
             return Err(ConfigErrors::of(Kind::Link, dangling_links));
         }
-        let old_paths = parsed.templates.old_paths().iter().cloned();
-        let mut warnings: Vec<_> = old_paths.map(RenderWarning::OldPath).collect();
+        let old_syntax = parsed
+            .templates
+            .old_syntax()
+            .iter()
+            .chain(parsed.install.old_syntax())
+            .cloned();
+        let mut warnings: Vec<_> = old_syntax.map(RenderWarning::OldSyntax).collect();
         let undefined = self.locate(&package, references);
         warnings.extend(undefined.into_iter().map(RenderWarning::Undefined));
         let shadowed = environment::shadowed(&state.inputs.env, &state.pod.container.variables);

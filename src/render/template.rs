@@ -42,8 +42,8 @@ use crate::package::{Hook, Package, Source};
 pub struct Templates {
     registries: Vec<Registry>,
     reach: Reach,
-    /// Uses of the deprecated path syntax.
-    old_paths: Vec<TemplateError>,
+    /// Uses of syntax that worked differently in Habitat 1.
+    old_syntax: Vec<TemplateError>,
 }
 
 /// The output of a render.
@@ -84,6 +84,22 @@ pub fn names_replicas(text: &str) -> bool {
     };
     let templates = parse(vec![("config", vec![("", &source)])], Strictness::Lenient);
     templates.is_ok_and(|templates| templates.reach.named.replicas)
+}
+
+/// Returns a template that renders as `text`.
+pub fn escape(text: &str) -> String {
+    let mut template = String::new();
+    let mut rest = text;
+    while let Some((before, after)) = rest.split_once("{{") {
+        template.push_str(before);
+        // Only a single backslash escapes braces, so a comment ends the text's own. It consumes one of them.
+        if before.ends_with('\\') {
+            template.push_str(r"\{{!}}");
+        }
+        template.push_str(r"\{{");
+        rest = after;
+    }
+    template + rest
 }
 
 /// The templates of one registry, with their directory relative to the service directory.
@@ -129,18 +145,22 @@ fn parse(groups: Vec<Group<'_>>, strictness: Strictness) -> Result<Templates, Ve
             .iter()
             .filter_map(|registry| registry.check_partials().err()),
     );
-    let old_paths: Vec<_> = sources()
-        .flat_map(error::old_paths)
+    let old_syntax: Vec<_> = sources()
+        .flat_map(|source| {
+            error::joined_lines(source)
+                .into_iter()
+                .chain(error::old_paths(source))
+        })
         .take(MAX_PROBLEMS)
         .collect();
     if errors.is_empty() {
         Ok(Templates {
             reach: Reach::of(registries.iter().flat_map(Registry::templates)),
             registries,
-            old_paths,
+            old_syntax,
         })
     } else {
-        Err(error::with_causes(&old_paths, errors))
+        Err(error::with_causes(&old_syntax, errors))
     }
 }
 
@@ -180,7 +200,7 @@ impl Templates {
         if errors.is_empty() {
             Ok(rendered)
         } else {
-            Err(error::with_causes(&self.old_paths, errors))
+            Err(error::with_causes(&self.old_syntax, errors))
         }
     }
 
@@ -194,9 +214,9 @@ impl Templates {
         self.reach
     }
 
-    /// Returns the uses of the deprecated path syntax with their locations.
-    pub fn old_paths(&self) -> &[TemplateError] {
-        &self.old_paths
+    /// Returns the uses of syntax that worked differently in Habitat 1.
+    pub fn old_syntax(&self) -> &[TemplateError] {
+        &self.old_syntax
     }
 }
 

@@ -7,9 +7,9 @@ use crate::template::undefined::UndefinedValue;
 /// A likely mistake that does not prevent rendering. Displays as one line.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RenderWarning {
-    /// A template uses the deprecated path syntax.
+    /// A template uses syntax that worked differently in Habitat 1.
     #[error("{0}")]
-    OldPath(TemplateError),
+    OldSyntax(TemplateError),
     /// A template prints an undefined value.
     #[error("{0}")]
     Undefined(UndefinedValue),
@@ -24,7 +24,7 @@ pub enum RenderWarning {
 impl Located for RenderWarning {
     fn location(&self) -> Option<&Location> {
         match self {
-            RenderWarning::OldPath(error) => error.location(),
+            RenderWarning::OldSyntax(error) => error.location(),
             RenderWarning::Undefined(value) => Some(&value.origin),
             RenderWarning::ShadowedVariables(_) | RenderWarning::IgnoredCommand => None,
         }
@@ -32,7 +32,7 @@ impl Located for RenderWarning {
 
     fn line(&self) -> Option<usize> {
         match self {
-            RenderWarning::OldPath(error) => error.line(),
+            RenderWarning::OldSyntax(error) => error.line(),
             RenderWarning::Undefined(value) => value.line,
             RenderWarning::ShadowedVariables(_) | RenderWarning::IgnoredCommand => None,
         }

@@ -121,7 +121,7 @@ fn render_template(
             return Err(StartError::Problems(problems));
         }
     };
-    for warning in templates.old_paths() {
+    for warning in templates.old_syntax() {
         log(format!("warning: {warning}"));
     }
     let mut rendered = templates

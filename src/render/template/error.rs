@@ -102,6 +102,22 @@ pub enum TemplateError {
         /// The corrected expression.
         new: String,
     },
+    /// Block tags that start with `{{~` are alone on their lines. Unlike Habitat 1, the engine also removes the newline
+    /// after such a tag.
+    #[error(
+        "{origin}, line {line}: {{{{{tag}}}}} is alone on its line, so the lines around it are joined, unlike in \
+         Habitat 1; remove the ~ from each such block tag ({count} in this file)"
+    )]
+    JoinedLines {
+        /// The origin of the template.
+        origin: Location,
+        /// The 1-based line number of the first tag.
+        line: usize,
+        /// The first tag, without its braces.
+        tag: String,
+        /// The number of such tags in the template.
+        count: usize,
+    },
     /// The engine or a helper failed unexpectedly.
     #[error(
         "cannot use template: {origin}: internal error in the template engine; simplify the template and report \
@@ -130,9 +146,9 @@ impl Located for TemplateError {
             TemplateError::Parse { line, .. }
             | TemplateError::Render { line, .. }
             | TemplateError::Exceeded { line, .. } => *line,
-            TemplateError::TooDeep { line, .. } | TemplateError::OldPath { line, .. } => {
-                Some(*line)
-            }
+            TemplateError::TooDeep { line, .. }
+            | TemplateError::OldPath { line, .. }
+            | TemplateError::JoinedLines { line, .. } => Some(*line),
             TemplateError::Cycle { .. }
             | TemplateError::TooManyExpressions { .. }
             | TemplateError::DeepPartials { .. }
@@ -150,6 +166,7 @@ impl Located for TemplateError {
             | TemplateError::DeepPartials { origin }
             | TemplateError::Exceeded { origin, .. }
             | TemplateError::OldPath { origin, .. }
+            | TemplateError::JoinedLines { origin, .. }
             | TemplateError::Panic { origin } => Some(origin),
         }
     }
@@ -217,12 +234,34 @@ pub(super) fn old_paths(source: &Source) -> impl Iterator<Item = TemplateError> 
     })
 }
 
+/// Reports the block tags that join two lines here, but not in Habitat 1. A tag that also ends in `~` joins them in both.
+pub(super) fn joined_lines(source: &Source) -> Option<TemplateError> {
+    let mut tags = mustaches(&source.text).filter(|mustache| {
+        let word = mustache
+            .inside
+            .strip_prefix('~')
+            .unwrap_or_default()
+            .trim_start();
+        let is_block =
+            word.starts_with(['#', '/', '^']) || word.split_whitespace().next() == Some("else");
+        is_block && !word.ends_with('~') && mustache.is_standalone(&source.text)
+    });
+    let first = tags.next()?;
+    Some(TemplateError::JoinedLines {
+        origin: source.origin.clone(),
+        line: first.line(&source.text),
+        tag: truncate_middle(&one_line(first.inside)),
+        count: 1 + tags.count(),
+    })
+}
+
 /// Precedes the first error of each template with its uses of the deprecated path syntax, which are the likely cause.
 pub(super) fn with_causes(
-    old_paths: &[TemplateError],
+    warnings: &[TemplateError],
     errors: Vec<TemplateError>,
 ) -> Vec<TemplateError> {
-    let mut remaining = old_paths.to_vec();
+    let mut remaining = warnings.to_vec();
+    remaining.retain(|warning| matches!(warning, TemplateError::OldPath { .. }));
     let mut all = Vec::new();
     for error in errors {
         all.extend(remaining.extract_if(.., |old| old.location() == error.location()));

@@ -24,6 +24,17 @@ impl Mustache<'_> {
         let before = text.get(..self.at).unwrap_or_default();
         before.matches('\n').count() + 1
     }
+
+    /// Returns whether the expression is alone on a line other than the first.
+    pub(super) fn is_standalone(&self, text: &str) -> bool {
+        let end = self.at + OPEN.len() + self.inside.len() + CLOSE.len();
+        let before = text.get(..self.at).unwrap_or_default();
+        let after = text.get(end..).unwrap_or_default();
+        before.trim_end_matches([' ', '\t']).ends_with('\n')
+            && after
+                .trim_start_matches([' ', '\t'])
+                .starts_with(['\r', '\n'])
+    }
 }
 
 /// Returns all expressions in order. Stops at a syntax error, as the parser does.

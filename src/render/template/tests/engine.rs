@@ -360,7 +360,7 @@ fn deprecated_path_in_unused_branch_is_warning() {
     let templates = super::compile(&package, Strictness::Lenient).expect("templates");
     assert_eq!(
         templates
-            .old_paths()
+            .old_syntax()
             .iter()
             .map(ToString::to_string)
             .collect::<Vec<_>>(),
@@ -371,6 +371,35 @@ fn deprecated_path_in_unused_branch_is_warning() {
             .render(json!({}), &SecretPaths::default(), &Limits::default())
             .is_ok()
     );
+}
+
+#[test]
+fn standalone_block_with_leading_tilde_is_warning() {
+    let warning =
+        |text| super::error::joined_lines(&super::source("t", text)).map(|it| it.to_string());
+    let joined = "#\n  {{~#if pw}}\r\nrequirepass {{pw}}\n{{~else}}\n{{~/if}}\n";
+    assert_eq!(render(joined, json!({"pw": "x"})), "#requirepass x");
+    assert_eq!(
+        warning(joined).expect("a warning"),
+        "t, line 2: {{~#if pw}} is alone on its line, so the lines around it are joined, unlike in Habitat 1; remove \
+         the ~ from each such block tag (3 in this file)"
+    );
+    for text in [
+        "a\n{{#if x}}\nb\n{{/if}}\n",
+        "a\n{{~#if x~}}\nb{{~/if}}\n",
+        "a\n{{~#if x}} b{{/if}}\n",
+        "a\n{{~elsewhere}}\n",
+        "{{~#if x}}\n{{/if}}",
+    ] {
+        assert_eq!(warning(text), None, "{text}");
+    }
+}
+
+proptest::proptest! {
+    #[test]
+    fn escaped_text_renders_unchanged(text in r"(\{\{|\}\}|--|[{}\\~!#é \t\r\n]){0,16}") {
+        proptest::prop_assert_eq!(render(&super::escape(&text), json!({})), text);
+    }
 }
 
 #[test]
