@@ -479,6 +479,9 @@ fn rolled_back_edit(output: &str) -> String {
             "{text}"
         );
     }
+    let reasons = browser.wait_text("#reasons", "Health is unchecked");
+    assert!(!reasons.contains("✓ healthy"), "{reasons}");
+    browser.wait_text("#config", "does not show the content of files");
     write_greeting(&dir, "fixed");
     wait_until(
         "the failure disappears",

@@ -213,3 +213,22 @@ fn watch_follows_links_only_inside_writable_directory() {
     assert!(!exposed.contains(MARKER), "{exposed}");
     assert!(log.contains("private does not resolve inside"), "{log}");
 }
+
+#[test]
+#[ignore = "needs root: run make test-system"]
+fn cache_can_share_volume_with_binary() {
+    let (package, volume) = (demo_package(), TestDir::new());
+    set_mode(volume.path(), 0o777);
+    let at = |name: &str| volume.path().join(name).display().to_string();
+    let install = format!(
+        "cp {} {copy}; exec {copy} \"$@\"",
+        binary().display(),
+        copy = at("kubesup")
+    );
+    let root = tempfile::tempdir().expect("a root directory");
+    set_mode(root.path(), 0o755);
+    let builder = as_other_user(&package).under(&["sh", "-c", &install]);
+    let kubesup = builder.root(root).flag("--cache", &at("cache")).start();
+    kubesup.wait_ready();
+    assert!(!kubesup.log().contains("rejected"), "{}", kubesup.log());
+}

@@ -143,7 +143,7 @@ const ACTIONS = {
 };
 const LEADERSHIP_EVENTS = {acquired: 'Acquired leadership', stepped_down: 'Stepped down', lost: 'Lost leadership', new_leader: 'New leader'};
 const RESULT_STYLES = {applied: 'good', signaled: 'good', failed: 'bad', rejected: 'bad', stable: 'good', latest: 'warn', pending: 'warn', superseded: 'muted'};
-const ROLLOUT_STYLES = {Complete: 'good', Progressing: 'warn', Failed: 'bad', stable: 'good', latest: 'warn', failed: 'bad'};
+const ROLLOUT_STYLES = {Complete: 'good', Progressing: 'warn', Unconfirmed: 'warn', Failed: 'bad', stable: 'good', latest: 'warn', failed: 'bad'};
 const HEALTH_STYLES = {OK: 'good', WARNING: 'warn', CRITICAL: 'bad', UNKNOWN: 'warn', unchecked: 'muted'};
 
 function render() {
@@ -256,6 +256,7 @@ function reasonsSection([checks, rejections, phase, pid, startedAt, health, rest
   failed.sort((a, b) => b.required - a.required);
   // A cross means that the Pod is not ready, so a failed informational check gets none.
   const listed = checks.filter(check => check.ok || check.required);
+  const isUnchecked = check => check.name === 'healthy' && check.ok && health === 'unchecked';
   const explainedAbove = checks.some(check => !listed.includes(check) && failed.every(({name}) => name !== check.name));
   return [
     el('p', null, PHASES[phase] ?? phase,
@@ -265,7 +266,7 @@ function reasonsSection([checks, rejections, phase, pid, startedAt, health, rest
     failed.map(check => el('div', {class: 'problem'},
       el('p', {class: check.required ? 'is-bad' : 'is-warn'}, el('strong', null, CHECK_FAILURES[check.name] ?? check.name), !check.required && ' (does not affect readiness)'),
       el('div', null, lineList(`reasons-${check.name}`, check.reasons)))),
-    el('ul', {class: 'checks', 'aria-label': 'Readiness checks'}, listed.map(check =>
+    el('ul', {class: 'checks', 'aria-label': 'Readiness checks'}, listed.filter(check => !isUnchecked(check)).map(check =>
       el('li', {class: check.ok ? 'is-good' : 'is-bad'}, `${check.ok ? '✓' : '✗'} ${check.name}`))),
   ];
 }
@@ -365,7 +366,7 @@ function configSection([config, {generation, drifted}, revisions]) {
   const revision = revisionLines(revisions);
   const drift = drifted.length > 0 && el('div', {class: 'problem spaced'}, el('p', {class: 'is-warn'}, el('strong', null, 'Files changed by another process')), el('div', null, lineList('drifted', drifted)));
   if (!config) return [revision, drift, el('p', {class: 'muted'}, 'Redacted because HAB_FEAT_REDACT_HTTP is set.')];
-  if (!config.values.length) return [revision, drift, el('p', {class: 'muted'}, generation ? 'The configuration is empty.' : 'No configuration has been accepted yet.')];
+  if (!config.values.length) return [revision, drift, el('p', {class: 'muted'}, generation ? 'No template values are set. This page does not show the content of files.' : 'No configuration has been accepted yet.')];
   const [rows, footer] = limitRows('config', config.values, config.omitted_values, 'kubesup config --explain');
   return [revision, drift, table('Configuration', [['Key', 'mono third'], ['Value', 'mono third'], ['Source', 'muted wide']],
     rows.map(({path, value, source}) => [breakablePath(path), value, breakablePath(source)])), footer];

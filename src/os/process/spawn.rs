@@ -99,7 +99,7 @@ pub enum SpawnError {
     /// The file is not executable.
     #[error(
         "cannot run {}: {source}; check that the file has execute permission and is a binary or a script that starts \
-     with #!",
+         with #!, and that its volume is not mounted with noexec",
         marked(program)
     )]
     NotExecutable {

@@ -90,8 +90,9 @@ impl Disk {
             .into_iter()
             .map(Trusted::Directory)
             .chain(trees.into_iter().map(Trusted::Tree))
-            .chain(directories.map(Trusted::Directory))
+            // The cache can be in the directory of the binary.
             .chain(std::env::current_exe().map(Trusted::Binary))
+            .chain(directories.map(Trusted::Directory))
             .chain(inputs.into_iter().map(Trusted::Input))
             .chain(outputs.into_iter().map(Trusted::Output))
     }
