@@ -89,7 +89,7 @@ fn missing_objects(target: &Target<'_>) -> Option<Finding> {
             .with_suggestion(&["apply the output of kubesup rbac, or add it to the manifests"])
     } else {
         Finding::new(Rule::Dependency, text).with_suggestion(&[
-            "add an empty ConfigMap with this name, or running Pods do not apply edits",
+            "add the output of kubesup rbac to the manifests, or running Pods do not apply edits",
         ])
     };
     Some(finding.with_setting(Key::Rollout))

@@ -4,7 +4,7 @@ use serde::Deserialize as _;
 use serde_json::{Value, json};
 
 use crate::support::api_server::{ApiServer, User};
-use crate::support::kubesup::command;
+use crate::support::kubesup::{command, command_with_stdin};
 use crate::support::namespace::Namespace;
 use crate::support::package::{TestDir, demo_package};
 use crate::support::{pair, wait_until};
@@ -45,10 +45,11 @@ fn printed() -> Vec<Value> {
     let documents: Vec<Value> = serde_yaml::Deserializer::from_str(&outcome.stdout)
         .map(|document| Value::deserialize(document).expect("YAML"))
         .collect();
-    assert_eq!(documents.len(), 2, "{documents:#?}");
+    let kinds: Vec<_> = documents.iter().map(|document| &document["kind"]).collect();
+    assert_eq!(kinds, ["Role", "RoleBinding", "ServiceAccount"]);
     assert_eq!(
         documents[1]["subjects"],
-        json!([{"kind": "ServiceAccount", "name": "demo-account", "namespace": "default"}])
+        json!([{"kind": "ServiceAccount", "name": "demo-account"}])
     );
     documents[0]["rules"].as_array().expect("rules").clone()
 }
@@ -194,4 +195,32 @@ fn default_service_account_requires_force() {
     let outcome = command(&["rbac", "-f", &path, "--force"], &[]);
     assert_eq!(outcome.code, Some(0), "{outcome:?}");
     assert!(outcome.stdout.contains("kind: RoleBinding"), "{outcome:?}");
+}
+
+#[test]
+fn only_role_label_needs_cluster_scoped_objects() {
+    let kinds = |role_label: &str, others: &str| {
+        let pod = json!({
+            "apiVersion": "v1", "kind": "Pod",
+            "metadata": {"name": "a", "annotations": {"kubesup.dev/topology": "leader", "kubesup.dev/rollout": "canary", "kubesup.dev/role-label": role_label}},
+            "spec": {"serviceAccountName": "a", "subdomain": "a", "containers": [{"name": "a"}]},
+        });
+        let output =
+            command_with_stdin(&["rbac", "-f", "-"], &[], &format!("{pod}{others}")).stdout;
+        let kinds: Vec<_> = output
+            .lines()
+            .filter_map(|line| line.strip_prefix("kind: "))
+            .collect();
+        kinds.join(" ")
+    };
+    assert_eq!(
+        kinds("false", ""),
+        "Role RoleBinding ServiceAccount ConfigMap"
+    );
+    let account = r#"{"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "a"}}"#;
+    assert_eq!(kinds("false", account), "Role RoleBinding ConfigMap");
+    assert_eq!(
+        kinds("true", account),
+        "Role RoleBinding ServiceAccount ValidatingAdmissionPolicy ValidatingAdmissionPolicyBinding ConfigMap"
+    );
 }

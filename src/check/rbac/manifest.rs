@@ -1,12 +1,12 @@
-//! Generates RBAC manifests: a commented Role and a `RoleBinding` for each namespace, plus any required admission
-//! policies and the labeled service account.
+//! Generates a commented Role and a `RoleBinding` for each namespace, and the other objects that a group needs.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-use super::{ACCOUNT, Need, Rule, policies, quoted};
+use super::policy::policy_path;
+use super::{ACCOUNT, Need, Rule, quoted};
 
-/// The label of the generated Service and ConfigMap.
+/// The label of the generated service account, Service and ConfigMap.
 pub const MANAGED_BY: (&str, &str) = ("app.kubernetes.io/managed-by", "kubesup");
 
 /// The recipient of the permissions.
@@ -22,20 +22,7 @@ pub struct Subject {
     pub service: String,
 }
 
-/// Returns the Roles and bindings as YAML documents, followed by the service account and policies if required.
-pub fn manifest(rules: &[Rule], subject: &Subject) -> String {
-    let mut documents = roles(rules, subject);
-    let policy_documents: Vec<String> = policies(rules)
-        .map(|policy| policy.text.to_owned())
-        .collect();
-    if !policy_documents.is_empty() {
-        documents.push(account(subject));
-    }
-    documents.extend(policy_documents);
-    documents.join("---\n")
-}
-
-/// Returns only the Roles and bindings, as one YAML document each.
+/// Returns the Roles and bindings, as one YAML document each.
 pub fn roles(rules: &[Rule], subject: &Subject) -> Vec<String> {
     let mut namespaces: BTreeMap<Option<&str>, Vec<&Rule>> = BTreeMap::new();
     for rule in rules {
@@ -86,12 +73,13 @@ pub fn rollout_state(name: &str, namespace: &str) -> String {
     )
 }
 
-fn account(subject: &Subject) -> String {
+/// Returns the subject's service account, with the label by which the admission policies select it.
+pub fn account(subject: &Subject) -> String {
     let metadata = metadata(&subject.service_account, &subject.namespace);
-    let (key, value) = ACCOUNT;
+    let labels = [MANAGED_BY, ACCOUNT].map(|(key, value)| format!("{key}: {value}"));
     format!(
-        "# The policies below select this service account by its label.\napiVersion: v1\nkind: \
-         ServiceAccount\n{metadata}  labels: {{{key}: {value}}}\n"
+        "apiVersion: v1\nkind: ServiceAccount\n{metadata}  labels: {{{}}}\n",
+        labels.join(", ")
     )
 }
 
@@ -115,9 +103,12 @@ fn role(metadata: &str, rules: &[&Rule]) -> String {
     let mut text =
         format!("apiVersion: rbac.authorization.k8s.io/v1\nkind: Role\n{metadata}rules:\n");
     for rule in rules {
-        let suffix = match rule.need {
-            Need::Required => "",
-            Need::Optional => " (optional)",
+        let suffix = match (rule.need, policy_path(rule.permission)) {
+            (Need::Optional, _) => " (optional)".to_owned(),
+            (Need::Required, Some(path)) => {
+                format!("\n  # A cluster administrator can restrict this with kubesup's {path}.")
+            }
+            (Need::Required, None) => String::new(),
         };
         // Writing to a String cannot fail.
         let _ = write!(

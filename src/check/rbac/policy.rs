@@ -1,39 +1,20 @@
 //! Defines the admission policies for permissions that RBAC cannot restrict.
 
-use super::{LEASE_WRITES, POD_ROLE, Permission, ROLLOUT_WRITES, Rule};
+use super::{LEASE_WRITES, POD_ROLE, Permission, ROLLOUT_WRITES};
 
 /// The label by which the policies select a `ServiceAccount`.
 pub const ACCOUNT: (&str, &str) = ("kubesup.dev/account", "self-only");
 
-/// An admission policy that restricts a permission.
-#[derive(Debug, PartialEq, Eq)]
-pub struct Policy {
-    /// The restricted permission.
-    pub permission: Permission,
-    /// The policy and its binding, as YAML.
-    pub text: &'static str,
-}
+/// The policy that restricts [`POD_ROLE`], and its binding, as YAML. Without it, a Pod could patch any other Pod.
+pub const ROLE_LABEL_POLICY: &str =
+    include_str!("../../../manifests/components/role-label/policy.yaml");
 
-/// All policies that kubesup ships.
-pub const POLICIES: &[Policy] = &[
-    Policy {
-        permission: LEASE_WRITES,
-        text: include_str!("../../../manifests/components/leader/policy.yaml"),
-    },
-    Policy {
-        permission: POD_ROLE,
-        text: include_str!("../../../manifests/components/role-label/policy.yaml"),
-    },
-    Policy {
-        permission: ROLLOUT_WRITES,
-        text: include_str!("../../../manifests/components/rollout/policy.yaml"),
-    },
-];
-
-/// Returns the policies that these rules require.
-pub fn policies(rules: &[Rule]) -> impl Iterator<Item = &'static Policy> {
-    let permissions: Vec<Permission> = rules.iter().map(|rule| rule.permission).collect();
-    POLICIES
-        .iter()
-        .filter(move |policy| permissions.contains(&policy.permission))
+/// Returns the path in kubesup's repository of the policy that restricts this permission.
+pub(super) fn policy_path(permission: Permission) -> Option<&'static str> {
+    match permission {
+        LEASE_WRITES => Some("manifests/components/leader/policy.yaml"),
+        POD_ROLE => Some("manifests/components/role-label/policy.yaml"),
+        ROLLOUT_WRITES => Some("manifests/components/rollout/policy.yaml"),
+        _ => None,
+    }
 }

@@ -1,6 +1,5 @@
 //! Implements `kubesup inject`: adds kubesup to the labeled workloads in manifests, with the objects that they need.
 
-use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::io::IsTerminal as _;
 use std::path::PathBuf;
@@ -14,11 +13,11 @@ use kubesup_manifests::{Files, Piped, yaml};
 use kubesup_render::package::problems::Problems;
 use serde_json::Value;
 
-use super::inspect::{Inspected, load_manifests, print};
+use super::inspect::{Inspected, print};
 use super::rbac::injected::warn_about_external_config_maps;
 use super::rbac::{self, warn};
 use super::{DEFAULT_IMAGE, check};
-use crate::{ProcessEnv, StartError, inputs};
+use crate::StartError;
 
 const HELP: &str = "\
 The label kubesup.dev/inject in a Pod template names the container. An init container supplies the
@@ -93,7 +92,6 @@ pub fn inject(arguments: &Arguments) -> Result<(), StartError> {
 
 /// Returns the documents of `kubesup rbac` that the input lacks, and prints the warnings of `kubesup check`.
 fn additions(filtered: &Filtered, arguments: &Arguments) -> Result<Vec<String>, StartError> {
-    const NAME: &str = "the input";
     let is_related = |object: &&Value| {
         let kind = object.get("kind").and_then(Value::as_str);
         matches!(kind, Some("ConfigMap" | "Service" | "ServiceAccount"))
@@ -103,19 +101,7 @@ fn additions(filtered: &Filtered, arguments: &Arguments) -> Result<Vec<String>, 
         .iter()
         .chain(filtered.others.iter().filter(is_related));
     let json: String = objects.map(Value::to_string).collect();
-    let run = inputs::Arguments {
-        manifests: vec![NAME.into()],
-        namespace: arguments.namespace.clone(),
-        ..inputs::Arguments::default()
-    };
-    // The output must not depend on the caller's variables, such as POD_NAMESPACE in a pipeline's own Pod.
-    let process_env = ProcessEnv {
-        environment: BTreeMap::new(),
-        token: None,
-        hostname: String::new(),
-        piped: Piped::of(NAME, json.as_bytes()),
-    };
-    let input = rbac::Input::of(load_manifests(&run, &process_env)?, run.namespace.is_some())?;
+    let input = rbac::Input::parse(&json, arguments.namespace.clone())?;
     // The policy only warns about an invalid setting, but Helm hides the warnings of a post-renderer.
     let problems: Vec<_> = input.users.iter().flat_map(Inspected::problems).collect();
     if !problems.is_empty() {

@@ -1,16 +1,17 @@
-//! Implements `kubesup rbac`: prints the Roles and bindings that the Pods need.
+//! Implements `kubesup rbac`: prints the permissions and the other objects that the Pods need.
 
 pub mod arguments;
 pub(super) mod injected;
 mod replicas;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use k8s_openapi::api::core::v1::ConfigMap;
+use k8s_openapi::api::core::v1::{ConfigMap, ServiceAccount};
+use kube::ResourceExt;
 use kubesup_check::Finding;
-use kubesup_check::rbac::{self, Rule, Subject};
+use kubesup_check::rbac::{self, MANAGED_BY, Rule, Subject};
 use kubesup_cluster::access;
-use kubesup_manifests::Objects;
+use kubesup_manifests::{Objects, Piped};
 use kubesup_render::package::problems::Problems;
 use kubesup_settings::Settings;
 use serde_json::Value;
@@ -19,7 +20,7 @@ use self::replicas::stateful_set_rule;
 use super::failure::print_error;
 use super::inspect::{Inspected, LoadedManifests, in_cluster, load_manifests, print};
 use crate::commands::rbac::arguments::Arguments;
-use crate::{ProcessEnv, StartError};
+use crate::{ProcessEnv, StartError, inputs};
 
 /// The default service account of a Pod.
 const DEFAULT: &str = "default";
@@ -35,7 +36,7 @@ pub(super) struct Input {
     has_default_namespace: bool,
 }
 
-/// Prints the Roles and their bindings, and the other objects that an injected workload lacks.
+/// Prints the Roles and their bindings, and the other objects that the workloads lack.
 pub async fn rbac(arguments: Arguments, process_env: ProcessEnv) -> Result<i32, StartError> {
     let input = if arguments.run.manifests.is_empty() {
         Box::pin(from_cluster(&arguments, &process_env)).await?
@@ -49,9 +50,9 @@ pub async fn rbac(arguments: Arguments, process_env: ProcessEnv) -> Result<i32, 
         if !arguments.run.manifests.is_empty() {
             injected::warn_about_external_config_maps(user, &input);
         }
-        if !documents.is_empty() && injected::omits_namespace(user, &input) {
+        if !documents.is_empty() && omits_namespace(user, &input) {
             print_error(&format!(
-                "the manifest of {} has no namespace; apply the output in the namespace of the release",
+                "the manifest of {} has no namespace; apply the output in the same namespace as the workload",
                 injected::workload_name(user)
             ));
         }
@@ -84,16 +85,16 @@ pub(super) fn documents(
             None => problems.extend(user.problems()),
             Some(settings) if settings.injection.is_some() => {
                 match injected::documents(user, settings, input, force) {
-                    Ok(mut documents) => {
-                        // Workloads that share a Service also share the rollout state.
-                        documents.retain(|document| !additions.contains(document));
-                        additions.extend(documents);
-                    }
+                    Ok(documents) => additions.extend(documents),
                     Err(line) => problems.extend([line]),
                 }
             }
-            Some(settings) => match rules(user, settings, &input.objects.config_maps, force) {
-                Ok((subject, rules)) => grant(&mut granted, subject, rules),
+            Some(settings) => match rules(user, settings, input, force) {
+                Ok((subject, rules)) => {
+                    additions.extend(account_documents(user, input, &subject, &rules));
+                    additions.extend(missing_state(user, settings, input, &subject));
+                    grant(&mut granted, subject, rules);
+                }
                 Err(line) => problems.extend([line]),
             },
         }
@@ -113,10 +114,78 @@ pub(super) fn documents(
     if !problems.is_empty() {
         return Err(StartError::Problems(problems.into_lines()));
     }
-    let manifests = granted
+    let roles = granted
         .iter()
-        .map(|(subject, rules)| rbac::manifest(rules, subject));
-    Ok(manifests.chain(additions).collect())
+        .flat_map(|(subject, rules)| rbac::roles(rules, subject));
+    // Workloads can share a service account, a Service and its rollout state.
+    let mut seen = BTreeSet::new();
+    Ok(roles
+        .chain(additions)
+        .filter(|document| seen.insert(document.clone()))
+        .collect())
+}
+
+/// Returns the service account if the input lacks it. The permission to patch Pods is the only one that RBAC cannot
+/// restrict by name, so it always comes with its admission policy and the account that the policy selects.
+fn account_documents(
+    user: &Inspected,
+    input: &Input,
+    subject: &Subject,
+    rules: &[Rule],
+) -> Vec<String> {
+    let name = &subject.service_account;
+    if rules.iter().any(|rule| rule.permission == rbac::POD_ROLE) {
+        vec![rbac::account(subject), rbac::ROLE_LABEL_POLICY.to_owned()]
+    } else if name == DEFAULT || is_defined(&input.objects.accounts, name, user) {
+        Vec::new()
+    } else {
+        vec![rbac::account(subject)]
+    }
+}
+
+/// Returns the ConfigMap for the rollout state, if the user has a canary and the input lacks the ConfigMap.
+fn missing_state(
+    user: &Inspected,
+    settings: &Settings,
+    input: &Input,
+    subject: &Subject,
+) -> Option<String> {
+    let name = settings.rollout_state_name()?;
+    if is_defined(&input.objects.config_maps, &name, user) {
+        return None;
+    }
+    Some(rbac::rollout_state(&name, &subject.namespace))
+}
+
+/// Returns whether the user's objects have no namespace, because kubectl or Helm determines it.
+fn omits_namespace(user: &Inspected, input: &Input) -> bool {
+    let workload = input
+        .workloads
+        .get(&user.subject.object)
+        .unwrap_or_default();
+    let namespace = workload
+        .pointer("/metadata/namespace")
+        .and_then(Value::as_str);
+    !input.has_default_namespace && namespace.is_none_or(str::is_empty)
+}
+
+/// Returns whether the input defines an object, other than as earlier output of this command.
+fn is_defined<K: ResourceExt>(objects: &[K], name: &str, user: &Inspected) -> bool {
+    let (key, value) = MANAGED_BY;
+    objects.iter().any(|object| {
+        object.name_any() == name
+            && is_in_namespace(object, user)
+            && object
+                .labels()
+                .get(key)
+                .is_none_or(|manager| manager != value)
+    })
+}
+
+fn is_in_namespace(object: &impl ResourceExt, user: &Inspected) -> bool {
+    object
+        .namespace()
+        .is_none_or(|namespace| namespace == user.namespace)
 }
 
 /// Returns the Job that waits for the user's rollout, if the user is a workload with a canary.
@@ -124,7 +193,7 @@ fn gate_of(user: &Inspected, input: &Input, image: &str) -> Option<String> {
     user.resolved.settings.as_ref()?.rollout_state_name()?;
     let owner = user.resolved.owner.as_ref()?;
     let subject = Subject {
-        namespace: if injected::omits_namespace(user, input) {
+        namespace: if omits_namespace(user, input) {
             String::new()
         } else {
             user.namespace.clone()
@@ -141,11 +210,26 @@ pub(super) fn warn(text: &str) {
 }
 
 impl Input {
+    /// Returns the input from the text of manifests, or their errors.
+    pub(super) fn parse(text: &str, namespace: Option<String>) -> Result<Input, StartError> {
+        const NAME: &str = "the input";
+        let run = inputs::Arguments {
+            manifests: vec![NAME.into()],
+            namespace,
+            ..inputs::Arguments::default()
+        };
+        // The output must not depend on the caller's variables, such as POD_NAMESPACE in a pipeline's own Pod.
+        let process_env = ProcessEnv {
+            environment: BTreeMap::new(),
+            token: None,
+            hostname: String::new(),
+            piped: Piped::of(NAME, text.as_bytes()),
+        };
+        Input::of(load_manifests(&run, &process_env)?, run.namespace.is_some())
+    }
+
     /// Returns the input from manifests, or their errors.
-    pub(super) fn of(
-        loaded: LoadedManifests,
-        has_default_namespace: bool,
-    ) -> Result<Input, StartError> {
+    fn of(loaded: LoadedManifests, has_default_namespace: bool) -> Result<Input, StartError> {
         if !loaded.errors.is_empty() {
             let problems = Problems::of(loaded.errors);
             return Err(StartError::Problems(problems.into_lines()));
@@ -192,6 +276,10 @@ async fn from_cluster(
                 .insert(user.subject.object.clone(), workload.unwrap_or_default());
         }
     }
+    // The API server admits a Pod only if its service account exists.
+    let mut account = ServiceAccount::default();
+    account.metadata.name = Some(user.resolved.service_account.clone());
+    input.objects.accounts.push(account);
     input.users.push(user);
     Ok(input)
 }
@@ -228,7 +316,7 @@ fn grant(granted: &mut Vec<(Subject, Vec<Rule>)>, subject: Subject, rules: Vec<R
 fn rules(
     user: &Inspected,
     settings: &Settings,
-    config_maps: &[ConfigMap],
+    input: &Input,
     force: bool,
 ) -> Result<(Subject, Vec<Rule>), String> {
     let resolved = &user.resolved;
@@ -239,7 +327,7 @@ fn rules(
             user.subject.object, user.namespace
         ));
     }
-    let subject = Subject {
+    let mut subject = Subject {
         namespace: user.namespace.clone(),
         service_account: resolved.service_account.clone(),
         service: match &settings.service {
@@ -248,7 +336,20 @@ fn rules(
         },
     };
     let mut rules = rbac::rules(settings, resolved.owner.as_ref());
-    rules.extend(stateful_set_rule(user, settings, config_maps));
+    rules.extend(stateful_set_rule(
+        user,
+        settings,
+        &input.objects.config_maps,
+    ));
+    if omits_namespace(user, input) {
+        if rules.iter().any(|rule| rule.namespace.is_some()) {
+            return Err(format!(
+                "cannot grant {} access to another namespace: its own namespace is unknown; pass --namespace",
+                user.subject.object
+            ));
+        }
+        subject.namespace.clear();
+    }
     Ok((subject, rules))
 }
 
@@ -284,7 +385,7 @@ mod tests {
             unreachable!("two accounts");
         };
         assert_eq!(both.len(), one.len() + 1);
-        let manifest = rbac::manifest(both, &subject("db"));
+        let manifest = rbac::roles(both, &subject("db")).concat();
         assert_eq!(manifest.matches("kind: Role\n").count(), 2, "{manifest}");
         assert!(
             manifest.contains("[\"a\"]") && manifest.contains("[\"b\"]"),

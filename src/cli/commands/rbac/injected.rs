@@ -7,14 +7,16 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use kube::ResourceExt;
-use kubesup_check::rbac::{self, ACCOUNT, MANAGED_BY, ROLLOUT_WRITES, Rule};
-use kubesup_manifests::inject::{LABEL, label};
+use kubesup_check::rbac::{self, ACCOUNT, POD_ROLE, Rule};
+use kubesup_manifests::inject::LABEL;
 use kubesup_settings::injection::peer_service;
 use kubesup_settings::{RolloutMode, Settings};
 use serde::Deserialize as _;
 use serde_json::Value;
 
-use super::{DEFAULT, Input, Inspected, print_error, rules, warn};
+use super::{
+    DEFAULT, Input, Inspected, is_defined, is_in_namespace, missing_state, print_error, rules, warn,
+};
 
 /// Returns the YAML documents for one workload, and prints warnings.
 pub(super) fn documents(
@@ -51,33 +53,21 @@ pub(super) fn documents(
     }
     // Many charts cannot set a service account. The canary alone needs no access to Secrets.
     let allows_default = force || settings.needs_api_server().is_empty();
-    let (mut subject, rules) = rules(user, settings, &input.objects.config_maps, allows_default)?;
+    let (mut subject, rules) = rules(user, settings, input, allows_default)?;
     warn_about_account(user, input, &rules, force);
     let workload = input.workloads.get(object).unwrap_or_default();
     // The default name would be the container's, which all releases of a chart share.
     subject.service = workload_name(user);
-    if omits_namespace(user, input) {
-        if rules.iter().any(|rule| rule.namespace.is_some()) {
-            return Err(format!(
-                "cannot grant {object} access to another namespace: its own namespace is unknown; pass --namespace"
-            ));
-        }
-        subject.namespace.clear();
-    }
     let mut documents = rbac::roles(&rules, &subject);
     if let Some(name) = generated_service(settings)
-        && !is_in_chart(&input.objects.services, &name, user)
+        && !is_defined(&input.objects.services, &name, user)
     {
         let selector = selector(workload, user.subject.pod.labels()).ok_or_else(|| {
             format!("cannot generate Service {name}: {object} has no selector; pass the workload's manifest with -f")
         })?;
         documents.push(rbac::peer_service(&name, &subject.namespace, &selector));
     }
-    if let Some(name) = settings.rollout_state_name()
-        && !is_in_chart(&input.objects.config_maps, &name, user)
-    {
-        documents.push(rbac::rollout_state(&name, &subject.namespace));
-    }
+    documents.extend(missing_state(user, settings, input, &subject));
     Ok(documents)
 }
 
@@ -89,44 +79,10 @@ pub(super) fn workload_name(user: &Inspected) -> String {
     }
 }
 
-/// Returns whether the objects for an injected workload have no namespace, because the release determines it.
-pub(super) fn omits_namespace(user: &Inspected, input: &Input) -> bool {
-    let settings = user.resolved.settings.as_ref();
-    let workload = input
-        .workloads
-        .get(&user.subject.object)
-        .unwrap_or_default();
-    let namespace = workload
-        .pointer("/metadata/namespace")
-        .and_then(Value::as_str);
-    settings.is_some_and(|settings| settings.injection.is_some() && settings.uses_api_server())
-        && !input.has_default_namespace
-        && namespace.is_none_or(str::is_empty)
-}
-
 /// Returns the name of the peer Service, unless the Pod needs none or names its own.
 pub(super) fn generated_service(settings: &Settings) -> Option<String> {
     let name = peer_service(settings.injection.as_ref()?.workload.as_ref()?);
     (settings.service.as_ref() == Some(&name)).then_some(name)
-}
-
-/// Returns whether the input defines an object, other than as earlier output of this command.
-fn is_in_chart<K: ResourceExt>(objects: &[K], name: &str, user: &Inspected) -> bool {
-    let (key, value) = MANAGED_BY;
-    objects.iter().any(|object| {
-        object.name_any() == name
-            && is_in_namespace(object, user)
-            && object
-                .labels()
-                .get(key)
-                .is_none_or(|manager| manager != value)
-    })
-}
-
-fn is_in_namespace(object: &impl ResourceExt, user: &Inspected) -> bool {
-    object
-        .namespace()
-        .is_none_or(|namespace| namespace == user.namespace)
 }
 
 /// Returns the Pod's labels that the workload selects by, and the injection label. Other labels can change in an
@@ -156,7 +112,7 @@ pub(crate) fn warn_about_external_config_maps(user: &Inspected, input: &Input) {
     for mount in settings.mounts() {
         let name = &mount.config_map.name;
         if settings.rollout == RolloutMode::Canary
-            && !is_in_chart(&input.objects.config_maps, name, user)
+            && !is_defined(&input.objects.config_maps, name, user)
         {
             warn(&format!(
                 "{}: ConfigMap {name} is not in the input, and a failed release would also block its edits; if \
@@ -183,20 +139,11 @@ fn warn_about_account(user: &Inspected, input: &Input, rules: &[Rule], force: bo
              ConfigMaps and change its rollout state; set serviceAccountName"
         ));
     }
-    // The installation for labeled Pods includes the policy for the rollout state.
-    if label(&user.subject.pod.metadata).is_none()
-        && rules.iter().any(|rule| rule.permission == ROLLOUT_WRITES)
-    {
-        print_error(&format!(
-            "to restrict how {object} can change its rollout state, also apply manifests/components/rollout/policy.yaml"
-        ));
-    }
-    for policy in rbac::policies(rules).filter(|policy| policy.permission != ROLLOUT_WRITES) {
+    if rules.iter().any(|rule| rule.permission == POD_ROLE) {
         let (key, value) = ACCOUNT;
         warn(&format!(
-            "{object}: the output omits the admission policy that restricts writes to {}; install it, and label \
-             the service account {account} with {key}={value}",
-            policy.permission.resource
+            "{object}: the output omits the admission policy that restricts writes to pods; install it, and label \
+             the service account {account} with {key}={value}"
         ));
     }
 }
