@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use injected::Injected;
+use kubesup_cli::commands::local_command;
 use kubesup_cli::inputs::{
     PackageSource, in_cluster, load_options, local_identity, merge_environment,
 };
@@ -16,7 +17,7 @@ use kubesup_cluster::client::{self, Connection};
 use kubesup_cluster::freshness::Freshness;
 use kubesup_cluster::timeouts::Timeouts;
 use kubesup_cluster::{announce, identity, lease_task, rollout_task};
-use kubesup_manifests::{LoadOptions, Reader};
+use kubesup_manifests::{LoadOptions, Objects, Reader};
 use kubesup_os::files::watcher::DirWatcher;
 use kubesup_render::package::BasePackage;
 use kubesup_render::package::problems::Problems;
@@ -42,7 +43,8 @@ pub(crate) enum StateSource {
         identity: PodIdentity,
         /// Boxed because the type is large.
         load_options: Box<LoadOptions>,
-        environment: BTreeMap<String, String>,
+        /// The objects at startup, or none if the manifests were invalid.
+        objects: Box<Objects>,
     },
     NoCluster {
         identity: PodIdentity,
@@ -84,9 +86,9 @@ impl StateSource {
             let identity = local_identity(arguments, process_env);
             let load_options = load_options(arguments, process_env)?;
             // Tolerate invalid manifests that the user can fix while kubesup waits. A missing path is a fatal error.
-            let literal = match kubesup_manifests::load(&load_options) {
-                Ok(objects) => objects.literal_environment(&identity),
-                Err(_) if load_options.files.may_change() => BTreeMap::new(),
+            let objects = match kubesup_manifests::load(&load_options) {
+                Ok(objects) => objects,
+                Err(_) if load_options.files.may_change() => Objects::default(),
                 Err(errors) => {
                     let lines = Problems::of(errors).into_lines();
                     return Err(if load_options.files.all_exist() {
@@ -99,7 +101,7 @@ impl StateSource {
             return Ok(StateSource::Manifests {
                 identity,
                 load_options: Box::new(load_options),
-                environment: literal,
+                objects: Box::new(objects),
             });
         }
         let access = match &arguments.kubeconfig {
@@ -155,7 +157,9 @@ impl StateSource {
             StateSource::Cluster { .. }
             | StateSource::NoCluster { .. }
             | StateSource::Injected(_) => Vec::new(),
-            StateSource::Manifests { environment, .. } => environment.clone().into_iter().collect(),
+            StateSource::Manifests {
+                identity, objects, ..
+            } => objects.literal_environment(identity).into_iter().collect(),
         }
     }
 
@@ -220,6 +224,15 @@ impl StateSource {
         watch_start: WatchStart,
         settings: &Settings,
     ) -> Result<watch::Receiver<BasePackage>, StartError> {
+        // A labeled container's command expects mounts that this machine lacks.
+        if let StateSource::Manifests {
+            identity, objects, ..
+        } = &self
+            && settings.injection.is_none()
+        {
+            let (pod, container) = (objects.local_pod.as_ref(), identity.container.clone());
+            package.command = local_command(&package.command, pod, container, &settings.root);
+        }
         let (base_tx, base_rx) = watch::channel(package.read());
         match self {
             StateSource::Cluster {

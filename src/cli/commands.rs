@@ -6,6 +6,7 @@ mod container;
 mod failure;
 mod group_target;
 mod habitat;
+pub mod init;
 pub mod inject;
 mod inspect;
 mod install;
@@ -25,13 +26,14 @@ use std::path::{Path, PathBuf};
 
 use clap::error::{ContextKind, ErrorKind};
 use clap::{ArgMatches, CommandFactory as _, FromArgMatches as _, Parser};
+pub use container::local_command;
 use kubesup_os::log;
 use kubesup_settings::printable::one_line;
 use kubesup_settings::{keys, private};
 
 use crate::{ProcessEnv, StartError, inputs};
 
-/// The image that `kubesup inject` and the gate use by default. `make release` sets the variable to its image.
+/// The image that generated manifests use by default. `make release` sets the variable to its image.
 const DEFAULT_IMAGE: &str = match option_env!("KUBESUP_RELEASE_IMAGE") {
     Some(image) => image,
     None => concat!("kubesup:", env!("CARGO_PKG_VERSION")),
@@ -53,6 +55,8 @@ pub enum Invocation {
 /// A command that works on a user's machine.
 #[derive(Debug)]
 pub enum Command {
+    /// Write a new project.
+    Init(init::Arguments),
     /// Print the program's configuration.
     Config(Box<config::arguments::Arguments>),
     /// Print the required RBAC manifests.
@@ -77,6 +81,7 @@ impl Command {
         let env = ProcessEnv::read();
         env.start_log(log::WriteMode::Direct)?;
         match self {
+            Command::Init(arguments) => init::init(&arguments).map(|()| 0),
             Command::Config(arguments) => config::config(&arguments, &env).map(|()| 0),
             Command::Render(arguments) => render::render(&arguments, &env).map(|()| 0),
             Command::Check(arguments) => check::check(&arguments, &env),
@@ -109,6 +114,8 @@ Examples:
 #[derive(Parser)]
 #[command(name = "kubesup", version, after_help = HELP)]
 enum Cli {
+    /// Write a project that runs a program as a group of three Pods
+    Init(init::Arguments),
     /// Run and supervise a program, and reconfigure it when its configuration changes
     Run(run::RunFlags),
     /// Render a template, or all hooks and configuration files of a package
@@ -121,7 +128,7 @@ enum Cli {
     Inject(inject::Arguments),
     /// Check manifests for errors
     Check(check::arguments::CheckFlags),
-    /// Print the minimal RBAC manifests that each Pod needs
+    /// Print the permissions and the other objects that each Pod needs
     Rbac(rbac::arguments::RbacFlags),
     /// Show the leader of a service group, or transfer leadership
     #[command(subcommand)]
@@ -157,6 +164,7 @@ impl Cli {
                 Invocation::Client(Command::Render(Box::new(flags.into_arguments(matches)?)))
             }
             Cli::Config(flags) => Invocation::Client(flags.into_command(matches)),
+            Cli::Init(arguments) => Invocation::Client(Command::Init(arguments)),
             Cli::Inject(arguments) => Invocation::Client(Command::Inject(arguments)),
             Cli::Install(flags) => Invocation::Install(flags.directory),
             Cli::Check(flags) => {

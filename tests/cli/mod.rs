@@ -3,6 +3,7 @@
 mod check;
 mod flags;
 mod group;
+mod init;
 mod labeled;
 mod live;
 mod local_mode;

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
+use std::path::Path;
 
+use k8s_openapi::api::core::v1::Pod;
 use kubesup_check::{Entrypoint, Finding, Rule, Subject};
 use kubesup_settings::private::Audience;
 use kubesup_settings::{Key, Layer, load};
@@ -41,6 +43,28 @@ pub(super) enum Image {
     MayAddInputs,
     /// The manifest specifies all inputs.
     Unused,
+}
+
+/// The directory of the services under the default `root` setting.
+pub(super) const SERVICES: &str = "/kubesup/svc/";
+
+/// Returns the command for local mode: `given`, or otherwise the command that the container passes to `kubesup run`. The
+/// container's paths to rendered files then point into `root`.
+pub fn local_command(
+    given: &[OsString],
+    pod: Option<&Pod>,
+    container: Option<String>,
+    root: &Path,
+) -> Vec<OsString> {
+    let (Some(pod), []) = (pod, given) else {
+        return given.to_vec();
+    };
+    let local = format!("{}/svc/", root.display());
+    let inputs = read(&Subject::in_cluster(pod.clone(), container));
+    let words = inputs.program.command.iter();
+    words
+        .map(|word| word.to_string_lossy().replace(SERVICES, &local).into())
+        .collect()
 }
 
 pub(super) fn read(subject: &Subject) -> ContainerInputs {

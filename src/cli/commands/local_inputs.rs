@@ -1,13 +1,10 @@
 //! Loads the package and the manifests once, in the same way as `kubesup run`, for commands that only render or print.
 
 use std::collections::BTreeSet;
-use std::ffi::OsString;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use kubesup_check::Subject;
 use kubesup_manifests::Objects;
-use kubesup_manifests::inject::injected_container;
 use kubesup_render::package::Package;
 use kubesup_render::package::problems::Problems;
 use kubesup_settings::{Settings, resolve};
@@ -74,7 +71,12 @@ pub(super) fn gather(
     let mut package = PackageSource {
         directory,
         config_from: settings.config_from.clone(),
-        command: command(arguments, &objects),
+        command: container::local_command(
+            &arguments.command,
+            objects.local_pod.as_ref(),
+            identity.container.clone(),
+            &settings.root,
+        ),
         environment: environment.clone(),
         ..PackageSource::default()
     };
@@ -118,18 +120,6 @@ pub(super) fn gather(
             problems.extend(base.err().unwrap_or_default().lines());
             Err(StartError::Problems(problems))
         }
-    }
-}
-
-/// Returns the command after `--`. An injected container needs no package, so its own command is the default.
-fn command(arguments: &inputs::Arguments, objects: &Objects) -> Vec<OsString> {
-    match &objects.local_pod {
-        Some(pod) if arguments.command.is_empty() && injected_container(pod).is_some() => {
-            container::read(&Subject::in_cluster(pod.clone(), None))
-                .program
-                .command
-        }
-        _ => arguments.command.clone(),
     }
 }
 

@@ -1,0 +1,14 @@
+# Routes clients to the ready Pods. kubesup also finds the members of the group through this Service.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{yaml_name}}
+spec:
+  selector:
+    app.kubernetes.io/name: {{yaml_name}}
+  ports:
+{{#each ports}}
+    - name: {{protocol}}-{{number}}
+      port: {{number}}
+      protocol: {{#if (eq protocol "udp")}}UDP{{else}}TCP{{/if}}
+{{/each}}
