@@ -1,5 +1,5 @@
 # The kustomize base for kubesup: a ServiceAccount, a Role, a ConfigMap, a headless Service for peer discovery and a
-# PodDisruptionBudget. See examples/injected for a complete overlay.
+# PodDisruptionBudget. See tests/packaging/overlay for a complete overlay.
 #
 #   resources: [<this directory>, stateful-set.yaml]
 #   components: [<manifests/components/rollout>, <any other directory in manifests/components>]

@@ -1,4 +1,4 @@
-# See docs/how-to/supervise-an-image.md for a complete `helm install` command.
+# See tests/packaging/overlay/values.yaml for a complete `helm install` command.
 # The chart creates the objects of manifests/base and of the enabled components, and adds the release name to their
 # names.
 

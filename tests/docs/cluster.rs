@@ -9,7 +9,7 @@ use std::sync::OnceLock;
 use std::thread::ScopedJoinHandle;
 
 use k8s_openapi::api::apps::v1::Deployment;
-use k8s_openapi::api::core::v1::{Pod, Secret};
+use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use serde_json::json;
 
@@ -201,40 +201,8 @@ impl Fixture {
                 ];
                 self.workdir.run(&text, &pod)
             }
-            Mode::Entrypoint => {
-                self.supervise(text);
-                Ok(String::new())
-            }
             _ => self.shell(text),
         }
-    }
-
-    /// Runs the command as the entrypoint of a container.
-    fn supervise(&self, text: &str) {
-        let words = self.workdir.words(text);
-        let command: Vec<&str> = words.iter().skip(3).map(String::as_str).collect();
-        assert_eq!(
-            words.get(..3),
-            Some(&["kubesup", "run", "--"].map(str::to_owned)[..]),
-            "{text}"
-        );
-        account::make(&self.namespace);
-        self.namespace.grant(&[]);
-        self.namespace.endpoints(&[]);
-        self.namespace.put::<Pod>(json!({
-            "metadata": {"name": "demo-0"},
-            "spec": {"serviceAccountName": account::ACCOUNT, "containers": [{"name": "demo", "image": "nginx"}]},
-        }));
-        self.namespace.address("demo-0", "10.1.0.1");
-        let dir = TestDir::new();
-        let kubesup = account::in_pod(&self.namespace, "demo-0", &dir);
-        let path = format!("{}:/usr/bin:/bin", self.workdir.path("bin").display());
-        kubesup
-            .env("PATH", &path)
-            .env("POD_NAME", "demo-0")
-            .command(&command)
-            .start()
-            .wait_ready();
     }
 }
 
@@ -242,8 +210,8 @@ impl Fixture {
 #[ignore = "needs an API server, root, kubectl and helm: run make test-system"]
 fn cluster_commands_succeed_in_documented_order() {
     let needs_cluster = |mode: &Mode| {
-        use Mode::{Cluster, ClusterDry, Entrypoint, InPod, TargetExists, Watch};
-        [Cluster, ClusterDry, InPod, TargetExists, Entrypoint, Watch].contains(mode)
+        use Mode::{Cluster, ClusterDry, InPod, TargetExists, Watch};
+        [Cluster, ClusterDry, InPod, TargetExists, Watch].contains(mode)
     };
     let mut known = known_commands();
     // tests/node/readme.sh runs the README's example, whose node port the tutorial also uses.

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use super::rules::{BlockKind, files};
 use crate::support::kubesup::{Kubesup, http_get, http_get_as};
 use crate::support::package::TestDir;
 use crate::support::port::Port;
@@ -110,4 +111,18 @@ fn demo_runs_locally_and_applies_config_map_edits() {
     // Skip the `ok` from a health check that may still have been running.
     let last = output.lines().rfind(|line| *line != "ok");
     assert_eq!(last, Some("the demo has stopped"), "{output}");
+}
+
+#[test]
+fn readme_shows_lines_of_demo_files() {
+    let paths = ["config/demo.conf", "hooks/reconfigure", "config-map.yaml"];
+    let blocks = files(BlockKind::DemoExcerpt);
+    assert_eq!(blocks.len(), paths.len());
+    for (block, path) in blocks.iter().zip(paths) {
+        let text = std::fs::read_to_string(repository().join("examples/demo").join(path)).expect(path);
+        let mut lines = text.lines();
+        for shown in block.text.lines() {
+            assert!(lines.any(|line| line == shown), "{path} lacks {shown}");
+        }
+    }
 }

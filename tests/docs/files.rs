@@ -124,8 +124,6 @@ fn annotation_export_and_template_snippets_work_together() {
         json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "web-tls"}, "stringData": {"tls.key": "…"}}),
     ];
     objects.extend(bound("default", "web", 80));
-    objects.extend(bound("default", "redis", 6379));
-    objects.extend(bound("messaging", "rabbit", 5672));
     let mut postgres = bound("default", "postgres", 5432);
     for block in files(BlockKind::Exports) {
         postgres[0]["metadata"] = yaml(&block.text, &block.location)["metadata"].clone();
@@ -156,7 +154,7 @@ fn annotation_export_and_template_snippets_work_together() {
     assert!(
         servers
             .expect("a file")
-            .contains("servers = 10.0.0.1:6432\n"),
+            .contains("TXT \"10.0.0.1:6432\""),
         "{rendered:?}"
     );
 }

@@ -31,8 +31,6 @@ pub enum Mode {
     InPod,
     /// Runs `kubectl exec POD -- kubesup …` against the control socket of the locally running demo.
     ControlSocket,
-    /// Runs as the entrypoint of a container, with the Pod's token.
-    Entrypoint,
     /// Is skipped for the given reason.
     Skip(&'static str),
 }
@@ -43,7 +41,7 @@ const NEEDS_PORT_FORWARD: &str = "port forwarding requires a kubelet; the group 
 /// The reason for skipping the commands that install a release.
 const NEEDS_RELEASE: &str = "requires a release build; `make test-node` runs the command";
 
-/// The reason for skipping the commands of the README and those that use `examples/chart`.
+/// The reason for skipping the commands of the README and those that use its project or `examples/chart`.
 const NEEDS_NODE: &str =
     "requires a kubelet; `make test-node-short` runs the command from its page";
 
@@ -59,7 +57,14 @@ const COMMANDS: &[(&str, Mode)] = &[
     ("kubesup run -f app.yaml", Mode::WithAppManifest),
     ("kubesup run core/redis ", Mode::WithAppManifest),
     ("kubesup check -f ", Mode::Local),
-    ("kubesup run -- ", Mode::Entrypoint),
+    ("echo '", Mode::Skip(NEEDS_NODE)),
+    ("kubesup init dns ", Mode::Skip(NEEDS_NODE)),
+    ("kubesup check --strict -k dns", Mode::Skip(NEEDS_NODE)),
+    ("kubesup rbac -k dns ", Mode::Skip(NEEDS_NODE)),
+    ("kubectl apply -k dns", Mode::Skip(NEEDS_NODE)),
+    ("kubectl rollout status deployment/dns", Mode::Skip(NEEDS_NODE)),
+    ("kubesup rollout status deployment/dns ", Mode::Skip(NEEDS_NODE)),
+    ("kubesup leader show --service dns", Mode::Skip(NEEDS_NODE)),
     ("helm template web ", Mode::Skip(NEEDS_NODE)),
     ("helm install web ", Mode::Skip(NEEDS_NODE)),
     ("helm upgrade web ", Mode::Skip(NEEDS_NODE)),
@@ -160,6 +165,10 @@ pub enum BlockKind {
     RolloutFailure,
     /// Chart values that the `recipes` module runs with the real program.
     Recipe,
+    /// Lines of a file in `examples/demo`.
+    DemoExcerpt,
+    /// A part of the `/services` response, which `tests/node/readme.sh` compares with the real response.
+    Services,
     /// A file for another tool. It is not tested.
     OtherTool,
 }
@@ -175,6 +184,11 @@ const FILES: &[(&str, &str, BlockKind)] = &[
     ),
     ("yaml", "metadata:\n  name: postgres", BlockKind::Exports),
     ("handlebars", "{{#if bind.db}}", BlockKind::Template),
+    ("handlebars", "{{#if svc.leader}}", BlockKind::Template),
+    ("handlebars", "greeting = ", BlockKind::DemoExcerpt),
+    ("handlebars", "#!/bin/sh\nexec demo ", BlockKind::DemoExcerpt),
+    ("yaml", "kind: ConfigMap", BlockKind::DemoExcerpt),
+    ("json", "[{\"cfg\": ", BlockKind::Services),
     ("json", "{\n  \"id\": ", BlockKind::Change),
     ("text", "The edit to ", BlockKind::RolloutFailure),
     ("text", "", BlockKind::Message),

@@ -25,9 +25,9 @@ const TIMEOUT_SECONDS: &str = "45";
 const LAYOUT: &str = r#"
 mkdir examples manifests bin home
 cp -r "$1/examples/demo" examples/demo
-cp -r "$1"/examples/demo/{default.toml,hooks,config} "$1"/examples/injected/{nginx.conf,check} .
+cp -r "$1"/examples/demo/{default.toml,hooks,config} .
 ln -s "$1"/{Makefile,Cargo.toml,release,src} .
-cp -r "$1"/examples/{injected,nginx,haproxy,redis,etcd} examples
+cp -r "$1"/examples/{nginx,haproxy,redis,etcd} examples
 # The reader's manifests are the demo's, without the Service whose port there is once in a cluster.
 ln -s "$1"/manifests/* manifests
 cp "$1"/examples/demo/{config-map,rbac,rollout-state,stateful-set}.yaml manifests
@@ -40,9 +40,7 @@ printf 'fail\nsilent\nshow-error\nmax-time = 10\n' >home/.curlrc
 ln -s "$2" bin/kubesup
 # What `cargo run` would build is built.
 printf '#!/bin/sh\n[ "$1 $2" = "run --" ] || exit 64\nshift 2\nexec kubesup "$@"\n' >bin/cargo
-# An image's program.
-printf '#!/bin/sh\n[ "$*" = "-g daemon off;" ] || exit 64\nexec sleep 1000\n' >bin/nginx
-chmod +x bin/cargo bin/nginx
+chmod +x bin/cargo
 "#;
 
 /// A temporary working directory that is deleted on drop.

@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
-# Runs the README's chart under load until it is interrupted. `make demo-node` calls this script on a node.
+# Runs the example chart under load until it is interrupted. `make demo-node` calls this script on a node.
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/readme/example.sh"
 
-echo "The node is ready. Installing examples/chart with the README's values."
+echo "The node is ready. Installing examples/chart with the values in its README."
 prepare_node
-enter_directory "$NODE_WORK/demo" README.md
+enter_directory "$NODE_WORK/demo" "$chart_page"
 output=$(eval "${commands[0]}" 2>&1) || fail "${commands[0]}: $output"
-{ echo podAnnotations: && block README.md yaml 2; } >reload.yaml
+{ echo podAnnotations: && block "$chart_page" yaml 2; } >reload.yaml
 start_load default
 
 # readme.sh runs the indented lines.

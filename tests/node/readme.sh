@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
 # Starts the demo cluster, and uses it from outside the node, as a reader does. Runs the commands that the demo prints,
-# the README and the pages for `kubesup inject` and the gate, and then presses Ctrl-C. The node has no injection policy.
-# Called by tests/node/run.sh.
+# the README, and the pages for projects, the example chart, `kubesup inject` and the gate, and then presses Ctrl-C.
+# The node has no injection policy. Called by tests/node/run.sh.
 # shellcheck disable=SC2329 # The loop at the end calls the tests by name.
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/readme/example.sh"
+. "$here/readme/project.sh"
 nginx_error='invalid return code "oops"'
 
 assert_only_successes() {
@@ -30,16 +31,22 @@ test_example() {
   bash -c "exec ${steps[3]}" >forwarding 2>&1 &
   # shellcheck disable=SC2064 # The trap needs the current value of $!.
   trap "kill $!" EXIT
-  command="on-node $(commands_of README.md 4)"
+  command="on-node $(grep -o 'curl [^`]*' "$root/README.md")"
   await "/services has the first greeting" 30 "$command | grep 'Hello from a ConfigMap'"
   pids=$($command 2>/dev/null | grep -oE '"pid":[0-9]+')
   expect 0 "${steps[2]}"
   await "/services has the new greeting" 90 "$command | grep '\"greeting\":\"Bonjour\"'"
   [ "$($command 2>/dev/null | grep -oE '"pid":[0-9]+')" = "$pids" ] || fail "the program restarted"
+  $command 2>/dev/null | python3 -c '
+import json, sys
+def has(real, shown):
+    return all(has(real[key], shown[key]) for key in shown) if isinstance(shown, dict) else real == shown
+sys.exit(not has(json.load(sys.stdin)[0], json.loads(sys.argv[1])[0]))' "$(block README.md json 1)" ||
+    fail "/services lacks the README's lines: $($command)"
   pass "the README's example serves the edit at /services, without a restart"
 }
 
-# Runs the README's two uses of the label, and then lets Helm roll back a typo and a good edit.
+# Runs the example's two uses of the label, and then lets Helm roll back a typo and a good edit.
 check_helm() { # NAMESPACE ROLLBACK_FLAG
   local before gate
   start_load "$1"
@@ -51,15 +58,15 @@ check_helm() { # NAMESPACE ROLLBACK_FLAG
   expect 0 "kubectl get configmap web -o yaml" 'return oops'
   [ "$(each_pod '{.status.containerStatuses[0].ready}' | grep -c true)" = 3 ] || fail "the new Pod is not ready"
   assert_only_successes
-  pass "$1: the README's typo fails the upgrade, and a new Pod starts. $(count_requests)"
+  pass "$1: the example's typo fails the upgrade, and a new Pod starts. $(count_requests)"
 
-  block README.md yaml 2 >>values.yaml
+  block "$chart_page" yaml 2 >>values.yaml
   expect 0 "${reload_commands[0]}"
   await "the old Pods are deleted" 60 '[ "$(web_containers | wc -l)" = 3 ]'
   before=$(web_containers)
   expect 1 "${reload_commands[1]}" 'hooks failed'
   expect 1 "${reload_commands[2]}" "$nginx_error"
-  pass "$1: with a reload, the gate fails the README's typo"
+  pass "$1: with a reload, the gate fails the example's typo"
 
   expect 1 "${reload_commands[0]} --set status=typo $2" 'has been rolled back'
   expect 0 "kubectl get configmap web -o yaml" 'return 200'
@@ -90,23 +97,23 @@ check_helm() { # NAMESPACE ROLLBACK_FLAG
 }
 
 test_helm_3() {
-  enter_page helm-3 README.md
+  enter_page helm-3 "$chart_page"
   check_helm helm-3 --atomic
 }
 
 test_helm_4() {
-  enter_page helm-4 README.md
+  enter_page helm-4 "$chart_page"
   mkdir bin
   printf '#!/usr/bin/env bash\nexec on-node %q "$@"\n' "$NODE_HELM_4" >bin/helm
   chmod +x bin/helm
   PATH=$PWD/bin:$PATH
-  expect 0 "$(grep -o 'helm plugin install [^`]*' "$root/README.md")"
+  expect 0 "$(grep -o 'helm plugin install [^`]*' "$root/$chart_page")"
   check_helm helm-4 --rollback-on-failure
 }
 
 test_pipe() {
   local step steps
-  enter_page pipe README.md
+  enter_page pipe "$chart_page"
   mapfile -t steps < <(commands_of docs/how-to/inject-without-the-policy.md 1; commands_of docs/how-to/add-the-gate.md 1)
   for step in "${steps[@]}"; do expect 0 "$step"; done
   grep -q '^kind: Job' output || fail "the command prints no Job: $(cat output)"
@@ -139,7 +146,7 @@ eval "${printed[0]}; ${printed[1]}"
 pass "the demo starts"
 
 tests=()
-for name in example helm_3 helm_4 pipe demo; do
+for name in example project project_guides helm_3 helm_4 pipe demo; do
   "test_$name" &
   tests+=($!)
 done

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the README's chart with a checksum on a real node, and draws the terminal session. Called by `make recording`.
+# Runs the example chart with a checksum on a real node, and draws the terminal session. Called by `make recording`.
 #
 #   tests/node/record.sh OUT.svg
 set -euo pipefail
@@ -11,7 +11,7 @@ show() { # COMMAND
   eval "$1" 2>&1
 }
 prepare_node
-enter_directory "$NODE_WORK/recording" README.md
+enter_directory "$NODE_WORK/recording" "$chart_page"
 eval "${commands[0]}"
 start_load default
 await_success "a request succeeds" grep ^ok requests

@@ -50,11 +50,11 @@ assert_rejected() { # POD CONFIGMAP KEY VALUE CONDITION (true if the previous co
   [ "$(restarts)" = "$before" ] || fail "a container was restarted: $(restarts)"
 }
 
-# nginx uses examples/injected, with leader election enabled. Every Pod must validate each edit, so the rollout is
+# nginx uses tests/packaging/overlay, with leader election enabled. Every Pod must validate each edit, so the rollout is
 # parallel. tests/node/edits.sh tests canary rollouts.
 dir=$NODE_WORK/nginx
 mkdir -p "$dir"
-overlay "$dir" "$(realpath --relative-to="$(realpath "$dir")" "$(realpath "$root")/examples/injected")" "patches:
+overlay "$dir" "$(realpath --relative-to="$(realpath "$dir")" "$(realpath "$root")/tests/packaging/overlay")" "patches:
   - target: {kind: StatefulSet}
     patch: |-
       - {op: add, path: /spec/template/metadata/annotations/kubesup.dev~1topology, value: leader}

@@ -19,7 +19,7 @@ use crate::support::kubesup::command_with_stdin;
 use crate::support::namespace::Namespace;
 use crate::support::{block_on, repository, temp_dir_in};
 
-const OVERLAY: &str = "examples/injected";
+const OVERLAY: &str = "tests/packaging/overlay";
 
 fn rendered(dir: &str) -> Vec<Value> {
     objects(&kubectl(&["kustomize", dir]).expect("kustomize succeeds"))
@@ -44,9 +44,9 @@ pub fn render_chart(more: &[&str]) -> Result<Vec<Value>, String> {
         "shop",
         "manifests/helm",
         "--kube-version=1.34.0",
-        "--values=examples/injected/values.yaml",
-        "--set-file=templates.nginx\\.conf=examples/injected/nginx.conf",
-        "--set-file=hooks.check=examples/injected/check",
+        "--values=tests/packaging/overlay/values.yaml",
+        "--set-file=templates.nginx\\.conf=tests/packaging/overlay/nginx.conf",
+        "--set-file=hooks.check=tests/packaging/overlay/check",
     ];
     helm(&[&arguments, more].concat()).map(|text| objects(&text))
 }

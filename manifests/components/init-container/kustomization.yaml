@@ -1,7 +1,7 @@
 # Runs an unmodified image under kubesup. An init container copies the kubesup binary into an emptyDir. This component
 # puts kubesup before the `command` of each workload's first container. If the container has no `command`, `args` must
 # contain the program's full command line, for example args: [nginx, -g, "daemon off;"]. To select another container by
-# name, see docs/how-to/supervise-an-image.md.
+# name, first list a component that patches it, because kustomize moves a patched container to the first position.
 #
 # The container mounts the binary read-only, so that the program cannot replace it.
 #

@@ -6,7 +6,7 @@
 #   components: [<this directory>]
 #
 # The Lease must be named kubesup.<peer Service>.<group>. If your overlay has a namePrefix, set the name with
-# `replacements`, as in examples/injected.
+# `replacements`, as in tests/packaging/overlay.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 resources:

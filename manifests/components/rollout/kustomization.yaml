@@ -9,7 +9,7 @@
 # The overlay must contain exactly one Deployment, StatefulSet or DaemonSet. Put other workloads in another overlay.
 # A Deployment or DaemonSet must name its peer Service in the kubesup.dev/service annotation.
 # The ConfigMap must be named kubesup.<peer Service>.<group>.rollout. If your overlay has a namePrefix, set the name
-# with `replacements`, as in examples/injected.
+# with `replacements`, as in tests/packaging/overlay.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 resources:

@@ -1,7 +1,6 @@
 //! Tests the findings for a package and for the ConfigMaps that override its files.
 
 use super::{GOOD, annotated, check, check_in, findings, findings_in, with_field};
-use crate::support::kubectl::kubectl;
 use crate::support::kubesup::{command, command_with_stdin};
 use crate::support::package::{TestDir, demo_package};
 use crate::support::repository;
@@ -84,11 +83,7 @@ fn tested_or_unresolved_value_passes_strict_check() {
 }
 
 #[test]
-#[ignore = "needs kubectl: run make test"]
 fn examples_print_no_undefined_values() {
-    let empty = TestDir::new();
-    empty.write("default.toml", "");
-    let empty = empty.path().display().to_string();
     let examples = std::fs::read_dir(repository().join("examples")).expect("the examples");
     for example in examples {
         let example = example.expect("an example");
@@ -96,10 +91,6 @@ fn examples_print_no_undefined_values() {
         let outcome = match example.file_name().to_str().expect("a name") {
             // The chart has no templates that kubesup renders.
             "chart" => continue,
-            "injected" => {
-                let manifests = kubectl(&["kustomize", &path]).expect("the manifests");
-                command_with_stdin(&["check", "-f", "-", "--package", &empty], &[], &manifests)
-            }
             "haproxy" => {
                 let secret = "{apiVersion: v1, kind: Secret, metadata: {name: haproxy-tls}, stringData: {tls.crt: a, tls.key: b}}";
                 command_with_stdin(&["check", "-f", &path, "-f", "-"], &[], secret)

@@ -1,9 +1,10 @@
 # shellcheck shell=bash
-# Runs the README's chart under load. Sourced by demo-node.sh, readme.sh, guide.sh and record.sh.
+# Runs the example chart under load. Sourced by demo-node.sh, readme.sh, guide.sh and record.sh.
 # The functions use the current directory for their files, and the namespace of the current context.
 # shellcheck source=tests/node/lib.sh
 . "$(dirname "${BASH_SOURCE[0]}")/../lib.sh"
 
+chart_page=examples/chart/README.md
 interval=0.5
 success_timeout=180
 # readme.sh runs outside the node, so use the wrapper that prepare_node puts in PATH.
@@ -20,11 +21,11 @@ block() { # PAGE LANGUAGE NUMBER
 # Prints one of a page's sh blocks with one command on each line, and without comments.
 commands_of() { block "$1" sh "$2" | sed -E ':join; /\\$/ { N; s/ *\\\n */ /; b join }; s/  +#.*//'; } # PAGE NUMBER
 # The commands for a checksum install the chart, release a typo, delete a Pod and wait for its replacement.
-mapfile -t commands < <(commands_of README.md 5)
+mapfile -t commands < <(commands_of $chart_page 1)
 # The commands for a reload release the new values, release a typo and show the error.
-mapfile -t reload_commands < <(commands_of README.md 6)
+mapfile -t reload_commands < <(commands_of $chart_page 2)
 [ ${#commands[@]} = 4 ] && [ ${#reload_commands[@]} = 3 ] ||
-  { echo "invalid example in README.md: expected four commands in the fifth sh block, and three in the sixth" >&2; exit 1; }
+  { echo "invalid example in $chart_page: expected four commands in the first sh block, and three in the second" >&2; exit 1; }
 
 # Changes to a new directory that has the examples and the page's values.yaml.
 enter_directory() { # DIRECTORY PAGE

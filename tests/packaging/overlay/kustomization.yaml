@@ -1,4 +1,4 @@
-# Runs the unmodified nginx image under kubesup. Deploy with `kubectl apply -k examples/injected`.
+# Runs the unmodified nginx image under kubesup. Deploy with `kubectl apply -k tests/packaging/overlay`.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namePrefix: shop-
@@ -7,16 +7,16 @@ labels:
     includeSelectors: true
     includeTemplates: true
 resources:
-  - ../../manifests/base
+  - ../../../manifests/base
   - stateful-set.yaml
 components:
-  - ../../manifests/components/rollout
-  - ../../manifests/components/leader
-  - ../../manifests/components/role-label
-  - ../../manifests/components/events
-  - ../../manifests/components/network-policy
-  - ../../manifests/components/init-container
-  - ../../manifests/components/restricted
+  - ../../../manifests/components/rollout
+  - ../../../manifests/components/leader
+  - ../../../manifests/components/role-label
+  - ../../../manifests/components/events
+  - ../../../manifests/components/network-policy
+  - ../../../manifests/components/init-container
+  - ../../../manifests/components/restricted
 # Keep ConfigMap names stable. kubesup watches their content, and a new name would replace the Pods.
 generatorOptions: {disableNameSuffixHash: true}
 configMapGenerator:

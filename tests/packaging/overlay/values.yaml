@@ -1,8 +1,8 @@
 # Helm values that produce the same objects as the kustomize overlay in this directory.
 #
-#   helm install shop manifests/helm -f examples/injected/values.yaml \
-#     --set-file 'templates.nginx\.conf=examples/injected/nginx.conf' \
-#     --set-file hooks.check=examples/injected/check
+#   helm install shop manifests/helm -f tests/packaging/overlay/values.yaml \
+#     --set-file 'templates.nginx\.conf=tests/packaging/overlay/nginx.conf' \
+#     --set-file hooks.check=tests/packaging/overlay/check
 components: {leader: true, roleLabel: true, events: true, networkPolicy: true}
 workload:
   name: web

@@ -1,0 +1,37 @@
+"""Queries a DNS server over TCP and UDP, each time from a new socket. Prints "ok ANSWER" or "failed CAUSE".
+
+Usage: dns.py ADDRESS NAME A|TXT [--repeat]
+"""
+
+import socket
+import struct
+import sys
+import time
+
+address, name, record_type = sys.argv[1:4]
+labels = b"".join(bytes([len(label)]) + label.encode() for label in [*name.split("."), ""])
+# The header requests no recursion, so the server never contacts another host.
+query = struct.pack("!6H", 1, 0, 1, 0, 0, 0) + labels + struct.pack("!2H", {"A": 1, "TXT": 16}[record_type], 1)
+
+
+def ask(kind: socket.SocketKind) -> str:
+    """Returns the data of the only record in the response."""
+    length = struct.pack("!H", len(query)) if kind == socket.SOCK_STREAM else b""
+    with socket.socket(type=kind) as client:
+        client.settimeout(5)
+        client.connect((address, 53))
+        client.sendall(length + query)
+        # The response repeats the query, and a record has 12 bytes before its data.
+        data = client.recv(4096)[len(length) + len(query) + 12 :]
+    return socket.inet_ntoa(data) if record_type == "A" else data[1:].decode(errors="replace")
+
+
+while True:
+    for kind in socket.SOCK_STREAM, socket.SOCK_DGRAM:
+        try:
+            print("ok", ask(kind), flush=True)
+        except OSError as error:
+            print("failed", time.strftime("%T"), kind.name, error, flush=True)
+    if "--repeat" not in sys.argv:
+        break
+    time.sleep(0.1)
