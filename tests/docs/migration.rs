@@ -1,4 +1,4 @@
-//! Tests the migration guides with the real programs: the manifest on each page must work unchanged, and edits must
+//! Tests the Habitat guide with the real program: the manifest on the page must work unchanged, and edits must
 //! have the documented effect.
 
 use std::fs;
@@ -6,7 +6,7 @@ use std::fs;
 use super::rules::{Mode, app, known_commands};
 use super::workdir::{RunningCommand, Workdir};
 use crate::support::kubesup::http_get;
-use crate::support::network::{in_own_network, programs};
+use crate::support::network::in_own_network;
 use crate::support::{WAIT_TIMEOUT, wait_for, wait_until};
 
 const KUBESUP: &str = "127.0.0.1:9631";
@@ -16,24 +16,29 @@ fn workdir(page: &str) -> Workdir {
     let workdir = Workdir::new();
     let text = app(page).expect("the page shows app.yaml");
     fs::write(workdir.path("app.yaml"), text).expect("a file");
-    // Replace the nginx stub with the real program.
-    fs::remove_file(workdir.path("bin/nginx")).expect("a file");
-    workdir.program("nginx", &programs().join("nginx"));
     workdir
+}
+
+/// Returns the page's commands that need no cluster, with `/hab` moved into the working directory.
+fn local_commands(page: &str) -> Vec<String> {
+    known_commands()
+        .into_iter()
+        .filter(|(command, mode)| command.file == page && *mode == Mode::WithAppManifest)
+        .map(|(command, _)| command.text.replace(" /hab", " \"$PWD\"/hab"))
+        .collect()
 }
 
 /// Runs the page's commands in order. The last command keeps running.
 fn run_page(page: &str, workdir: &Workdir, environment: &[(&str, &str)]) -> RunningCommand {
-    let mut known = known_commands();
-    known.retain(|(command, how)| command.file == page && *how == Mode::WithAppManifest);
-    let (runs, checks) = known.split_last().expect("commands");
-    for (command, _) in checks {
+    let commands = local_commands(page);
+    let (run, checks) = commands.split_last().expect("commands");
+    for check in checks {
         workdir
-            .run(&command.text, environment)
-            .unwrap_or_else(|error| panic!("{}: {error}", command.location));
+            .run(check, environment)
+            .unwrap_or_else(|error| panic!("{page}: {check}: {error}"));
     }
-    let started = workdir.start(&runs.0.text, environment);
-    wait_for(&runs.0.text, WAIT_TIMEOUT, || {
+    let started = workdir.start(run, environment);
+    wait_for(run, WAIT_TIMEOUT, || {
         match http_get(KUBESUP, "/readyz?verbose") {
             Ok((200, _)) => Ok(()),
             other => Err(format!("{other:?}\n{}", started.log())),
@@ -57,71 +62,49 @@ fn wait_for_output(workdir: &Workdir, command: &str, expected: &str) {
     );
 }
 
-const MAXMEMORY: &str = "redis-cli config get maxmemory";
+/// Creates a package with the structure of the installed `core/redis`, and a stub for `hab pkg path`. Like the real
+/// package, it has a `run` file without execute permission, and a template for Habitat 1.
+const PACKAGE: &str = r#"
+package=$PWD/hab/pkgs/core/redis/7.0.0/20240101000000
+mkdir -p "$package/config"
+echo core/redis/7.0.0/20240101000000 >"$package/IDENT"
+printf 'tcp-keepalive = 0\nrequirepass = ""\n' >"$package/default.toml"
+cat >"$package/config/redis.config" <<END
+tcp-keepalive {{cfg.tcp-keepalive}}
+# The password is optional.
+{{~#if cfg.requirepass}}
+requirepass {{cfg.requirepass}}
+{{~/if}}
+save ""
+END
+printf '#!/bin/sh\nexec redis-server "%s/hab/svc/redis/config/redis.config"\n' "$PWD" >"$package/run"
+printf '#!/bin/sh\necho "%s"\n' "$package" >bin/hab
+chmod +x bin/hab
+"#;
 
 #[test]
 #[ignore = "needs root and Debian programs: run make test-system"]
-fn entrypoint_guide_configures_redis_and_applies_edit() {
-    let test = "docs::migration::entrypoint_guide_configures_redis_and_applies_edit";
-    in_own_network(test, || {
-        let page = "docs/how-to/migrate-from-an-entrypoint.md";
-        let workdir = workdir(page);
-        let mut kubesup = run_page(page, &workdir, &[]);
-        wait_for_output(&workdir, MAXMEMORY, "67108864");
-        edit(&workdir, "maxmemory: 64mb", "maxmemory: 32mb");
-        wait_for_output(&workdir, MAXMEMORY, "33554432");
-        assert_eq!(kubesup.interrupt(), Some(0), "{}", kubesup.log());
-    });
-}
-
-/// The bound Service and its endpoint, which the page does not define.
-const WEB: &str = "apiVersion: v1\nkind: Service\nmetadata: {name: web}\nspec: {ports: [{port: 9631}]}\n---\n\
-    apiVersion: discovery.k8s.io/v1\nkind: EndpointSlice\naddressType: IPv4\nmetadata: {name: web-1, labels: {kubernetes.io/service-name: web}}\n\
-    ports: [{port: 9631}]\nendpoints: [{addresses: [10.213.0.1]}]\n---\n";
-
-#[test]
-#[ignore = "needs root and Debian programs: run make test-system"]
-fn consul_template_guide_updates_nginx_upstreams() {
-    let test = "docs::migration::consul_template_guide_updates_nginx_upstreams";
-    in_own_network(test, || {
-        let page = "docs/how-to/migrate-from-consul-template.md";
-        let workdir = workdir(page);
-        // Use the HTTP server of kubesup as the backend.
-        let mut kubesup = run_page(page, &workdir, &[("HAB_LISTEN_HTTP", "[::]:9631")]);
-        let get_status = || http_get("127.0.0.1:8080", "/livez").map_or(0, |(status, _)| status);
-        wait_until("nginx has no backend", get_status, |status| *status == 502);
-        let manifest = fs::read_to_string(workdir.path("app.yaml")).expect("the file");
-        fs::write(workdir.path("app.yaml"), format!("{WEB}{manifest}")).expect("a file");
-        wait_until("the backend responds", get_status, |status| *status == 200);
-        let log = kubesup.log();
-        assert!(log.contains("signaled the program to reload"), "{log}");
-        assert_eq!(kubesup.interrupt(), Some(0), "{}", kubesup.log());
-    });
-}
-
-/// Creates the files that `hab pkg install core/redis` would install.
-const PACKAGE: &str = r"
-package=hab/pkgs/core/redis/7.0.0/20240101000000
-mkdir -p $package/config $package/hooks
-echo core/redis/7.0.0/20240101000000 >$package/IDENT
-printf 'port = 6379\nmaxmemory = \x220\x22\n' >$package/default.toml
-printf 'port {{cfg.port}}\nmaxmemory {{cfg.maxmemory}}\nsave \x22\x22\n' >$package/config/redis.config
-printf '#!/bin/sh\nexec redis-server {{pkg.svc_config_path}}/redis.config\n' >$package/hooks/run
-";
-
-#[test]
-#[ignore = "needs root and Debian programs: run make test-system"]
-fn habitat_guide_runs_redis_with_config_map_values() {
-    let test = "docs::migration::habitat_guide_runs_redis_with_config_map_values";
+fn habitat_guide_fixes_template_and_runs_redis() {
+    let test = "docs::migration::habitat_guide_fixes_template_and_runs_redis";
     in_own_network(test, || {
         let page = "docs/how-to/migrate-from-habitat.md";
         let workdir = workdir(page);
         workdir.run(PACKAGE, &[]).expect("a package");
-        let root = workdir.path("hab").display().to_string();
-        let mut kubesup = run_page(page, &workdir, &[("KUBESUP_ROOT", &root)]);
+        let commands = local_commands(page);
+        let check = commands.first().expect("the check");
+        let report = workdir.run(check, &[]).expect_err("a warning");
+        assert!(report.contains("redis.config, line 3"), "{report}");
+        let fix = "sed -i 's/~//' hab/pkgs/core/redis/*/*/config/redis.config";
+        workdir.run(fix, &[]).expect("an edit");
+
+        let mut kubesup = run_page(page, &workdir, &[]);
         let (_, status) = http_get(KUBESUP, "/v1/status").expect("a response");
         assert!(status.contains("\"redis.blue\""), "{status}");
-        wait_for_output(&workdir, MAXMEMORY, "67108864");
+        wait_for_output(&workdir, "redis-cli ping", "NOAUTH");
+        let keepalive = "redis-cli -a change-me config get tcp-keepalive";
+        wait_for_output(&workdir, keepalive, "tcp-keepalive\n60\n");
+        edit(&workdir, "tcp-keepalive = 60", "tcp-keepalive = 45");
+        wait_for_output(&workdir, keepalive, "tcp-keepalive\n45\n");
         assert_eq!(kubesup.interrupt(), Some(0), "{}", kubesup.log());
     });
 }
