@@ -100,8 +100,8 @@ test-node: export TEST_KUBERNETES ?= newest
 test-node: node-programs ## Run the tests on a real node with the newest supported Kubernetes (needs root and Go; installs missing packages with apt-get)
 	@$(node); $(call summary,$(other_tiers))
 
-test-node-short: node-programs ## Run the README's commands and the tests of the resolver and the label on a real node with prebuilt Kubernetes, as CI does
-	@tests/node/resolver.sh target/$(host)/node/kubesup && $(node) tests/node/readme.sh && $(policy_node) tests/node/injection.sh; $(call summary,$(rest_of_node))
+test-node-short: node-programs ## Run the README's commands and the tests of the resolver, Habitat packages and the label on a real node with prebuilt Kubernetes, as CI does
+	@tests/node/resolver.sh target/$(host)/node/kubesup && $(node) tests/node/readme.sh && $(node) tests/node/habitat.sh && $(policy_node) tests/node/injection.sh; $(call summary,$(rest_of_node))
 
 test-node-rollout: node-programs ## Run ten rolling updates under load on a real node, to verify a change to draining
 	@ROLLOUT_ALONE=1 $(node) tests/node/rollout.sh 10; $(call summary,$(rest_of_node))

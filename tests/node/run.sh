@@ -112,6 +112,12 @@ prepare_comparison() {
   wait $!
   comparison_images="$example_images $haproxy $nats $redis $(cat "$images/prometheus")"
 }
+# Builds the images of the packages in tests/node/habitat.
+prepare_habitat() {
+  proxy=$("$here/habitat/image.sh" proxy "$images")
+  database=$("$here/habitat/image.sh" database "$images")
+  habitat_images="$images/kubesup.tar $proxy $database"
+}
 machine_state >"$images/before"
 if [ $# -gt 1 ]; then
   shift
@@ -121,9 +127,12 @@ if [ $# -gt 1 ]; then
   elif [ "$1" -ef "$here/compare/compare.py" ]; then
     prepare_comparison
     NODE_IMAGES=$comparison_images
+  elif [ "$1" -ef "$here/habitat.sh" ]; then
+    prepare_habitat
+    NODE_IMAGES=$habitat_images
   elif [[ $1 -ef $here/demo-node.sh || $1 -ef $here/record.sh || $1 -ef $here/readme.sh ]]; then
-    prepare_example
-    NODE_IMAGES="$example_images $images/kubesup-demo.tar"
+    prepare_readme
+    NODE_IMAGES=$readme_images
   fi
   # readme.sh starts its own node.
   if [ "$1" -ef "$here/readme.sh" ]; then "$@"; else "$here/node.sh" "$@"; fi
@@ -170,6 +179,11 @@ assert_no_leaks "the injection tests"
 echo "# edits to HAProxy and nginx under load"
 NODE_IMAGES="$haproxy $nginx" "$here/node.sh" "$here/edits.sh"
 assert_no_leaks "the edit tests"
+
+echo "# Habitat packages"
+prepare_habitat
+NODE_IMAGES=$habitat_images "$here/node.sh" "$here/habitat.sh"
+assert_no_leaks "the Habitat tests"
 
 echo "# the etcd example"
 etcd=$("$here/rootfs.sh" etcd SIGTERM /usr/bin/etcd etcd-server etcd-client grep sed)
