@@ -131,8 +131,8 @@ if [ $# -gt 1 ]; then
     prepare_habitat
     NODE_IMAGES=$habitat_images
   elif [[ $1 -ef $here/demo-node.sh || $1 -ef $here/record.sh || $1 -ef $here/readme.sh ]]; then
-    prepare_readme
-    NODE_IMAGES=$readme_images
+    prepare_example
+    NODE_IMAGES="$example_images $images/kubesup-demo.tar"
   fi
   # readme.sh starts its own node.
   if [ "$1" -ef "$here/readme.sh" ]; then "$@"; else "$here/node.sh" "$@"; fi
