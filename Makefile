@@ -44,7 +44,7 @@ demo-cluster: ## Run three supervisors with a real API server and a simulated ku
 	cargo build --locked
 	@KUBESUP=target/debug/kubesup exec tests/compare/demo.py
 
-demo-node: node-programs ## Run the README's chart under load on a real node, until Ctrl-C (needs root and Go; installs missing packages with apt-get)
+demo-node: node-programs ## Run the example chart under load on a real node, until Ctrl-C (needs root and Go; installs missing packages with apt-get)
 	$(node) tests/node/demo-node.sh
 
 build: ## Build the static binary: target/<host>/release/kubesup
@@ -128,7 +128,7 @@ compare-failover: node-programs ## Compare the Redis example with Redis Sentinel
 compare-failover-short: node-programs ## Run four scenarios of that comparison, as CI does
 	$(node) tests/node/compare/failover.py hang api-partition lost-volume power-loss
 
-recording: node-programs ## Record the README's chart with a checksum as a terminal session on a real node (needs root)
+recording: node-programs ## Record the example chart with a checksum as a terminal session on a real node (needs root)
 	$(node) tests/node/record.sh $(CURDIR)/docs/images/canary.svg
 
 soak: ## Run the soak tests: ten-minute runs, hundreds of rounds and larger models

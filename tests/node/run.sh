@@ -102,6 +102,11 @@ prepare_example() {
   export HELM NODE_HELM_4
   example_images="$images/kubesup.tar $("$here/rootfs.sh" nginx SIGQUIT /usr/sbin/nginx nginx)"
 }
+# Builds Helm and the images for tests/node/readme.sh.
+prepare_readme() {
+  prepare_example
+  readme_images="$example_images $images/kubesup-demo.tar $("$here/rootfs.sh" unbound SIGTERM /usr/sbin/unbound unbound)"
+}
 # Builds Helm and the images for tests/node/compare/programs.
 prepare_comparison() {
   prepare_example
@@ -131,8 +136,8 @@ if [ $# -gt 1 ]; then
     prepare_habitat
     NODE_IMAGES=$habitat_images
   elif [[ $1 -ef $here/demo-node.sh || $1 -ef $here/record.sh || $1 -ef $here/readme.sh ]]; then
-    prepare_example
-    NODE_IMAGES="$example_images $images/kubesup-demo.tar"
+    prepare_readme
+    NODE_IMAGES=$readme_images
   fi
   # readme.sh starts its own node.
   if [ "$1" -ef "$here/readme.sh" ]; then "$@"; else "$here/node.sh" "$@"; fi
@@ -167,8 +172,8 @@ NODE_IMAGES="$images/kubesup.tar $nginx $redis $postgres" "$here/node.sh" "$here
 assert_no_leaks "the unmodified image tests"
 
 echo "# the README's example and the demo cluster"
-prepare_example
-NODE_IMAGES="$example_images $images/kubesup-demo.tar" "$here/readme.sh"
+prepare_readme
+NODE_IMAGES=$readme_images "$here/readme.sh"
 assert_no_leaks "the demo cluster"
 
 echo "# injection by label"
