@@ -15,7 +15,6 @@ run_block() { # NUMBER
 
 prepare_node
 await_success "the policy is active" policy_is_active
-# The Role includes Events, which a namespace's administrator may be unable to grant.
 enter_page guide $page node
 [ "$(grep -c '```sh' "$root/$page")" = 3 ] || fail "expected three sh blocks in $page"
 run_block 1
