@@ -74,7 +74,7 @@ count_members() { # FUNCTION KEY
 }
 
 test_database() {
-  local leader
+  local leader previous follower followers
   deploy database
   await_ready statefulset/database
   leader=$(service_address database-leader)
@@ -83,7 +83,14 @@ test_database() {
   [[ $(send "$leader" 'GET before') == -NOAUTH* ]] || fail "the database does not require the password"
   pass "the database requires its password, and replicates a write"
 
-  k delete pods --selector=kubesup.dev/role=leader -o name | grep -q . || fail "cannot delete the leader's Pod"
+  previous=$(each_pod '{.status.podIP}' --selector=kubesup.dev/role=leader)
+  followers=$(addresses | grep -vxF "$previous")
+  has_successor() {
+    for follower in $followers; do write_key "$follower" probe && return; done
+  }
+  k delete pods --selector=kubesup.dev/role=leader --wait=false -o name | grep -q . || fail "cannot delete the leader's Pod"
+  await "a follower is promoted" 60 has_successor
+  ! write_key "$previous" probe 2>/dev/null || fail "the previous leader still accepts writes"
   await "writes resume" 60 'write_key "$leader" after'
   await "all members have the new write" 90 '[ "$(count_members has_key after)" = 3 ]'
   [ "$(count_members has_key before)" = 3 ] || fail "the failover lost a replicated write"

@@ -12,6 +12,7 @@ mod bind;
 mod kubernetes;
 
 use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
 use std::sync::Arc;
 
 use kubesup_settings::paths::Paths;
@@ -215,6 +216,11 @@ impl Svc {
         let leader = leader(input.state)
             .and_then(|id| input.state.members.get(id.as_str()))
             .map(member);
+        let me = me(input);
+        let unreachable_leader = me
+            .clone()
+            .filter(|me| me.follower && input.package.metadata.installed)
+            .map(Member::into_unreachable_leader);
         Svc {
             service: input.settings.name.clone(),
             group: input.settings.group.clone(),
@@ -225,11 +231,7 @@ impl Svc {
             update_election_is_running: false,
             update_election_is_no_quorum: false,
             update_election_is_finished: false,
-            me: input
-                .state
-                .members
-                .get(&*input.state.pod.member_id())
-                .map(member),
+            me,
             members: all()
                 .filter(|member| !member.terminating)
                 .map(member)
@@ -237,7 +239,7 @@ impl Svc {
             first: leader
                 .clone()
                 .or_else(|| all().min_by_key(|it| it.terminating).map(member)),
-            leader,
+            leader: leader.or(unreachable_leader),
             update_leader: None,
         }
     }
@@ -334,6 +336,28 @@ impl Member {
             confirmed: false,
             departed: member.terminating,
             cfg: exports(member, input),
+        }
+    }
+
+    /// Returns the placeholder that the follower of a Habitat package sees while its group has no leader.
+    ///
+    /// Habitat never runs a follower without `svc.leader`. Its packages would then render the files of a leader, so a
+    /// demotion would have no effect. The previous leader's address is no substitute, because another Pod can get it.
+    fn into_unreachable_leader(self) -> Member {
+        // A connection to this address fails without sending a packet.
+        let address = Ipv4Addr::BROADCAST.to_string();
+        Member {
+            member_id: String::new(),
+            leader: true,
+            follower: false,
+            alive: false,
+            departed: true,
+            sys: MemberSys {
+                ip: address.clone(),
+                hostname: address,
+                ..self.sys
+            },
+            ..self
         }
     }
 }
