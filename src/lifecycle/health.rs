@@ -116,6 +116,11 @@ impl HealthChecks {
         }
     }
 
+    /// Returns whether the failures so far may only mean that the program is still starting.
+    pub(super) fn is_pending(&self, threshold: u32) -> bool {
+        self.is_passing.is_none() && self.failures < threshold
+    }
+
     /// Returns the health for the election. A single failure never ends leadership, whatever the threshold is.
     pub(super) fn for_election(&self, threshold: u32) -> ProgramHealth {
         match self.condition() {

@@ -227,6 +227,7 @@ impl Lifecycle {
     /// Returns the externally visible status.
     pub fn status(&self) -> Status {
         let process = self.process.as_ref();
+        let threshold = self.policy.settings.health_check_threshold;
         Status {
             phase: match self.state {
                 RunState::Waiting { .. } => Phase::Waiting,
@@ -243,6 +244,7 @@ impl Lifecycle {
             initialized: self.is_up(),
             health: self.health,
             health_reason: process.and_then(|it| it.health_reason.clone()),
+            is_health_pending: process.is_some_and(|it| it.checks.is_pending(threshold)),
             restart_count: self.restarts.count,
             total_restarts: self.starts.saturating_sub(1),
             next_restart_at: match self.state {

@@ -24,6 +24,8 @@ pub struct Status {
     pub health: Health,
     /// The output and exit of the last check, if its result was not OK.
     pub health_reason: Option<Arc<str>>,
+    /// Whether the main process has neither passed a health check nor reached `health-check-threshold` yet.
+    pub is_health_pending: bool,
     /// The number of restarts after failures since the last intentional restart.
     pub restart_count: u64,
     /// The number of restarts of the main process for any reason.

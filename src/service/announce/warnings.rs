@@ -34,8 +34,10 @@ impl WarningTracker {
         let health_reason = match status.health {
             // The exit of the program has its own Event.
             _ if status.pid.is_none() => None,
+            // The first check usually runs before the program listens.
+            _ if status.is_health_pending => None,
             Health::Critical => Some("HealthCritical"),
-            Health::Unknown if is_hook_inconclusive(snapshot) => Some("HealthUnknown"),
+            Health::Unknown if status.health_reason.is_some() => Some("HealthUnknown"),
             _ => None,
         };
         let before = std::mem::replace(&mut self.unhealthy, health_reason);
@@ -53,14 +55,6 @@ impl WarningTracker {
         let events = [waits, ignored, unhealthy, offline];
         events.into_iter().flatten().collect()
     }
-}
-
-/// Returns whether the `health-check` hook ran without a definite result. With the setting, UNKNOWN may only mean that
-/// the threshold was not reached.
-fn is_hook_inconclusive(snapshot: &Snapshot) -> bool {
-    let service = snapshot.config.as_ref();
-    let is_hook = service.is_some_and(|service| service.settings.health_check.is_none());
-    is_hook && snapshot.status.health_reason.is_some()
 }
 
 /// Returns one Event with all active messages, if any message is new.
