@@ -273,6 +273,7 @@ impl StateSource {
                     "manifests",
                     kubesup_manifests::run(
                         *load_options,
+                        settings.root.clone(),
                         reader,
                         watches_rx,
                         observations_tx,

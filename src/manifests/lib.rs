@@ -14,6 +14,8 @@ mod reader;
 mod size_limit;
 pub mod yaml;
 
+use std::path::{Path, PathBuf};
+
 pub use deserialize::FieldError;
 pub use error::{LoadError, ManifestError};
 pub use files::{Depth, Files, Piped};
@@ -32,6 +34,7 @@ use tracing::{info, warn};
 /// If any file is invalid, the previous objects stay in effect and the error is reported.
 pub async fn run(
     mut input: LoadOptions,
+    root: PathBuf,
     mut reader: Reader,
     mut desired: watch::Receiver<DesiredWatches>,
     updates: mpsc::Sender<WatchUpdate>,
@@ -46,7 +49,7 @@ pub async fn run(
                 () = shutdown.cancelled() => return,
                 read = reader.read(input.clone()) => read,
             };
-            state.store(read);
+            state.store(read.map(|objects| relocate_annotations(objects, &root)));
             // Keep the selected Pod even if another Pod is added later.
             if let Some(pod) = state.objects.as_ref().and_then(Objects::selected_name) {
                 input.pod_filter.previous = Some(pod);
@@ -76,6 +79,16 @@ pub async fn run(
             result = desired.changed() => if result.is_err() { return },
         }
     }
+}
+
+/// Lets a setting such as `check` find the rendered files under the local `root`.
+fn relocate_annotations(mut objects: Objects, root: &Path) -> Objects {
+    if let Some(pod) = &mut objects.local_pod {
+        for (_, value) in pod.metadata.annotations.iter_mut().flatten() {
+            *value = kubesup_settings::paths::relocate(value, root);
+        }
+    }
+    objects
 }
 
 /// The loaded objects and the messages already logged.

@@ -1,6 +1,14 @@
 //! Defines the service paths that templates and API clients see.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+
+/// The directory of the services under the default `root` setting.
+pub const SERVICES: &str = "/kubesup/svc/";
+
+/// Points the paths in a manifest's text from [`SERVICES`] into the `root` of local mode.
+pub fn relocate(text: &str, root: &Path) -> String {
+    text.replace(SERVICES, &format!("{}/svc/", root.display()))
+}
 
 /// The subdirectory of the service directory in which new files are staged for the `check` hook.
 pub const STAGED: &str = ".staged";

@@ -80,8 +80,21 @@ fn local_run_gets_unchanged_files_and_arguments() {
     dir.write("web/config/app.conf", "{{cfg.a}} {{cfg.b}}");
     dir.write("web/default.toml", "a = 1\nb = 1")
         .write("web/values.toml", "b = 2");
+    succeeds(
+        &dir,
+        "sed -i 's/# kubesup.dev.check: PROGRAM --test/kubesup.dev\\/check: cp -t ./' web/deployment.yaml",
+    );
     succeeds(&dir, run);
+    assert_eq!(read("app.conf"), "1 2", "the check finds the local file");
     assert_eq!(read("copy"), "1 2");
+}
+
+#[test]
+fn program_keeps_name_of_template() {
+    let script = "touch app; kubesup init web --image a --port 1 --template app -- app app; cat web/deployment.yaml";
+    let (_, output) = bash(&TestDir::new(), script);
+    let arguments = "- app\n            - /kubesup/svc/web/config/app\n";
+    assert!(output.contains(arguments), "{output}");
 }
 
 #[test]
@@ -109,6 +122,7 @@ fn invalid_input_names_fix_and_writes_nothing() {
         ("My_App", 64, "such as my-app"),
         ("1st", 64, "starting with a letter"),
         ("kubernetes", 64, "its own object"),
+        ("web --image app --port 1 -- ''", 64, "name the program"),
         ("web --port 0", 64, "from 1 to 65535"),
         ("web --port 53/sctp", 64, "tcp or udp"),
         ("web --port 9631", 64, "another port"),

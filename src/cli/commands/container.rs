@@ -6,6 +6,7 @@ use std::path::Path;
 
 use k8s_openapi::api::core::v1::Pod;
 use kubesup_check::{Entrypoint, Finding, Rule, Subject};
+use kubesup_settings::paths::relocate;
 use kubesup_settings::private::Audience;
 use kubesup_settings::{Key, Layer, load};
 
@@ -45,9 +46,6 @@ pub(super) enum Image {
     Unused,
 }
 
-/// The directory of the services under the default `root` setting.
-pub(super) const SERVICES: &str = "/kubesup/svc/";
-
 /// Returns the command for local mode: `given`, or otherwise the command that the container passes to `kubesup run`. The
 /// container's paths to rendered files then point into `root`.
 pub fn local_command(
@@ -59,11 +57,10 @@ pub fn local_command(
     let (Some(pod), []) = (pod, given) else {
         return given.to_vec();
     };
-    let local = format!("{}/svc/", root.display());
     let inputs = read(&Subject::in_cluster(pod.clone(), container));
     let words = inputs.program.command.iter();
     words
-        .map(|word| word.to_string_lossy().replace(SERVICES, &local).into())
+        .map(|word| relocate(&word.to_string_lossy(), root).into())
         .collect()
 }
 

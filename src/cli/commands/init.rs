@@ -39,12 +39,12 @@ const STARTER: [(&str, &str); 9] = starter![
 /// Writes the project and prints the next steps. After an error, no file has changed.
 pub fn init(arguments: &Arguments) -> Result<(), StartError> {
     let name = project_name(&arguments.directory).map_err(|line| StartError::Usage(vec![line]))?;
+    if arguments.command.first().is_some_and(String::is_empty) {
+        let line = "invalid command: its first word is empty; name the program after --";
+        return Err(StartError::Usage(vec![line.to_owned()]));
+    }
     let templates = templates::read(&arguments.templates).map_err(StartError::Usage)?;
-    let command: Vec<_> = arguments
-        .command
-        .iter()
-        .map(|word| templates::redirect(word, &templates, &name))
-        .collect();
+    let command = templates::redirect(&arguments.command, &templates, &name);
     let context = context(arguments, &name, &templates, &command);
 
     let mut files = Vec::new();
@@ -69,7 +69,7 @@ pub fn init(arguments: &Arguments) -> Result<(), StartError> {
         if !texts.any(|text| text.contains(&path)) {
             warn(&format!(
                 "the program may not read {}: neither the command nor a template names {path}; use that path in \
-                 deployment.yaml or in the file that includes it",
+                 deployment.yaml, or {{{{pkg.svc_config_path}}}} in the template that includes it",
                 template.name
             ));
         }

@@ -12,7 +12,8 @@ The project has your files as templates, their values, sample hooks, and the man
 with a canary. Deploy it with kubectl apply -k DIR. The command never overwrites a file.
 
 kubesup renders each template to /kubesup/svc/NAME/config/. If an argument of COMMAND is the path of
-a --template, or ends with = and that path, the rendered file's path replaces it.
+a --template, or ends with = and that path, the rendered file's path replaces it. Kubernetes expands
+$(VARIABLE) in COMMAND.
 
 Examples:
   # Run a program with your configuration file

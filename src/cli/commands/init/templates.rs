@@ -7,9 +7,8 @@ use std::path::{Path, PathBuf};
 use kubesup_render::template::escape;
 use kubesup_settings::ignored_files::is_ignored_file;
 use kubesup_settings::names::is_word;
+use kubesup_settings::paths::SERVICES;
 use serde_json::json;
-
-use crate::commands::container::SERVICES;
 
 /// The maximum size of all templates as JSON, in bytes.
 ///
@@ -58,7 +57,7 @@ enum TemplateError {
     )]
     Binary,
     #[error(
-        "the templates exceed the {MAX_BYTES} bytes that kubectl apply supports; put large files in the image"
+        "as JSON, the templates exceed kubectl apply's limit of {MAX_BYTES} bytes; put large files in the image"
     )]
     TooLarge,
 }
@@ -110,8 +109,20 @@ fn read_one(path: &Path, earlier: &[Template]) -> Result<Template, TemplateError
     Ok(template)
 }
 
-/// Replaces a template's path or name with the path of the rendered file, in an argument `FILE` or `FLAG=FILE`.
-pub(super) fn redirect(argument: &str, templates: &[Template], project: &str) -> String {
+/// Replaces a template's path or name with the path of the rendered file, in each argument `FILE` or `FLAG=FILE`.
+pub(super) fn redirect(command: &[String], templates: &[Template], project: &str) -> Vec<String> {
+    let words = command.iter().enumerate().map(|(index, word)| {
+        // This is a program in PATH, even if its configuration file has the same name.
+        if index == 0 && !word.contains('/') {
+            word.clone()
+        } else {
+            redirect_argument(word, templates, project)
+        }
+    });
+    words.collect()
+}
+
+fn redirect_argument(argument: &str, templates: &[Template], project: &str) -> String {
     let (flag, value) = argument.split_at(argument.rfind('=').map_or(0, |at| at + 1));
     let absolute = |path: &Path| std::path::absolute(path).ok();
     let is_named = |template: &&Template| {

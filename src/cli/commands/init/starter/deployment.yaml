@@ -25,7 +25,8 @@ spec:
         kubesup.dev/health-check: {{health_port.protocol}}://pod-ip:{{health_port.number}}
 
         # An edit restarts the program. To reload it instead, set its signal and a text that it prints only after a
-        # successful reload, or use hooks/reconfigure:
+        # successful reload, or use hooks/reconfigure. Try a broken file first: if the program still prints the text,
+        # keep the restart, or kubesup would accept bad edits.
         # kubesup.dev/reconfigure: signal:HUP
         # kubesup.dev/reconfigure-confirm: output:TEXT
 

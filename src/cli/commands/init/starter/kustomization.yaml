@@ -7,7 +7,7 @@ resources:
   - service.yaml
   - disruption-budget.yaml
   # The service account, its permissions and the rollout state. After you add a bind, a leader, a ConfigMap or a Secret
-  # to deployment.yaml, run `kubesup rbac -k . > rbac.yaml`.
+  # to deployment.yaml, run `kubesup rbac -k . > rbac.yaml`. For a bind to another namespace, add `-n` with your own.
   - rbac.yaml
 # kubesup watches these ConfigMaps. A hash in their names would replace the Pods after each edit.
 generatorOptions:
