@@ -119,7 +119,8 @@ fn readme_shows_lines_of_demo_files() {
     let blocks = files(BlockKind::DemoExcerpt);
     assert_eq!(blocks.len(), paths.len());
     for (block, path) in blocks.iter().zip(paths) {
-        let text = std::fs::read_to_string(repository().join("examples/demo").join(path)).expect(path);
+        let text =
+            std::fs::read_to_string(repository().join("examples/demo").join(path)).expect(path);
         let mut lines = text.lines();
         for shown in block.text.lines() {
             assert!(lines.any(|line| line == shown), "{path} lacks {shown}");

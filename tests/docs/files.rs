@@ -152,9 +152,7 @@ fn annotation_export_and_template_snippets_work_together() {
     let servers = std::fs::read_to_string(dir.path().join("results/config/servers.conf"));
     // The port comes from the Service's export annotation.
     assert!(
-        servers
-            .expect("a file")
-            .contains("TXT \"10.0.0.1:6432\""),
+        servers.expect("a file").contains("TXT \"10.0.0.1:6432\""),
         "{rendered:?}"
     );
 }

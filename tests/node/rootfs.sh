@@ -13,7 +13,7 @@ if [ ! -e "$archive" ]; then
   mkdir -p "$base"
   work=$(mktemp -d)
   trap 'rm -rf "$work"' EXIT
-  mkdir -p "$work"/{debs/partial,root/etc,root/tmp}
+  mkdir -p "$work"/{debs/partial,root/etc,root/run,root/tmp}
   # An empty dpkg status file makes apt download all dependencies. apt locks the directory of that file, so each build
   # needs its own.
   : >"$work/status"

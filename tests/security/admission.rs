@@ -64,7 +64,11 @@ impl Shop {
             let _policies = lock_policies();
             // The kustomize tests cover validation.
             let skip_validation = ["--validate=false", "--openapi-patch=false"];
-            let apply = [&["apply", "-k", "tests/packaging/overlay"][..], &skip_validation].concat();
+            let apply = [
+                &["apply", "-k", "tests/packaging/overlay"][..],
+                &skip_validation,
+            ]
+            .concat();
             in_namespace(&namespace, &apply, "").expect("the administrator can apply the overlay");
         }
         // kubesup replaces the whole Lease, but a patch shows which field the policy rejects.

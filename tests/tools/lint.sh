@@ -15,7 +15,7 @@ while read -r file; do
     python+=("$file")
   elif [[ $file == *.sh || $first_line =~ ^#!.*[/\ ](ba|da)?sh($|\ ) ]]; then
     # A Handlebars template is not a script until it is rendered.
-    if [[ $file != examples/* ]] || ! grep -qF '{{' "$file"; then shell+=("$file"); fi
+    if [[ ! $file =~ ^(examples|src|tests/packaging/overlay)/ ]] || ! grep -qF '{{' "$file"; then shell+=("$file"); fi
   fi
 done <<<"$files"
 echo "found ${#python[@]} Python files and ${#shell[@]} shell scripts"

@@ -53,7 +53,7 @@ enter_page() { # NAMESPACE PAGE [USER]
 expect() { # EXIT_STATUS COMMAND [PATTERN]
   local status=0
   timeout 330 bash -o pipefail -c "$2" >output 2>&1 || status=$?
-  [ $status = "$1" ] && grep -qE "${3:-}" output ||
+  [ $status = "$1" ] && { [ $# = 2 ] || grep -qE "$3" output; } ||
     fail "$2: expected status $1 and \"${3:-}\", but got status $status: $(cat output)"
   ! grep -i warning: output | grep -vE "${3:-^$}" || fail "$2 printed an unexpected warning"
 }
