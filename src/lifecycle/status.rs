@@ -11,6 +11,10 @@ use super::{ExitCause, Hook};
 
 /// The status of the service. Times are Unix seconds, as in Habitat's JSON.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "the flags are independent facts"
+)]
 pub struct Status {
     /// The lifecycle phase.
     pub phase: Phase,
