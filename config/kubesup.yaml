@@ -242,7 +242,8 @@ log-format: plain
 # user: nobody
 
 # Health check to use instead of the health-check hook: http[s]://:PORT/PATH, tcp://:PORT, udp://:PORT or exec:COMMAND.
-# An HTTP status from 200 to 399 indicates success. For exec:, only exit status 0 does.
+# The host is localhost by default, an IP address or pod-ip. An HTTP status from 200 to 399 indicates success. For
+# exec:, only exit status 0 does.
 # health-check: tcp://:5432
 
 # Number of consecutive failed health checks that ends leadership and triggers the on-health-failure action. With the

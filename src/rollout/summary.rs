@@ -113,7 +113,7 @@ impl fmt::Display for Wait {
         const FIX: &str = "if this lasts, check the log, and fix or delete the Pod";
         f.write_str("waiting for ")?;
         match self {
-            Wait::Join => f.write_str("a member to become healthy and join"),
+            Wait::Join => f.write_str("a member to become healthy and join; if this lasts, check a Pod's log"),
             Wait::Update(Update::Progressing, pods) if pods.is_empty() => {
                 f.write_str("the workload's rolling update")
             }

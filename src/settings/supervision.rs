@@ -302,7 +302,7 @@ impl HealthCheck {
             return Ok(HealthCheck::Exec(words));
         }
         Err(format!(
-            "invalid health check {text:?}: expected http://:8080/health, tcp://:5432 or exec:COMMAND"
+            "invalid health check {text:?}: expected http://:8080/health, tcp://:5432, udp://:53 or exec:COMMAND"
         ))
     }
 }
@@ -327,7 +327,7 @@ fn authority_of(text: &str, default_port: Option<u16>) -> Result<(Host, u16), St
     };
     let host = match host {
         "" | "localhost" => Host::Localhost,
-"pod-ip" => Host::PodIp,
+        "pod-ip" => Host::PodIp,
         _ => Host::Address(host.parse().map_err(|_| {
             format!("invalid host {host:?}: expected an IP address or localhost (DNS names are not supported)")
         })?),

@@ -207,7 +207,7 @@ const CONFIGURATION: &[Mistake] = &[
             ..Setup::GOOD
         }),
         cause: "no hook is named",
-        suggestion: "did you mean `run`?",
+        suggestion: "rename it to `run`",
         channels: REJECTED,
         code: None,
     },
@@ -340,7 +340,10 @@ const PROGRAMS: &[Mistake] = &[
         description: "The health check hangs.",
         scenario: InPod(Setup {
             files: &[("hooks/health-check", "#!/bin/sh\nexec sleep 1000\n")],
-            flags: &[("--health-check-timeout", "1s")],
+            flags: &[
+                ("--health-check-timeout", "1s"),
+                ("--health-check-interval", "1s"),
+            ],
             ..Setup::GOOD
         }),
         cause: "the health check timed out after",

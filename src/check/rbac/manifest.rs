@@ -106,7 +106,10 @@ fn role(metadata: &str, rules: &[&Rule]) -> String {
         let suffix = match (rule.need, policy_path(rule.permission)) {
             (Need::Optional, _) => " (optional)".to_owned(),
             (Need::Required, Some(path)) => {
-                format!("\n  # A cluster administrator can restrict this with kubesup's {path}.")
+                let (key, value) = ACCOUNT;
+                format!(
+                    "\n  # kubesup's {path} restricts this for a service account with {key}={value}."
+                )
             }
             (Need::Required, None) => String::new(),
         };

@@ -171,7 +171,7 @@ fn warns_about_unknown_hooks() {
     assert!(
         warnings[0]
             .to_string()
-            .ends_with("did you mean `health-check`?"),
+            .ends_with("rename it to `health-check`, or remove it if that hook exists"),
         "{warnings:#?}"
     );
     assert!(
@@ -185,7 +185,7 @@ fn warns_about_unknown_hooks() {
         "{warnings:#?}"
     );
     assert!(
-        warnings[3].to_string().ends_with("did you mean `run`?"),
+        warnings[3].to_string().contains("rename it to `run`"),
         "{warnings:#?}"
     );
 }

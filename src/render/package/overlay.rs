@@ -137,7 +137,10 @@ pub fn suggestion(name: &str) -> String {
         return "use `reconfigure` instead of `reload`, or a change in config/ will restart the program".to_owned();
     }
     match suggest_hook(name) {
-        Some(hook) => format!("did you mean `{}`?", hook.name()),
+        Some(hook) => format!(
+            "rename it to `{}`, or remove it if that hook exists",
+            hook.name()
+        ),
         None => format!("valid hooks: {}", Hook::ALL.map(Hook::name).join(", ")),
     }
 }
@@ -283,7 +286,7 @@ mod tests {
             .join("\n");
         assert_eq!(errors.len(), 6, "{all}");
         for part in [
-            "key hooks/health_check: no hook is named `health_check`; did you mean `health-check`?",
+            "key hooks/health_check: no hook is named `health_check`; rename it to `health-check`, or remove it",
             "no hook is named `zzz`; valid hooks: install, init",
             "key hooks/init: invalid UTF-8 at byte 2",
             "a `..` segment",

@@ -21,10 +21,7 @@ pub enum ShebangError {
     #[error("the first line does not begin with #!; start the hook with a line such as #!/bin/sh")]
     None,
     /// Whitespace precedes the `#!`.
-    #[error(
-        "whitespace precedes #!; remove the leading spaces and blank lines (to strip the newline of a template \
-         block, use {{{{~#if …}}}})"
-    )]
+    #[error("whitespace precedes #!; remove the leading spaces and blank lines")]
     LeadingWhitespace,
     /// A byte order mark precedes the `#!`.
     #[error("a byte order mark precedes #!; save the hook as UTF-8 without BOM")]

@@ -115,7 +115,9 @@ fn wait_prints_each_step_and_survives_outage() {
     let new = revision("new");
     waiting.expect("warning: cannot read Deployment");
     proxy.open();
-    waiting.expect("waiting for a member to become healthy and join\n");
+    waiting.expect(
+        "waiting for a member to become healthy and join; if this lasts, check a Pod's log\n",
+    );
     waiting.expect("is ready, but has not joined");
     // The state is complete, but for the previous content of the ConfigMap.
     group.store(record("old", "old", &[OLD; 3]));
