@@ -46,6 +46,7 @@ pub async fn rbac(arguments: Arguments, process_env: ProcessEnv) -> Result<i32, 
         Input::of(load_manifests(&arguments.run, &process_env)?, has_namespace)?
     };
     let documents = documents(&input, arguments.force, arguments.gate.as_deref())?;
+    print(&documents.join("---\n"))?;
     for user in &input.users {
         if !arguments.run.manifests.is_empty() {
             injected::warn_about_external_config_maps(user, &input);
@@ -57,7 +58,6 @@ pub async fn rbac(arguments: Arguments, process_env: ProcessEnv) -> Result<i32, 
             ));
         }
     }
-    print(&documents.join("---\n"))?;
     Ok(0)
 }
 
