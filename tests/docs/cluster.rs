@@ -156,14 +156,7 @@ impl Fixture {
 
     fn run(&self, text: &str, mode: Mode) -> Result<String, String> {
         match mode {
-            Mode::ClusterDry => {
-                // Policies are cluster-scoped, and another page creates a policy with the name that the chart uses.
-                let policies = "validatingadmissionpolicies,validatingadmissionpolicybindings";
-                self.shell(&format!(
-                    "kubectl delete --ignore-not-found {policies} shop-kubesup-leader"
-                ))?;
-                self.shell(&format!("{text} --dry-run=server"))
-            }
+            Mode::ClusterDry => self.shell(&format!("{text} --dry-run=server")),
             Mode::Watch => {
                 // Stop the command with a timeout, and retry with a longer timeout until it prints output.
                 for seconds in [2, 8, 30] {

@@ -85,7 +85,9 @@ fn bound(namespace: &str, name: &str, port: u16) -> Vec<Value> {
 #[ignore = "needs an API server and kubectl: run make test"]
 fn annotation_export_and_template_snippets_work_together() {
     let namespace = Namespace::new(ApiServer::shared());
-    let mut annotations = json!({"kubesup.dev/service": "web"});
+    let mut annotations = json!({
+        "kubesup.dev/service": "web", "kubesup.dev/hooks": "web-hooks", "kubesup.dev/templates": "web-templates",
+    });
     for block in files(BlockKind::Annotations) {
         let part = yaml(&block.text, &block.location);
         let part = part.pointer("/metadata/annotations").unwrap_or(&part);

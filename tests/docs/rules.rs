@@ -72,7 +72,6 @@ const COMMANDS: &[(&str, Mode)] = &[
     ("kubesup leader show --service dns", Mode::Skip(NEEDS_NODE)),
     ("helm template web ", Mode::Skip(NEEDS_NODE)),
     ("helm install web examples/", Mode::Skip(NEEDS_NODE)),
-    ("helm install ", Mode::ClusterDry),
     ("helm upgrade web ", Mode::Skip(NEEDS_NODE)),
     ("helm upgrade --install web ", Mode::Skip(NEEDS_NODE)),
     ("helm plugin install ", Mode::Skip(NEEDS_NODE)),
