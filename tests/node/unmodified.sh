@@ -40,6 +40,10 @@ assert_rejected() { # POD CONFIGMAP KEY VALUE CONDITION (true if the previous co
   api() { curl -sS --max-time 5 "http://$address:9631/$1"; }
   # The first "pid" field is the main process. Later fields belong to last_changes.
   main_pid() { api v1/status | tr -d ' \n' | awk -F '"pid":' '{ split($2, pid, ","); print pid[1] }'; }
+  # shellcheck disable=SC2329 # The condition of `await` calls it.
+  revision() { api metrics | grep "^kubesup_revision_info.*state=\"$1\"" | grep -o 'revision="[^"]*"'; }
+  # An exit during the stability window would also roll back the preceding valid edit.
+  await "the latest revision of $1 is stable" 60 'stable=$(revision stable) && [ "$stable" = "$(revision latest)" ]'
   before=$(restarts)
   old_pid=$(main_pid)
   k patch configmap "$2" --type=merge -p "{\"data\": {\"$3\": \"$4\"}}" >/dev/null
@@ -74,14 +78,17 @@ assert_rejected shop-web-0 shop-config worker_connections many 'page | grep -q s
 k patch configmap shop-config --type=merge -p '{"data": {"worker_connections": "78"}}' >/dev/null
 await "the valid edit is rendered" 20 'k exec shop-web-0 -c main -- /bin/cat /kubesup/svc/shop/config/nginx.conf | grep -q "worker_connections 78"'
 pass "nginx never loads an invalid configuration, even after it is killed"
-stop shop-web-2
+holder() { k get lease kubesup.shop-peers.default -o 'jsonpath={.spec.holderIdentity}'; } # <pod>/<container>/<uid>/<nonce>
+# Stop a follower. A demotion can stop the leader's program before the kubelet's signal arrives.
+await "a leader is elected" 20 '[ -n "$(holder)" ]'
+if [[ $(holder) == shop-web-2/* ]]; then pod=shop-web-1; else pod=shop-web-2; fi
+stop $pod
 # SIGQUIT shuts nginx down gracefully. For SIGTERM, nginx would log "signal 15".
-grep -q "signal 3 (SIGQUIT) received" "$NODE_WORK/shop-web-2.log" || fail "nginx did not receive SIGQUIT: $(tail -n 20 "$NODE_WORK/shop-web-2.log")"
+grep -q "signal 3 (SIGQUIT) received" "$NODE_WORK/$pod.log" || fail "nginx did not receive SIGQUIT: $(tail -n 20 "$NODE_WORK/$pod.log")"
 pass "nginx receives the image's STOPSIGNAL, SIGQUIT"
 
 # Test failover by deleting the Pod that holds the Lease.
 await_ready shop-web 3
-holder() { k get lease kubesup.shop-peers.default -o 'jsonpath={.spec.holderIdentity}'; } # <pod>/<container>/<uid>/<nonce>
 await "a leader is elected" 20 '[ -n "$(holder)" ]'
 old_holder=$(holder)
 pod=${old_holder%%/*}
