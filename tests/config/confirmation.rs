@@ -1,18 +1,18 @@
-//! Tests `reconfigure-confirm: output:TEXT` in a labeled Pod. The recipes test both kinds with real programs.
+//! Tests `reconfigure-confirm: output:TEXT`. The recipes test both kinds with real programs.
 
 use serde_json::{Value, json};
 
-use crate::support::injected::InjectedPod;
+use crate::support::files_pod::FilesPod;
 use crate::support::kubesup::Kubesup;
 use crate::support::wait_until;
 
 /// Loads its file on SIGHUP, or on its own if `WATCHES` is set. Prints the confirmation in two pieces.
 const PROGRAM: &str = r#"load() {
-    seen=$(cat $FILE)
+    seen=$(cat $DIR/app)
     if [ $seen = typo ]; then echo refused; else printf 'loaded %s: re' $seen; sleep 0.1; echo ady; fi
 }
-trap load HUP; echo $$ >$PID_FILE; load
-while sleep 0.02; do [ -z "$WATCHES" ] || [ $(cat $FILE) = $seen ] || load; done"#;
+trap load HUP; echo $$ >$DIR/pid; load
+while sleep 0.02; do [ -z "$WATCHES" ] || [ $(cat $DIR/app) = $seen ] || load; done"#;
 
 /// Waits until the program has printed the output, and its revision has become the target of a rollback.
 fn wait_stable(kubesup: &Kubesup, output: &str) {
@@ -35,22 +35,20 @@ fn verify(method: &str) {
         "kubesup.dev/reconfigure-timeout": "4s",
         "kubesup.dev/stability-window": "1s",
     });
-    let mut pod = InjectedPod::new(&[("app", b"first")], annotations);
+    let pod = FilesPod::new("first", annotations);
     let kubesup = pod
         .kubesup()
-        .env("FILE", &format!("{}/app", pod.mount_path()))
-        .env("PID_FILE", &format!("{}/pid", pod.dir.path().display()))
         .env("WATCHES", if method == "none" { "yes" } else { "" })
         .command(&["sh", "-c", PROGRAM])
         .start();
     let first = "loaded first: ready\n";
     wait_stable(&kubesup, first);
-    pod.source.update(&[("app", b"second")]);
+    pod.edit("second");
     let second = "loaded second: ready\n";
     wait_stable(&kubesup, &format!("{first}{second}"));
     let applied = revisions(&kubesup)["applied"]["id"].take();
 
-    pod.source.update(&[("app", b"typo")]);
+    pod.edit("typo");
     kubesup.wait_readyz(r#"waited 4s for the output in reconfigure-confirm: "ready""#);
     assert_eq!(revisions(&kubesup)["applied"]["id"], applied);
 
@@ -67,7 +65,7 @@ fn output_confirms_signal() {
 
 #[test]
 fn output_confirms_command() {
-    verify("exec:sh -c 'kill -HUP $(cat $PID_FILE)'");
+    verify("exec:sh -c 'kill -HUP $(cat $DIR/pid)'");
 }
 
 #[test]

@@ -2,13 +2,13 @@
 
 mod bad_config;
 mod check_hook;
+mod check_setting;
 mod confirmation;
 pub mod delivery;
 pub mod edit_safety;
 mod editors;
 mod environment;
 mod habitat_package;
-mod injected;
 mod layers;
 mod link_setting;
 mod linked_files;

@@ -8,11 +8,11 @@ use std::time::Duration;
 use serde_json::json;
 
 use crate::config::delivery::{certificate, handshake, wait_state};
-use crate::support::injected::Volume;
 use crate::support::kubesup::{Builder, Kubesup, command, http_get};
 use crate::support::namespace::Namespace;
 use crate::support::package::{TestDir, demo_package};
 use crate::support::port::Port;
+use crate::support::volume::Volume;
 use crate::support::{WAIT_TIMEOUT, network, wait_for, wait_until};
 
 fn no_cluster() -> Builder {

@@ -245,7 +245,7 @@ fn images() -> BTreeMap<String, Files> {
 }
 
 /// Returns whether the container's program is on a volume, where an init container installs it.
-fn is_injected(container: &Value) -> bool {
+fn runs_from_volume(container: &Value) -> bool {
     let program = container["command"][0].as_str().unwrap_or_default();
     let mounts = container["volumeMounts"].as_array().into_iter().flatten();
     let mut paths = mounts.filter_map(|mount| mount["mountPath"].as_str());
@@ -308,7 +308,7 @@ fn documented_images_contain_required_files() {
         }
         for container in containers(&text, "containers") {
             let image = container["image"].as_str().expect("an image");
-            if is_injected(&container) {
+            if runs_from_volume(&container) {
                 // This is an unmodified third-party image.
                 continue;
             }

@@ -5,7 +5,6 @@
 
 mod half_written;
 mod help;
-mod injection;
 mod kubectl;
 mod lease;
 mod rbac;

@@ -57,9 +57,6 @@ pub struct ApiServer {
     dir: PathBuf,
     /// Removes the directory on drop, if this process created it.
     _temp_dir: Option<TempDir>,
-    executable: PathBuf,
-    /// Additional arguments of the API server.
-    flags: Vec<String>,
     /// The ports stay reserved so that both servers can restart at the same addresses.
     port: Port,
     etcd_port: Port,
@@ -115,14 +112,6 @@ impl Drop for Guarded {
 static ETCD: LazyLock<PathBuf> = LazyLock::new(|| tools::install("etcd"));
 static KUBE_APISERVER: LazyLock<PathBuf> = LazyLock::new(|| tools::install("kube-apiserver"));
 
-/// Returns the minor version of the API server, such as 34.
-pub fn minor_version() -> u32 {
-    let output = Command::new(&*KUBE_APISERVER).arg("--version").output();
-    let text = String::from_utf8(output.expect("the API server starts").stdout).expect("text");
-    let minor = text.split('.').nth(1).and_then(|minor| minor.parse().ok());
-    minor.expect(&text)
-}
-
 impl ApiServer {
     /// Returns the API server that all tests share, including tests in a network namespace. Each test uses a separate
     /// Kubernetes namespace.
@@ -139,8 +128,6 @@ impl ApiServer {
         ApiServer {
             dir,
             _temp_dir: None,
-            executable: KUBE_APISERVER.clone(),
-            flags: Vec::new(),
             port,
             etcd_port: Port::reserve(),
             peer_port: Port::reserve(),
@@ -151,16 +138,6 @@ impl ApiServer {
 
     /// Starts a dedicated API server, which the test may kill.
     pub fn start() -> ApiServer {
-        ApiServer::with_flags(&[])
-    }
-
-    /// Starts a dedicated API server with additional arguments.
-    pub fn with_flags(flags: &[&str]) -> ApiServer {
-        ApiServer::with_executable(KUBE_APISERVER.clone(), flags)
-    }
-
-    /// Starts a dedicated API server of another version.
-    pub fn with_executable(executable: PathBuf, flags: &[&str]) -> ApiServer {
         let temp_dir = tempfile::tempdir().expect("a directory");
         let dir = temp_dir.path().to_owned();
         let line = |user: User, group: &str| {
@@ -178,8 +155,6 @@ impl ApiServer {
         let server = ApiServer {
             dir,
             _temp_dir: Some(temp_dir),
-            executable,
-            flags: flags.iter().map(ToString::to_string).collect(),
             port: Port::reserve(),
             etcd_port: Port::reserve(),
             peer_port: Port::reserve(),
@@ -310,8 +285,7 @@ impl ApiServer {
             format!("--audit-log-path={}", self.audit_log().display()),
         ];
         let log = dir.join("kube-apiserver.log");
-        let arguments = [arguments.as_slice(), &self.flags].concat();
-        let started = Guarded::start(&self.executable, &arguments, &log);
+        let started = Guarded::start(&KUBE_APISERVER, &arguments, &log);
         *self.program.lock().expect("the lock is not poisoned") = Some(started);
         wait_for("the API server is ready", SETUP_TIMEOUT, || {
             let tail = || {

@@ -17,8 +17,8 @@ pub mod api_server;
 pub mod audit;
 pub mod browser;
 pub mod contract;
+pub mod files_pod;
 pub mod forwarding;
-pub mod injected;
 pub mod kubectl;
 pub mod kubesup;
 pub mod namespace;
@@ -32,6 +32,7 @@ pub mod rbac;
 pub mod tcp_proxy;
 pub mod timing;
 pub mod tools;
+pub mod volume;
 
 use std::fmt::Debug;
 use std::path::Path;

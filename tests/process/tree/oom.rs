@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::json;
 
-use crate::support::injected::InjectedPod;
+use crate::support::files_pod::FilesPod;
 use crate::support::kubesup::Kubesup;
 use crate::support::package::demo_package;
 use crate::support::wait_until;
@@ -101,16 +101,15 @@ fn oom_kill_of_check_names_memory_limit() {
     let enter = format!("echo $$ > {}/cgroup.procs; exec \"$@\"", cgroup.0.display());
     // `tail` keeps an endless line in memory. The check itself, or only its child, is killed.
     for command in ["exec tail /dev/zero", "tail /dev/zero || exit 1"] {
-        let check = format!("sh -c 'grep -q small $FILE || {command}'");
-        let mut pod = InjectedPod::new(&[("app", b"small")], json!({"kubesup.dev/check": check}));
+        let check = format!("sh -c 'grep -q small $DIR/app || {command}'");
+        let pod = FilesPod::new("small", json!({"kubesup.dev/check": check}));
         let kubesup = pod
             .kubesup()
             .under(&["sh", "-c", &enter, "sh"])
-            .env("FILE", &format!("{}/app", pod.mount_path()))
             .command(&["sleep", "600"])
             .start();
         let pid = kubesup.main_pid();
-        pod.source.update(&[("app", b"large")]);
+        pod.edit("large");
         let report = kubesup.wait_readyz("the check command");
         let reason = "out of memory (limit 64Mi); raise the container's memory limit";
         assert!(report.contains(reason), "{report}");
