@@ -23,8 +23,6 @@ require = tests/tools/require.sh "$(MAKECMDGOALS)"
 install := tests/tools/install.py >/dev/null
 control_plane := etcd kube-apiserver kube-controller-manager kubectl
 node := tests/node/run.sh target/$(host)/node
-# The oldest supported Kubernetes cannot run the injection policy.
-policy_node := TEST_KUBERNETES=$(or $(TEST_KUBERNETES),1.34) $(node)
 # Follows a command on the node, prints its summary line, and keeps its exit status. The argument lists the other tiers.
 summary = status=$$?; [ $$status = 0 ] && result=ok || result=FAILED; echo "make $@: $$result after $$SECONDS s. Not run: $(1)."; exit $$status
 other_tiers := make test, make test-system, make soak
@@ -83,7 +81,7 @@ docs: ## Build the documentation site in target/book, and check its links
 
 test: ## Run the unit tests, and the black-box tests with a real API server
 	@$(require) utilities
-	@$(install) $(control_plane) kube-apiserver@1.34 helm schemathesis
+	@$(install) $(control_plane) helm schemathesis
 	@tests/run.py $@
 
 test-system: ## Run the tests that need root, a browser or Debian's programs
@@ -100,8 +98,8 @@ test-node: export TEST_KUBERNETES ?= newest
 test-node: node-programs ## Run the tests on a real node with the newest supported Kubernetes (needs root and Go; installs missing packages with apt-get)
 	@$(node); $(call summary,$(other_tiers))
 
-test-node-short: node-programs ## Run the README's commands and the tests of the resolver, Habitat packages and the label on a real node with prebuilt Kubernetes, as CI does
-	@tests/node/resolver.sh target/$(host)/node/kubesup && $(node) tests/node/readme.sh && $(node) tests/node/habitat.sh && $(policy_node) tests/node/injection.sh; $(call summary,$(rest_of_node))
+test-node-short: node-programs ## Run the README's commands and the tests of the resolver and Habitat packages on a real node with prebuilt Kubernetes, as CI does
+	@tests/node/resolver.sh target/$(host)/node/kubesup && $(node) tests/node/readme.sh && $(node) tests/node/habitat.sh; $(call summary,$(rest_of_node))
 
 test-node-rollout: node-programs ## Run ten rolling updates under load on a real node, to verify a change to draining
 	@ROLLOUT_ALONE=1 $(node) tests/node/rollout.sh 10; $(call summary,$(rest_of_node))
@@ -116,11 +114,11 @@ compare-short: ## Run four scenarios of the comparison with the debug binary, as
 	cargo test --locked --workspace --no-run
 	KUBESUP=target/debug/kubesup tests/compare/compare.py good-edit unhealthy-edit env-secret-with-edit signal-refused-edit
 
-compare-node: node-programs ## Compare the label with a checksum and a reload sidecar, and binds with Service addresses, on a real node: [SCENARIOS="typo:sidecar bind-*"] [JOBS=10] [KEEP=yes]
-	$(policy_node) tests/node/compare/compare.py $(if $(JOBS),--jobs $(JOBS)) $(if $(KEEP),--keep) $(SCENARIOS)
+compare-node: node-programs ## Compare kubesup with a checksum and a reload sidecar, and binds with Service addresses, on a real node: [SCENARIOS="typo:sidecar bind-*"] [JOBS=10] [KEEP=yes]
+	$(node) tests/node/compare/compare.py $(if $(JOBS),--jobs $(JOBS)) $(if $(KEEP),--keep) $(SCENARIOS)
 
 compare-node-short: node-programs ## Run a subset of that comparison, as CI does
-	$(policy_node) tests/node/compare/compare.py --short
+	$(node) tests/node/compare/compare.py --short
 
 compare-failover: node-programs ## Compare the Redis example with Redis Sentinel on three real nodes: [SCENARIOS="hang power-loss"] [JOBS=6]
 	$(node) tests/node/compare/failover.py $(if $(JOBS),--jobs $(JOBS)) $(SCENARIOS)

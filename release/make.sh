@@ -33,15 +33,6 @@ release/licenses.sh "$work/$prefix/licenses"
 digest=$(pack_kubesup "$binaries/kubesup" "$work/$prefix/licenses" "$out/$prefix.oci.tar" "$qualified")
 echo "$image $digest"
 
-# Replaces the default image name in a file.
-set_image() { # FILE
-  grep -qF "kubesup:$version" "$1" || {
-    echo "cannot set the image in ${1##*/}: it does not name kubesup:$version; update the version in manifests/" >&2
-    exit 1
-  }
-  sed -i "s|kubesup:${version//./\\.}|$image|g" "$1"
-}
-
 install -D -m 755 "$binaries/kubesup" "$work/$prefix/kubesup"
 cp LICENSE README.md CHANGELOG.md "$work/$prefix"
 "$binaries/examples/manual" "$work/$prefix"
@@ -49,17 +40,13 @@ pack "$work/$prefix" "$out/$prefix.tar.gz"
 
 # A packaged chart is a tar archive of the chart. Unlike `helm package`, tar produces the same bytes on each run.
 cp -rL manifests/helm "$work/kubesup"
-set_image "$work/kubesup/values.yaml"
+grep -qF "kubesup:$version" "$work/kubesup/values.yaml" || {
+  echo "cannot set the image in values.yaml: it does not name kubesup:$version; update the version in manifests/" >&2
+  exit 1
+}
+sed -i "s|kubesup:${version//./\\.}|$image|g" "$work/kubesup/values.yaml"
 sed -i -E "s/^(version|appVersion): .*/\1: $version/" "$work/kubesup/Chart.yaml"
 pack "$work/kubesup" "$out/kubesup-$version.tgz"
-
-# The state policy gets its own name, because a kustomize overlay can own a copy with the original name.
-{
-  cat manifests/install/inject-policy.yaml
-  echo ---
-  sed 's/kubesup-rollout/kubesup-inject-rollout/' manifests/components/rollout/policy.yaml
-} >"$out/install.yaml"
-set_image "$out/install.yaml"
 
 [ -z "$sbom" ] || release/cyclonedx.sh >"$out/$prefix.cdx.json"
 release/index.sh "$out"

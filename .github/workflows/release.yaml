@@ -40,7 +40,7 @@ jobs:
           . release/common.sh
           KUBESUP_RELEASE_IMAGE=$image cargo build --locked --release --package kubesup --bin kubesup
           target/release/kubesup render -f examples/demo --no-render
-          target/release/kubesup inject --help | grep -F "$image"
+          target/release/kubesup rbac --help | grep -F "$image"
       - uses: actions/upload-artifact@v4
         with:
           name: darwin-${{ matrix.architecture }}

@@ -23,15 +23,6 @@ gate: false
 kubesup:
   image: kubesup:0.1.0
 
-# Instead of a workload, install the cluster-wide policies that add kubesup.image to Pods with the label
-# kubesup.dev/inject. Requires Kubernetes 1.36. Use one such release in a cluster. See docs/how-to/add-kubesup-to-a-chart.md.
-injectPolicy: false
-# The namespaces in which injectPolicy applies. A user who can set a Pod's labels and annotations there can replace its
-# command. Helm merges matchLabels with this default, and replaces matchExpressions.
-injectNamespaceSelector:
-  matchExpressions:
-    - {key: kubernetes.io/metadata.name, operator: NotIn, values: [kube-system, kube-public, kube-node-lease]}
-
 # The live configuration: the data of the ConfigMap <release>-config.
 config: {}
 # Maps from file name to content, stored in the ConfigMaps <release>-templates and <release>-hooks. kubesup renders

@@ -43,7 +43,7 @@ pub fn render_chart(more: &[&str]) -> Result<Vec<Value>, String> {
         "template",
         "shop",
         "manifests/helm",
-        "--kube-version=1.34.0",
+        "--kube-version=1.32.0",
         "--values=tests/packaging/overlay/values.yaml",
         "--set-file=templates.nginx\\.conf=tests/packaging/overlay/nginx.conf",
         "--set-file=hooks.check=tests/packaging/overlay/check",
@@ -192,7 +192,7 @@ fn chart_network_policy_allows_declared_container_ports() {
         "template",
         "shop",
         "manifests/helm",
-        "--kube-version=1.34.0",
+        "--kube-version=1.32.0",
         "--set=workload.image=db,components.networkPolicy=true",
     ];
     let rejection = helm(&undeclared).expect_err("the policy would block the program's ports");
@@ -291,7 +291,7 @@ fn render_minimal_chart(values: &Value) -> Vec<Value> {
         "template",
         "shop",
         "manifests/helm",
-        "--kube-version=1.34.0",
+        "--kube-version=1.32.0",
         "--set=workload.image=app",
         &format!("--values={}", path.display()),
     ]);
@@ -327,7 +327,7 @@ fn chart_treats_null_workload_maps_as_empty() {
 
 #[test]
 #[ignore = "needs helm: run make test"]
-fn restricted_chart_mounts_root_once_without_injection() {
+fn restricted_chart_mounts_root_once_without_init_container() {
     let mount = json!({"name": "own", "mountPath": "/kubesup"});
     let own = json!({"container": {"volumeMounts": [mount]}, "pod": {"volumes": [{"name": "own", "emptyDir": {}}]}});
     for (workload, name) in [(json!({}), "kubesup"), (own, "own")] {
@@ -569,9 +569,9 @@ fn init_container_component_sets_kubesup_command() {
 
 #[test]
 #[ignore = "needs kubectl and helm: run make test"]
-fn injection_keeps_command_of_any_container() {
+fn init_container_keeps_command_of_any_container() {
     let expected = json!(["/kubesup/kubesup", "run", "--", "/entrypoint.sh", "nginx"]);
-    let assert_injected = |container: &Value| {
+    let assert_supervised = |container: &Value| {
         assert_eq!(container["name"], "nginx", "{container}");
         assert_eq!(container["command"], expected, "{container}");
         assert_eq!(container["volumeMounts"][0]["name"], "kubesup");
@@ -584,7 +584,7 @@ fn injection_keeps_command_of_any_container() {
     ]);
     let charted = charted.expect("the chart renders");
     let pod = &find_object(&charted, "StatefulSet", "shop-web")["spec"]["template"]["spec"];
-    assert_injected(&pod["containers"][0]);
+    assert_supervised(&pod["containers"][0]);
     assert_eq!(pod["containers"][1], Value::Null);
 
     let dir = temp_dir_in(env!("CARGO_TARGET_TMPDIR")).expect("a directory");
@@ -619,7 +619,7 @@ fn injection_keeps_command_of_any_container() {
     let objects = rendered(dir.path().to_str().expect("a path"));
     assert_eq!(objects.len(), 1, "{objects:#?}");
     let containers = &objects[0]["spec"]["template"]["spec"]["containers"];
-    assert_injected(&containers[0]);
+    assert_supervised(&containers[0]);
     assert_eq!(containers[1], other);
 }
 

@@ -2,7 +2,6 @@
 
 mod example_nginx;
 mod image;
-mod injection;
 mod install;
 pub mod kustomize;
 mod manifests;

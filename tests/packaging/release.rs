@@ -78,16 +78,11 @@ fn files_are_reproducible_and_name_configured_image() {
     let chart = dir.path().join(format!("out/kubesup-{VERSION}.tgz"));
     let chart = chart.display().to_string();
     // A helm that is built from source assumes Kubernetes 1.20.
-    let version = "--kube-version=1.34.0";
+    let version = "--kube-version=1.32.0";
     let objects = helm(&["template", &chart, version, "--set=workload.image=app"]);
     let objects = objects.expect("a chart");
     assert!(objects.contains(&format!("image: {image}")), "{objects}");
     assert!(objects.contains("kind: RoleBinding"), "{objects}");
-
-    let policy = shell(&dir, "cat out/install.yaml");
-    assert!(policy.contains(&format!("'{image}'")), "{policy}");
-    let state_policy = "policyName: kubesup-inject-rollout";
-    assert!(policy.contains(state_policy), "{policy}");
 
     let krew = document(&dir, "cat out/krew.yaml");
     let platforms = krew["spec"]["platforms"].as_array().expect("a list");

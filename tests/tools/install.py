@@ -8,7 +8,6 @@ The tools come from conda-forge and PyPI. A tool that has no package for this pl
     KUBESUP_CACHE                   The cache. The default is $XDG_CACHE_HOME/kubesup or ~/.cache/kubesup.
     KUBEBUILDER_ASSETS              A directory with etcd and kube-apiserver. Every tool in it takes precedence.
     KUBECTL, HELM                   The executable to use for that tool.
-    TEST_KUBERNETES=1.34            Selects the prebuilt Kubernetes that can run the injection policy.
     TEST_KUBERNETES=newest          Compiles the newest supported Kubernetes, regardless of the other variables.
 
 A name such as helm@4 selects a second version of a tool, which the variables do not affect.
@@ -24,17 +23,14 @@ from collections.abc import Callable
 from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
-# The oldest supported version, and the oldest version that can run the injection policy.
+# The oldest supported version.
 KUBERNETES = "1.32.3"
-POLICY_KUBERNETES = "1.34.3"
 COMPONENTS = ["kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubelet", "kube-proxy"]
 # The conda-forge package and version of each program, and other packages of that version.
 # kubernetes-server depends on kubernetes-node.
 PACKAGES = {
     **dict.fromkeys(COMPONENTS, ("kubernetes-server", KUBERNETES)),
     "kubectl": ("kubernetes-client", KUBERNETES),
-    **{f"{name}@1.34": ("kubernetes-server", POLICY_KUBERNETES) for name in COMPONENTS},
-    "kubectl@1.34": ("kubernetes-client", POLICY_KUBERNETES),
     "etcd": ("etcd", "3.4.16"),
     "helm": ("kubernetes-helm", "3.19.0"),
     "helm@4": ("kubernetes-helm", "4.2.0"),
@@ -155,7 +151,7 @@ def from_source(program: str) -> Path:
     if program in ("cargo-deny", "lychee", "mdbook"):
         command = [HERE / "cargo-install.sh", program, version]
     else:
-        command = [HERE / "kubernetes/build.sh", program.partition("@")[0]]
+        command = [HERE / "kubernetes/build.sh", program]
     result = subprocess.run(command, stdout=subprocess.PIPE, text=True)
     if result.returncode != 0:
         # The script has printed the cause.
@@ -185,12 +181,10 @@ def install(program: str) -> Path:
     if program not in PACKAGES:
         raise InstallError(f"unknown program; expected one of {', '.join(PACKAGES)} or schemathesis")
     kubernetes = os.environ.get("TEST_KUBERNETES") or "oldest"
-    if kubernetes not in ("oldest", "1.34", "newest"):
-        raise InstallError(f'invalid TEST_KUBERNETES "{kubernetes}": expected oldest, 1.34 or newest')
+    if kubernetes not in ("oldest", "newest"):
+        raise InstallError(f'invalid TEST_KUBERNETES "{kubernetes}": expected oldest or newest')
     if kubernetes == "newest" and program in [*COMPONENTS, "etcd", "kubectl"]:
         return from_source(program)
-    if kubernetes == "1.34" and f"{program}@1.34" in PACKAGES:
-        return from_environment(program) or install(f"{program}@1.34")
     return from_environment(program) or from_conda(program) or from_source(program)
 
 

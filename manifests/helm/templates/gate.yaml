@@ -1,4 +1,4 @@
-{{- if and .Values.gate (not .Values.injectPolicy) }}
+{{- if .Values.gate }}
 {{- if not .Values.components.rollout }}{{ fail "gate: the Job waits for a canary rollout: set components.rollout to true" }}{{ end }}
 {{- $workload := printf "%s-%s" .Release.Name .Values.workload.name }}
 # The Job that `kubesup rbac --gate` prints. It fails the release if the rollout of an edit fails.

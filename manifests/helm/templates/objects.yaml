@@ -1,5 +1,4 @@
 {{- /* Renders the objects of the kustomize base and components, and adds the release name to their names. */ -}}
-{{- if not .Values.injectPolicy }}
 {{- $release := .Release.Name }}
 {{- $label := dict "app.kubernetes.io/name" $release }}
 {{- $watched := list "config" }}
@@ -79,6 +78,5 @@ metadata:
   labels: {{ toJson $label }}
 data:
   {{- toYaml . | nindent 2 }}
-{{- end }}
 {{- end }}
 {{- end }}

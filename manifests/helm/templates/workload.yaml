@@ -1,4 +1,3 @@
-{{- if not .Values.injectPolicy }}
 {{- $release := .Release.Name }}
 {{- $w := .Values.workload }}
 {{- $labels := dict "app.kubernetes.io/name" $release "kubesup.dev/supervised" "true" }}
@@ -51,4 +50,3 @@ metadata:
   labels: {{ toJson (dict "app.kubernetes.io/name" $release) }}
 spec:
   {{- toYaml $spec | nindent 2 }}
-{{- end }}

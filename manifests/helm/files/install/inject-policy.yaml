@@ -1,1 +1,0 @@
-../../../install/inject-policy.yaml
