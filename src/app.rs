@@ -20,7 +20,6 @@ use kubesup_os::log;
 use kubesup_os::metrics::Metrics;
 use kubesup_os::process::{self, Processes, Signals};
 use kubesup_service::{DrainMode, ElectionMode, ServiceParams};
-use kubesup_settings::injection::POD_IP_VARIABLE;
 use kubesup_settings::{Settings, resolve};
 use kubesup_state::Store;
 use kubesup_supervisor::cache_dir::Cache;
@@ -78,7 +77,7 @@ async fn supervise(
     directory: Option<&Path>,
 ) -> Result<i32, StartError> {
     // Install signal handlers first, because PID 1 has no default action for `SIGTERM`.
-    let mut signals = Signals::open().map_err(|error| {
+    let signals = Signals::open().map_err(|error| {
         StartError::Unavailable(format!("cannot install signal handlers: {error}"))
     })?;
     let arguments = directory::resolve_arguments(arguments, directory);
@@ -86,20 +85,17 @@ async fn supervise(
     let variables = source.environment(&process_env.environment);
     let local = source.local_layer(&process_env.environment);
     let mut layers = layers(&arguments, &process_env, local, &variables)?;
-    if source.is_pod() {
+    let is_cluster = source.is_cluster();
+    if is_cluster {
         // The detected domain overrides only the built-in default.
         layers.below_pod.splice(1..1, cluster_domain::layer());
     }
     directory::resolve_paths(&mut layers, directory);
-    let settings = resolve(&layers, source.pod_layer(&layers).as_ref()).map_err(usage)?;
-    if settings.injection.is_some() && !settings.tty {
-        signals.forward_job_control();
-    }
+    let settings = resolve(&layers, None).map_err(usage)?;
     let directory = directory::change_to_root(directory);
 
     let mut tasks = Tasks::new(CancellationToken::new());
-    let address_in = |name| variables.get(name).and_then(|ip| ip.parse().ok());
-    let pod_ip = address_in(POD_IP_VARIABLE).or(address_in("POD_IP"));
+    let pod_ip = variables.get("POD_IP").and_then(|ip| ip.parse().ok());
     let store = Store::new(source.identity(), layers).with_addresses(hosts::pod_ips(pod_ip));
     let metrics = Metrics::new();
     let (supervisor, channels) = Handle::new(store.watches().clone(), metrics.clone());
@@ -139,8 +135,7 @@ async fn supervise(
     input_paths.extend(arguments.kubeconfig);
     let settings_file = settings_path(arguments.settings_file, &process_env);
     input_paths.extend(settings_file.map(|path| directory.clone().unwrap_or_default().join(path)));
-    let is_cluster = source.is_cluster(&settings);
-    let cache = if source.is_pod() {
+    let cache = if is_cluster {
         Cache::of(&settings.cache)
     } else {
         None
@@ -198,15 +193,8 @@ fn listen(settings: &Settings) -> Result<Option<TcpListener>, StartError> {
     let Some(listen) = &settings.listen_http else {
         return Ok(None);
     };
-    let listener = match kubesup_http::bind(listen) {
-        Ok(listener) => listener,
-        // The program would run without kubesup, and the kubelet does not probe this port.
-        Err(error) if settings.injection.is_some() => {
-            warn!(%error, "continuing without the HTTP API");
-            return Ok(None);
-        }
-        Err(error) => return Err(StartError::Unavailable(error.to_string())),
-    };
+    let listener =
+        kubesup_http::bind(listen).map_err(|error| StartError::Unavailable(error.to_string()))?;
     if let Ok(address) = listener.local_addr() {
         info!(version = env!("CARGO_PKG_VERSION"), %address, "serving HTTP");
     }

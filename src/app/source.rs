@@ -1,13 +1,11 @@
-//! Selects the source of the cluster state (an API server, volumes, manifests or none) and starts its tasks.
+//! Selects the source of the cluster state (an API server, manifests or none) and starts its tasks.
 
-mod injected;
 mod no_cluster;
 mod requests;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use injected::Injected;
 use kubesup_cli::commands::local_command;
 use kubesup_cli::inputs::{
     PackageSource, in_cluster, load_options, local_identity, merge_environment,
@@ -21,7 +19,7 @@ use kubesup_manifests::{LoadOptions, Objects, Reader};
 use kubesup_os::files::watcher::DirWatcher;
 use kubesup_render::package::BasePackage;
 use kubesup_render::package::problems::Problems;
-use kubesup_settings::{Key, Layer, Layers, Origin, Settings};
+use kubesup_settings::{Key, Layer, Origin, Settings};
 use kubesup_state::PodIdentity;
 use kubesup_supervisor::Handle;
 use requests::Requests;
@@ -49,7 +47,6 @@ pub(crate) enum StateSource {
     NoCluster {
         identity: PodIdentity,
     },
-    Injected(Box<Injected>),
 }
 
 /// When to start watching files.
@@ -108,11 +105,6 @@ impl StateSource {
             Some(file) => client::kubeconfig(file),
             None => client::in_cluster(environment, Path::new(identity::SERVICE_ACCOUNT)),
         };
-        if let Some(directory) = &arguments.injected {
-            let injected = Injected::read(directory, environment, access)
-                .map_err(|error| StartError::Usage(vec![error.to_string()]))?;
-            return Ok(StateSource::Injected(Box::new(injected)));
-        }
         let (access, identity) = in_cluster(access, arguments, process_env)?;
         Ok(StateSource::Cluster {
             identity,
@@ -127,7 +119,6 @@ impl StateSource {
             StateSource::Cluster { identity, .. } | StateSource::NoCluster { identity } => {
                 identity.clone()
             }
-            StateSource::Injected(injected) => injected.identity.clone(),
             StateSource::Manifests { identity, .. } => PodIdentity {
                 pod_name: String::new(),
                 ..identity.clone()
@@ -154,9 +145,7 @@ impl StateSource {
     /// Returns the container's literal variables from the manifests. In a cluster, the kubelet has already set them.
     pub(crate) fn literal_environment(&self) -> Vec<(String, String)> {
         match self {
-            StateSource::Cluster { .. }
-            | StateSource::NoCluster { .. }
-            | StateSource::Injected(_) => Vec::new(),
+            StateSource::Cluster { .. } | StateSource::NoCluster { .. } => Vec::new(),
             StateSource::Manifests {
                 identity, objects, ..
             } => objects.literal_environment(identity).into_iter().collect(),
@@ -181,33 +170,15 @@ impl StateSource {
         paths
     }
 
-    /// Returns whether the source is an API server, which enables draining and leader election.
-    pub(crate) fn is_cluster(&self, settings: &Settings) -> bool {
-        match self {
-            StateSource::Cluster { .. } => true,
-            StateSource::Injected(_) => settings.uses_api_server(),
-            StateSource::Manifests { .. } | StateSource::NoCluster { .. } => false,
-        }
-    }
-
-    /// Returns whether the source describes a real Pod, whose containers share a cache.
-    pub(crate) fn is_pod(&self) -> bool {
-        matches!(self, StateSource::Cluster { .. } | StateSource::Injected(_))
-    }
-
-    /// Returns the Pod's settings if they are known before the first watch starts.
-    pub(crate) fn pod_layer(&self, layers: &Layers) -> Option<Layer> {
-        match self {
-            StateSource::Injected(injected) => injected.layer(layers),
-            _ => None,
-        }
+    /// Returns whether the source is an API server, which enables draining, leader election and the cache.
+    pub(crate) fn is_cluster(&self) -> bool {
+        matches!(self, StateSource::Cluster { .. })
     }
 
     /// Subscribes to the age of each watch. Local mode reports no watches.
     pub(crate) fn freshness(&self) -> watch::Receiver<Freshness> {
         match self {
             StateSource::Cluster { freshness_tx, .. } => freshness_tx.subscribe(),
-            StateSource::Injected(injected) => injected.freshness_tx.subscribe(),
             StateSource::Manifests { .. } | StateSource::NoCluster { .. } => {
                 watch::Sender::default().subscribe()
             }
@@ -224,11 +195,9 @@ impl StateSource {
         watch_start: WatchStart,
         settings: &Settings,
     ) -> Result<watch::Receiver<BasePackage>, StartError> {
-        // A labeled container's command expects mounts that this machine lacks.
         if let StateSource::Manifests {
             identity, objects, ..
         } = &self
-            && settings.injection.is_none()
         {
             let (pod, container) = (objects.local_pod.as_ref(), identity.container.clone());
             package.command = local_command(&package.command, pod, container, &settings.root);
@@ -244,11 +213,7 @@ impl StateSource {
                     .await
                     .map_err(|error| StartError::Usage(vec![error.to_string()]))?;
                 info!(server = %connection.server(), pod = %format!("{}/{}", identity.namespace, identity.pod_name), "watching");
-                let watches = serve_requests(connection, identity, tasks, supervisor, freshness_tx);
-                tasks.spawn("cluster", watches);
-            }
-            StateSource::Injected(injected) => {
-                Box::pin(injected.start(tasks, supervisor, settings)).await?;
+                start_cluster_tasks(connection, identity, tasks, supervisor, freshness_tx);
             }
             StateSource::NoCluster { identity } => {
                 no_cluster::validate(settings)?;
@@ -293,14 +258,14 @@ impl StateSource {
     }
 }
 
-/// Starts the tasks that call the API server on request, and returns the future that runs the watches.
-fn serve_requests(
+/// Starts the tasks that watch and call the API server.
+fn start_cluster_tasks(
     connection: Connection,
     identity: PodIdentity,
     tasks: &mut Tasks,
     supervisor: Handle,
     freshness_tx: watch::Sender<Freshness>,
-) -> impl Future<Output = ()> + use<> {
+) {
     let client = connection.client();
     let snapshots = supervisor.snapshots_rx.clone();
     tasks.spawn_until("report", announce::run(client.clone(), snapshots));
@@ -328,12 +293,13 @@ fn serve_requests(
         freshness_tx.clone(),
     );
     tasks.spawn_until("rollout", rollout_future);
-    kubesup_cluster::watch::run(
+    let watches = kubesup_cluster::watch::run(
         connection,
         identity,
         supervisor.watches_rx,
         supervisor.updates_tx,
         freshness_tx,
         shutdown,
-    )
+    );
+    tasks.spawn("cluster", watches);
 }

@@ -88,20 +88,6 @@ pub async fn read<K: Object>(
     Ok(found.items.into_iter().next())
 }
 
-/// Returns the named object of any kind as JSON, or `None` if the object does not exist.
-pub async fn get(
-    client: Client,
-    api_version: &str,
-    kind: &str,
-    namespace: &str,
-    name: &str,
-) -> Result<Option<Value>, AccessError> {
-    let (group, version) = api_version.split_once('/').unwrap_or(("", api_version));
-    let resource = ApiResource::from_gvk(&GroupVersionKind::gvk(group, version, kind));
-    let api: Api<DynamicObject> = Api::namespaced_with(client, namespace, &resource);
-    let found = with_timeout(api.get_opt(name)).await?;
-    Ok(found.and_then(|object| serde_json::to_value(object).ok()))
-}
 
 /// Lists the names of up to [`NAMES`] objects of a kind in a namespace.
 pub async fn names<K: Object>(client: Client, namespace: &str) -> Result<Vec<String>, AccessError> {

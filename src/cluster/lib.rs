@@ -24,7 +24,6 @@ pub mod lease_task;
 mod mock_server;
 mod other_groups;
 pub mod port_forward;
-pub mod prerequisites;
 mod resolver;
 pub mod rollout;
 pub mod rollout_task;

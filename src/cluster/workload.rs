@@ -131,9 +131,7 @@ impl Workloads {
                         error: Some(error), ..
                     } => after_error(error, reported.as_ref()),
                     // A watch lists the object again before it recovers.
-                    WatchUpdate::Error { error: None, .. }
-                    | WatchUpdate::ServerUnreachable
-                    | WatchUpdate::RolloutUnavailable(_) => None,
+                    WatchUpdate::Error { error: None, .. } | WatchUpdate::ServerUnreachable => None,
                 };
                 if let Some(owner) = owner
                     && reported.as_ref() != Some(&owner)

@@ -77,12 +77,6 @@ pub fn checks(snapshot: &Snapshot) -> Vec<Check> {
         let reason = format!("the suitability hook failed, using 0: {error}");
         checks.push(informational("suitability", vec![reason]));
     }
-    if let Some(cause) = &snapshot.observed.rollout_unavailable {
-        checks.push(informational(
-            "rollout",
-            vec![format!("the canary is off: {cause}")],
-        ));
-    }
     checks.extend(snapshot.rollout.as_ref().map(|rollout| {
         let reasons = rollout.body.failure.iter().chain(&rollout.body.errors);
         informational("rollout", reasons.cloned().collect())

@@ -502,7 +502,6 @@ mod delivery;
 mod demotion;
 mod drain;
 mod exit;
-mod injected;
 mod install;
 mod planned_restart;
 mod reload;

@@ -217,6 +217,4 @@ pub struct Verification {
     pub can_roll_back: bool,
     /// Whether a start must wait for the files of a rollback.
     pub is_rolling_back: bool,
-    /// Whether the kubelet finds a labeled container ready, if kubesup can read that.
-    pub is_container_ready: Option<bool>,
 }

@@ -21,7 +21,6 @@ mod symlinks;
 mod tree;
 #[cfg(target_os = "linux")]
 pub mod trust;
-pub mod volume;
 pub mod watched_file;
 pub mod watcher;
 

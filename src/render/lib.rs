@@ -4,7 +4,6 @@
 //! both into the rendered files or a list of errors.
 
 pub mod error;
-pub mod mounts;
 pub mod package;
 pub mod renderer;
 pub mod template;

@@ -10,7 +10,6 @@ use kubesup_settings::paths::Paths;
 use kubesup_state::ClusterState;
 
 use crate::error::{ConfigErrorKind as Kind, ConfigErrors};
-use crate::mounts::{self, MountedFiles};
 use crate::package::layers::Layers;
 use crate::package::redaction::SecretPaths;
 use crate::package::values::Values;
@@ -36,10 +35,8 @@ pub struct RenderedConfig {
     pub values: Arc<Values>,
     /// The rendered files, by path relative to the service directory.
     pub files: Arc<Files>,
-    /// The files of each of [`Settings::mounts`], in the same order.
-    pub mounts: Arc<[MountedFiles]>,
-    /// The files whose changes must reach the program: the rendered files, and the digests of the service files, the
-    /// mounted files and the watched files. The last two have absolute paths.
+    /// The files whose changes must reach the program: the rendered files, and the digests of the service files and
+    /// the watched files. The watched files have absolute paths.
     pub tracked: Arc<Files>,
     /// The files rendered for the `check` hook. `None` if the package has no such hook or staging was skipped.
     pub staged: Option<Arc<Files>>,
@@ -164,16 +161,7 @@ impl Renderer {
         for (path, digest) in state.watched.iter() {
             Arc::make_mut(&mut tracked).insert(path.clone(), digest.clone());
         }
-        let mounts = mounts::select(settings.mounts(), &state.inputs.sources)
-            .map_err(|errors| ConfigErrors::located(Kind::ServiceFile, errors))?;
-        for (mount, files) in settings.mounts().iter().zip(&mounts) {
-            for (path, file) in files {
-                let path = format!("{}/{path}", mount.mount_path.trim_end_matches('/'));
-                Arc::make_mut(&mut tracked).insert(path, service_files::digest(&file.content));
-            }
-        }
         Ok(RenderedConfig {
-            mounts: mounts.into(),
             package,
             service_config: layers.service_config(),
             values: Arc::new(Values::of(&layers)),

@@ -35,8 +35,7 @@
 //!    If the edit repairs such a canary, the other members that are down follow immediately.
 //! 5. **The other members follow once any member has been healthy and available for the stability window.** Each change
 //!    and each planned restart needs a slot, which the member frees when it is healthy and ready. A member that is not
-//!    down restarts only if enough other members are available. With [`Control::Files`], a member needs no slot and
-//!    waits for no canary.
+//!    down restarts only if enough other members are available.
 //! 6. **A member that worked before it received the edit can fail it**, until the rollout has ended. A Pod that stays
 //!    unready fails the edit too. The member returns to its own copy immediately, and the others follow with slots. A
 //!    member that was down fails the edit only in place of a working canary, and only after `rollout-timeout`,
@@ -51,7 +50,7 @@
 //!    arrives in that window. A revision that is the own copy of all members also becomes stable. In each case, a
 //!    program must have [applied](Outcome::Applied) the revision. Until then, the rollout is
 //!    [unconfirmed](Stage::Unconfirmed): running programs return to the target from a later edit, but new programs do
-//!    not. [`Control::Files`] needs no confirmation. The window does not run during a rolling update or after an undo.
+//!    not. The window does not run during a rolling update or after an undo.
 //! 9. **A Secret or a watched file takes a slot too,** unless the member is down. If fewer Pods work afterward, no
 //!    working member loads a Secret or an edit until the group has recovered. A working Pod that a rolling update is
 //!    about to replace loads no Secret.
@@ -124,9 +123,8 @@ pub use id::{ConfigMapRevisionId, PodId, TemplateHash, TemplateId};
 pub use kubesup_settings::MaxUnavailable;
 pub use member::Member;
 pub use message::{
-    AttemptProgress, AttemptSpec, Cause, Control, Edits, Event, Grant, Handover, Input, Local,
-    MemberConfig, MemberHealth, Output, Request, Response, RolloutWatchUpdate, Scope,
-    SecretProgress,
+    AttemptProgress, AttemptSpec, Cause, Edits, Event, Grant, Handover, Input, Local, MemberConfig,
+    MemberHealth, Output, Request, Response, RolloutWatchUpdate, Scope, SecretProgress,
 };
 pub use patch::Patch;
 pub use revision::{

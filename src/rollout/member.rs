@@ -28,10 +28,9 @@ use self::state::{Attempt, Baseline, ContainerHistory, MemberState, PodMilestone
 use crate::client::{Client, Watch};
 use crate::roster::Roster;
 use crate::{
-    AttemptProgress, AttemptSpec, Cause, ConfigMapRevision, ConfigMapRevisionId, Control, Edits,
-    Event, Failure, Grant, Group, Handover, Input, Local, MemberConfig, MemberHealth, Output,
-    Owner, Problem, RolloutPhase, Row, Scope, SecretProgress, Slot, Stage, Summary, TemplateId,
-    Workload,
+    AttemptProgress, AttemptSpec, Cause, ConfigMapRevision, ConfigMapRevisionId, Edits, Event,
+    Failure, Grant, Group, Handover, Input, Local, MemberConfig, MemberHealth, Output, Owner,
+    Problem, RolloutPhase, Row, Scope, SecretProgress, Slot, Stage, Summary, TemplateId, Workload,
 };
 
 /// The delay between an edit and its first slot.
@@ -166,12 +165,6 @@ impl Member {
         }
         let mut outputs: Vec<_> = events.into_iter().map(Output::Event).collect();
         outputs.extend(self.schedule(now).map(Output::Request));
-        if self.exit_deadline().is_some_and(|at| at <= now)
-            && let MemberState::Returning { has_exited, .. } = &mut self.state
-        {
-            *has_exited = true;
-            outputs.push(Output::Exit);
-        }
         outputs
     }
 
@@ -269,7 +262,6 @@ impl Member {
             after(since.secrets, RELEASE_DELAY),
             after(since.secrets, settings.timeout),
             self.readiness_deadline(),
-            self.exit_deadline(),
             after(unfinished.map(|attempt| attempt.since), CHECK_DELAY),
             self.slot_deadline(),
             self.retry_deadline(),
@@ -298,17 +290,6 @@ impl Member {
         problems.extend(self.client.error().cloned().map(Problem::Request));
         if let Some(Owner::Unreadable(error)) = &self.owner {
             problems.push(Problem::Workload(error.clone()));
-        }
-        if self.config.control != Control::Full
-            && let (Some(latest), Some(spec)) = (&self.local.latest, self.attempt_spec())
-            && self.has_failed(latest.id())
-        {
-            let (before, after) = (spec.config_maps.contents(), latest.contents());
-            let mut edited = self.config.config_maps.clone();
-            edited.retain(|name| before.get(name) != after.get(name));
-            if edited.len() > 1 {
-                problems.push(Problem::HeldTogether(edited));
-            }
         }
         if self.local.secrets == SecretProgress::Waiting && self.is_being_replaced() {
             problems.push(Problem::SecretHeld);
@@ -444,9 +425,7 @@ impl Member {
         let is_own_copy = self.attempted() == self.own_copy().map(ConfigMapRevision::id);
         let is_lifted =
             self.recorded_failure().is_none() && (self.is_alone() || self.group().is_some());
-        let awaits_reload = self.config.control != Control::Files
-            && !self.is_first_attempt()
-            && self.cause().is_none();
+        let awaits_reload = !self.is_first_attempt() && self.cause().is_none();
         self.state = match std::mem::take(&mut self.state) {
             // The program has become healthy with its previous revision, so it tests this one.
             MemberState::Starting(attempt)
@@ -462,9 +441,7 @@ impl Member {
             MemberState::Trying { attempt, .. } if is_own_copy && attempt.has_worked() => {
                 MemberState::Steady(attempt)
             }
-            MemberState::Returning { attempt, .. } if attempt.has_worked() => {
-                MemberState::Steady(attempt)
-            }
+            MemberState::Returning(attempt) if attempt.has_worked() => MemberState::Steady(attempt),
             MemberState::Retrying(attempt) if is_lifted => MemberState::Trying {
                 attempt,
                 previous: None,
@@ -483,23 +460,6 @@ impl Member {
         self.progress() == Some(&AttemptProgress::Verified) && (self.is_alone() || has_stayed_ready)
     }
 
-    /// Returns when a labeled Pod that has not recovered from a failed edit needs a new container.
-    fn exit_deadline(&self) -> Option<Duration> {
-        let Control::Reload { recovery } = self.config.control else {
-            return None;
-        };
-        match &self.state {
-            MemberState::Returning {
-                attempt,
-                has_exited: false,
-            } if self.is_seen_unready() => {
-                let since = attempt.in_use_since.unwrap_or(attempt.since);
-                Some(since.saturating_add(recovery))
-            }
-            _ => None,
-        }
-    }
-
     /// Returns the target if it waits for the user, because its release was undone.
     fn held_target(&self) -> Option<ConfigMapRevisionId> {
         let group = self.group()?;
@@ -513,8 +473,6 @@ impl Member {
         let is_edit =
             group.target != group.stable && !self.is_workload_updating() && !self.is_undone();
         let is_open = match group.stage {
-            // Files wait for no canary, so their first window is also the last.
-            Stage::Canary => is_edit && self.config.control == Control::Files,
             Stage::Proven => is_edit,
             Stage::Promoted => true,
             _ => false,

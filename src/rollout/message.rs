@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
-use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -24,8 +23,6 @@ pub struct MemberConfig {
     pub settings: RolloutSettings,
     /// This Pod's revision hash label.
     pub template_hash: Option<TemplateHash>,
-    /// What kubesup can do with the program.
-    pub control: Control,
     /// Whether the member coordinates with other Pods.
     pub scope: Scope,
 }
@@ -53,20 +50,6 @@ pub struct Handover {
     pub failed: Option<(ConfigMapRevisionId, Cause)>,
     /// How often a failure of the latest revision has expired.
     pub expiries: u32,
-}
-
-/// What kubesup can do with a member's program.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Control {
-    /// kubesup reloads and restarts the program, as in the user's own image.
-    Full,
-    /// kubesup reloads the program of a labeled Pod. Only the kubelet restarts it.
-    Reload {
-        /// How long the Pod can take to become Ready again after its program has recovered.
-        recovery: Duration,
-    },
-    /// kubesup only writes the files of a labeled Pod, which disrupts nothing.
-    Files,
 }
 
 /// An input to the state machine.
@@ -237,7 +220,7 @@ pub enum AttemptProgress {
 pub enum Cause {
     /// Validation, rendering or the check rejected the revision, so the program still has its previous files.
     Rejected,
-    /// The program refused the reload, or the revision needs a restart that kubesup cannot perform.
+    /// The program refused the reload.
     Reload,
     /// The program exited.
     Exit,
@@ -281,8 +264,6 @@ pub enum Output {
     Request(Request),
     /// Log the event, and record it as a Kubernetes Event.
     Event(Event),
-    /// End the container unless it is Ready, because a reload has not repaired what a failed edit broke.
-    Exit,
 }
 
 /// A request to the API server. Every read must be a new, consistent read, which bypasses all caches.

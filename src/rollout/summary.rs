@@ -182,12 +182,6 @@ pub enum Problem {
     /// The workload cannot be read.
     #[error("{0}; kubesup assumes that no rolling update is in progress")]
     Workload(RolloutError),
-    /// The failed revision of a labeled Pod changes these ConfigMaps.
-    #[error(
-        "the edits of the ConfigMaps {} wait together, because they have failed as one revision; to update a mount on its own, add its path to kubesup.dev/watch",
-        .0.join(", ")
-    )]
-    HeldTogether(Vec<String>),
     /// A Secret waits, because this Pod has an old template.
     #[error(
         "a change to a Secret or a watched file waits, because the rolling update replaces this Pod; finish or undo the update, or run kubesup rollout promote"

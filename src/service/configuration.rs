@@ -21,7 +21,6 @@ mod intake;
 mod message;
 mod min_members;
 mod pipeline;
-mod probes;
 mod program_results;
 mod revisions;
 mod schedule;
@@ -44,8 +43,6 @@ use kubesup_render::package::BasePackage;
 use kubesup_rollout::Grant;
 use kubesup_settings::Settings;
 pub(crate) use message::{Conclusion, Facts, Input, Output, RestartTurn};
-use probes::ProbeCopies;
-pub use probes::ProbeResults;
 pub(crate) use revisions::Revision;
 use revisions::Revisions;
 use schedule::NextJob;
@@ -87,7 +84,6 @@ pub(crate) struct Configuration {
     loaded: Option<DiskUpdate>,
     /// The last revision that the program started with, or whose reload it confirmed.
     applied: Option<Revision>,
-    probe_copies: ProbeCopies,
     admission: Admission,
     /// The number of observed changes to the Secrets and the watched files.
     secret_changes: u64,
@@ -121,7 +117,6 @@ impl Configuration {
             delivered: None,
             loaded: None,
             applied: None,
-            probe_copies: ProbeCopies::default(),
             admission: Admission::default(),
             secret_changes: 0,
             verified_copy: None,
@@ -141,7 +136,6 @@ impl Configuration {
             Input::Cache(previous) => self.revisions.continue_after(Some(*previous)),
             Input::Package(base) => self.intake.set_package(base, now),
             Input::UserToml(text) => self.intake.set_user_toml(text, now),
-            Input::Drifted(paths) => self.current.set_drifted(paths),
             Input::WatchedFiles(digests) => {
                 self.secret_changes += 1;
                 self.intake.set_watched(digests);
@@ -150,7 +144,6 @@ impl Configuration {
                 }
             }
             Input::AdmitSecrets => self.admit_secrets(facts),
-            Input::Probed(results) => self.probe_copies.end_round(results),
             Input::Rescanned(text) => {
                 self.intake.set_user_toml(text, now);
                 self.revisions.revalidate();
@@ -209,7 +202,6 @@ impl Configuration {
         if is_due(self.updater.check_deadline()) {
             self.updater.time_out_check(&mut self.outputs);
         }
-        let probes_at = self.run_probe_copies(facts);
         self.follow_program(facts);
         if !self.updater.is_busy() && self.startup.resume_check(facts.program) {
             self.updater.invalidate();
@@ -234,7 +226,6 @@ impl Configuration {
             self.updater.check_deadline(),
             self.verification_deadline(facts),
             next_job_at,
-            probes_at,
             admission_at,
             start_deadline,
         ];

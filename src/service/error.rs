@@ -105,14 +105,12 @@ pub(crate) enum UpdateError {
     RenderTimeout(Duration),
     Check(CheckError),
     Disk(Vec<DiskError>),
-    /// The program of a labeled Pod would have to restart.
-    NeedsRestart,
 }
 
 impl UpdateError {
     /// Returns whether a retry can succeed without a change to the revision or the cluster state.
     pub(crate) fn is_temporary(&self) -> bool {
-        !matches!(self, UpdateError::Config(_) | UpdateError::NeedsRestart)
+        !matches!(self, UpdateError::Config(_))
     }
 
     /// Returns the output of a failed check, if it printed any.
@@ -131,11 +129,6 @@ impl UpdateError {
                 "cannot render the configuration: timed out after {timeout:?}; give kubesup more CPU, or \
                  shorten the loops in the templates"
             )],
-            UpdateError::NeedsRestart => vec![
-                "cannot apply the change: it needs a restart, and only Kubernetes restarts a labeled program; run \
-                 kubectl rollout restart"
-                    .to_owned(),
-            ],
             UpdateError::Check(error) => vec![error.to_string()],
             UpdateError::Disk(errors) => errors.iter().map(DiskError::to_string).collect(),
         };
@@ -158,9 +151,6 @@ pub(crate) enum RevisionError {
         health: Health,
         reason: Option<Arc<str>>,
     },
-    /// A copy of one of the container's probes fails.
-    #[error("{0}")]
-    Probe(Arc<str>),
     #[error("the program did not become healthy within {0:?}")]
     Timeout(Duration),
     /// The rollout state reports a failure. Another Pod wrote the text.
@@ -173,9 +163,7 @@ impl RevisionError {
     pub(crate) fn concerns_health(&self) -> bool {
         match self {
             RevisionError::Exited(notice) => matches!(**notice, Notice::Unhealthy { .. }),
-            RevisionError::Unhealthy { .. }
-            | RevisionError::Probe(_)
-            | RevisionError::Timeout(_) => true,
+            RevisionError::Unhealthy { .. } | RevisionError::Timeout(_) => true,
             _ => false,
         }
     }

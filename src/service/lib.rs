@@ -54,7 +54,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 pub use cache::{CacheUpdate, HandoverRecord, LoadedCache};
-pub use configuration::{ProbeResults, StartGate};
+pub use configuration::StartGate;
 pub use error::DiskError;
 use kubesup_election::{self as election, ElectionConfig, Moment};
 use kubesup_lifecycle::control::{ControlRequest, ControlResponse};
@@ -100,10 +100,6 @@ pub enum Input {
     /// The digests of the watched files, in response to [`Output::WatchFiles`] and after each change. The first render
     /// waits for this input.
     WatchedFiles(Arc<Files>),
-    /// The files that another process has changed, if kubesup detects that between two writes.
-    Drifted(Vec<String>),
-    /// The response to [`Output::Probe`].
-    Probed(ProbeResults),
     /// The response to [`Output::Rescan`].
     Rescanned(UserToml),
     /// The stored history, in response to [`Output::PersistHistory`]. The first render waits for this input.
@@ -180,8 +176,6 @@ pub enum Output {
     /// Write the files that differ and respond with [`Input::Written`]. Only one write runs at a time, and the
     /// program does not start during a write.
     Write(Write),
-    /// Run the copies of this Pod's probes once, and respond with [`Input::Probed`].
-    Probe(Arc<LocalPod>),
     /// Execute a process command.
     Run(Command),
     /// Forward a signal to the main process.

@@ -52,8 +52,7 @@ pub(super) fn policy(
         } else {
             CheckKind::Hook
         },
-        // The kubelet stops and restarts a labeled program.
-        drain: settings.injection.is_none().then(|| drain(settings, pod)),
+        drain: Some(drain(settings, pod)),
         seed: pod.map_or(1, |pod| seed(&pod.uid)),
     }
 }
@@ -81,7 +80,6 @@ fn probe_delay(settings: &Settings, pod: &LocalPod) -> Duration {
 /// Returns the method that reloads the program.
 fn reconfigure_kind(settings: &Settings) -> ReconfigureKind {
     match settings.reconfigure {
-        _ if !settings.notifies_program() => ReconfigureKind::None,
         None => ReconfigureKind::Hook,
         Some(Reconfigure::Signal(_)) => ReconfigureKind::Signal,
         Some(Reconfigure::Http { .. } | Reconfigure::Exec(_)) => ReconfigureKind::Setting,

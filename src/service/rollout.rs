@@ -19,7 +19,7 @@ use kubesup_state::{ClusterState, Members, ObservedState, References, WatchError
 pub use status::RolloutStatus;
 
 use crate::configuration::{self, Configuration, Facts, Report, Revision};
-use crate::error::{RevisionError, Rollback, UpdateError};
+use crate::error::{RevisionError, Rollback};
 use crate::{HandoverRecord, LogRecord, Output, config_maps, policy};
 
 /// An operation on the group's rollout state.
@@ -89,21 +89,19 @@ pub(super) struct Rollout {
     rollback: Option<Rollback>,
     /// The record of the previous container.
     previous: Option<HandoverRecord>,
-    /// Whether the member has asked for a new container.
-    wants_exit: bool,
     status: Arc<RolloutStatus>,
     due: Option<Duration>,
 }
 
 impl Rollout {
-    /// Starts to watch the rollout state, if the settings require that. Returns whether this call started the watch.
+    /// Starts to watch the rollout state, if the settings require that. Returns whether they do.
     pub(super) fn join(
         &mut self,
         settings: &Settings,
         observed: &ObservedState,
         outputs: &mut Vec<Output>,
     ) -> bool {
-        if self.has_joined || settings.rollout_state_name().is_none() {
+        if settings.rollout_state_name().is_none() {
             return false;
         }
         let Some(service) = settings.service.clone() else {
@@ -114,11 +112,7 @@ impl Rollout {
             group: settings.group.clone(),
             owner: observed.pod.as_ref().and_then(|pod| pod.owner.clone()),
         }));
-        *self = Rollout {
-            has_joined: true,
-            previous: self.previous.take(),
-            ..Rollout::default()
-        };
+        self.has_joined = true;
         true
     }
 
@@ -154,11 +148,6 @@ impl Rollout {
     /// Returns whether the changed Secrets and watched files may be loaded.
     pub(super) fn admits_secrets(&self) -> bool {
         self.member().is_some_and(Member::admits_secrets)
-    }
-
-    /// Returns, once, that the container must exit unless it is ready.
-    pub(super) fn take_exit(&mut self) -> bool {
-        std::mem::take(&mut self.wants_exit)
     }
 
     /// Passes an event to the member, and keeps it for a later member.
@@ -310,7 +299,6 @@ impl Rollout {
                 timeout,
             },
             template_hash: state.pod.template_hash().map(TemplateHash::of),
-            control: configuration.control(facts),
             scope,
         };
         self.member = Some((config.clone(), Member::new(config, own_copy, handover)));
@@ -438,10 +426,6 @@ impl Rollout {
                 protocol::Output::Event(event) => {
                     Output::Log(Arc::make_mut(&mut self.status).record(&event))
                 }
-                protocol::Output::Exit => {
-                    self.wants_exit = true;
-                    continue;
-                }
             });
         }
         self.due = member.next_deadline(now);
@@ -457,9 +441,7 @@ fn to_progress(report: &Report) -> AttemptProgress {
         Report::Error(error) => error,
     };
     let cause = match error {
-        RevisionError::Reload(_) | RevisionError::Rejected(UpdateError::NeedsRestart) => {
-            Cause::Reload
-        }
+        RevisionError::Reload(_) => Cause::Reload,
         RevisionError::Rejected(_) => Cause::Rejected,
         _ if error.concerns_health() => Cause::Health,
         _ => Cause::Exit,

@@ -172,13 +172,7 @@ impl Service {
         let (facts, wants_slot) = (facts!(self), self.restart_gate.wants_slot());
         let rollout = &mut self.rollout;
         let grant = rollout.advance(&self.configuration, &facts, wants_slot, &mut self.outputs);
-        let (admits_secrets, wants_exit) = (rollout.admits_secrets(), rollout.take_exit());
-        if wants_exit && !self.facts().store.is_container_ready() {
-            self.log(LogRecord::warn(
-                "the program is still unready after the rollback, ending the container",
-            ));
-            self.feed(Event::Control(ControlRequest::Restart));
-        }
+        let admits_secrets = rollout.admits_secrets();
         let has_changed = grant.is_some() || admits_secrets;
         for input in grant
             .into_iter()

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// How long startup waits for a slow API server before it uses the cache or the volumes of a labeled Pod.
+/// How long startup waits for a slow API server before it uses the cache.
 ///
 /// A busy API server responds sooner, and a default liveness probe allows 30 seconds.
 pub const OFFLINE_TIMEOUT: Duration = Duration::from_secs(10);

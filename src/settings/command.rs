@@ -1,4 +1,4 @@
-//! Parses the command syntax that `--entrypoint` and all `exec:` values share.
+//! Parses the command syntax that the `check` setting and all `exec:` values share.
 
 /// The reason why a command is invalid. The message omits the command, which can contain a password.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::path::PathBuf;
 
-use super::injection::Injection;
 use crate::Key;
 use crate::private::Audience;
 
@@ -50,8 +49,6 @@ pub struct Layer {
     pub origin: Origin,
     /// The values by key.
     pub values: BTreeMap<Key, Value>,
-    /// The original container, in the layer of a Pod into which kubesup was injected.
-    pub injection: Option<Box<Injection>>,
 }
 
 /// An unparsed value and its location.
@@ -98,7 +95,6 @@ impl Layer {
         Layer {
             origin,
             values: BTreeMap::new(),
-            injection: None,
         }
     }
 

@@ -12,7 +12,6 @@ mod env;
 mod file_modes;
 mod hook;
 pub mod ignored_files;
-pub mod injection;
 pub mod keys;
 mod layers;
 pub mod lease;
@@ -71,8 +70,6 @@ macro_rules! settings {
             $($( #[doc = $help] pub $field: $type, )?)*
             /// The service's version, from `app.kubernetes.io/version`.
             pub version: String,
-            /// The original container, if kubesup was injected.
-            pub injection: Option<injection::Injection>,
             /// The unparsed effective value of each key.
             pub raw_values: BTreeMap<Key, String>,
         }
@@ -85,7 +82,6 @@ macro_rules! settings {
                 Settings {
                     $($( $field: of(Key::$key).$field.clone(), )?)*
                     version: self.version.clone(),
-                    injection: self.injection.clone(),
                     raw_values: self.raw_values.clone(),
                 }
             }
@@ -112,46 +108,6 @@ impl Settings {
     pub fn rollout_state_name(&self) -> Option<String> {
         let service = self.service.as_ref()?;
         (self.rollout == RolloutMode::Canary).then(|| rollout_state_name(service, &self.group))
-    }
-
-    /// Returns the ConfigMap mounts whose files an injected kubesup writes.
-    pub fn mounts(&self) -> &[injection::Mount] {
-        self.injection.as_ref().map_or(&[], |it| &it.mounts)
-    }
-
-    /// Returns whether kubesup tells the program about changed files. Only Kubernetes restarts the program of a labeled
-    /// Pod, so without a reload, kubesup only writes the files.
-    pub fn notifies_program(&self) -> bool {
-        match self.reconfigure {
-            _ if self.injection.is_none() => true,
-            Some(Reconfigure::Restart) => false,
-            Some(_) => true,
-            None => !self.hooks.is_empty() || self.package.is_some(),
-        }
-    }
-
-    /// Returns whether kubesup contacts the API server from a Pod. With the label alone, it reads only volumes.
-    pub fn uses_api_server(&self) -> bool {
-        self.injection.is_none()
-            || self.rollout == RolloutMode::Canary
-            || !self.needs_api_server().is_empty()
-    }
-
-    /// Returns the settings with which the program cannot start without the API server.
-    pub fn needs_api_server(&self) -> Vec<Key> {
-        let needs_server = |key: &Key| match key {
-            Key::Topology => self.topology == Topology::Leader,
-            Key::MinMembers => self.raw_values.get(key).map(String::as_str) != key.default(),
-            Key::Bind => true,
-            // An injected Pod reads its volumes until it can join the rollout.
-            Key::Service => self.injection.is_none() || self.rollout != RolloutMode::Canary,
-            _ => key.scope() == keys::KeyScope::Live,
-        };
-        self.raw_values
-            .keys()
-            .copied()
-            .filter(needs_server)
-            .collect()
     }
 
     /// Returns whether kubesup manages the role label, which requires both `role-label` and the leader topology.

@@ -141,10 +141,8 @@ pub fn environment(variables: &BTreeMap<String, String>) -> (Layer, Vec<UnknownV
 }
 
 /// `KUBESUP_` variables that are not settings: the settings file, a layer of the program's configuration, the container
-/// name, the address and the description of an injected container, the log filter, variables of hooks and test options.
-const NOT_SETTINGS: [&str; 11] = [
-    "POD_IP",
-    "INJECTION",
+/// name, the log filter, variables of hooks and test options.
+const NOT_SETTINGS: [&str; 9] = [
     "CONFIG",
     "CFG",
     "CONTAINER",

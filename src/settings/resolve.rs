@@ -10,7 +10,7 @@ mod serving;
 mod tests;
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use program::{command, count};
 use reader::Reader;
@@ -38,21 +38,7 @@ pub fn resolve(layers: &Layers, pod: Option<&Layer>) -> Result<Settings, Vec<Pro
             reader.values.insert(*key, (&layer.origin, value));
         }
     }
-    let mut settings = read(&mut reader);
-    settings.injection = pod.and_then(|pod| pod.injection.as_deref().cloned());
-    // The `watch` setting adds to the mounts that the kubelet updates.
-    for path in settings.injection.iter().flat_map(|it| &it.watch) {
-        let path = PathBuf::from(path);
-        if !settings.watch.contains(&path) {
-            settings.watch.push(path);
-        }
-    }
-    // kubesup's own writes to a mount must not count as further changes.
-    for mount in settings.injection.iter().flat_map(|it| &it.mounts) {
-        settings
-            .watch
-            .retain(|path| path != Path::new(&mount.mount_path));
-    }
+    let settings = read(&mut reader);
     // This check requires the Pod's layer, because the Pod can specify the Service.
     if let (Some(pod), None) = (pod, &settings.service) {
         let features = [
@@ -105,7 +91,6 @@ macro_rules! fields {
             Settings {
                 $($( $field: from.$method(Key::$key $(, $argument)*) $($then)*, )?)*
                 version: "0.0.0".to_owned(),
-                injection: None,
                 raw_values: from.raw_values(),
             }
         }

@@ -46,7 +46,7 @@ macro_rules! table {
             ListenHttp ["listen-http" "ADDR" Local Is("[::]:9631")]
                 "Port or address for the HTTP API, such as 9631 or 127.0.0.1:9631, or \"none\" to disable"
                 + "[::]:9631, :9631 and 9631 listen on IPv4 and IPv6, or only on IPv4 if IPv6 is unavailable. In \
-                 local mode and in a labeled Pod, the default is 127.0.0.1:9631."
+                 local mode, the default is 127.0.0.1:9631."
                 { listen_http: Option<Listen> = listen() };
             Key ["key" "FILE" Local Unset("/tls/tls.key")]
                 "PEM file with the private key for HTTPS. Requires --certs"
@@ -214,8 +214,7 @@ macro_rules! table {
             OnExit ["on-exit" "ACTION" Pod Is("restart")]
                 "Action when the main process exits: \"restart\" or \"exit\""
                 + "With \"exit\", kubesup exits with the status of the main process. The default is \"exit\" \
-                 if the container's restart policy is not Always, as in a Job or an init container. In a labeled \
-                 Pod, kubesup always exits."
+                 if the container's restart policy is not Always, as in a Job or an init container."
                 { on_exit: OnExit = one_of(&[("restart", OnExit::Restart), ("exit", OnExit::Exit)]).unwrap_or(OnExit::Restart) };
             ShutdownTimeout ["shutdown-timeout" "DURATION" Pod Unset("8s")]
                 "Time to wait for the main process to stop before sending SIGKILL [default: the package's \

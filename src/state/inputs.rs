@@ -28,8 +28,6 @@ pub struct Inputs {
     pub files: BTreeMap<String, ServiceFile>,
     /// Environment variables by name.
     pub env: BTreeMap<String, Variable>,
-    /// The ConfigMaps that an injected container mounts.
-    pub mounted: Vec<Document>,
     /// The hash that identifies this content.
     pub revision: RevisionId,
     /// The objects that the other fields were assembled from.
@@ -172,7 +170,6 @@ impl Inputs {
                 name: content.clone(),
                 content,
             },
-            mounted: Vec::new(),
             sources: Sources::default(),
             warnings: Vec::new(),
         }

@@ -104,8 +104,6 @@ pub enum WatchUpdate {
     /// The connection to the API server was refused or has no route. A watch that has not received data yet sends this
     /// update after its `Error`. A server that is slow, fails or rejects a request is not unreachable.
     ServerUnreachable,
-    /// Why an injected Pod cannot join its rollout and reads its volumes instead, or `None` as soon as it can.
-    RolloutUnavailable(Option<WatchError>),
 }
 
 /// Identifies a watch by resource and selector. Except for binds, all watches use this Pod's namespace.
@@ -409,8 +407,6 @@ pub struct ObservedState {
     pub restored_at: Option<Arc<str>>,
     /// The error of each failing watch. After the first sync, an error means that the state may be stale.
     pub watch_errors: BTreeMap<WatchKey, WatchError>,
-    /// See [`WatchUpdate::RolloutUnavailable`].
-    pub rollout_unavailable: Option<WatchError>,
     /// The ignored annotations of this Pod, and the ignored parts of other objects.
     pub warnings: Vec<Warning>,
     /// Set if this Pod is terminating or deleted.

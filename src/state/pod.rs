@@ -1,6 +1,5 @@
 //! Extracts this Pod's metadata, container and settings layer from the API object.
 
-mod injected;
 pub mod probes;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,7 +9,6 @@ use k8s_openapi::api::core::v1::{
 };
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use kubesup_rollout::{WorkloadKind, WorkloadRef};
-use kubesup_settings::injection::ENTRYPOINT;
 use kubesup_settings::keys::{self, ANNOTATION_PREFIX, Key, KeyScope};
 use kubesup_settings::names::ROLE_LABEL;
 use kubesup_settings::quantity;
@@ -19,7 +17,6 @@ use serde::{Deserialize, Serialize};
 
 use self::probes::Probes;
 use super::{Part, PodIdentity, Replicas, validate};
-pub use injected::injection;
 
 /// This Pod, as exposed to templates in `kube.pod` and used to resolve settings.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -415,9 +412,6 @@ fn resources(
 /// precedence over the restart policy.
 pub fn layer(pod: &Pod, own: &LocalPod, lower: &[Layer]) -> (Layer, Vec<IgnoredAnnotation>) {
     let mut layer = Layer::new(Origin::Pod(format!("{}/{}", own.namespace, own.name)));
-    if let Some(injection) = injected::own_injection(pod, own) {
-        return injected::layer(layer, injection, own, lower);
-    }
     if let Some(subdomain) = pod.spec.as_ref().and_then(|spec| spec.subdomain.as_deref()) {
         layer = layer.with_field(Key::Service, subdomain, PodField::Subdomain);
     }
@@ -443,10 +437,9 @@ pub fn layer(pod: &Pod, own: &LocalPod, lower: &[Layer]) -> (Layer, Vec<IgnoredA
     (layer, warnings)
 }
 
-/// Adds the annotations to a layer. An injected kubesup reads them before it starts, so they can set any setting.
+/// Adds the annotations to a layer.
 fn with_annotations(mut layer: Layer, own: &LocalPod) -> (Layer, Vec<IgnoredAnnotation>) {
     let pod_name = format!("{}/{}", own.namespace, own.name);
-    let is_injected = layer.injection.is_some();
     let mut warnings = Vec::new();
     let own_prefix = format!("{}.{ANNOTATION_PREFIX}", own.container.name);
     // Apply container-specific annotations last, so that they take precedence.
@@ -456,8 +449,7 @@ fn with_annotations(mut layer: Layer, own: &LocalPod) -> (Layer, Vec<IgnoredAnno
                 continue;
             };
             match Key::from_name(name) {
-                None if is_injected && annotation == ENTRYPOINT => {}
-                Some(key) if is_injected || key.scope() != KeyScope::Local => {
+                Some(key) if key.scope() != KeyScope::Local => {
                     layer = layer.with_field(key, value.clone(), PodField::Annotation(annotation.clone()));
                 }
                 Some(_) => warnings.push(IgnoredAnnotation {
@@ -573,18 +565,6 @@ mod tests {
         assert_eq!(name(json!({}), &[]).as_deref(), Some("owner"));
         assert_eq!(name(json!({}), &package), None);
         assert_eq!(name(label, &package).as_deref(), Some("label"));
-    }
-
-    #[test]
-    fn labeled_pod_listens_on_loopback_by_default() {
-        let pod = pod(json!({
-            "metadata": {"name": "demo-0"},
-            "spec": {"containers": [{"name": "demo", "command": ["kubesup", "run", "--injected=/pod"],
-                "env": [{"name": "KUBESUP_INJECTION", "value": "{name: demo}"}]}]},
-        }));
-        let own = LocalPod::from_api(&pod, &identity()).expect("a valid Pod");
-        let (layer, _) = layer(&pod, &own, &[]);
-        assert_eq!(layer.values[&Key::ListenHttp].text, "127.0.0.1:9631");
     }
 
     #[test]

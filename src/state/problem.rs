@@ -144,10 +144,6 @@ impl fmt::Display for Problem {
             Problem::NoEndpointSlices { .. } => f.write_str(
                 "; create it, or specify another Service with the annotation kubesup.dev/service",
             ),
-            Problem::ObjectMissing {
-                setting: References::MOUNTS,
-                ..
-            } => f.write_str("; create it, or remove the volume"),
             Problem::ObjectMissing { name, setting, .. } => write!(
                 f,
                 "; create it, or write \"{name}?\" in the annotation kubesup.dev/{setting} to make it optional"

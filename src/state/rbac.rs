@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use kubesup_rollout::{WorkloadKind, WorkloadRef};
-use kubesup_settings::injection::Mount;
 pub use kubesup_settings::lease_name;
 use kubesup_settings::{Bind, ObjectKind, Settings, Topology};
 
@@ -367,16 +366,10 @@ pub fn names(settings: &Settings, kind: ObjectKind) -> Vec<String> {
         .iter()
         .filter(|env| env.kind == kind)
         .map(|env| &env.object);
-    let mounts: Vec<_> = settings.mounts().iter().map(Mount::reference).collect();
     let live: Vec<_> = match kind {
         ObjectKind::Secret => settings.secrets.iter().collect(),
         ObjectKind::ConfigMap => {
-            let all = [
-                &settings.config,
-                &settings.hooks,
-                &settings.templates,
-                &mounts,
-            ];
+            let all = [&settings.config, &settings.hooks, &settings.templates];
             all.into_iter().flatten().collect()
         }
     };

@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use kubesup_settings::injection::Mount;
 use kubesup_settings::{EnvRef, FilesRef, ObjectKind as Kind, ObjectRef, Settings};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -50,15 +49,9 @@ pub struct References {
     pub secrets: Vec<ObjectRef>,
     pub files: Vec<FilesRef>,
     pub env: Vec<EnvRef>,
-    /// The ConfigMaps of [`Settings::mounts`].
-    #[serde(default)]
-    pub mounts: Vec<ObjectRef>,
 }
 
 impl References {
-    /// The name that [`References::iter`] returns for a mount, which has no setting.
-    pub const MOUNTS: &str = "mounts";
-
     /// Copies the references from the settings.
     pub fn of(settings: &Settings) -> References {
         References {
@@ -68,7 +61,6 @@ impl References {
             secrets: settings.secrets.clone(),
             files: settings.files.clone(),
             env: settings.env.clone(),
-            mounts: settings.mounts().iter().map(Mount::reference).collect(),
         }
     }
 
@@ -79,7 +71,6 @@ impl References {
             ("secrets", Kind::Secret, &self.secrets),
             ("hooks", Kind::ConfigMap, &self.hooks),
             ("templates", Kind::ConfigMap, &self.templates),
-            (Self::MOUNTS, Kind::ConfigMap, &self.mounts),
         ];
         lists
             .into_iter()

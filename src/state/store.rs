@@ -58,7 +58,6 @@ pub struct Store {
     /// The variables from `envFrom`, determined at the first sync.
     inherited: Option<BTreeMap<String, Part>>,
     watch_errors: BTreeMap<WatchKey, WatchError>,
-    rollout_unavailable: Option<WatchError>,
     watches: DesiredWatches,
     /// The last generation number that was assigned to a watch.
     watch_generation: u64,
@@ -118,7 +117,6 @@ impl Store {
             replicas: Replicas::NotRead,
             inherited: None,
             watch_errors: BTreeMap::new(),
-            rollout_unavailable: None,
             watches: DesiredWatches::new(),
             watch_generation: 0,
             state: None,
@@ -167,7 +165,6 @@ impl Store {
             WatchUpdate::Changed { watch, change } => self.apply_change(watch, change),
             // Only the offline start logic uses this update.
             WatchUpdate::ServerUnreachable => {}
-            WatchUpdate::RolloutUnavailable(cause) => self.rollout_unavailable = cause,
             WatchUpdate::Error {
                 watch,
                 error: Some(problem),
@@ -295,7 +292,6 @@ impl Store {
                 .map(|inputs| self.versions(&inputs.sources))
                 .unwrap_or_default(),
             watch_errors: self.watch_errors.clone(),
-            rollout_unavailable: self.rollout_unavailable.clone(),
             warnings,
             termination: self.termination(),
             role: match &self.pod {

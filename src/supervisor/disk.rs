@@ -4,7 +4,6 @@
 
 pub(super) mod install;
 mod linking;
-pub(super) mod mounts;
 mod staging;
 mod startable;
 mod trusted;
@@ -16,7 +15,6 @@ use std::sync::Arc;
 use kubesup_lifecycle::Files;
 use kubesup_os::files::{FilesError, Links, Owner, Secrecy, ServiceFiles};
 use kubesup_os::process::{Ids, users};
-use kubesup_render::mounts::MountedFiles;
 use kubesup_render::package::PackageMetadata;
 use kubesup_render::renderer::RenderedConfig;
 use kubesup_service::{DiskError, Write, WriteError, WriteReport};
@@ -48,14 +46,10 @@ pub(super) struct Disk {
     stale: bool,
     /// The files that are known to have drifted.
     drifted: Vec<String>,
-    /// The mounted files that had drifted at the last comparison, by absolute path.
-    drifted_in_mounts: Vec<String>,
     /// The symlinks through which the program reads its files.
     links: Option<Links>,
     /// Whether the symlinks were created successfully.
     is_linked: bool,
-    /// The files in the directory of each mount, by the index of the mount. An entry is missing if they are unknown.
-    mounted: BTreeMap<usize, MountedFiles>,
     /// The last successful write, to which the files return after a check in place.
     accepted: Option<Write>,
     /// Whether the program's files are those of a revision that is being checked.
@@ -91,10 +85,8 @@ impl Disk {
             confirmed: (Arc::default(), Arc::default()),
             stale: true,
             drifted: Vec::new(),
-            drifted_in_mounts: Vec::new(),
             links: None,
             is_linked: false,
-            mounted: BTreeMap::new(),
             accepted: None,
             is_staged_in_place: false,
         }
@@ -134,11 +126,6 @@ impl Disk {
         }
     }
 
-    /// Returns all files that are known to have drifted.
-    pub(super) fn all_drifted(&self) -> Vec<String> {
-        [&self.drifted[..], &self.drifted_in_mounts].concat()
-    }
-
     /// Makes the next write compare with the disk and overwrite any drift.
     pub(super) fn invalidate(&mut self) {
         self.stale = true;
@@ -149,9 +136,9 @@ impl Disk {
     /// and the next write repairs them.
     pub(super) fn write(&mut self, write: &Write) -> Result<WriteReport, WriteError> {
         let replacements = |disk: &Disk| disk.files.as_ref().map_or(0, ServiceFiles::replacements);
-        let (before, mounted) = (replacements(self), self.mounted.clone());
+        let before = replacements(self);
         self.try_write(write).map_err(|errors| {
-            let partial = replacements(self) != before || self.mounted != mounted;
+            let partial = replacements(self) != before;
             WriteError { errors, partial }
         })
     }
@@ -170,11 +157,11 @@ impl Disk {
         }
         Ok(WriteReport {
             installed: self.is_installed(&config.package.metadata),
-            drifted: self.all_drifted(),
+            drifted: self.drifted.clone(),
         })
     }
 
-    /// Writes these rendered files, and the service files, mounts and links of a revision.
+    /// Writes these rendered files, and the service files and links of a revision.
     fn put_in_place(&mut self, write: &Write, rendered: &Arc<Files>) -> Result<(), Vec<DiskError>> {
         let failed = |error: FilesError| vec![DiskError::Files(error.to_string())];
         let uploaded = &write.cluster_state.inputs.files;
@@ -185,7 +172,6 @@ impl Disk {
             self.mark_uncertain(rendered, uploaded);
             return Err(failed(error));
         }
-        self.sync_mounts(write).map_err(failed)?;
         self.link()
     }
 

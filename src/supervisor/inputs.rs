@@ -16,7 +16,6 @@ impl Supervisor {
             Done::Written(written) => self.inputs.push_back(Input::Written(written)),
             Done::Staged(Ok(())) => self.starts.add(Hook::Check, Ticket::default()),
             Done::Staged(result) => self.on_staged(result),
-            Done::Drifted(paths) => self.inputs.push_back(Input::Drifted(paths)),
             Done::Other => {}
         }
         self.start_ready_jobs();

@@ -29,10 +29,7 @@ use cache::CacheWriter;
 use check_hook::PendingCheck;
 pub use dependencies::Dependencies;
 use disk::Disk;
-use disk::mounts::COMPARE_INTERVAL;
 use futures::StreamExt as _;
-use futures::future::LocalBoxFuture;
-use futures::stream::FuturesUnordered;
 use handle::SupervisorChannels;
 pub use handle::{ClusterRequest, Handle};
 use history::HistoryWriter;
@@ -43,7 +40,7 @@ use kubesup_os::process::{self, Signals};
 use kubesup_os::stdio;
 use kubesup_os::{blocking, clock};
 use kubesup_render::package::BasePackage;
-use kubesup_service::{Clocks, Input, ProbeResults, Service, Signal};
+use kubesup_service::{Clocks, Input, Service, Signal};
 use kubesup_settings::Hook;
 use kubesup_settings::LogFormat;
 use kubesup_state::WatchUpdate;
@@ -81,16 +78,12 @@ struct Supervisor {
     user_toml: UserTomlFile,
     watched_files: WatchedFiles,
     writer: Writer,
-    /// When to compare the mounts of an injected container next.
-    compare_at: Instant,
     starts: PendingStarts,
     pending_check: Option<PendingCheck>,
     cache: CacheWriter,
     worker: Worker,
     jobs: Jobs,
     confirmation: AwaitedConfirmation,
-    /// The running round of the copies of the container's probes.
-    probes: FuturesUnordered<LocalBoxFuture<'static, ProbeResults>>,
     signals: Signals,
     /// The pending response to a drain request.
     draining: Option<oneshot::Receiver<Drained>>,
@@ -114,8 +107,6 @@ enum Wake {
     Disk(Done),
     /// The files of a pending job were read. The flag is whether its working directory exists.
     Prefetched(Hook, bool),
-    /// A comparison of the mounts is due.
-    CompareMounts,
     /// A history write is due.
     SaveHistory,
     /// The channel of watch updates has closed.
@@ -161,7 +152,6 @@ impl Supervisor {
             user_toml: UserTomlFile::default(),
             watched_files: WatchedFiles::default(),
             writer: Writer::new(disk),
-            compare_at: Instant::now() + COMPARE_INTERVAL,
             starts: PendingStarts::default(),
             pending_check: None,
             cache,
@@ -174,7 +164,6 @@ impl Supervisor {
             confirmation: AwaitedConfirmation::default(),
             signals: dependencies.signals,
             draining: None,
-            probes: FuturesUnordered::new(),
             history_writer: HistoryWriter::default(),
             termination: TerminationWriter::default(),
             shutdown: dependencies.shutdown,
@@ -218,11 +207,6 @@ impl Supervisor {
                 }
                 Wake::Disk(done) => self.on_disk_done(done),
                 Wake::Prefetched(job, has_directory) => self.on_prefetched(job, has_directory),
-                Wake::CompareMounts => {
-                    self.compare_at = Instant::now() + COMPARE_INTERVAL;
-                    let settings = Arc::clone(self.service.settings());
-                    self.writer.submit(Task::CompareMounts(settings));
-                }
                 Wake::SaveHistory => self
                     .history_writer
                     .write(&self.channels.publisher.history()),
@@ -241,10 +225,8 @@ impl Supervisor {
     async fn next(&mut self) -> Wake {
         let cleanup = self.jobs.cleanup_due();
         let accepts_shutdown = !self.service.is_stopping();
-        let may_compare = !self.service.settings().mounts().is_empty() && self.writer.is_idle();
         tokio::select! {
             Some((job, ended)) = self.jobs.running.next() => Wake::Ended(job, ended),
-            Some(results) = self.probes.next() => Wake::Input(Input::Probed(results)),
             Some(()) = self.jobs.late_output.next() => Wake::More,
             confirmed = self.confirmation.next() => Wake::Input(Input::Lifecycle(confirmed)),
             drained = drain_response(&mut self.draining) => Wake::Input(Input::Lifecycle(Event::Drained(drained))),
@@ -279,7 +261,6 @@ impl Supervisor {
             },
             () = self.termination.flush(), if self.termination.is_busy() => Wake::More,
             (job, has_directory) = self.starts.prefetched() => Wake::Prefetched(job, has_directory),
-            () = tokio::time::sleep_until(self.compare_at), if may_compare => Wake::CompareMounts,
             () = cleanup => Wake::Cleanup,
             () = sleep_until(self.start, self.service.due()) => Wake::Input(Input::Tick),
         }

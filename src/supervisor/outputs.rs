@@ -25,7 +25,6 @@ impl Supervisor {
             Output::Write(write) => drop(self.writer.submit(Task::Write(write))),
             Output::Check(write) => self.check(write),
             Output::Run(command) => self.run_command(command),
-            Output::Probe(pod) => self.probes.push(Box::pin(probe::copies(pod))),
             Output::Forward { signal, to } => self.jobs.forward(signal, to),
             Output::Drain(uid) => self.drain(uid),
             Output::WatchUserToml(path) if self.service.settings().once => {

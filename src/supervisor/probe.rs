@@ -5,20 +5,13 @@ mod tls;
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
-use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::join_all;
-use http::header::{HeaderMap, HeaderName, HeaderValue};
 use http::{Method, header};
 use kubesup_os::http_client::{self, Response};
-use kubesup_service::ProbeResults;
 use kubesup_settings::supervision::{Host, Url};
 use kubesup_settings::{HealthCheck, private};
-use kubesup_state::LocalPod;
-use kubesup_state::pod::probes::ProbeCopy;
 use tokio::net::{TcpStream, UdpSocket};
-use tokio::time::timeout;
 use tracing::debug;
 
 /// The hook exit status for a healthy program.
@@ -69,7 +62,7 @@ pub(super) fn probe(
     let check = check.clone();
     Some(async move {
         let result = match check {
-            HealthCheck::Http(url) => get(&Url { host, ..url }, HeaderMap::new()).await,
+            HealthCheck::Http(url) => get(&Url { host, ..url }).await,
             HealthCheck::Tcp { port, .. } => connect(host, port).await.map(drop),
             HealthCheck::Udp { port, .. } => reach(host, port, send_datagram).await.map(drop),
             HealthCheck::Exec(_) => Err(io::ErrorKind::Unsupported.into()),
@@ -92,62 +85,6 @@ pub(super) fn probe(
             }
         }
     })
-}
-
-/// Runs the copies of the container's probes together.
-pub(super) async fn copies(pod: Arc<LocalPod>) -> ProbeResults {
-    let attempts = pod.container.probes.copies.iter().map(|copy| async {
-        let result = timeout(copy.timeout, attempt(copy, &pod.ip)).await;
-        let error = match result {
-            Ok(Ok(())) => return Ok(()),
-            Ok(Err(error)) => error.to_string(),
-            Err(_) => format!("no response within {:?}", copy.timeout),
-        };
-        Err(format!(
-            "the {} probe on port {} fails since the reload: {error}",
-            copy.kind, copy.port
-        )
-        .into())
-    });
-    join_all(attempts).await
-}
-
-async fn attempt(copy: &ProbeCopy, pod_ip: &str) -> io::Result<()> {
-    let host = copy
-        .host
-        .or(pod_ip.parse().ok())
-        .map_or(Host::Localhost, Host::Address);
-    let Some(request) = &copy.request else {
-        return connect(host, copy.port).await.map(drop);
-    };
-    let url = Url {
-        is_https: request.is_https,
-        host,
-        port: copy.port,
-        path: request.path.clone(),
-    };
-    get(
-        &url,
-        probe_headers(&request.headers).map_err(io::Error::other)?,
-    )
-    .await
-}
-
-fn probe_headers(custom: &[(String, String)]) -> Result<HeaderMap, http::Error> {
-    let mut headers = HeaderMap::new();
-    for (name, value) in custom {
-        headers.append(HeaderName::try_from(name)?, value.parse()?);
-    }
-    // Servers recognize probes by the prefix of the user agent, for example to omit them from the access log.
-    for (name, value) in [
-        (header::USER_AGENT, "kube-probe/kubesup"),
-        (header::ACCEPT, "*/*"),
-    ] {
-        headers
-            .entry(name)
-            .or_insert(HeaderValue::from_static(value));
-    }
-    Ok(headers)
 }
 
 async fn connect(host: Host, port: u16) -> io::Result<(TcpStream, IpAddr)> {
@@ -188,8 +125,8 @@ async fn reach<T, F: Future<Output = io::Result<T>>>(
     Err(last)
 }
 
-async fn get(url: &Url, headers: HeaderMap) -> io::Result<()> {
-    let status = send(Method::GET, url, headers).await?.status;
+async fn get(url: &Url) -> io::Result<()> {
+    let status = request(Method::GET, url, None).await?.status;
     if status.is_success() || status.is_redirection() {
         Ok(())
     } else {
@@ -203,18 +140,6 @@ pub(super) async fn request(
     url: &Url,
     authorization: Option<&str>,
 ) -> io::Result<Response> {
-    let mut headers = HeaderMap::new();
-    if let Some(authorization) = authorization {
-        headers.insert(
-            header::AUTHORIZATION,
-            authorization.parse().map_err(io::Error::other)?,
-        );
-    }
-    send(method, url, headers).await
-}
-
-/// Sends a request in which `headers` replace the defaults.
-async fn send(method: Method, url: &Url, headers: HeaderMap) -> io::Result<Response> {
     let (stream, address) = connect(url.host, url.port).await?;
     let mut request = http::Request::builder()
         .uri(&url.path)
@@ -225,8 +150,10 @@ async fn send(method: Method, url: &Url, headers: HeaderMap) -> io::Result<Respo
         // Some servers require an explicit length of 0.
         request = request.header(header::CONTENT_LENGTH, 0);
     }
-    let mut request = request.method(method).body(()).map_err(io::Error::other)?;
-    request.headers_mut().extend(headers);
+    if let Some(authorization) = authorization {
+        request = request.header(header::AUTHORIZATION, authorization);
+    }
+    let request = request.method(method).body(()).map_err(io::Error::other)?;
     let response = if url.is_https {
         http_client::send(tls::connect(stream, address).await?, request).await
     } else {

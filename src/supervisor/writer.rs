@@ -30,8 +30,6 @@ pub(super) enum Task {
     Invalidate,
     /// Restores drifted files.
     Restore,
-    /// Detects drift in the mounts of an injected container.
-    CompareMounts(Arc<Settings>),
     /// Writes the executable copy of the `run` hook.
     CopyRun,
     /// Writes the PID file, or removes the file for `None`.
@@ -47,8 +45,6 @@ pub(super) enum Done {
     Written(Result<WriteReport, WriteError>),
     /// The result of staging, with all errors on failure.
     Staged(Result<(), Vec<DiskError>>),
-    /// The list of drifted files has changed.
-    Drifted(Vec<String>),
     /// Any other task has completed.
     Other,
 }
@@ -215,11 +211,6 @@ impl Disk {
             Task::Unstage => self.unstage(),
             Task::Invalidate => self.invalidate(),
             Task::Restore => self.restore(),
-            Task::CompareMounts(settings) => {
-                if self.compare_mounts(settings) {
-                    return Done::Drifted(self.all_drifted());
-                }
-            }
             Task::CopyRun => self.copy_run(),
             Task::UpdatePidFile(pid) => self.update_pid_file(*pid),
             Task::RecordInstall(status) => self.record_install(status),

@@ -6,7 +6,8 @@ use k8s_openapi::api::core::v1::{
     Container, EnvFromSource, Pod, PodSpec, PodStatus, SecretEnvSource,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use kubesup_settings::{POST_STOP_SHARE, Settings};
+use kubesup_settings::keys::KeyScope;
+use kubesup_settings::{Key, POST_STOP_SHARE, Settings, Topology};
 use kubesup_state::{
     DEFAULT_GRACE_SECONDS, Delta, PodIdentity, TypedDelta, WatchKey, WatchUpdate, stable_id,
 };
@@ -16,7 +17,13 @@ use crate::app::StartError;
 
 /// Rejects the settings that need the API server. For example, every replica would otherwise become the leader.
 pub(super) fn validate(settings: &Settings) -> Result<(), StartError> {
-    let errors = settings.needs_api_server().into_iter().map(|key| {
+    let needs_server = |(key, value): &(&Key, &String)| match key {
+        Key::Topology => settings.topology == Topology::Leader,
+        Key::MinMembers => Some(value.as_str()) != key.default(),
+        Key::Bind | Key::Service => true,
+        _ => key.scope() == KeyScope::Live,
+    };
+    let errors = settings.raw_values.iter().filter(needs_server).map(|(key, _)| {
         let name = key.name();
         format!(
             "cannot use the {name} setting without the API server: remove the setting or --no-cluster"
@@ -75,7 +82,7 @@ pub(super) fn pod(
 }
 
 /// Returns a container whose specification is unknown.
-pub(super) fn container(name: String) -> Container {
+fn container(name: String) -> Container {
     Container {
         name,
         // Without the real Pod, any variable could come from a Secret.

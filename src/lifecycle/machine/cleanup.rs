@@ -67,10 +67,6 @@ impl Lifecycle {
             _ if self.is_stopping() => self.kill_at(now),
             _ => self.kill_at(now).min(now.mono + STRAY_GRACE),
         };
-        if self.is_injected() && matches!(then, NextStep::Finish(_)) {
-            // Without kubesup, the kernel would kill the remaining processes when the program exits.
-            self.cleanup_mode = CleanupMode::Immediate;
-        }
         let killed = self.cleanup_mode == CleanupMode::Immediate;
         let cleanup = Cleanup {
             after,

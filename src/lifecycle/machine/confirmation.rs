@@ -6,7 +6,7 @@
 //! - The next edit waits while the program may still confirm. See [`Lifecycle::may_confirm_until`].
 //! - If other files are written anyway, such as those of a rollback, the reload has no result and is repeated.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
 use kubesup_settings::{Confirmation, Settings};
@@ -186,12 +186,10 @@ impl Lifecycle {
     }
 }
 
-/// Returns whether a file belongs to the `watch` setting. A watched directory and a mount can contain each other.
+/// Returns whether a file belongs to the `watch` setting.
 fn is_watched(settings: &Settings, path: &str) -> bool {
-    let contains = |directory: &&Path| Path::new(path).starts_with(directory);
-    let watched = settings.watch.iter().map(PathBuf::as_path);
-    let mounts = settings.mounts().iter();
-    let mounted = mounts.map(|mount| Path::new(&mount.mount_path));
-    // The innermost directory sorts last.
-    watched.filter(contains).max() > mounted.filter(contains).max()
+    settings
+        .watch
+        .iter()
+        .any(|watched| Path::new(path).starts_with(watched))
 }

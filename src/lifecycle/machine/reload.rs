@@ -86,9 +86,7 @@ impl Lifecycle {
         let jobs = self.jobs.iter().filter_map(|(job, running)| match job {
             Hook::Reconfigure | Hook::FileUpdated => running.kill_at,
             Hook::Run if self.reconfigure.was_healthy => None,
-            Hook::Run if !self.can_observe_startup() => {
-                Some(running.since + SIGNAL_HOLD_WITHOUT_CHECK)
-            }
+            Hook::Run if !self.has_check() => Some(running.since + SIGNAL_HOLD_WITHOUT_CHECK),
             Hook::Run | Hook::Init => Some(running.since + READ_WINDOW),
             _ => None,
         });
@@ -121,7 +119,7 @@ impl Lifecycle {
     /// Returns the end of the hold, if this hook must not run yet.
     pub(super) fn held_until(&self, hook: Hook, now: Now) -> Option<Duration> {
         let main = self.jobs.get(&Hook::Run)?;
-        let hold = if self.can_observe_startup() && !self.reconfigure.has_started {
+        let hold = if self.has_check() && !self.reconfigure.has_started {
             MAX_SIGNAL_HOLD
         } else {
             SIGNAL_HOLD_WITHOUT_CHECK
@@ -150,11 +148,6 @@ impl Lifecycle {
             self.reconfigure.has_started = true;
             self.reconfigure.retry_at = Some(now.mono);
         }
-    }
-
-    /// Returns whether a health check or the kubelet shows when the program has finished starting.
-    fn can_observe_startup(&self) -> bool {
-        self.has_check() || self.verification.is_container_ready.is_some()
     }
 
     /// Records a successful health check. The first one releases a held reload.
@@ -193,9 +186,7 @@ impl Lifecycle {
                 self.await_confirmation(reload, now, commands);
             }
             0 => self.reloaded(reload, now, commands),
-            RESTART_EXIT_CODE if !self.is_injected() || self.is_urgent => {
-                self.restart_for_hook(reload.hook, commands);
-            }
+            RESTART_EXIT_CODE => self.restart_for_hook(reload.hook, commands),
             code => {
                 let failure = match end.error_without_process(ended, now) {
                     Some(cause) => ReloadFailure::NoProcess(cause),

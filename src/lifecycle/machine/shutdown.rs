@@ -45,9 +45,6 @@ impl Lifecycle {
         };
         self.shutdown = Shutdown::Begun(stop);
         self.decide_exit(DecisionCause::Stop { signal }, None, commands);
-        if self.is_injected() && self.is_up() {
-            return self.stop_injected(signal, commands);
-        }
         match self.state {
             RunState::Waiting { .. } | RunState::BackingOff { .. } => {
                 self.cleanup(NextStep::Finish(0), None, After::Follow, now, commands);

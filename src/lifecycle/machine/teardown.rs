@@ -64,7 +64,6 @@ impl Lifecycle {
                     NextStep::Finish(_) if self.policy.settings.on_exit == OnExit::Exit => {
                         NextStep::Finish(code)
                     }
-                    _ if self.is_injected() => NextStep::Finish(code),
                     then => then,
                 };
                 self.tear_down(then, Some(ended), now, commands);
@@ -120,7 +119,7 @@ impl Lifecycle {
         self.record_exit(job, ended, end, reason, wanted, now);
         let settings = &self.policy.settings;
         let mut is_budget_exhausted = false;
-        let then = if self.is_terminating() || self.exits_with_program() {
+        let then = if self.is_terminating() || settings.on_exit == OnExit::Exit {
             NextStep::Finish(code)
         } else if let Some(backoff) = self.restarts.after_failure(
             now.mono,

@@ -17,9 +17,6 @@ impl Lifecycle {
         {
             process.checks.hasten(now.mono);
         }
-        if verification.is_container_ready == Some(true) && self.is_up() {
-            self.release_signal(now);
-        }
         self.verification = verification;
     }
 

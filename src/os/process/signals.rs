@@ -38,8 +38,7 @@ const UNHANDLED: [i32; 7] = [4, 8, 9, 11, 19, 32, 33];
 
 /// Signals that are caught and discarded, so that they do not terminate or stop kubesup. `SIGPIPE` (13) concerns
 /// kubesup's pipes. `SIGTSTP`, `SIGTTIN` and `SIGTTOU` (20 to 22) concern a terminal that the program does not have.
-const DISCARDED: [i32; 4] = [PIPE, 20, 21, 22];
-const PIPE: i32 = 13;
+const DISCARDED: [i32; 4] = [13, 20, 21, 22];
 
 /// The listeners for all signals. Children start with the default action for every caught signal.
 pub struct Signals {
@@ -47,7 +46,6 @@ pub struct Signals {
     /// A future for each signal. Only woken futures are polled, so a loop iteration does not poll 60 listeners.
     others: FuturesUnordered<SignalFuture>,
     stop: Vec<i32>,
-    discarded: &'static [i32],
 }
 
 /// A future that resolves to the signal number and its listener when the signal arrives.
@@ -86,13 +84,7 @@ impl Signals {
             sigchld,
             others: others.collect::<io::Result<_>>()?,
             stop: STOP.to_vec(),
-            discarded: &DISCARDED,
         })
-    }
-
-    /// Stops discarding the job control signals, which programs such as Gunicorn use as commands.
-    pub fn forward_job_control(&mut self) {
-        self.discarded = &[PIPE];
     }
 
     /// Sets additional stop signals.
@@ -115,7 +107,7 @@ impl Signals {
                 return Poll::Pending;
             };
             self.others.push(next(number, listener));
-            if !self.discarded.contains(&number) {
+            if !DISCARDED.contains(&number) {
                 return Poll::Ready(classify(number, &self.stop));
             }
         }

@@ -67,7 +67,7 @@ pub fn with_digests(rendered: &Arc<Files>, files: &BTreeMap<String, ServiceFile>
 }
 
 /// Returns the digest of a file in hexadecimal.
-pub(crate) fn digest(content: &kubesup_state::Blob) -> String {
+fn digest(content: &kubesup_state::Blob) -> String {
     let mut digest = String::new();
     for byte in content.digest() {
         // Writing to a `String` cannot fail.

@@ -5,14 +5,14 @@ use std::time::Duration;
 use super::{Attempt, ContainerHistory, Member, MemberState, WORKLOAD_TIMEOUT};
 use crate::client::Watch;
 use crate::{
-    AttemptSpec, ConfigMapRevision, ConfigMapRevisionId, Control, Edits, Event, Group,
-    MemberHealth, Slot, Stage,
+    AttemptSpec, ConfigMapRevision, ConfigMapRevisionId, Edits, Event, Group, MemberHealth, Slot,
+    Stage,
 };
 
 /// The reason for a change of the revision, which determines the next state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Choice {
-    /// The change tests nothing, because the program is starting or only its files change.
+    /// The change tests nothing, because the program is starting or has no other revision.
     Follow,
     /// The program applies the revision.
     Try,
@@ -109,13 +109,6 @@ impl Member {
         if *self.client.watch() == Watch::Starting {
             return None;
         }
-        // 3 and 5: files disrupt nothing, so they only wait for a release.
-        if self.config.control == Control::Files {
-            let next = self.latest_or_fallback()?;
-            let is_due =
-                self.is_return(next.id()) || self.is_promoted(next.id()) || self.is_edit_due(now);
-            return is_due.then_some((Choice::Follow, next));
-        }
         // 1: a program that has never been healthy needs no slot.
         if self.history == ContainerHistory::New {
             return self.start(now);
@@ -143,9 +136,8 @@ impl Member {
             && !self.has_copy_of(revision)
             && matches!(self.client.stored(), Some(Ok(stored)) if *stored == config_maps);
         // A rollback writes its files immediately, which can force a restart even if the member then withdraws them.
-        let may_withdraw = choice == Choice::Try
-            && self.config.control == Control::Full
-            && self.group().is_some_and(|it| !self.can_spare(it));
+        let may_withdraw =
+            choice == Choice::Try && self.group().is_some_and(|it| !self.can_spare(it));
         let rollback = if self.own_copy() == Some(&config_maps) && !may_withdraw {
             self.rollback_reason(now)
         } else {
@@ -154,7 +146,7 @@ impl Member {
         let spec = AttemptSpec {
             rollback,
             number: self.attempt_spec().map_or(1, |it| it.number + 1),
-            prefers_restart: is_stuck && self.config.control == Control::Full && !self.is_alone(),
+            prefers_restart: is_stuck && !self.is_alone(),
             is_stored,
             config_maps,
         };
@@ -185,10 +177,7 @@ impl Member {
             }
             // The failed revision never reached the program.
             Choice::Return if self.written() == Some(revision) => MemberState::Steady(attempt),
-            Choice::Return => MemberState::Returning {
-                attempt,
-                has_exited: false,
-            },
+            Choice::Return => MemberState::Returning(attempt),
             Choice::Retry => MemberState::Retrying(attempt),
         };
         is_stored.then_some(Event::StoredCopy(revision))
@@ -304,8 +293,7 @@ impl Member {
         if self.workload().is_some_and(|it| it.template != template) || self.is_undone() {
             return true;
         }
-        // Without a reload, the program would never receive the edit after the canary.
-        if self.config.control == Control::Files || (is_target && group.stage != Stage::Canary) {
+        if is_target && group.stage != Stage::Canary {
             return false;
         }
         let is_running =

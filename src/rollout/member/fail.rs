@@ -6,9 +6,7 @@
 use std::time::Duration;
 
 use super::{Attempt, Baseline, ContainerHistory, Member, MemberState, PodMilestone, Readiness};
-use crate::{
-    AttemptProgress, Cause, ConfigMapRevisionId, Control, Failure, Group, MemberHealth, Stage,
-};
+use crate::{AttemptProgress, Cause, ConfigMapRevisionId, Failure, Group, MemberHealth, Stage};
 
 /// The maximum number of characters in the reason for a failure.
 /// Every write sends the state to every member.
@@ -53,9 +51,7 @@ impl Member {
         let keeps_old_files = matches!(cause, Cause::Rejected | Cause::Reload)
             && self.local.health == MemberHealth::Healthy;
         let counts = match &self.state {
-            MemberState::Waiting | MemberState::Returning { .. } | MemberState::Retrying(_) => {
-                false
-            }
+            MemberState::Waiting | MemberState::Returning(_) | MemberState::Retrying(_) => false,
             MemberState::Starting(_) | MemberState::Steady(_) => is_open && keeps_old_files,
             MemberState::Trying { .. } if self.is_witness() => !self.may_lack_quorum(cause),
             // The program did not work before either, and the edit can be a part of the fix.
@@ -116,14 +112,10 @@ impl Member {
     /// Returns when a Pod that is not ready with the attempted revision has failed.
     pub(super) fn readiness_deadline(&self) -> Option<Duration> {
         let (attempt, timeout) = (self.state.attempt()?, self.config.settings.timeout);
-        let recovery = match self.config.control {
-            Control::Reload { recovery } => recovery.min(timeout),
-            // A restarted program can take long to pass the kubelet's probes.
-            Control::Full | Control::Files => timeout,
-        };
+        // A restarted program can take long to pass the kubelet's probes.
         let deadline = self
             .readiness_since(Readiness::Unready)?
-            .saturating_add(recovery);
+            .saturating_add(timeout);
         match (attempt.milestone, attempt.in_use_since, self.since.live) {
             // A Pod that keeps switching between ready and unready would never get a verdict.
             (PodMilestone::Begun | PodMilestone::Worked, Some(in_use_since), Some(live)) => {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::{Attempt, Baseline, CHECK_DELAY, ContainerHistory, Member, RELEASE_DELAY};
 use crate::client::StateWrite;
 use crate::{
-    Canary, Cause, ConfigMapRevision, ConfigMapRevisionId, Control, Event, Group, MAX_MEMBERS,
+    Canary, Cause, ConfigMapRevision, ConfigMapRevisionId, Event, Group, MAX_MEMBERS,
     MAX_STORED_BYTES, Outcome, RolloutState, Row, SecretProgress, Slot, StableTemplate, Stage,
 };
 
@@ -109,7 +109,6 @@ impl Member {
         if let Some(latest) = self.latest()
             && self.client.fresh_revision() == Some(latest)
         {
-            self.keep_written_files(group, latest);
             has_begun |= group.propose(latest);
         }
         self.record_release(group, now);
@@ -126,19 +125,6 @@ impl Member {
         }
         if has_begun && group.target != group.stable {
             events.push(Event::Started(group.target));
-        }
-    }
-
-    /// Makes the target stable if all members have its files and `latest` ends its window. Otherwise, frequent edits
-    /// would leave the stable revision far behind.
-    fn keep_written_files(&self, group: &mut Group, latest: ConfigMapRevisionId) {
-        let has_spread = self.spread_target() == Some(group.target)
-            && self.attempted() == Some(group.target)
-            && self.ready_since().is_some();
-        let is_next_edit = latest != group.target && latest != group.stable;
-        if self.config.control == Control::Files && has_spread && is_next_edit && !group.is_release
-        {
-            group.set_stable(group.target);
         }
     }
 
@@ -301,9 +287,6 @@ impl Member {
 
     /// Returns another revision that this member may apply now, and its slot. Records the member if it is the canary.
     fn claim(&self, group: &mut Group, now: Duration) -> Option<(ConfigMapRevisionId, Slot)> {
-        if self.config.control == Control::Files {
-            return None;
-        }
         let canary = Some(Canary {
             pod: self.config.id,
             was_down: self.next_baseline().is_down(),
@@ -321,12 +304,7 @@ impl Member {
                 return None;
             }
             // The slot can exceed the budget, because its holder may be waiting for the stable revision to work.
-            let slot = if self.config.control == Control::Full {
-                Slot::Restart
-            } else {
-                Slot::Reload
-            };
-            return Some((group.target, slot));
+            return Some((group.target, Slot::Restart));
         }
         let next = self.latest_or_fallback()?.id();
         let is_retrying = self.state.is_retrying() && group.failure().is_some();
@@ -371,7 +349,7 @@ impl Member {
     }
 
     /// Returns whether the latest revision belongs to this Pod's template.
-    pub(super) fn is_edit_due(&self, now: Duration) -> bool {
+    fn is_edit_due(&self, now: Duration) -> bool {
         // The update replaces the old Pods. A new Pod that fails would stall the update without the fix.
         let needs_fix = self.needs_fix() && self.is_newest(self.template);
         let is_blocked = (self.is_workload_updating() && !needs_fix) || self.is_undone();
@@ -530,8 +508,7 @@ impl Member {
         let mut rows = group.rows.iter();
         let may_be_applied =
             rows.any(|(id, row)| row.outcome == Outcome::Applied && self.roster.is_available(*id));
-        // A program that reads its files without a reload never confirms them, and must not return to older files.
-        if is_applied || self.config.control == Control::Files || group.target == group.stable {
+        if is_applied || group.target == group.stable {
             group.set_stable(group.target);
             group.begin();
         } else if !may_be_applied {

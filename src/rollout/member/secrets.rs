@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use super::{ContainerHistory, Member, RELEASE_DELAY};
-use crate::{Control, Group, MemberHealth, Outcome, Row, SecretProgress, Stage, Update};
+use crate::{Group, MemberHealth, Outcome, Row, SecretProgress, Stage, Update};
 
 impl Member {
     /// Returns whether the change in [`SecretProgress::Waiting`] may be loaded.
@@ -24,8 +24,7 @@ impl Member {
     fn secrets_need_slot(&self) -> bool {
         // A member that is down for a restart or an edit works again afterward.
         let is_changing = self.since.slot.is_some() || self.local.wants_restart;
-        let is_exempt = self.config.control == Control::Files
-            || self.history == ContainerHistory::New
+        let is_exempt = self.history == ContainerHistory::New
             || self.local.health == MemberHealth::Failing
             || (self.is_down() && !is_changing)
             || self.is_overdue

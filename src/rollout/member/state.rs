@@ -1,7 +1,6 @@
 //! Defines the states of a member. ARCHITECTURE.md has the diagram, which omits these transitions:
 //!
 //! - A new edit, a return or a retry can begin in any state.
-//! - In a group, a change that tests nothing, such as files without a reload, skips `Trying`.
 //! - `Starting` leads to `Trying` if the program becomes healthy before it has loaded an edit.
 //! - Without the canary, a container whose cache has an own copy and no failure begins in `Trying`.
 //! - `Trying` withdraws an edit, and tries the previous revision, if the group cannot afford the edit's restart.
@@ -21,8 +20,7 @@ pub enum MemberState {
     Waiting,
     /// The program has not been healthy in this container, so a change disrupts nothing.
     Starting(Attempt),
-    /// The program's health is no evidence against the revision: it is the own copy, the container started with it,
-    /// or kubesup only wrote its files.
+    /// The program's health is no evidence against the revision: it is the own copy, or the container started with it.
     Steady(Attempt),
     /// The member has given the program another revision, which the program can fail.
     Trying {
@@ -31,11 +29,7 @@ pub enum MemberState {
         previous: Option<ConfigMapRevision>,
     },
     /// The member has left a revision that failed on it, and the program has not recovered yet.
-    Returning {
-        attempt: Attempt,
-        /// Whether [`Output::Exit`](crate::Output::Exit) was sent.
-        has_exited: bool,
-    },
+    Returning(Attempt),
     /// The member uses a revision that is still marked as failed, because the fallback does not work either.
     Retrying(Attempt),
 }
@@ -47,7 +41,7 @@ impl MemberState {
             MemberState::Starting(attempt)
             | MemberState::Steady(attempt)
             | MemberState::Trying { attempt, .. }
-            | MemberState::Returning { attempt, .. }
+            | MemberState::Returning(attempt)
             | MemberState::Retrying(attempt) => Some(attempt),
         }
     }
@@ -58,13 +52,13 @@ impl MemberState {
             MemberState::Starting(attempt)
             | MemberState::Steady(attempt)
             | MemberState::Trying { attempt, .. }
-            | MemberState::Returning { attempt, .. }
+            | MemberState::Returning(attempt)
             | MemberState::Retrying(attempt) => Some(attempt),
         }
     }
 
     pub fn is_returning(&self) -> bool {
-        matches!(self, MemberState::Returning { .. })
+        matches!(self, MemberState::Returning(_))
     }
 
     pub fn is_retrying(&self) -> bool {

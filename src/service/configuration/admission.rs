@@ -3,10 +3,12 @@
 use std::time::Duration;
 
 use kubesup_lifecycle::status::Condition;
+use kubesup_lifecycle::status::Phase;
 use kubesup_rollout::SecretProgress;
 
 use super::Configuration;
 use super::message::{Facts, Output};
+use super::verifier::UNCONFIRMED_RELOAD_DELAY;
 
 /// The progress of a change that the rollout has admitted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -48,7 +50,7 @@ impl Configuration {
             && !self.revisions.has_new_candidate();
         if self.admission == Admission::Loading
             && is_processed
-            && let Some(at) = super::program_results::reloaded_at(facts)
+            && let Some(at) = reloaded_at(facts)
         {
             self.admission = Admission::Checking(at);
             self.outputs.push(Output::CheckHealth);
@@ -66,4 +68,17 @@ impl Configuration {
         }
         None
     }
+}
+
+/// Returns when the running program has finished its last reload, whatever the result, or `None` if a reload is due.
+fn reloaded_at(facts: &Facts<'_>) -> Option<Duration> {
+    let status = facts.program.status();
+    let has_ended = facts.program.has_loaded() || status.reconfigure_failure.is_some();
+    let delay = if status.signaled {
+        UNCONFIRMED_RELOAD_DELAY
+    } else {
+        Duration::ZERO
+    };
+    (status.phase == Phase::Running && status.pid.is_some() && has_ended)
+        .then(|| facts.now() + delay)
 }

@@ -9,7 +9,6 @@ use kubesup_render::package::{BasePackage, UserToml};
 use kubesup_rollout::Grant;
 use kubesup_state::{ClusterState, ObservedState, RevisionId, Store};
 
-use super::ProbeResults;
 use crate::cache::PreviousContainer;
 use crate::error::{DiskError, UpdateError};
 use crate::leadership::Leadership;
@@ -56,16 +55,12 @@ pub(crate) enum Input {
     UserToml(UserToml),
     /// The digests of the watched files changed.
     WatchedFiles(Arc<Files>),
-    /// The list of files that another process has changed is now this one.
-    Drifted(Vec<String>),
     /// A user asked for a new render, and `user.toml` was read again.
     Rescanned(UserToml),
     /// The member's decisions changed.
     Grant(Grant),
     /// The rollout lets this member load its changed Secrets and watched files.
     AdmitSecrets,
-    /// The response to [`Output::Probe`].
-    Probed(ProbeResults),
     /// The response to [`Output::Render`].
     Rendered(RenderResult),
     /// The response to [`Output::Check`], with the Secret values that the hook could read.
@@ -131,8 +126,6 @@ pub(crate) enum Output {
     Deliver(Delivery),
     /// The program has loaded the attempted ConfigMaps, so a health check is due.
     CheckHealth,
-    /// Run the copies of the container's probes.
-    Probe,
     /// The files for the demotion in this term cannot be written, and the program may be running.
     DemotionFailed(u64),
     /// kubesup must exit with this status before the first start.

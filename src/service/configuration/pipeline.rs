@@ -193,8 +193,7 @@ impl Configuration {
     /// Returns whether to run the command of the `check` setting, which also sees the watched files.
     fn needs_check_in_place(&self, update: &DiskUpdate, write: &Write) -> bool {
         let (Some(written), Some(current)) = (self.updater.written(), self.current.config()) else {
-            // The command can read a copy that the entrypoint of the previous container made, and so reject a fix.
-            return write.settings.injection.is_none();
+            return true;
         };
         // The files of a leader must reach the disk only through a write that a demotion knows about.
         let is_promotion = update.is_leader() && !written.is_leader();
@@ -273,9 +272,7 @@ impl Configuration {
         let needs_restart = update.candidate.is_some()
             && !program.wants_restart()
             && program.would_restart(files, environment, self.prefers_restart(&update));
-        if needs_restart && write.settings.injection.is_some() {
-            self.reject(update, UpdateError::NeedsRestart, facts);
-        } else if needs_restart {
+        if needs_restart {
             self.updater.postpone(update, write);
             self.outputs.push(Output::RestartRequired);
         } else {
@@ -360,9 +357,6 @@ impl Configuration {
         }
         if let Some(candidate) = &update.candidate {
             self.revisions.accept(candidate, update.revision.clone());
-        }
-        if self.updater.files() != files {
-            self.probe_copies.changed();
         }
         self.current.set_drifted(report.drifted);
         let rendered = Arc::unwrap_or_clone(rendered);

@@ -4,55 +4,16 @@ use std::time::Duration;
 
 use kubesup_lifecycle::status::{Condition, Phase};
 use kubesup_lifecycle::{Command, Notice};
-use kubesup_rollout::Control;
 use kubesup_settings::Hook;
 use kubesup_state::WatchKey;
 
 use super::Configuration;
 use super::message::{Facts, Output};
 use super::start_gate::StartGate;
-use super::verifier::{UNCONFIRMED_RELOAD_DELAY, VerifierInput};
+use super::verifier::VerifierInput;
 use crate::error::RevisionError;
 
-/// Returns when the running program has finished its last reload, whatever the result, or `None` if a reload is due.
-pub(super) fn reloaded_at(facts: &Facts<'_>) -> Option<Duration> {
-    let status = facts.program.status();
-    let has_ended = facts.program.has_loaded() || status.reconfigure_failure.is_some();
-    let delay = if status.signaled {
-        UNCONFIRMED_RELOAD_DELAY
-    } else {
-        Duration::ZERO
-    };
-    (status.phase == Phase::Running && status.pid.is_some() && has_ended)
-        .then(|| facts.now() + delay)
-}
-
 impl Configuration {
-    /// Starts a round of the copies of a labeled container's probes if one is due. Returns when the next is due.
-    pub(super) fn run_probe_copies(&mut self, facts: &Facts<'_>) -> Option<Duration> {
-        let has_copies = facts
-            .observed
-            .pod
-            .as_ref()
-            .is_some_and(|pod| !pod.container.probes.copies.is_empty());
-        if !has_copies
-            || !matches!(self.control(facts), Control::Reload { .. })
-            || self.is_frozen(facts)
-        {
-            return None;
-        }
-        if let Some(at) = reloaded_at(facts) {
-            self.probe_copies.reloaded(at);
-        }
-        let verification = self.verification(facts);
-        let is_verifying =
-            verification.checks_often && verification.is_container_ready == Some(true);
-        if self.probe_copies.begin_round(is_verifying, facts.now()) {
-            self.outputs.push(Output::Probe);
-        }
-        self.probe_copies.due(is_verifying)
-    }
-
     /// Reports a lifecycle command to the verifier.
     pub(super) fn on_command(&mut self, command: &Command, facts: &Facts<'_>) {
         match command {
@@ -141,7 +102,6 @@ impl Configuration {
             condition,
             awaits_kubelet: is_only_unready
                 && facts.observed.watch_errors.contains_key(&WatchKey::Pod),
-            probe_error: self.probe_copies.error(),
             has_loaded: has_loaded && is_accepted,
             awaits_restart: self.awaits_restart || facts.program.wants_restart(),
             may_return: self.revisions.may_return(),

@@ -6,10 +6,9 @@ use std::time::Duration;
 use kubesup_lifecycle::status::Condition;
 use kubesup_lifecycle::{Files, Verification};
 use kubesup_render::package::{BasePackage, binds};
-use kubesup_rollout::{ConfigMapRevisionId, Control};
+use kubesup_rollout::ConfigMapRevisionId;
 use kubesup_settings::paths::Paths;
 use kubesup_settings::{OnExit, Settings};
-use kubesup_state::pod::probes::ProbeTiming;
 use kubesup_state::{ClusterState, Inputs, Leader, ObservedState};
 
 use super::message::Facts;
@@ -21,11 +20,6 @@ use super::{Configuration, Demotion, schedule};
 use crate::error::{RevisionError, UpdateError};
 use crate::request::Purpose;
 use crate::snapshot::{CurrentConfig, RevisionInfo, TrackedRevisions};
-
-/// The time that a verdict of the kubelet needs to reach the EndpointSlices.
-///
-/// It passes through the Pod's status and a controller, which usually takes less than two seconds.
-const READINESS_DELAY: Duration = Duration::from_secs(5);
 
 impl Configuration {
     /// Returns when the next tick is due.
@@ -266,11 +260,8 @@ impl Configuration {
             self.verifier.is_verified() || self.verifier.state() == ProgramState::Failing;
         // If the member keeps the ConfigMaps after the first exit, no rollback follows the next one either.
         let can_roll_back = self.revisions.may_return() && !self.verifier.has_exited();
-        let is_labeled = self.current.settings().injection.is_some();
         Verification {
             checks_often: (!is_decided && !is_frozen) || self.revisions.checks_often(),
-            is_container_ready: (is_labeled && self.revisions.in_group())
-                .then(|| facts.store.is_container_ready()),
             can_roll_back,
             is_rolling_back: !is_frozen
                 && (self.revisions.due_rollback().is_some()
@@ -278,50 +269,24 @@ impl Configuration {
         }
     }
 
-    /// Returns the Pod's readiness and liveness probes that test a program, if a rollout depends on them.
-    fn probes<'a>(&self, facts: &Facts<'a>) -> impl Iterator<Item = &'a ProbeTiming> {
-        let (listen, in_group) = (
-            self.current.settings().listen_http,
-            self.revisions.in_group(),
-        );
-        let probes = facts
-            .observed
-            .pod
-            .iter()
-            .flat_map(|pod| &pod.container.probes.all);
-        probes.filter(move |probe| in_group && probe.tests_program(listen))
-    }
-
-    /// Returns what kubesup can do with the program.
-    pub(crate) fn control(&self, facts: &Facts<'_>) -> Control {
-        let settings = self.current.settings();
-        if settings.injection.is_none() {
-            Control::Full
-        } else if settings.notifies_program() {
-            let longest = self.probes(facts).map(|probe| probe.time_to_pass).max();
-            Control::Reload {
-                recovery: longest.unwrap_or_default() + READINESS_DELAY,
-            }
-        } else {
-            Control::Files
-        }
-    }
-
     /// Returns the stability window, and the time that the program can take to become healthy.
     pub(crate) fn verification_times(&self, facts: &Facts<'_>) -> (Duration, Duration) {
         let settings = self.current.settings();
-        let timeout = if self.revisions.in_group() {
-            settings.rollout_timeout
-        } else {
-            STARTUP_TIMEOUT
-        };
-        let longest = self.probes(facts).map(|probe| probe.time_to_fail).max();
-        (
-            settings
-                .stability_window
-                .max(longest.unwrap_or_default().min(timeout)),
-            timeout,
-        )
+        if !self.revisions.in_group() {
+            return (settings.stability_window, STARTUP_TIMEOUT);
+        }
+        // The window must be long enough for each of the kubelet's probes to fail.
+        let longest = facts
+            .observed
+            .pod
+            .iter()
+            .flat_map(|pod| &pod.container.probes.all)
+            .filter(|probe| probe.tests_program(settings.listen_http))
+            .map(|probe| probe.time_to_fail)
+            .max()
+            .unwrap_or_default();
+        let timeout = settings.rollout_timeout;
+        (settings.stability_window.max(longest.min(timeout)), timeout)
     }
 
     /// Returns the health of the program. In a rollout, a program that the kubelet finds unready is still starting.
@@ -332,14 +297,12 @@ impl Configuration {
             .pod
             .as_ref()
             .and_then(|pod| pod.container.probes.readiness);
-        let is_probed = settings.injection.is_some()
-            || probe.is_some_and(|it| it.tests_program(settings.listen_http));
+        let is_probed = probe.is_some_and(|it| it.tests_program(settings.listen_http));
         let is_unready =
             is_probed && self.revisions.in_group() && !facts.store.is_container_ready();
-        match (facts.program.condition(), self.probe_copies.condition()) {
-            (Condition::Healthy, Condition::Healthy) if is_unready => Condition::Starting,
-            (Condition::Healthy, probe_copies) => probe_copies,
-            (own, _) => own,
+        match facts.program.condition() {
+            Condition::Healthy if is_unready => Condition::Starting,
+            condition => condition,
         }
     }
 

@@ -2,7 +2,6 @@
 //!
 //! A [`Report`] contains only facts. `kubesup_rollout::Member` decides whether an error counts against a revision.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use kubesup_lifecycle::status::Condition;
@@ -77,8 +76,6 @@ enum ProgramMilestone {
 pub(crate) struct VerifierInput<'a> {
     pub(crate) program: &'a Lifecycle,
     pub(crate) condition: Condition,
-    /// Why a copy of the container's probes fails.
-    pub(crate) probe_error: Option<&'a Arc<str>>,
     /// Whether the running program has loaded the accepted revision.
     pub(crate) has_loaded: bool,
     /// Whether a rollback can follow a failure of the attempt.
@@ -263,14 +260,11 @@ impl Verifier {
         let is_timed = (is_starting || self.awaits_health()) && !is_suspended;
         self.deadline = is_timed.then(|| self.deadline.unwrap_or(now + input.timeout));
         let is_overdue = self.deadline.is_some_and(|at| at <= now);
-        self.health_error = if is_unhealthy && is_written {
-            let probe = input.probe_error.cloned().map(RevisionError::Probe);
-            Some(probe.unwrap_or_else(|| RevisionError::unhealthy(&input.program.status())))
-        } else if self
+        let has_warned_too_long = self
             .warning
             .deadline
-            .is_some_and(|at| at <= now || is_overdue)
-        {
+            .is_some_and(|at| at <= now || is_overdue);
+        self.health_error = if (is_unhealthy && is_written) || has_warned_too_long {
             Some(RevisionError::unhealthy(&input.program.status()))
         } else {
             is_overdue.then_some(RevisionError::Timeout(input.timeout))

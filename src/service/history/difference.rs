@@ -51,7 +51,6 @@ pub fn between(old: Option<&ClusterState>, new: &ClusterState) -> Vec<Difference
             cluster.binds(old, new);
             cluster.maps("watched files", &old.watched, &new.watched);
             edits.documents(&old.inputs.config, &new.inputs.config);
-            edits.documents(&old.inputs.mounted, &new.inputs.mounted);
             edits.overlay(old, new);
         }
         None => edits.documents(&[], &new.inputs.config),

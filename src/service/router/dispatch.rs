@@ -84,11 +84,6 @@ impl Service {
                 self.feed(Event::Delivered { delivery, change });
             }
             From::CheckHealth => self.feed(Event::CheckHealth),
-            From::Probe => {
-                if let Some(pod) = &self.observer.observed().pod {
-                    self.outputs.push(Output::Probe(Arc::clone(pod)));
-                }
-            }
             From::DemotionFailed(term) => self.demotion_failed(term),
             From::CannotStart { errors, code } => self.cannot_start(&errors, code),
             From::StartTimedOut(timeout) => {
@@ -109,7 +104,12 @@ impl Service {
         let settings = Arc::clone(self.configuration.settings());
         let observed = Arc::clone(self.observer.observed());
         self.recorder.await_record();
-        self.join_rollout();
+        if matches!(self.election_mode, ElectionMode::Group { .. })
+            && !self.configuration.is_task(&observed)
+            && self.rollout.join(&settings, &observed, &mut self.outputs)
+        {
+            self.configure(configuration::Input::Grant(Grant::default()));
+        }
         if settings.rollout == kubesup_settings::RolloutMode::Canary
             && matches!(self.election_mode, ElectionMode::Standalone)
         {
@@ -128,22 +128,6 @@ impl Service {
             outputs.push(Output::Log(LogRecord::info(line)));
             self.leadership
                 .stand(&settings, &state.pod, &self.election_mode, outputs);
-        }
-    }
-
-    /// Puts the ConfigMaps under the control of the rollout, as soon as that is possible.
-    pub(super) fn join_rollout(&mut self) {
-        let observed = self.observer.observed();
-        if !self.configuration.is_pinned() || observed.rollout_unavailable.is_some() {
-            return;
-        }
-        if matches!(self.election_mode, ElectionMode::Group { .. })
-            && !self.configuration.is_task(observed)
-            && self
-                .rollout
-                .join(self.configuration.settings(), observed, &mut self.outputs)
-        {
-            self.configure(configuration::Input::Grant(Grant::default()));
         }
     }
 

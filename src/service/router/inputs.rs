@@ -23,10 +23,7 @@ impl Service {
     pub(super) fn handle_input(&mut self, input: Input) {
         let now = self.now();
         match input {
-            Input::Observed(updates) => {
-                self.observer.observe(updates, now, &mut self.outputs);
-                self.join_rollout();
-            }
+            Input::Observed(updates) => self.observer.observe(updates, now, &mut self.outputs),
             Input::Lease(event) => {
                 self.leadership
                     .handle_event(event, self.clocks, &mut self.outputs);
@@ -36,8 +33,6 @@ impl Service {
             Input::Package(base) => _ = self.configure(Configure::Package(base)),
             Input::UserToml(text) => _ = self.configure(Configure::UserToml(text)),
             Input::WatchedFiles(digests) => _ = self.configure(Configure::WatchedFiles(digests)),
-            Input::Drifted(paths) => _ = self.configure(Configure::Drifted(paths)),
-            Input::Probed(results) => _ = self.configure(Configure::Probed(results)),
             Input::Rescanned(text) => {
                 self.rollout.retry(now, &mut self.outputs);
                 self.configure(Configure::Rescanned(text));
@@ -109,8 +104,6 @@ impl Service {
 
     fn on_signal(&mut self, signal: Signal) {
         match signal {
-            Signal::Hangup if self.settings().injection.is_some() => self.forward(HUP),
-            Signal::Stop(signal) if self.lifecycle.only_forwards(signal) => self.forward(signal),
             Signal::Hangup if self.rewritten(HUP) != Rewritten::Same => self.forward(HUP),
             Signal::Hangup => {
                 self.log(LogRecord::info("received SIGHUP, re-rendering"));

@@ -1,6 +1,5 @@
 //! Describes the kubelet's probes of this Pod.
 
-use std::net::IpAddr;
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::{Container, PodSpec, Probe};
@@ -14,8 +13,6 @@ pub struct Probes {
     pub readiness: Option<ProbeTiming>,
     /// The readiness and liveness probes of all containers.
     pub all: Vec<ProbeTiming>,
-    /// The HTTP and TCP probes of this container, including its startup probe.
-    pub copies: Vec<ProbeCopy>,
 }
 
 /// The time that a probe needs to reach a verdict.
@@ -25,34 +22,6 @@ pub struct ProbeTiming {
     port: Option<u16>,
     /// The longest time between a failure of the program and the kubelet's verdict.
     pub time_to_fail: Duration,
-    /// The longest time between the program's recovery and the kubelet's verdict, if one more attempt fails.
-    pub time_to_pass: Duration,
-}
-
-/// An HTTP or TCP probe that kubesup can repeat.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ProbeCopy {
-    /// `startup`, `readiness` or `liveness`.
-    pub kind: &'static str,
-    /// The address, or `None` for the Pod's address.
-    pub host: Option<IpAddr>,
-    /// The port.
-    pub port: u16,
-    /// The request, or `None` if the probe only connects.
-    pub request: Option<ProbeRequest>,
-    /// The timeout of one attempt.
-    pub timeout: Duration,
-}
-
-/// The GET request of an HTTP probe.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ProbeRequest {
-    /// Whether the request uses TLS.
-    pub is_https: bool,
-    /// The path, which starts with a slash.
-    pub path: String,
-    /// The name and the value of each additional header.
-    pub headers: Vec<(String, String)>,
 }
 
 impl Probes {
@@ -70,21 +39,12 @@ impl Probes {
                 .chain(&container.liveness_probe);
             probes.map(|probe| ProbeTiming::of(probe, container))
         });
-        let kinds = [
-            ("startup", &own.startup_probe),
-            ("readiness", &own.readiness_probe),
-            ("liveness", &own.liveness_probe),
-        ];
-        let copies = kinds
-            .into_iter()
-            .filter_map(|(kind, probe)| ProbeCopy::of(kind, probe.as_ref()?, own));
         Probes {
             readiness: own
                 .readiness_probe
                 .as_ref()
                 .map(|probe| ProbeTiming::of(probe, own)),
             all: all.collect(),
-            copies: copies.collect(),
         }
     }
 }
@@ -94,13 +54,10 @@ impl ProbeTiming {
     pub fn of(probe: &Probe, container: &Container) -> ProbeTiming {
         let timeout = seconds(probe.timeout_seconds, 1);
         let interval = seconds(probe.period_seconds, 10).max(timeout);
-        let count = |field: Option<i32>, default| field.map_or(default, i32::unsigned_abs);
+        let failures = probe.failure_threshold.map_or(3, i32::unsigned_abs);
         ProbeTiming {
             port: port(probe, container),
-            time_to_fail: interval.saturating_mul(count(probe.failure_threshold, 3)) + timeout,
-            time_to_pass: interval
-                .saturating_mul(count(probe.success_threshold, 1).saturating_add(1))
-                + timeout,
+            time_to_fail: interval.saturating_mul(failures) + timeout,
         }
     }
 
@@ -111,38 +68,6 @@ impl ProbeTiming {
             Listen::At(address) => address.port(),
         });
         self.port.is_none() || self.port != own
-    }
-}
-
-impl ProbeCopy {
-    /// Returns `None` for a command, a gRPC call, or a host that is not an IP address.
-    fn of(kind: &'static str, probe: &Probe, container: &Container) -> Option<ProbeCopy> {
-        let host = match &probe.http_get {
-            Some(get) => get.host.as_deref(),
-            None => probe.tcp_socket.as_ref()?.host.as_deref(),
-        };
-        let request = probe.http_get.as_ref().map(|get| {
-            let path = get.path.as_deref().unwrap_or_default();
-            let headers = get.http_headers.iter().flatten();
-            ProbeRequest {
-                is_https: get.scheme.as_deref() == Some("HTTPS"),
-                path: format!("/{}", path.strip_prefix('/').unwrap_or(path)),
-                headers: headers
-                    .map(|it| (it.name.clone(), it.value.clone()))
-                    .collect(),
-            }
-        });
-        Some(ProbeCopy {
-            kind,
-            host: host
-                .filter(|it| !it.is_empty())
-                .map(str::parse)
-                .transpose()
-                .ok()?,
-            port: port(probe, container)?,
-            request,
-            timeout: seconds(probe.timeout_seconds, 1),
-        })
     }
 }
 

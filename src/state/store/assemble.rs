@@ -28,7 +28,6 @@ impl From<Sources> for Inputs {
         let mut inputs = Inputs::new(config, overlay, files, env, &salt);
         inputs.revision.name_after(&sources);
         Inputs {
-            mounted: sources.documents(Kind::ConfigMap, &sources.references.mounts),
             sources,
             warnings,
             ..inputs

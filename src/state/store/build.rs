@@ -39,10 +39,7 @@ impl Store {
                 pod: self.pod_display_name(),
             });
         }
-        let service = match self.rollout_unavailable {
-            Some(_) => None,
-            None => settings.service.as_ref(),
-        };
+        let service = settings.service.as_ref();
         if let Some(service) = service {
             self.check_slices(service, others);
         }

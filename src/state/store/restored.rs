@@ -5,7 +5,6 @@
 use std::sync::Arc;
 
 use k8s_openapi::api::core::v1::{Pod, SecretKeySelector};
-use kubesup_settings::injection;
 
 use super::{PodState, Store};
 use crate::pod::{CONTAINER_VARIABLE, Container};
@@ -42,8 +41,7 @@ pub(super) fn reduced(pod: &Pod) -> Pod {
     for container in containers {
         let secret = Container::with_environment(container).secret_variables;
         let variables = container.env.iter_mut().flatten();
-        let needed = [CONTAINER_VARIABLE, injection::VARIABLE];
-        for variable in variables.filter(|variable| !needed.contains(&variable.name.as_str())) {
+        for variable in variables.filter(|variable| variable.name != CONTAINER_VARIABLE) {
             // Without its value, a variable that expands a Secret would appear public after an offline start.
             if variable.value.take().is_some() && secret.contains(&variable.name) {
                 variable.value_from.get_or_insert_default().secret_key_ref =

@@ -4,7 +4,6 @@ use std::fs;
 
 use kubesup_os::files::trust::Trusted;
 use kubesup_service::{DiskError, Write};
-use kubesup_settings::injection::mount_directory;
 use kubesup_settings::{Credentials, TerminationLog};
 use tracing::info;
 
@@ -64,11 +63,7 @@ impl Disk {
             }
         }
         let hooks = paths.svc.join("hooks");
-        let mounts = (0..settings.mounts().len()).map(|index| mount_directory(&paths.root, index));
-        let directories = [hooks]
-            .into_iter()
-            .chain(mounts)
-            .chain(settings.cache.directory.clone());
+        let directories = [hooks].into_iter().chain(settings.cache.directory.clone());
         let mut inputs = self.input_paths.clone();
         inputs.push(kubesup_service::user_toml(settings));
         if let Some(tls) = &settings.tls {

@@ -17,10 +17,6 @@ use super::Jobs;
 use super::log_filter::LogFilter;
 use crate::disk::SpawnContext;
 
-/// The variables that hooks and the program do not inherit: the supervisor's secret, and the description of an injected
-/// container, whose line breaks can confuse a script that reads its environment.
-const NOT_INHERITED: [&str; 2] = ["HAB_SUP_GATEWAY_AUTH_TOKEN", settings::injection::VARIABLE];
-
 /// The environment variable that lists the changed files for a reload hook, one path on each line.
 const CHANGED_FILES: &str = "KUBESUP_CHANGED_FILES";
 
@@ -153,7 +149,11 @@ fn file_list<'a>(paths: impl Iterator<Item = &'a str>) -> String {
 /// Returns the variables to remove from every child's environment.
 pub(super) fn removed(from_objects: &Environment) -> Vec<OsString> {
     let removed = from_objects.removed().iter().map(String::as_str);
-    removed.chain(NOT_INHERITED).map(OsString::from).collect()
+    // The token is the supervisor's own secret.
+    removed
+        .chain([settings::keys::TOKEN_VARIABLE])
+        .map(OsString::from)
+        .collect()
 }
 
 /// Returns the permissions of hook logs, which are restricted if the configuration or the environment contains Secret
