@@ -1,17 +1,28 @@
 image: nginx:1.28
 replicaCount: 3
-podLabels: {}
+command: [nginx, -g, daemon off;]
+readinessProbe:
+  httpGet: {path: /, port: http}
+  periodSeconds: 2
+livenessProbe:
+  httpGet: {path: /, port: http}
+
+serviceAccount:
+  create: true
+# A sidecar that reloads nginx after the kubelet has updated its files.
+reloader:
+  enabled: true
+
 podAnnotations: {}
-
-# Imitates a chart that reloads in place, with its reload sidecar disabled. An edit then replaces no Pod.
-reloadInPlace: false
-
-# A hook Job that fails the release if kubesup rolls its edit back.
-gate:
-  enabled: false
-  image: kubesup:0.1.0
+extraInitContainers: []
+extraVolumes: []
+extraVolumeMounts: []
+extraObjects: []
 
 # The body of each response.
 greeting: Hello
-# The status of each response. nginx rejects a word such as "oops". It accepts 500, but the readiness probe then fails.
+# The status of each response. nginx rejects a word such as "oops". It accepts 500, but is then unhealthy.
 status: 200
+# The keys of the chart's Secret. Each contains directives, which nginx.conf includes from secretDirectory.
+secretFiles: {}
+secretDirectory: /etc/secret

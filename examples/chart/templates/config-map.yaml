@@ -10,6 +10,9 @@ data:
     http {
       server {
         listen 8080;
+        {{- range $name, $_ := .Values.secretFiles }}
+        include {{ $.Values.secretDirectory }}/{{ $name }};
+        {{- end }}
         return {{ .Values.status }} "{{ .Values.greeting }}\n";
       }
       access_log off;
