@@ -22,7 +22,6 @@ from pathlib import Path
 
 import bind_scenarios  # noqa: F401 (the import registers the scenarios)
 import scenarios  # noqa: F401 (the import registers the scenarios)
-from base_trial import TIMEOUT
 from bind_trial import BindTrial, Route
 from load import SOURCE_NETWORK
 from node import ApiServer
@@ -68,14 +67,13 @@ def parse_arguments() -> tuple[list[Selection], argparse.Namespace]:
                 selected.append((match, None))
         if len(selected) == count:
             parser.error(f"the scenario {name} does not run in the way {way}; omit :{way}")
-    if "NODE_POLICY" not in os.environ:
+    if "NODE_KUBESUP" not in os.environ:
         parser.error("cannot find a test node; run make compare-node")
     return list(dict.fromkeys(selected)), options
 
 
 def prepare_node() -> None:
-    """Installs the policy, and prepares the network for the clients."""
-    kubectl = os.environ["KUBECTL"]
+    """Prepares the files and the network for the clients."""
     # Helm warns about a file that other users can read.
     os.chmod(os.environ["KUBECONFIG"], 0o600)
     os.environ["KUBECACHEDIR"] = f"{os.environ['NODE_WORK']}/cache"
@@ -84,16 +82,6 @@ def prepare_node() -> None:
     if subprocess.run(["ip", "link", "show", "cni0"], capture_output=True).returncode != 0:
         subprocess.run(["ip", "link", "add", "cni0", "address", "02:00:0a:f4:00:01", "type", "bridge"], check=True)
     subprocess.run(["ip", "route", "replace", "local", SOURCE_NETWORK, "dev", "lo"], check=True)
-
-    subprocess.check_output([kubectl, "apply", "--server-side", "--filename", os.environ["NODE_POLICY"]])
-    # The API server loads a new policy asynchronously.
-    probe = [kubectl, "run", "probe", "--image=probe", "--labels=kubesup.dev/inject=true", "--dry-run=server"]
-    probe += ["--output=yaml", "--command", "--", "true"]
-    deadline = time.monotonic() + TIMEOUT
-    while b"--injected" not in subprocess.run(probe, capture_output=True).stdout:
-        if time.monotonic() > deadline:
-            sys.exit("timed out waiting until the policy is active")
-        time.sleep(0.5)
 
 
 def run_trial(api: ApiServer, selection: Selection, log_directory: Path, keep: bool) -> dict[Key, Result]:
@@ -129,13 +117,13 @@ def find_violations(way: Way | Route, result: Result, plain: Result | None, side
     `sidecar` fail every request, so that result is a second limit for a reload, and does not replace the control.
     """
     violations = list(result.violations)
-    if result.program_restarts:
-        violations.append("the program restarted inside its container")
+    if result.program_restarts > result.allowed_program_restarts:
+        violations.append(f"programs restarted inside their containers {result.program_restarts} times")
     if way in (control_of(way), Way.SIDECAR):
         return violations
 
     limit = (plain.failed_requests if plain else 0) + result.allowed_failures()
-    if way is Way.RELOAD_KUBESUP and sidecar:
+    if way is Way.KUBESUP and sidecar:
         limit = min(limit, sidecar.failed_requests)
     if result.failed_requests > limit:
         violations.append(f"more than {limit:.0f} requests failed")
@@ -164,6 +152,12 @@ def describe(result: Result) -> dict[str, str]:
     }
 
 
+def verdict(result: Result, violations: list[str]) -> str:
+    if violations:
+        return "FAIL"
+    return "expected failure" if result.known_bugs else "pass"
+
+
 def print_markdown(header: list[str], rows: list[list[str]]) -> None:
     widths = [max(map(len, column)) for column in zip(header, *rows, strict=True)]
     for row in [header, ["-" * width for width in widths], *rows]:
@@ -173,7 +167,7 @@ def print_markdown(header: list[str], rows: list[list[str]]) -> None:
 def print_table(results: dict[Key, Result], violations: dict[Key, list[str]]) -> None:
     header = ["Scenario", "Way", *describe(Result()), "Result"]
     rows = [
-        [name, way.value, *describe(result).values(), "FAIL" if violations[name, way] else "pass"]
+        [name, way.value, *describe(result).values(), verdict(result, violations[name, way])]
         for (name, way), result in results.items()
     ]
     print_markdown(header, rows)
@@ -184,6 +178,8 @@ def print_table(results: dict[Key, Result], violations: dict[Key, list[str]]) ->
             if allowance:
                 amount = f"{allowance.seconds:.0f} s more {subject}"
                 print(f"{name}:{way.value} allows {amount} than {control_of(way).value}, because {allowance.reason}.")
+        for bug in result.known_bugs:
+            print(f"{name}:{way.value} has an expected failure: {bug}.")
 
 
 def print_logs_in_ci(directory: Path) -> None:

@@ -6,6 +6,9 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from http.client import HTTPResponse
 
+# The directory to which kubesup writes the objects in the `files` setting.
+FILES = "/kubesup/svc/app/files"
+
 # Sends one request on a connection, and returns the name of the edit in the response.
 Request = Callable[[socket.socket], str]
 
@@ -41,13 +44,10 @@ def nats_publish(connection: socket.socket) -> str:
         return find_edit(next((line for line in stream if line.startswith((b"MSG", b"-ERR"))), b""))
 
 
-def redis_login(connection: socket.socket) -> str:
-    connection.sendall(b"AUTH app secret\r\nCONFIG GET dbfilename\r\nQUIT\r\n")
+def redis_config(connection: socket.socket) -> str:
+    connection.sendall(b"CONFIG GET dbfilename\r\nQUIT\r\n")
     with connection.makefile("rb") as stream:
-        response = stream.read()
-    if not response.startswith(b"+OK"):
-        raise InvalidResponse("the login failed")
-    return find_edit(response)
+        return find_edit(stream.read())
 
 
 @dataclass(frozen=True)
@@ -57,8 +57,8 @@ class Program:
     container: str
     executable: str
     """The image's entrypoint, which is also the name of the main process."""
-    reload: dict[str, str]
-    """The settings with which kubesup reloads the program."""
+    settings: dict[str, str]
+    """The settings with which kubesup checks and reloads the program."""
     request: Request
 
 
@@ -66,15 +66,22 @@ NGINX = Program(
     values="nginx",
     container="nginx",
     executable="nginx",
-    reload={"check": "nginx -t", "reconfigure": "signal:HUP", "reconfigure-confirm": "workers"},
+    settings={
+        "health-check": "http://:8080/ready",
+        "check": f"nginx -t -c {FILES}/nginx.conf",
+        "reconfigure": "signal:HUP",
+        "reconfigure-confirm": "workers",
+        "stop-signal": "QUIT",
+    },
     request=http_get("/"),
 )
 HAPROXY = Program(
     values="haproxy",
     container="haproxy",
     executable="haproxy",
-    reload={
-        "check": "haproxy -c -f /etc/haproxy/haproxy.cfg",
+    settings={
+        "health-check": "http://:8080/",
+        "check": f"haproxy -c -f {FILES}/haproxy.cfg",
         "reconfigure": "signal:USR2",
         "reconfigure-confirm": "output:Loading success",
     },
@@ -84,8 +91,9 @@ NATS = Program(
     values="nats",
     container="nats",
     executable="nats-server",
-    reload={
-        "check": "nats-server -t -c /etc/nats/nats.conf",
+    settings={
+        "health-check": "http://:8222/healthz",
+        "check": f"nats-server -t -c {FILES}/nats.conf",
         "reconfigure": "signal:HUP",
         "reconfigure-confirm": "output:Reloaded server configuration",
     },
@@ -95,20 +103,24 @@ PROMETHEUS = Program(
     values="prometheus",
     container="prometheus",
     executable="prometheus",
-    reload={"check": "promtool check config /etc/prometheus/prometheus.yml", "reconfigure": "http://:8080/-/reload"},
+    settings={
+        "health-check": "http://:8080/-/ready",
+        "check": f"promtool check config {FILES}/prometheus.yml",
+        "reconfigure": "http://:8080/-/reload",
+    },
     request=http_get("/api/v1/status/config"),
 )
 PROMETHEUS_TARGETS = Program(
     values="prometheus-targets",
     container="prometheus",
     executable="prometheus",
-    reload={"reconfigure": "none"},
+    settings={"health-check": "http://:8080/-/ready", "reconfigure": "none"},
     request=http_get("/api/v1/targets"),
 )
 REDIS = Program(
     values="redis",
     container="redis",
     executable="redis-server",
-    reload={"reconfigure": "restart"},
-    request=redis_login,
+    settings={"health-check": "tcp://:8080", "reconfigure": "restart"},
+    request=redis_config,
 )

@@ -1,25 +1,25 @@
-"""The situations in which a labeled chart must be at least as safe as the plain chart.
+"""The situations in which a chart that runs kubesup must be at least as safe as the plain chart.
 
 Each function runs once for each of its ways. The first release has the edit "first", and by default it has three
 replicas of nginx in a Deployment. These conditions apply to every scenario:
 
-- kubesup fails no more requests than the checksum alone, unless the scenario calls `allow_errors`.
+- kubesup fails no more requests than the checksum, unless the scenario calls `allow_errors`.
 - A reload by kubesup fails no more requests than a reload by the sidecar.
 - Whenever the gate succeeds, every Pod responds with the latest edit.
-- No program restarts inside its container.
+- No program restarts inside its container, unless the scenario calls `allow_program_restarts`.
 """
 
 import itertools
 import re
 
 from node import Pod
-from programs import HAPROXY, NATS, PROMETHEUS, PROMETHEUS_TARGETS, REDIS, http_get
+from programs import FILES, HAPROXY, NATS, PROMETHEUS, PROMETHEUS_TARGETS, REDIS, http_get
 from trial import (
     ALL_WAYS,
-    CHECKSUM_WAYS,
-    KUBESUP_WAYS,
+    KUBESUP_ONLY,
     RELOAD_WAYS,
     ROLLOUT_TIMEOUT,
+    SHORT_SETTINGS,
     STABILITY_WINDOW,
     STALL_TIMEOUT,
     Gate,
@@ -35,7 +35,9 @@ NEW_TEMPLATE = {"version": "2"}
 MISSING_IMAGE = {"image": "missing"}
 # The seconds in which kubesup must detect a harmful reload.
 DETECTION_TIMEOUT = 20
-STATE = "configmap/kubesup.app-kubesup.default.rollout"
+DEFAULT_TIMING = dict.fromkeys(SHORT_SETTINGS)
+RESTART = {"reconfigure": "restart", "reconfigure-confirm": None}
+STATE = "configmap/kubesup.app.default.rollout"
 
 
 # Common steps
@@ -52,7 +54,7 @@ def expect_rolling_update(trial: Trial, edit: str, **values: object) -> None:
 
 def expect_good_edit(trial: Trial, edit: str = "good", **values: object) -> None:
     """Releases a good edit, which replaces the Pods only if the chart has a checksum."""
-    if not trial.way.reloads:
+    if trial.way is Way.CHECKSUM:
         expect_rolling_update(trial, edit, **values)
         return
     trial.release_and_wait(edit, **values)
@@ -68,7 +70,7 @@ def expect_stall(trial: Trial, edit: str, **values: object) -> None:
     old_template = trial.original_pods[0].template
 
     def is_new_and_broken(pod: Pod) -> bool:
-        return pod.template != old_template and (pod.restarts > 0 or trial.has_failed_probe(pod))
+        return pod.template != old_template and trial.is_broken(pod)
 
     # On a busy machine, Helm's short timeout alone would not show that the release is bad.
     trial.wait_until("a Pod of the new template fails", lambda: any(map(is_new_and_broken, trial.pods())))
@@ -89,7 +91,7 @@ def expect_one_affected_pod(trial: Trial, edit: str) -> None:
 
 def expect_bad_edit(trial: Trial, edit: str, mentions: str = "", **values: object) -> None:
     """Releases a bad edit, which must stall the rolling update, or be rolled back on one Pod after a reload."""
-    if trial.way is not Way.RELOAD_KUBESUP:
+    if trial.way is not Way.KUBESUP:
         expect_stall(trial, edit, **values)
         return
     trial.release_and_wait(edit, **values)
@@ -120,13 +122,13 @@ def expect_complete_outage(trial: Trial) -> None:
 
 
 def allow_harmful_reload(trial: Trial, replicas: int = 3) -> None:
-    if trial.way is Way.RELOAD_KUBESUP:
+    if trial.way is Way.KUBESUP:
         trial.allow_errors(DETECTION_TIMEOUT / replicas, because="a harmful reload fails one Pod until it is detected")
 
 
 def expect_protected_start(trial: Trial, pod: Pod, restarts: int = 0) -> None:
     """Expects that a new container serves the first edit despite a bad ConfigMap. Without kubesup, it fails."""
-    trial.expect_start(pod, "first" if trial.way.has_kubesup else None, restarts)
+    trial.expect_start(pod, "first" if trial.way is Way.KUBESUP else None, restarts)
 
 
 def replace_old_pod(trial: Trial) -> None:
@@ -134,7 +136,7 @@ def replace_old_pod(trial: Trial) -> None:
     if is_only_pod:
         trial.begin_outage(because="the only working Pod is deleted")
     expect_protected_start(trial, trial.delete_pod(trial.old_pods()[0]))
-    if trial.way.has_kubesup or not is_only_pod:
+    if trial.way is Way.KUBESUP or not is_only_pod:
         trial.expect_service("first")
 
 
@@ -152,11 +154,10 @@ def restart_old_container(trial: Trial) -> None:
 @scenario(ALL_WAYS)
 def good_edit(trial: Trial) -> None:
     """Uses the default settings, so that the durations are those that a user sees."""
-    trial.install(settings={"stability-window": None, "reconfigure-timeout": None, "rollout-timeout": None})
-    if trial.way is Way.CHECKSUM_KUBESUP:
-        trial.compare_release_time(25, because="the machine's load varies, while one stability window would add 30 s")
+    trial.install(settings=DEFAULT_TIMING)
     expect_good_edit(trial)
-    trial.expect("kubesup" not in trial.warnings, "Helm prints no warning")
+    if trial.way is Way.KUBESUP:
+        trial.expect_valid_manifests()
 
 
 @scenario(short=True)
@@ -166,7 +167,7 @@ def good_edit_and_helm_rollback(trial: Trial) -> None:
     trial.roll_back(1, "first")
     trial.expect_gate(Gate.SUCCESS)
     trial.expect_serving("first")
-    if trial.way is Way.RELOAD_KUBESUP:
+    if trial.way is Way.KUBESUP:
         trial.expect_same_containers()
 
 
@@ -183,6 +184,15 @@ def good_edit_with_new_template(trial: Trial) -> None:
     expect_rolling_update(trial, "good", podLabels=NEW_TEMPLATE)
     for pod in trial.original_pods:
         trial.expect(trial.edits_served_by(pod) == {"first"}, f"{pod.name} keeps the first edit")
+
+
+@scenario()
+def rolling_update_duration(trial: Trial) -> None:
+    """A new Pod becomes Ready without waiting for a stability window."""
+    trial.install(replicas=1, settings=DEFAULT_TIMING)
+    if trial.way is Way.KUBESUP:
+        trial.compare_release_time(25, because="the machine's load varies, while one stability window would add 30 s")
+    expect_rolling_update(trial, "good", podLabels=NEW_TEMPLATE)
 
 
 @scenario()
@@ -219,7 +229,7 @@ def long_download(trial: Trial) -> None:
         trial.expect(b"200 OK" in download.recv(100), "the download starts")
     expect_good_edit(trial)
     for download in downloads:
-        if trial.way is Way.RELOAD_KUBESUP:
+        if trial.way is Way.KUBESUP:
             # The first call returns all data that has already arrived.
             trial.expect(download.recv(2**24) and download.recv(1), "the download continues")
         download.close()
@@ -232,7 +242,7 @@ def one_pod_unready(trial: Trial) -> None:
     unready, *working = trial.pods()
     trial.file(unready, "/tmp/unready").touch()
     trial.wait_until("the Pod is unready", lambda: not trial.current(unready).is_ready)
-    if trial.way is not Way.RELOAD_KUBESUP:
+    if trial.way is not Way.KUBESUP:
         expect_rolling_update(trial, "good")
         return
     trial.release("good")
@@ -246,12 +256,9 @@ def one_pod_unready(trial: Trial) -> None:
 @scenario()
 def unready_during_reload(trial: Trial) -> None:
     """Like CoreDNS, the program fails its probe while it reloads, and the probe tolerates no failure."""
-    trial.install(
-        container={"readinessProbe": {"periodSeconds": 4, "failureThreshold": 1}},
-        reload={"reconfigure": "exec:sh -c 'touch /tmp/unready; nginx -s reload; sleep 1; rm /tmp/unready'"},
-    )
-    if trial.way is Way.RELOAD_KUBESUP:
-        trial.allow_errors(8, because="the kubelet can see the failure on all Pods, and probes again only after 4 s")
+    reload = "exec:sh -c 'touch /tmp/unready; kill -HUP $(cat /tmp/nginx.pid); sleep 1; rm /tmp/unready'"
+    probe = {"periodSeconds": 4, "failureThreshold": 1}
+    trial.install(container={"readinessProbe": probe}, settings={"reconfigure": reload})
     for edit in ("good1", "good2", "good3"):
         expect_good_edit(trial, edit)
 
@@ -265,28 +272,27 @@ def edits_in_quick_succession(trial: Trial) -> None:
         trial.release(edit)
         trial.wait_until(f"a Pod serves {edit}", lambda: trial.pods_that_served(edit))
     expect_good_edit(trial, "last")
-    if trial.way is Way.RELOAD_KUBESUP:
+    if trial.way is Way.KUBESUP:
         trial.expect(len(trial.pods_that_served(*superseded)) == 1, "only one Pod serves the superseded edits")
 
 
 @scenario()
 def tolerated_probe_failure(trial: Trial) -> None:
-    """The chart's probe decides readiness, with its own period, thresholds and source address."""
-    probe = {"periodSeconds": 5, "failureThreshold": 5, "successThreshold": 2}
-    # Only the kubelet has the address of the bridge.
-    only_kubelet = 'set $probe $uri@$remote_addr; if ($probe ~ "^/ready@(?!10.244.0.1$)") { return 403; }'
-    trial.install(container={"readinessProbe": probe}, config=only_kubelet)
+    """The health check takes the period and the threshold of the chart's probe, and tolerates the same failure."""
+    if trial.way is Way.KUBESUP:
+        trial.install(settings={"health-check-interval": "5s", "health-check-threshold": "5"})
+    else:
+        trial.install(container={"readinessProbe": {"periodSeconds": 5, "failureThreshold": 5}})
     for pod in trial.pods():
         trial.file(pod, "/tmp/unready").touch()
     trial.observe(12)
     trial.expect(all(pod.is_ready for pod in trial.pods()), "the Pods stay Ready")
     for pod in trial.pods():
         trial.file(pod, "/tmp/unready").unlink()
-        trial.expect(probe.items() <= pod.container_spec["readinessProbe"].items(), "the probe is unchanged")
     trial.expect_serving("first")
 
 
-@scenario((Way.RELOAD_KUBESUP,))
+@scenario(KUBESUP_ONLY)
 def good_edit_while_scaling(trial: Trial) -> None:
     """Like an autoscaler, the scenario changes the replica count at least once in every stability window."""
     trial.install(replicas=2, settings={"stability-window": "20s"})
@@ -360,12 +366,12 @@ def typo_and_undo_with_recreate(trial: Trial) -> None:
     trial.install(replicas=1, workload={"strategy": {"type": "Recreate"}})
     trial.begin_outage(because="Recreate deletes every Pod first")
     trial.release("typo", config=TYPO, podLabels=NEW_TEMPLATE)
-    trial.wait_until("the new Pod fails", lambda: any(pod.restarts for pod in trial.pods()))
+    trial.wait_until("the new Pod fails", lambda: any(map(trial.is_broken, trial.pods())))
     trial.kubectl("rollout", "undo", trial.workload)
     trial.wait_until(
         "only a Pod of the old template remains", lambda: trial.pods() and trial.pods() == trial.old_pods()
     )
-    if trial.way.has_kubesup:
+    if trial.way is Way.KUBESUP:
         trial.expect_serving("first")
     trial.expect_no_gate_success()
 
@@ -393,10 +399,10 @@ def typo_daemonset(trial: Trial) -> None:
     restart_old_container(trial)
 
 
-@scenario(KUBESUP_WAYS)
+@scenario(KUBESUP_ONLY)
 def typo_without_check(trial: Trial) -> None:
     """Only the missing confirmation reveals the typo."""
-    trial.install(replicas=1, reload={"check": None})
+    trial.install(replicas=1, settings={"check": None})
     expect_typo(trial)
     trial.expect(not trial.current(trial.original_pods[0]).restarts, "the program keeps running")
 
@@ -404,13 +410,15 @@ def typo_without_check(trial: Trial) -> None:
 @scenario()
 def typo_before_first_readiness(trial: Trial) -> None:
     start_unready = ["sh", "-c", 'touch /tmp/unready && exec nginx "$@"', "sh"]
-    trial.configure(replicas=1, container={"command": start_unready}, reload={"check": None})
+    trial.configure(replicas=1, container={"command": start_unready}, settings={"check": None})
     trial.apply_rbac()
     trial.create_release()
     [pod] = trial.wait_until("the program runs", lambda: [pod for pod in trial.pods() if trial.request(pod).edit])
     trial.release("typo", config=TYPO)
     trial.expect_no_gate_success()
-    trial.expect(not trial.current(pod).restarts, "the unready program keeps running")
+    trial.expect(
+        not trial.current(pod).restarts and not trial.program_has_exited(pod), "the unready program keeps running"
+    )
     trial.file(pod, "/tmp/unready").unlink()
     trial.wait_until("the Pod is Ready", lambda: trial.current(pod).is_ready)
     trial.expect_no_gate_success()
@@ -420,7 +428,7 @@ def typo_before_first_readiness(trial: Trial) -> None:
 @scenario()
 def typo_with_unconfirmed_signal(trial: Trial) -> None:
     """The chart has no checksum, and kubesup cannot know that nginx has refused the reload."""
-    trial.install(replicas=1, checksum=False, reload={"check": None, "reconfigure-confirm": None})
+    trial.install(replicas=1, checksum=False, settings={"check": None, "reconfigure-confirm": None})
     trial.release_and_wait("typo", config=TYPO)
     trial.expect_gate(Gate.UNCONFIRMED)
     trial.expect_serving("first")
@@ -446,8 +454,7 @@ def typo_and_automatic_rollback(trial: Trial) -> None:
     trial.expect_no_gate_success()
     succeeded = trial.release("typo", "--atomic", f"--timeout={STALL_TIMEOUT}s", config=TYPO, container=MISSING_IMAGE)
     trial.expect(not succeeded, "helm upgrade --atomic fails")
-    # With the checksum, the typo has its own template, which kubesup does not protect.
-    if trial.way is Way.RELOAD_KUBESUP:
+    if trial.way is Way.KUBESUP:
         trial.expect_serving("first")
     trial.expect_no_gate_success()
 
@@ -455,7 +462,7 @@ def typo_and_automatic_rollback(trial: Trial) -> None:
 @scenario()
 def typo_and_watched_bundle(trial: Trial) -> None:
     """A mount that `watch` lists stays with the kubelet, so a typo does not block a new CA bundle."""
-    trial.install(bundle="old bundle", settings={"watch": "/etc/bundle"})
+    trial.install(bundle="old bundle", settings={"files": "app", "watch": "/etc/bundle"})
     expect_typo(trial)
     trial.release("typo", config=TYPO, bundle="new bundle")
     for pod in trial.old_pods():
@@ -468,30 +475,20 @@ def typo_and_watched_bundle(trial: Trial) -> None:
 def typo_and_managed_bundle(trial: Trial) -> None:
     """Without `watch`, the bundle waits for the fix of the typo."""
     trial.install(replicas=1, bundle="old bundle")
-    expect_bad_edit(trial, "typo", config=TYPO, bundle="new bundle")
-    if trial.way is Way.RELOAD_KUBESUP:
-        status = trial.status(trial.pods()[0])
-        trial.expect("app-bundle" in status, "the status names the ConfigMap that waits")
-        trial.expect(re.search(r"\bwatch\b", status), "the status names the fix")
-
-
-@scenario((Way.CHECKSUM_KUBESUP,))
-def typo_with_false_confirmation(trial: Trial) -> None:
-    """The reload request gets status 200 with any edit, so only the checksum reveals the typo.
-
-    An annotation that kubesup does not know neither affects the checksum nor keeps a Pod from starting.
-    """
-    trial.install(replicas=2, settings={"reconfigure": "http://:8080/reload", "unknown-setting": "checksum/config"})
-    trial.expect('"checksum/config":' in trial.kubectl("get", trial.workload, "--output=json"), "the checksum stays")
-    expect_stall(trial, "typo", config=TYPO)
-    replace_old_pod(trial)
+    expect_bad_edit(trial, "typo", mentions="app-bundle", config=TYPO, bundle="new bundle")
+    if trial.way is Way.KUBESUP:
+        bundle = trial.file(trial.pods()[0], f"{FILES}/ca.txt")
+        trial.expect(bundle.read_text() == "old bundle", "the bundle waits")
+        expect_good_edit(trial, "fixed", bundle="new bundle")
+        trial.expect(bundle.read_text() == "new bundle", "the fix delivers the bundle")
 
 
 @scenario(RELOAD_WAYS)
 def typo_in_copied_file(trial: Trial) -> None:
     """The check reads the entrypoint's copy, so it accepts a typo. It must not reject the fix because of that copy."""
-    command = ["sh", "-c", 'cat /etc/nginx/nginx.conf >/tmp/copy.conf && exec nginx -c /tmp/copy.conf "$@"', "sh"]
-    trial.install(replicas=1, container={"command": command}, reload={"check": "nginx -t -c /tmp/copy.conf"})
+    # The last argument is the path of the file.
+    command = ["sh", "-c", 'cat "$4" >/tmp/copy.conf && exec nginx "$@" -c /tmp/copy.conf', "sh"]
+    trial.install(replicas=1, container={"command": command}, settings={"check": "nginx -t -c /tmp/copy.conf"})
     trial.release_and_wait("first", config=TYPO)
     trial.expect_gate(Gate.SUCCESS)
     pod = trial.pods()[0]
@@ -507,7 +504,7 @@ def typo_in_copied_file(trial: Trial) -> None:
 # Releases with a wrong image
 
 # nginx reads this file for each request. No checksum covers it.
-SERVE_BUNDLE = "location /bundle { alias /etc/bundle/ca.txt; }"
+SERVE_BUNDLE = "location /bundle { alias {{ .Values.paths.bundle }}/ca.txt; }"
 
 
 def bundle_of(trial: Trial, pod: Pod) -> str | None:
@@ -535,18 +532,17 @@ def expect_hold_until_retry(trial: Trial) -> None:
         trial.expect(bundle_of(trial, pod) == "old", f"{pod.name} keeps the old bundle")
     trial.retry_rollout()
     wait_for_new_bundle(trial)
-    trial.expect_gate(Gate.SUCCESS if trial.way.reloads else Gate.UNCONFIRMED)
+    trial.expect_gate(Gate.SUCCESS)
     trial.expect_same_containers()
 
 
-@scenario(CHECKSUM_WAYS)
+@scenario()
 def wrong_image_after_live_edit(trial: Trial) -> None:
     """A stalled release must not return a new container to the files from before an earlier edit."""
     trial.install(replicas=2, config=SERVE_BUNDLE, bundle="edit-old")
     trial.release_and_wait("first", bundle="edit-new")
     wait_for_new_bundle(trial)
-    trial.observe(4 * STABILITY_WINDOW)
-    trial.expect_gate(Gate.UNCONFIRMED)
+    trial.expect_gate(Gate.SUCCESS)
     release_wrong_image(trial, bundle="edit-new")
     deleted, killed = trial.old_pods()
     replacement = trial.delete_pod(deleted)
@@ -558,7 +554,7 @@ def wrong_image_after_live_edit(trial: Trial) -> None:
     trial.expect(bundle_of(trial, killed) == "new", "a restarted container serves the new bundle")
 
 
-@scenario(KUBESUP_WAYS)
+@scenario(KUBESUP_ONLY)
 def wrong_image_and_external_edit(trial: Trial) -> None:
     """Another tool edits its ConfigMap during the stall, so `helm rollback` does not revert that edit."""
     trial.kubectl("create", "configmap", "app-bundle", "--from-literal=ca.txt=edit-old")
@@ -570,14 +566,12 @@ def wrong_image_and_external_edit(trial: Trial) -> None:
     expect_hold_until_retry(trial)
 
 
-@scenario(KUBESUP_WAYS)
+@scenario(KUBESUP_ONLY)
 def wrong_image_with_good_edit(trial: Trial) -> None:
     """The next release restores the image and keeps the edit, which kubesup cannot distinguish from an undo."""
     trial.install(replicas=2, config=SERVE_BUNDLE, bundle="edit-old")
-    # With a checksum, an edit to the main file would give the second release a new template.
-    edit = "good" if trial.way.reloads else "first"
-    release_wrong_image(trial, edit, bundle="edit-new")
-    trial.release_and_wait(edit, bundle="edit-new")
+    release_wrong_image(trial, "good", bundle="edit-new")
+    trial.release_and_wait("good", bundle="edit-new")
     expect_hold_until_retry(trial)
 
 
@@ -611,18 +605,21 @@ def harmful_edit_statefulset(trial: Trial) -> None:
 
 @scenario()
 def redirect_loop(trial: Trial) -> None:
-    """The kubelet follows a redirect, so its probe fails, although the status 301 alone would pass."""
-    trial.install()
+    """The health check accepts the status 301. The kubelet follows a redirect, so the chart keeps its own probe."""
+    trial.install(container={"readinessProbe": {"httpGet": {"path": "/ready", "port": "main"}, "failureThreshold": 3}})
     allow_harmful_reload(trial)
     expect_bad_edit(trial, "loop", config="return 301 $request_uri;")
 
 
 @scenario()
 def broken_liveness_probe(trial: Trial) -> None:
-    """The Pod stays Ready with the edit, and the kubelet kills it only after the stability window."""
-    timing = {"periodSeconds": 4, "timeoutSeconds": 4, "failureThreshold": 5}
-    probe = {"httpGet": {"path": "/live", "port": "main"}, **timing}
-    trial.install(container={"startupProbe": probe, "livenessProbe": probe})
+    """The edit breaks only the path of the chart's liveness probe, which the health check replaces."""
+    if trial.way is Way.KUBESUP:
+        trial.install(settings={"health-check": "http://:8080/live", "on-health-failure": "restart"})
+    else:
+        timing = {"periodSeconds": 4, "timeoutSeconds": 4, "failureThreshold": 5}
+        probe = {"httpGet": {"path": "/live", "port": "main"}, **timing}
+        trial.install(container={"startupProbe": probe, "livenessProbe": probe})
     trial.check_at_gate(http_get("/live"))
     allow_harmful_reload(trial)
     expect_bad_edit(trial, "harmful", config="location /live { return 404; }")
@@ -630,13 +627,13 @@ def broken_liveness_probe(trial: Trial) -> None:
 
 @scenario(short=True)
 def broken_sidecar_probe(trial: Trial) -> None:
-    """kubesup has no copy of a sidecar's probe, so only the kubelet detects the harm."""
+    """The health check passes, so only the kubelet's probe of another container detects the harm."""
     sidecar = {
         "name": "sidecar",
         "command": ["sh", "-c", "trap exit QUIT; sleep 1d & wait"],
         "readinessProbe": {"httpGet": {"path": "/sidecar", "port": 8080}, "periodSeconds": 3, "timeoutSeconds": 5},
     }
-    trial.install(sidecars=[sidecar], reload={"reconfigure": "exec:nginx -s reload"})
+    trial.install(sidecars=[sidecar], settings={"reconfigure": f"exec:nginx -s reload -c {FILES}/nginx.conf"})
     trial.check_at_gate(http_get("/sidecar"))
     expect_bad_edit(trial, "harmful", config="location /sidecar { return 404; }")
 
@@ -651,7 +648,7 @@ def healthy_pod_deleted_during_canary(trial: Trial) -> None:
         return trial.request(pod).is_rejection
 
     [harmed, *_] = trial.wait_until("a Pod has the edit", lambda: list(filter(has_edit, trial.pods())))
-    if trial.way is Way.RELOAD_KUBESUP:
+    if trial.way is Way.KUBESUP:
         trial.allow_errors(20, because="only the canary is in the Service until the replacement is Ready")
     replacement = trial.delete_pod(next(pod for pod in trial.old_pods() if pod.uid != harmed.uid))
     expect_protected_start(trial, replacement)
@@ -666,11 +663,12 @@ def check_exceeds_memory_limit(trial: Trial) -> None:
     trial.install(
         replicas=2,
         files={"ballast.conf": ballast},
-        httpConfig=f"server {{ listen 8081; {'include /etc/nginx/ballast.conf; ' * 400} }}",
+        httpConfig=f"server {{ listen 8081; {'include ballast.conf; ' * 400} }}",
         container={"resources": {"limits": {"memory": "64Mi"}}},
     )
-    if trial.way is Way.RELOAD_KUBESUP:
+    if trial.way is Way.KUBESUP:
         trial.allow_errors(10, because="the kernel can kill the canary's program instead of the check")
+        trial.allow_program_restarts(1)
         expect_bad_edit(trial, "good", mentions="memory limit|64 ?Mi")
     else:
         expect_rolling_update(trial, "good")
@@ -684,7 +682,7 @@ def expect_refused_reload(trial: Trial, error: str, **values: object) -> None:
     if trial.way is Way.SIDECAR:
         expect_unreported_error(trial, "good", error, **values)
         return
-    if trial.way is not Way.RELOAD_KUBESUP:
+    if trial.way is not Way.KUBESUP:
         expect_rolling_update(trial, "good", **values)
         return
     expect_bad_edit(trial, "good", mentions="restart|template", **values)
@@ -709,64 +707,20 @@ def refused_reload_nats(trial: Trial) -> None:
 
 
 @scenario()
-def restart_with_post_start_hook(trial: Trial) -> None:
-    """`reconfigure: restart` needs a checksum. Only a new container runs the hook that adds the user."""
-    trial.install(REDIS, checksum=True)
-    expect_rolling_update(trial, "good")
+def good_edit_with_restart(trial: Trial) -> None:
+    """Redis cannot reload its file, so kubesup drains each Pod and restarts the program."""
+    trial.install(REDIS)
+    if trial.way is Way.KUBESUP:
+        trial.allow_program_restarts(3)
+    expect_good_edit(trial)
 
 
-@scenario(KUBESUP_WAYS)
+@scenario(KUBESUP_ONLY)
 def restart_with_harmful_edit(trial: Trial) -> None:
-    trial.install(replicas=1, checksum=True, reload={"reconfigure": "restart", "reconfigure-confirm": None})
-    if trial.way is Way.RELOAD_KUBESUP:
-        trial.expect("checksum" in trial.warnings, "Helm warns about the checksum")
-    expect_stall(trial, "harmful", config=HARMFUL)
-
-
-# Configuration that kubesup cannot update
-
-
-def expect_pod_replacement(trial: Trial, **values: object) -> None:
-    trial.configure(replicas=1, **values)
-    trial.apply_rbac()
-    trial.create_release()
-    trial.start_load()
-    trial.release_and_wait("good")
-    # The gate may have no ConfigMap to wait for.
-    trial.run_gate()
-    trial.expect_serving("good")
-    trial.expect(not trial.old_pods(), "the Pod is replaced")
-
-
-@scenario(CHECKSUM_WAYS)
-def files_in_secret(trial: Trial) -> None:
-    expect_pod_replacement(trial, delivery="secret")
-
-
-@scenario(CHECKSUM_WAYS)
-def files_in_projected_volume(trial: Trial) -> None:
-    expect_pod_replacement(trial, delivery="projected")
-
-
-@scenario(CHECKSUM_WAYS)
-def files_in_sub_path(trial: Trial) -> None:
-    expect_pod_replacement(trial, delivery="subPath")
-
-
-@scenario(CHECKSUM_WAYS)
-def files_from_init_container(trial: Trial) -> None:
-    expect_pod_replacement(trial, delivery="initContainer")
-
-
-@scenario(CHECKSUM_WAYS)
-def setting_in_variable(trial: Trial) -> None:
-    """The container mounts the ConfigMap as a directory, but takes the edit from a variable."""
-    container = {
-        "env": [{"name": "EDIT", "valueFrom": {"configMapKeyRef": {"name": "app", "key": "edit"}}}],
-        "command": ["sh", "-c", 'echo "set \\$edit $EDIT;" >/tmp/edit.conf && exec nginx "$@"', "sh"],
-    }
-    files = {"edit": "{{ .Values.edit }}"}
-    expect_pod_replacement(trial, container=container, files=files, config="include /tmp/edit.conf;")
+    """The canary restarts for the edit and for the rollback, and stays out of the Service in between."""
+    trial.install(replicas=2, settings=RESTART)
+    trial.allow_program_restarts(2)
+    expect_bad_edit(trial, "harmful", config=HARMFUL)
 
 
 # Secrets
@@ -775,14 +729,23 @@ def setting_in_variable(trial: Trial) -> None:
 def credential(value: str, key: str = "credential") -> dict:
     """Returns the values for a Secret that nginx needs to start. With a wrong credential, every request fails."""
     return {
-        "secret": {"key": key, "content": f"set $credential {value};" if value else "# empty"},
-        "config": f"include /etc/secret/{key}; if ($credential != right) {{ return 401; }}",
+        "secret": [{"key": key, "content": f"set $credential {value};" if value else "# empty"}],
+        "config": "include {{ .Values.paths.secret }}/" + key + "; if ($credential != right) { return 401; }",
     }
 
 
 def wait_for_secret(trial: Trial, text: str) -> None:
     for pod in trial.old_pods():
         trial.wait_until(f"{pod.name} has the Secret", lambda: pod.has_in_volume(text))
+
+
+@scenario()
+def files_in_secret(trial: Trial) -> None:
+    trial.install(filesInSecret=True)
+    trial.release_and_wait("good")
+    # The gate does not wait for a Secret, which `empty_secret_with_restart` shows without a race.
+    trial.expect_serving("good")
+    trial.expect_gate(Gate.SUCCESS)
 
 
 @scenario()
@@ -805,7 +768,7 @@ def wrong_secret(trial: Trial) -> None:
     if trial.way is Way.SIDECAR:
         expect_complete_outage(trial)
         return
-    if trial.way is Way.RELOAD_KUBESUP:
+    if trial.way is Way.KUBESUP:
         trial.wait_until("a Pod loads the Secret", trial.disrupted_pods)
         trial.observe(ROLLOUT_TIMEOUT)
     trial.run_gate()
@@ -815,112 +778,120 @@ def wrong_secret(trial: Trial) -> None:
 
 @scenario()
 def empty_secret_with_restart(trial: Trial) -> None:
-    """The program cannot start with the Secret, so no timeout may stop a running program."""
-    reload = {"reconfigure": "restart", "reconfigure-confirm": None, "check": None}
-    trial.install(checksum=True, reload=reload, **credential("right"))
+    """The program cannot start with the Secret. The check rejects it, so no timeout may stop a running program."""
+    trial.install(settings=RESTART, **credential("right"))
     trial.release("first", **credential(""))
     wait_for_secret(trial, "empty")
-    if trial.way is Way.RELOAD_KUBESUP:
+    if trial.way is Way.KUBESUP:
         trial.observe(ROLLOUT_TIMEOUT + STABILITY_WINDOW)
-    trial.run_gate()
+    with trial.expected_failure("the gate ignores a rejected Secret", violation="the gate does not succeed"):
+        trial.expect_no_gate_success()
     trial.expect_serving("first")
     trial.expect_same_containers()
 
 
-@scenario()
+@scenario(KUBESUP_ONLY)
+def empty_secret_without_check(trial: Trial) -> None:
+    """The Secret stops the first program that restarts for it. No timeout may stop a second program."""
+    trial.install(settings={**RESTART, "check": None}, **credential("right"))
+    trial.allow_program_restarts(1)
+    trial.release("first", **credential(""))
+    trial.wait_until("a Pod loads the Secret", trial.disrupted_pods)
+    trial.observe(ROLLOUT_TIMEOUT + STABILITY_WINDOW)
+    trial.expect_no_gate_success()
+    trial.expect(len(trial.disrupted_pods()) == 1, "only one Pod is disrupted")
+    trial.expect_service("first")
+
+
+@scenario(short=True)
 def edit_needs_new_secret_key(trial: Trial) -> None:
-    """The edit arrives before the kubelet has written the Secret of the same release."""
-    trial.install(**credential("right"))
-    trial.release_and_wait("good", sync=False, **credential("right", key="renamed"))
-    trial.run_gate()
-    trial.sync_volumes()
-    trial.expect_serving("good")
-    trial.expect_gate(Gate.SUCCESS)
+    """A release adds a key and an edit that reads it. The first gate must succeed, without the kubelet's volumes."""
+    old, new = credential("right"), credential("right", key="added")
+    trial.install(**old)
+    expect_good_edit(trial, sync=False, secret=old["secret"] + new["secret"], config=new["config"])
     trial.expect_start(trial.delete_pod(trial.pods()[0]), "good")
+
+
+@scenario()
+def edit_needs_renamed_secret_key(trial: Trial) -> None:
+    """The edit and the Secret are valid only together. Helm applies a Secret first, and two releases fix that order."""
+    renamed = credential("right", key="renamed")
+    trial.install(**credential("right"))
+    trial.release_and_wait("first", secret=renamed["secret"])
+    if trial.way is Way.KUBESUP:
+        trial.wait_until("every Pod rejects the Secret", lambda: trial.pods_that_logged("rejected") == trial.pods())
+    with trial.expected_failure("an edit is checked without its rejected Secret", violation="SUCCESS, not FAILED"):
+        expect_good_edit(trial, **renamed)
+        trial.expect_start(trial.delete_pod(trial.pods()[0]), "good")
 
 
 # Invalid input
 
 
-def expect_edit_to_wait(trial: Trial, edit: str, cause: str, **values: object) -> None:
-    """Releases an edit while the canary is unavailable. The gate and the status must match the pattern `cause`."""
-    trial.release_and_wait(edit, **values)
-    trial.expect_gate(Gate.FAILED, Gate.CANNOT_QUERY, mentions=cause)
-    pod = trial.pods()[0]
+def wait_for_status(trial: Trial, pod: Pod, cause: str) -> None:
+    trial.wait_until(f"{pod.name} runs", lambda: trial.current(pod).container_id)
     trial.wait_until(f'the status mentions "{cause}"', lambda: re.search(cause, trial.status(pod)), seconds=30)
-    for pod in trial.pods():
-        trial.wait_until(f"the edit is in the volume of {pod.name}", lambda: pod.has_in_volume(f"$edit {edit};"))
-    trial.observe(2 * STABILITY_WINDOW)
-    trial.expect(not trial.pods_that_served(edit) and not trial.disrupted_pods(), "no Pod loads the edit")
 
 
-def expect_plain_update(trial: Trial) -> None:
-    """Releases a good edit while the canary is unavailable, so the gate can have any result."""
-    trial.release_and_wait("good")
-    trial.run_gate()
-    trial.expect_serving("good")
-
-
-@scenario(KUBESUP_WAYS, short=True)
+@scenario(KUBESUP_ONLY, short=True)
 def missing_role(trial: Trial) -> None:
-    """The edit completes without a restart when the Role appears."""
+    """kubesup cannot read the files, so the program waits. It starts in the same container when the Role appears."""
     trial.configure()
     trial.apply_rbac()
     trial.kubectl("delete", "roles", "--all")
     trial.create_release()
-    trial.start_load()
-    if trial.way is not Way.RELOAD_KUBESUP:
-        expect_plain_update(trial)
-        return
-    expect_edit_to_wait(trial, "good", cause="Role|rbac|permission")
+    [pod, *_] = trial.wait_until("a Pod exists", trial.pods)
+    wait_for_status(trial, pod, "Role|rbac|permission")
+    trial.expect(not any(map(trial.was_ready, trial.pods())), "no Pod becomes Ready")
     trial.apply_rbac()
-    trial.expect_serving("good")
-    trial.expect_gate(Gate.SUCCESS)
-    trial.expect_same_containers()
+    trial.start_load()
+    expect_good_edit(trial)
+    trial.expect(not any(pod.restarts for pod in trial.pods()), "no container restarts")
 
 
-@scenario(KUBESUP_WAYS)
+def expect_stall_without_access(trial: Trial, cause: str, **values: object) -> None:
+    """Releases a harmful edit with a Pod template in which kubesup cannot read it. The next release fixes both."""
+    trial.install()
+    trial.release("harmful", config=HARMFUL, **values)
+    old = {pod.uid for pod in trial.original_pods}
+
+    def started_pods() -> list[Pod]:
+        return [pod for pod in trial.pods() if pod.uid not in old and (pod.container_id or pod.restarts)]
+
+    [pod] = trial.wait_until("a Pod of the new template starts", started_pods)
+    trial.wait_until(f'its log mentions "{cause}"', lambda: cause in trial.kubectl("logs", pod.name), seconds=30)
+    trial.expect_no_gate_success()
+    trial.expect(not trial.was_ready(pod), f"{pod.name} does not become Ready")
+    trial.expect(not trial.disrupted_pods(), "no Pod loads the edit")
+    expect_rolling_update(trial, "good", podLabels=NEW_TEMPLATE)
+
+
+@scenario(KUBESUP_ONLY)
 def no_token(trial: Trial) -> None:
-    """The canary is impossible, so only the checksum protects the Pods."""
-    trial.configure(checksum=True, pod={"automountServiceAccountToken": False})
-    trial.apply_rbac()
-    trial.create_release()
-    trial.expect(re.search("(?i)token", trial.warnings), "Helm warns about the token")
-    trial.start_load()
-    expect_stall(trial, "harmful", config=HARMFUL)
-    expect_plain_update(trial)
+    expect_stall_without_access(trial, "token", pod={"automountServiceAccountToken": False})
 
 
-@scenario(KUBESUP_WAYS)
+@scenario(KUBESUP_ONLY)
 def unreachable_api_server(trial: Trial) -> None:
     closed_port = {"KUBERNETES_SERVICE_HOST": "127.0.0.1", "KUBERNETES_SERVICE_PORT": "1"}
-    trial.configure(container={"env": [{"name": name, "value": value} for name, value in closed_port.items()]})
-    trial.apply_rbac()
-    trial.create_release()
-    trial.start_load()
-    if trial.way is Way.RELOAD_KUBESUP:
-        expect_edit_to_wait(trial, "harmful", cause="API server", config=HARMFUL)
-    else:
-        expect_stall(trial, "harmful", config=HARMFUL)
-        expect_plain_update(trial)
+    variables = [{"name": name, "value": value} for name, value in closed_port.items()]
+    expect_stall_without_access(trial, "API server", container={"env": variables})
 
 
-@scenario(KUBESUP_WAYS)
+@scenario(KUBESUP_ONLY)
 def damaged_state(trial: Trial) -> None:
     trial.install()
     trial.kubectl("annotate", "--overwrite", STATE, "kubesup.dev/rollout-state={damaged")
     trial.expect_start(trial.delete_pod(trial.pods()[0]), "first")
-    if trial.way is Way.RELOAD_KUBESUP:
-        expect_edit_to_wait(trial, "good", cause="invalid")
-    else:
-        expect_plain_update(trial)
+    trial.release_and_wait("good")
+    trial.expect_gate(Gate.FAILED, Gate.CANNOT_QUERY, mentions="invalid")
+    wait_for_status(trial, trial.pods()[0], "invalid")
+    trial.observe(3 * STABILITY_WINDOW)
+    trial.expect(not trial.pods_that_served("good") and not trial.disrupted_pods(), "no Pod loads the edit")
 
 
-@scenario(KUBESUP_WAYS)
+@scenario(KUBESUP_ONLY)
 def confirmation_never_arrives(trial: Trial) -> None:
-    trial.install(reload={"reconfigure-confirm": "output:never printed"})
-    if trial.way is Way.RELOAD_KUBESUP:
-        expect_bad_edit(trial, "good", mentions="never printed")
-        trial.expect_same_containers()
-    else:
-        expect_rolling_update(trial, "good")
+    trial.install(settings={"reconfigure-confirm": "output:never printed"})
+    expect_bad_edit(trial, "good", mentions="never printed")
+    trial.expect_same_containers()

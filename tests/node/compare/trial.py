@@ -8,9 +8,11 @@ import os
 import re
 import time
 from collections import defaultdict
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
+from http.client import HTTPException
 from pathlib import Path
+from urllib.request import urlopen
 
 from base_trial import TIMEOUT, BaseTrial, Violation
 from load import REQUESTS_PER_SECOND, Client, Load, Response
@@ -19,6 +21,7 @@ from programs import NGINX, Program, Request
 
 HERE = Path(__file__).resolve().parent
 CHART = str(HERE / "chart")
+KUBESUP = "/kubesup/kubesup"
 
 # The seconds to wait for something that must not happen, such as the success of a stalled update.
 STALL_TIMEOUT = 15
@@ -35,27 +38,16 @@ SHORT_SETTINGS = {
 class Way(enum.Enum):
     CHECKSUM = "checksum"
     """The chart with a checksum annotation."""
-    CHECKSUM_KUBESUP = "checksum-kubesup"
-    """The same chart with the label and the canary."""
     SIDECAR = "sidecar"
     """The chart with a reload sidecar instead of the checksum. It supports only nginx."""
-    RELOAD_KUBESUP = "reload-kubesup"
-    """The same chart with the label, the canary, a check and a confirmed reload instead of the sidecar."""
-
-    @property
-    def has_kubesup(self) -> bool:
-        return self in KUBESUP_WAYS
-
-    @property
-    def reloads(self) -> bool:
-        return self in RELOAD_WAYS
+    KUBESUP = "kubesup"
+    """The chart without either. kubesup is its entrypoint, with the canary, a check and a confirmed reload."""
 
 
 ALL_WAYS = tuple(Way)
-CHECKSUM_WAYS = (Way.CHECKSUM, Way.CHECKSUM_KUBESUP)
-RELOAD_WAYS = (Way.SIDECAR, Way.RELOAD_KUBESUP)
-KUBESUP_WAYS = (Way.CHECKSUM_KUBESUP, Way.RELOAD_KUBESUP)
-DEFAULT_WAYS = (Way.CHECKSUM, *KUBESUP_WAYS)
+RELOAD_WAYS = (Way.SIDECAR, Way.KUBESUP)
+KUBESUP_ONLY = (Way.KUBESUP,)
+DEFAULT_WAYS = (Way.CHECKSUM, Way.KUBESUP)
 
 
 class Gate(enum.Enum):
@@ -116,6 +108,7 @@ class Result:
     """Counts only the Pods that were once Ready."""
     program_restarts: int = 0
     """The restarts inside a container that was once Ready."""
+    allowed_program_restarts: int = 0
     release_seconds: list[float] = field(default_factory=list)
     helm_succeeded: list[bool] = field(default_factory=list)
     gates: list[Gate] = field(default_factory=list)
@@ -123,6 +116,8 @@ class Result:
     error_allowance: Allowance | None = None
     time_allowance: Allowance | None = None
     violations: list[str] = field(default_factory=list)
+    known_bugs: list[str] = field(default_factory=list)
+    """The descriptions of the expected failures that occurred."""
 
     def stop_and_count(self, load: Load) -> None:
         if not load.is_running():
@@ -141,8 +136,8 @@ class Trial(BaseTrial):
         super().__init__(api, f"{name}-{way.value}", directory)
         self.way = way
         self.result = Result()
-        self.warnings = ""
-        """The warnings of the latest Helm command."""
+        self._helm_errors = ""
+        """The error output of the latest Helm command."""
         self.original_pods: list[Pod] = []
         """The Pods of the first release."""
         self._file_numbers = itertools.count(1)
@@ -203,6 +198,26 @@ class Trial(BaseTrial):
         """Allows more failed requests than the way `checksum`, in seconds of a complete outage."""
         self.result.error_allowance = Allowance(seconds, because)
 
+    def allow_program_restarts(self, count: int) -> None:
+        """Allows restarts inside the containers, in total."""
+        self.result.allowed_program_restarts = count
+
+    @contextlib.contextmanager
+    def expected_failure(self, bug: str, violation: str) -> Iterator[None]:
+        """Expects that a known bug in kubesup ends the block with a violation that matches a pattern."""
+        if self.way is not Way.KUBESUP:
+            yield
+            return
+        try:
+            yield
+        except Violation as error:
+            if not re.search(violation, str(error)):
+                raise
+            self.log(f"expected failure: {error}")
+            self.result.known_bugs.append(bug)
+        else:
+            raise Violation(f"an expected failure did not occur; remove it if this bug is fixed: {bug}")
+
     def compare_release_time(self, extra_seconds: float, because: str) -> None:
         """Requires that the releases take no longer than without kubesup, apart from an allowance."""
         self.result.time_allowance = Allowance(extra_seconds, because)
@@ -217,15 +232,15 @@ class Trial(BaseTrial):
     def helm(self, *arguments: str) -> bool:
         """Returns whether the command succeeds."""
         command = [os.environ["HELM"], *arguments, f"--namespace={self.namespace}"]
-        status, _, self.warnings = self._execute(command, 2 * TIMEOUT)
+        status, _, self._helm_errors = self._execute(command, 2 * TIMEOUT)
         self.expect(status is not None, "Helm exits")
-        self.log(f"Helm exited with status {status}\n{self.warnings}")
+        self.log(f"Helm exited with status {status}\n{self._helm_errors}")
         return status == 0
 
     def status(self, pod: Pod) -> str:
         """Returns the output of `kubesup status`."""
         command = [os.environ["KUBECTL"], "exec", f"--namespace={self.namespace}", pod.name]
-        return self._execute([*command, "--", "/kubesup-image/bin/kubesup", "status"], timeout=TIMEOUT)[1]
+        return self._execute([*command, "--", KUBESUP, "status"], timeout=TIMEOUT)[1]
 
     def events(self) -> str:
         """Returns the messages of the namespace's Events."""
@@ -247,42 +262,60 @@ class Trial(BaseTrial):
         return f"--values={file}"
 
     def configure(
-        self,
-        program: Program = NGINX,
-        settings: dict[str, str | None] | None = None,
-        reload: dict[str, str | None] | None = None,
-        **values: object,
+        self, program: Program = NGINX, settings: dict[str, str | None] | None = None, **values: object
     ) -> None:
-        """Chooses the values. `reload` adds to `settings` if kubesup reloads the program. None omits a setting."""
-        if self.way.reloads:
-            values = {"checksum": False, "reloadSidecar": self.way is Way.SIDECAR, **values}
+        """Chooses the values. `settings` overrides the program's settings for kubesup, and None omits a setting."""
         self._program, self._values, self.client = program, values, Client(program.request)
-        self._value_flags = [f"--values={HERE}/programs/{program.values}.yaml", self._values_flag(values)]
-        if not self.way.has_kubesup:
-            return
-        chosen = {"entrypoint": program.executable, "rollout": "canary", **SHORT_SETTINGS, **(settings or {})}
-        if "command" in values.get("container", {}):
-            del chosen["entrypoint"]
-        if self.way is Way.RELOAD_KUBESUP:
-            chosen |= {**program.reload, **(reload or {})}
-        kubesup_values = {
-            "podLabels": {"kubesup.dev/inject": program.container},
-            "podAnnotations": {f"kubesup.dev/{name}": value for name, value in chosen.items() if value is not None},
+        self._value_flags = [f"--values={HERE}/programs/{program.values}.yaml"]
+        if self.way is Way.SIDECAR:
+            self._value_flags.append("--set=checksum=false,reloadSidecar=true")
+        if self.way is Way.KUBESUP:
+            self._value_flags.append(f"--values={HERE}/kubesup.yaml")
+            values = values | self._kubesup_values(settings or {})
+        self._value_flags.append(self._values_flag(values))
+
+    def _kubesup_values(self, overrides: dict[str, str | None]) -> dict:
+        files = ["secret/app" if self._values.get("filesInSecret") else "app"]
+        if "secret" in self._values:
+            files.append("secret/app-secret")
+        if "bundle" in self._values or "externalBundle" in self._values:
+            files.append("app-bundle")
+        settings = {"files": ",".join(files), **SHORT_SETTINGS, **self._program.settings, **overrides}
+        container = self._values.get("container", {})
+        command = container.get("command", [self._program.executable])
+        installer = {
+            "name": "kubesup",
+            "image": f"kubesup:{os.environ['NODE_KUBESUP_TAG']}",
+            "args": ["install", "/kubesup"],
+            "volumeMounts": [{"name": "kubesup", "mountPath": "/kubesup"}],
         }
-        self._value_flags.append(self._values_flag(kubesup_values))
+        return {
+            "initContainers": [installer],
+            "container": container | {"command": [KUBESUP, "run", "--", *command]},
+            "podAnnotations": {f"kubesup.dev/{name}": value for name, value in settings.items() if value is not None},
+        }
+
+    def _render(self) -> tuple[str, str]:
+        """Returns the manifests of the first release, and the output of `kubesup rbac` for them."""
+        manifests = self._output_of("HELM", "template", "app", CHART, *self._value_flags)
+        return manifests, self._output_of("NODE_KUBESUP", "rbac", "--filename=-", stdin=manifests)
 
     def apply_rbac(self) -> None:
-        if self.way.has_kubesup:
-            manifests = self._output_of("HELM", "template", "app", CHART, *self._value_flags)
-            objects = self._output_of("NODE_KUBESUP", "rbac", "--filename=-", stdin=manifests)
-            self.kubectl("apply", "--validate=false", "--filename=-", stdin=objects)
+        if self.way is Way.KUBESUP:
+            _, rbac = self._render()
+            self.kubectl("apply", "--validate=false", "--filename=-", stdin=rbac)
+
+    def expect_valid_manifests(self) -> None:
+        command = [os.environ["NODE_KUBESUP"], "check", "--strict", "--filename=-", f"--namespace={self.namespace}"]
+        status, output, errors = self._execute(command, TIMEOUT, stdin="---\n".join(self._render()))
+        self.expect(status == 0, f"kubesup check prints no warning: {output}{errors}")
 
     def _upgrade(self, *flags: str) -> bool:
         return self.helm("upgrade", "-i", "app", CHART, "--disable-openapi-validation", *self._value_flags, *flags)
 
     def create_release(self) -> None:
         """Installs the chart with the edit "first", and does not wait."""
-        self.expect(self._upgrade(), f"Helm installs the chart: {self.warnings}")
+        self.expect(self._upgrade(), f"Helm installs the chart: {self._helm_errors}")
 
     def start_load(self) -> None:
         """Waits until every Pod serves the first release, and then starts to measure."""
@@ -290,8 +323,8 @@ class Trial(BaseTrial):
         self.original_pods = self.pods()
         for pod in self.original_pods:
             self.expect(self._main_processes[pod.container_id], f"{pod.name} has a main process")
-            is_injected = "/kubesup-image/bin/kubesup" in pod.container_spec.get("command", [])
-            self.expect(is_injected == self.way.has_kubesup, "only the labeled Pods run kubesup")
+            runs_kubesup = bool(pod.processes("kubesup"))
+            self.expect(runs_kubesup == (self.way is Way.KUBESUP), "kubesup runs only in its own way")
         address = self._api.request("GET", f"/api/v1/namespaces/{self.namespace}/services/app")["spec"]["clusterIP"]
         self.wait_until("the Service responds", lambda: self.client.request(address, timeout=2).edit)
         self._load = Load(self.client, address, self.pods, self.log)
@@ -319,14 +352,14 @@ class Trial(BaseTrial):
     def release_and_wait(self, edit: str, **values: object) -> None:
         """Expects that `helm upgrade --wait` succeeds."""
         succeeded = self.release(edit, "--wait", f"--timeout={TIMEOUT}s", **values)
-        self.expect(succeeded, f"helm upgrade --wait succeeds: {self.warnings}")
+        self.expect(succeeded, f"helm upgrade --wait succeeds: {self._helm_errors}")
 
     def roll_back(self, revision: int, edit: str) -> None:
         """Runs `helm rollback` to the revision that has an edit."""
         self._edit = edit
         succeeded = self.helm("rollback", "app", str(revision), "--wait", f"--timeout={TIMEOUT}s")
         self.result.helm_succeeded.append(succeeded)
-        self.expect(succeeded, f"helm rollback succeeds: {self.warnings}")
+        self.expect(succeeded, f"helm rollback succeeds: {self._helm_errors}")
 
     def sync_volumes(self) -> None:
         """Makes the kubelet update the volumes now. Without a change to the Pod, it takes up to 90 s."""
@@ -338,7 +371,7 @@ class Trial(BaseTrial):
 
     def run_gate(self, seconds: float = STALL_TIMEOUT) -> tuple[Gate | None, str]:
         """Runs the gate, if the way has kubesup. If it succeeds, every Pod must work and have the latest edit."""
-        if not self.way.has_kubesup:
+        if self.way is not Way.KUBESUP:
             return None, ""
         command = [os.environ["NODE_KUBESUP"], "rollout", "status", self.workload, "--wait", "-n", self.namespace]
         started = time.monotonic()
@@ -384,8 +417,24 @@ class Trial(BaseTrial):
     def was_ready(self, pod: Pod) -> bool:
         return pod.uid in self._once_ready
 
-    def has_failed_probe(self, pod: Pod) -> bool:
-        """Returns whether the kubelet has reported a probe that failed although the program was listening."""
+    def program_has_exited(self, pod: Pod) -> bool:
+        """Returns whether kubesup reports an exit in the current container, which the kubelet does not count."""
+        if self.way is not Way.KUBESUP or not pod.address:
+            return False
+        try:
+            with urlopen(f"http://{pod.address}:9631/services", timeout=20) as response:
+                return any(service["last_process_state"] for service in json.load(response))
+        except (OSError, HTTPException):
+            # kubesup is not running.
+            return False
+
+    def is_broken(self, pod: Pod) -> bool:
+        """Returns whether the program has exited, or has failed although it was listening."""
+        if pod.restarts:
+            return True
+        if self.way is Way.KUBESUP:
+            # The probe of /readyz also fails during a normal start.
+            return self.program_has_exited(pod) or self.request(pod).is_rejection
         selector = f"fieldSelector=involvedObject.uid={pod.uid},reason=Unhealthy"
         events = self._api.request("GET", f"/api/v1/namespaces/{self.namespace}/events?{selector}")["items"]
         return any("connection refused" not in event["message"] for event in events)
@@ -457,6 +506,8 @@ class Trial(BaseTrial):
             if current.restarts > restarts:
                 return Response(error="the container exited")
             response = self.request(current)
+            if self.program_has_exited(current):
+                return Response(error="the program exited")
             return response if response.is_rejection or (response.edit and current.is_ready) else None
 
         response = self.wait_until(f"{pod.name} works or fails", first_response)

@@ -1,7 +1,6 @@
 program: haproxy
-configPath: /etc/haproxy
 container:
-  args: [-W, -db, -f, /etc/haproxy/haproxy.cfg]
+  args: [-W, -db, -f, "{{ .Values.paths.config }}/haproxy.cfg"]
   readinessProbe: {httpGet: {path: /, port: main}, periodSeconds: 2, timeoutSeconds: 5}
 files:
   haproxy.cfg: |

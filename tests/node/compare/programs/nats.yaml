@@ -1,7 +1,6 @@
 program: nats
-configPath: /etc/nats
 container:
-  args: [-c, /etc/nats/nats.conf]
+  args: [-c, "{{ .Values.paths.config }}/nats.conf"]
   readinessProbe: {httpGet: {path: /healthz, port: 8222}, periodSeconds: 2, timeoutSeconds: 5}
 files:
   nats.conf: |

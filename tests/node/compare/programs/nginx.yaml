@@ -1,10 +1,8 @@
 program: nginx
-configPath: /etc/nginx
 container:
-  # Debian's nginx has no CMD, unlike the official image.
-  args: [-g, daemon off;]
+  args: [-g, daemon off;, -c, "{{ .Values.paths.config }}/nginx.conf"]
   readinessProbe: {httpGet: {path: /ready, port: main}, periodSeconds: 2, timeoutSeconds: 5}
-# Additional lines for the http block. The lines in `config` are in the server block.
+# Additional lines for the http block. The lines in `config` are a template in the server block.
 httpConfig: ""
 files:
   nginx.conf: |
@@ -20,7 +18,7 @@ files:
       server {
         listen 8080;
         set $edit {{ .Values.edit }};
-        {{ .Values.config }}
+        {{ tpl .Values.config . }}
         location / { return 200 edit-$edit; }
         location = /ready {
           if (-f /tmp/unready) { return 503; }

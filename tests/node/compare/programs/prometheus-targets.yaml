@@ -1,10 +1,9 @@
 # Prometheus watches its list of targets. It ignores an invalid list while it runs, but starts without any targets.
 program: prometheus
-configPath: /etc/prometheus
 checksum: false
 container:
   args:
-    - --config.file=/etc/prometheus/prometheus.yml
+    - --config.file={{ .Values.paths.config }}/prometheus.yml
     - --web.listen-address=:8080
     - --storage.tsdb.path=/tmp/data
     - --log.level=warn

@@ -1,8 +1,7 @@
 program: prometheus
-configPath: /etc/prometheus
 container:
   args:
-    - --config.file=/etc/prometheus/prometheus.yml
+    - --config.file={{ .Values.paths.config }}/prometheus.yml
     - --web.listen-address=:8080
     - --web.enable-lifecycle
     - --storage.tsdb.path=/tmp/data

@@ -1,7 +1,7 @@
 apiVersion: v1
 metadata:
   name: app
-{{- if eq .Values.delivery "secret" }}
+{{- if .Values.filesInSecret }}
 kind: Secret
 stringData:
 {{- else }}

@@ -17,7 +17,9 @@ kind: Secret
 metadata:
   name: app-secret
 data:
+  {{- range . }}
   {{ .key }}: {{ b64enc .content | quote }}
+  {{- end }}
 {{- end }}
 {{- with .Values.bundle }}
 ---

@@ -35,33 +35,22 @@ spec:
       terminationGracePeriodSeconds: 15
       securityContext: {runAsNonRoot: true, runAsUser: 65534, seccompProfile: {type: RuntimeDefault}}
       {{- with .Values.pod }}{{ toYaml . | nindent 6 }}{{ end }}
-      {{- if eq .Values.delivery "initContainer" }}
       initContainers:
-        - name: copy
-          image: {{ $image }}
-          command: [sh, -c, cp /source/* /copy]
-          securityContext: {{ toJson $restricted }}
-          volumeMounts: [{name: config, mountPath: /source}, {name: copy, mountPath: /copy}]
-      {{- end }}
+        {{- range .Values.initContainers }}
+        - {{ merge . (dict "securityContext" $restricted) | toJson }}
+        {{- end }}
       containers:
         # The preStop hook keeps the program running until even a busy node has removed the Pod from the Service.
         {{- $defaults := dict "image" $image "lifecycle" (dict "preStop" (dict "sleep" (dict "seconds" 10))) }}
         - name: {{ .Values.program }}
-          {{- mergeOverwrite $defaults .Values.container | toYaml | nindent 10 }}
+          {{- tpl (mergeOverwrite $defaults .Values.container | toYaml) . | nindent 10 }}
           imagePullPolicy: Never
           ports: [{name: main, containerPort: 8080}]
           securityContext: {{ toJson $restricted }}
           volumeMounts:
             - {name: tmp, mountPath: /tmp}
-            {{- if eq .Values.delivery "subPath" }}
-            {{- range $name, $_ := .Values.files }}
-            - {name: config, mountPath: {{ $.Values.configPath }}/{{ $name }}, subPath: {{ $name }}}
-            {{- end }}
-            {{- else if eq .Values.delivery "initContainer" }}
-            - {name: copy, mountPath: {{ .Values.configPath }}}
-            {{- else }}
-            - {name: config, mountPath: {{ .Values.configPath }}}
-            {{- end }}
+            - {name: config, mountPath: /etc/app}
+            {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
             {{- if .Values.secret }}
             - {name: secret, mountPath: /etc/secret}
             {{- end }}
@@ -94,16 +83,12 @@ spec:
         {{- end }}
       volumes:
         - {name: tmp, emptyDir: {}}
-        {{- if eq .Values.delivery "secret" }}
+        {{- if .Values.filesInSecret }}
         - {name: config, secret: {secretName: app}}
-        {{- else if eq .Values.delivery "projected" }}
-        - {name: config, projected: {sources: [{configMap: {name: app}}]}}
         {{- else }}
         - {name: config, configMap: {name: app}}
         {{- end }}
-        {{- if eq .Values.delivery "initContainer" }}
-        - {name: copy, emptyDir: {}}
-        {{- end }}
+        {{- with .Values.extraVolumes }}{{ toYaml . | nindent 8 }}{{ end }}
         {{- if .Values.secret }}
         - {name: secret, secret: {secretName: app-secret}}
         {{- end }}
