@@ -15,7 +15,7 @@ pub struct FilesPod {
 impl FilesPod {
     pub fn new(content: &str, mut annotations: Value) -> FilesPod {
         let (manifests, dir) = (TestDir::new(), TestDir::new());
-        annotations["kubesup.dev/files"] = json!("configmap/demo-config");
+        annotations["kubesup.dev/files"] = json!("demo-config");
         annotations["kubesup.dev/link"] = json!(format!("files/app={}/app", dir.path().display()));
         let object = json!({
             "apiVersion": "v1", "kind": "Pod",
