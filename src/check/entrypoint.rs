@@ -22,8 +22,8 @@ const COMMANDS: [&str; 8] = [
 ];
 
 impl Entrypoint {
-    /// Classifies a container. `uses_kubesup` is true if the Pod has kubesup-specific configuration.
-    pub(super) fn from_container(container: &Container, uses_kubesup: bool) -> Entrypoint {
+    /// Classifies a container. `may_be_in_image` is true if the Pod suggests that an image's entrypoint is kubesup.
+    pub(super) fn from_container(container: &Container, may_be_in_image: bool) -> Entrypoint {
         let command = container.command.as_deref().unwrap_or_default();
         let args = container.args.as_deref().unwrap_or_default();
         let environment: BTreeMap<&str, &str> = container
@@ -49,7 +49,7 @@ impl Entrypoint {
         }
         let image = container.image.as_deref().unwrap_or_default();
         let image = image.rsplit('/').next().unwrap_or_default();
-        let is_entrypoint = command.is_empty() && (uses_kubesup || image.contains("kubesup"));
+        let is_entrypoint = command.is_empty() && (may_be_in_image || image.contains("kubesup"));
         match words.first() {
             None => Entrypoint::ImageDefault,
             first if is_entrypoint && is_command(first) => {
@@ -63,9 +63,14 @@ impl Entrypoint {
 
     /// Returns whether the entrypoint is `kubesup run`.
     pub(super) fn is_supervisor(&self) -> bool {
+        self.subcommand() == Some("run")
+    }
+
+    /// Returns kubesup's subcommand, if the entrypoint is kubesup.
+    pub(super) fn subcommand(&self) -> Option<&str> {
         match self {
-            Entrypoint::Kubesup(words) => words.get(1).is_some_and(|command| command == "run"),
-            Entrypoint::Other | Entrypoint::ImageDefault => false,
+            Entrypoint::Kubesup(words) => words.get(1).map(String::as_str),
+            Entrypoint::Other | Entrypoint::ImageDefault => None,
         }
     }
 }

@@ -5,11 +5,11 @@
 //! performs no I/O.
 
 mod annotations;
+mod checksum;
 mod deadlock;
 mod entrypoint;
 mod files;
 mod finding;
-mod injected;
 mod manifests;
 pub mod rbac;
 mod report;
@@ -32,15 +32,12 @@ pub use settings::{CheckInput, EffectiveSetting, ResolvedPod, resolve_pod};
 pub use startup::{configuration_errors, directory_errors, directory_warnings};
 pub use subject::{Subject, subjects};
 pub use target::{Completeness, Target};
-pub use volumes::missing_token;
 
 /// Runs all checks for a container whose settings are valid.
 pub fn check(target: &Target<'_>) -> Vec<Finding> {
     let mut findings = startup::findings(target);
-    if target.settings.injection.is_some() {
-        findings.extend(injected::findings(target));
-    }
     findings.extend(rollout::findings(target));
+    findings.extend(checksum::findings(target));
     findings.extend(selector::findings(target));
     findings.extend(files::findings(target));
     findings.extend(volumes::findings(target));

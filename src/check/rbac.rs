@@ -8,5 +8,5 @@ mod tests;
 
 pub use gate::gate;
 pub use kubesup_state::rbac::*;
-pub use manifest::{MANAGED_BY, Subject, account, peer_service, roles, rollout_state};
+pub use manifest::{MANAGED_BY, Subject, account, roles, rollout_state};
 pub use policy::{ACCOUNT, ROLE_LABEL_POLICY};

@@ -67,16 +67,14 @@ rules! {
     // The Pod runs, but silently lacks a protection.
     MisplacedAnnotation "misplaced-annotation" Error "A setting is ignored because it is on the workload instead of the Pod template, is a label, has another \
      prefix or names an unknown container";
-    NotInjected "not-injected" Error "The policy cannot inject kubesup into a labeled Pod, or the Pod template lacks the label";
+    InjectLabel "inject-label" Error "A Pod or workload has the label kubesup.dev/inject, which does not add kubesup to the Pod";
     NoToken "no-token" Error "The container has no service account token, which kubesup needs to call the API server";
     ServiceSelector "service-selector" Error "The Pod's Service does not select the Pod, so each Pod runs as a group of one";
-    MountNotUpdated "mount-not-updated" Warning "A labeled container that reloads has a `subPath` mount of a ConfigMap and no checksum, or has no mount that kubesup can update or watch";
     AlsoMounted "also-mounted" Warning "The container also mounts a watched ConfigMap or Secret, so the program can reload before the volume is updated";
     FilesNotReloaded "files-not-reloaded" Warning "No hook or setting notifies the program when a file, such as a certificate, changes";
     FileModes "file-modes" Warning "A file-modes path matches no file, so the mode is not applied";
     Cache "cache" Warning "The directory in the cache setting is not on a volume, so a container restart deletes the cache";
-    Checksum "checksum" Warning "Labeled Pods with a checksum reload without a canary";
-    NoReadinessProbe "no-readiness-probe" Warning "A labeled container has a canary but no readiness probe, so it receives requests before its program starts";
+    Checksum "checksum" Warning "The Pod template has a checksum annotation although kubesup reloads its ConfigMaps, so an edit replaces the Pods before kubesup can reject it";
     ServiceUnset "service-unset" Warning "A workload has several replicas but no service setting, so all replicas restart together to apply a change";
     RolloutUnset "rollout-unset" Warning "A workload has several replicas but does not set rollout, so a bad edit reaches all replicas together";
     RolloutNoHealthCheck "rollout-no-health-check" Warning "A canary rollout has no health check, so it detects a bad edit only if the program exits or rejects the edit";

@@ -1,7 +1,6 @@
 //! Resolves the settings of a container as `kubesup run` does, and converts the errors into findings.
 
 use k8s_openapi::api::core::v1::Pod;
-use kubesup_manifests::inject;
 use kubesup_rollout::WorkloadRef;
 use kubesup_settings::keys::{self, ANNOTATION_PREFIX};
 use kubesup_settings::load::UnknownVariable;
@@ -73,17 +72,11 @@ pub fn resolve_pod(input: &CheckInput<'_>) -> ResolvedPod {
         container: subject.container.clone(),
         ..input.identity.clone()
     };
-    if let Some(reason) = &subject.not_injected {
-        let text = format!("kubesup is not injected: {reason}");
-        let finding = Finding::new(Rule::NotInjected, text).with_key(inject::LABEL);
-        resolved.findings.push(finding);
-    } else {
-        match LocalPod::from_api(&subject.pod, &identity) {
-            Ok(own_pod) => resolve_container(input, &own_pod, &mut resolved),
-            Err(error) => {
-                let finding = Finding::new(Rule::NoPod, error.to_string()).with_key("containers");
-                resolved.findings.push(finding);
-            }
+    match LocalPod::from_api(&subject.pod, &identity) {
+        Ok(own_pod) => resolve_container(input, &own_pod, &mut resolved),
+        Err(error) => {
+            let finding = Finding::new(Rule::NoPod, error.to_string()).with_key("containers");
+            resolved.findings.push(finding);
         }
     }
     subject.attach_to(&mut resolved.findings);

@@ -9,7 +9,7 @@ use kubesup_render::warning::RenderWarning;
 use kubesup_settings::Key;
 use kubesup_settings::keys::ANNOTATION_PREFIX;
 use kubesup_settings::private::Audience;
-use kubesup_state::{ClusterState, Problem, References, WarningKind};
+use kubesup_state::{ClusterState, Problem, WarningKind};
 
 use crate::files;
 use crate::finding::Finding;
@@ -49,7 +49,7 @@ pub fn configuration_errors(errors: &ConfigErrors) -> Vec<Finding> {
 pub(crate) fn findings(target: &Target<'_>) -> Vec<Finding> {
     let mut findings = Vec::new();
     for problem in &target.observed.problems {
-        findings.extend(dependency(target, problem));
+        findings.push(dependency(problem));
     }
     for warning in &target.observed.warnings {
         // `resolve_pod` reports the ignored annotations.
@@ -79,28 +79,17 @@ pub(crate) fn findings(target: &Target<'_>) -> Vec<Finding> {
 }
 
 /// Converts a missing or invalid object.
-fn dependency(target: &Target<'_>, problem: &Problem) -> Option<Finding> {
+fn dependency(problem: &Problem) -> Finding {
     let message = problem.to_string();
     let finding = Finding::new(Rule::Dependency, Audience::Trusted.view(&message));
     match problem {
-        // A chart can mount a ConfigMap that it does not create.
-        Problem::ObjectMissing {
-            object,
-            setting: References::MOUNTS,
-            ..
-        } => {
-            let text = format!("{object} is mounted, but is not in the manifests");
-            Some(Finding::new(Rule::NotChecked, text).with_key("volumes"))
-        }
         Problem::ObjectMissing { setting, .. } => {
-            Some(finding.with_key(format!("{ANNOTATION_PREFIX}{setting}")))
+            finding.with_key(format!("{ANNOTATION_PREFIX}{setting}"))
         }
-        // If only the canary needs the Service, the Pod starts without it. `Rule::CanaryObjects` reports that case.
-        Problem::NoEndpointSlices { .. } if target.settings.needs_api_server().is_empty() => None,
-        Problem::NoEndpointSlices { .. } => Some(finding.with_setting(Key::Service)),
-        Problem::HeadlessService { .. } => Some(finding.with_setting(Key::Bind)),
-        Problem::TooManyKeys { object } => Some(finding.with_object(object)),
-        _ => Some(finding),
+        Problem::NoEndpointSlices { .. } => finding.with_setting(Key::Service),
+        Problem::HeadlessService { .. } => finding.with_setting(Key::Bind),
+        Problem::TooManyKeys { object } => finding.with_object(object),
+        _ => finding,
     }
 }
 

@@ -1,7 +1,6 @@
 //! Selects the Pods and containers that use kubesup from the manifests.
 
 use k8s_openapi::api::core::v1::{Container, Pod};
-use kubesup_manifests::inject::{self, NotInjected, injected_container};
 use kubesup_settings::keys::{ANNOTATION_PREFIX, ENVIRONMENT_PREFIX};
 use kubesup_settings::names::DEFAULT_CONTAINER;
 
@@ -16,16 +15,12 @@ use crate::rule::Rule;
 pub struct Subject {
     /// The object name used in findings, such as `StatefulSet shop/demo`.
     pub object: String,
-    /// Whether the object is a workload instead of a Pod.
-    pub has_workload: bool,
     /// The Pod.
     pub pod: Pod,
     /// The container name, or `None` if the container cannot be determined.
     pub container: Option<String>,
     /// Whether the Pod's workload is known to run several Pods.
     pub is_replicated: bool,
-    /// The reason why an injection that the manifest requests does not happen.
-    pub not_injected: Option<NotInjected>,
 }
 
 impl Subject {
@@ -34,8 +29,6 @@ impl Subject {
         let container = container.or_else(|| select_container(&pod));
         Subject {
             object: format!("Pod {}", name_of(&pod)),
-            has_workload: false,
-            not_injected: not_injected(&pod, None),
             pod,
             container,
             is_replicated: false,
@@ -46,16 +39,6 @@ impl Subject {
     pub fn manifest(&self) -> Option<&Container> {
         let name = self.container.as_ref()?;
         containers(&self.pod).find(|container| container.name == *name)
-    }
-
-    /// Returns the name of an annotation that probably replaces the workload's Pods after an edit.
-    pub(crate) fn checksum(&self) -> Option<&str> {
-        if !self.has_workload {
-            return None;
-        }
-        let annotations = self.pod.metadata.annotations.as_ref()?;
-        let mut names = annotations.keys().map(String::as_str);
-        names.find(|name| name.to_ascii_lowercase().contains("checksum"))
     }
 
     /// Returns the key of a field of the container, such as `containers[web].args`.
@@ -85,7 +68,7 @@ impl Subject {
     pub fn entrypoint(&self) -> Entrypoint {
         let container = self.manifest();
         container.map_or(Entrypoint::ImageDefault, |container| {
-            Entrypoint::from_container(container, uses_kubesup(&self.pod))
+            Entrypoint::from_container(container, may_be_in_image(&self.pod))
         })
     }
 
@@ -104,58 +87,38 @@ impl Subject {
 /// `requested` is the container that the user specified. The error lists the available Pods.
 #[expect(clippy::result_large_err, reason = "returned at most once per command")]
 pub fn subjects(
-    pods: Vec<Pod>,
+    pods: &[Pod],
     manifests: &Manifests,
     requested: Option<&str>,
 ) -> Result<Vec<Subject>, Finding> {
     let is_single = pods.len() == 1;
     let names: Vec<String> = pods.iter().map(name_of).collect();
-    let has_server = pods.iter().any(is_labeled_server);
-    let subjects_for = |pod: Pod| {
-        let workload = owning_workload(&pod, manifests);
-        let has_workload = workload.is_some();
-        let object = workload.unwrap_or_else(|| format!("Pod {}", name_of(&pod)));
+    let subjects_for = |pod: &Pod| {
+        let workload = owning_workload(pod, manifests);
+        let object = workload.unwrap_or_else(|| format!("Pod {}", name_of(pod)));
         let marked = manifests.find(&object).is_some_and(has_setting_annotation);
-        let not_injected = not_injected(&pod, manifests.find(&object));
         let subject = |container| Subject {
-            not_injected: not_injected.clone(),
             object: object.clone(),
-            has_workload,
             pod: pod.clone(),
             container,
             is_replicated: manifests.find(&object).is_some_and(is_replicated),
         };
-        if let Some(container) = injected_container(&pod) {
-            return vec![subject(Some(container.name.clone()))];
-        }
-        if !is_single && is_client(&pod) {
+        if !is_single && (is_client(pod) || is_helper(pod, pods)) {
             return Vec::new();
         }
-        // A chart's Jobs and test Pods often inherit the labels and annotations of its server.
-        let is_inherited = has_server && is_task(&pod);
-        if (is_inherited || has_opted_out(&pod))
-            && !containers(&pod).any(mentions_kubesup)
-            && !runs_kubesup(&pod)
-        {
-            return Vec::new();
-        }
-        if not_injected.is_some() {
-            return vec![subject(None)];
-        }
-        let running: Vec<String> = containers(&pod)
+        let running: Vec<String> = containers(pod)
             .filter(|container| {
-                Entrypoint::from_container(container, uses_kubesup(&pod)).is_supervisor()
+                Entrypoint::from_container(container, may_be_in_image(pod)).is_supervisor()
             })
             .map(|container| container.name.clone())
             .collect();
-        let has_container =
-            |name: &&str| containers(&pod).any(|container| container.name == **name);
-        if !is_single && !marked && !uses_kubesup(&pod) && running.is_empty() {
+        let has_container = |name: &&str| containers(pod).any(|container| container.name == **name);
+        if !is_single && !marked && !uses_kubesup(pod) && running.is_empty() {
             Vec::new()
         } else if let Some(name) = requested.filter(|name| is_single || has_container(name)) {
             vec![subject(Some(name.to_owned()))]
         } else if running.is_empty() {
-            vec![subject(select_container(&pod))]
+            vec![subject(select_container(pod))]
         } else {
             running
                 .into_iter()
@@ -163,7 +126,7 @@ pub fn subjects(
                 .collect()
         }
     };
-    let subjects: Vec<Subject> = pods.into_iter().flat_map(subjects_for).collect();
+    let subjects: Vec<Subject> = pods.iter().flat_map(subjects_for).collect();
     if subjects.is_empty() {
         let text = format!(
             "none of the {} Pods uses kubesup: {}",
@@ -179,28 +142,6 @@ pub fn subjects(
     Ok(subjects)
 }
 
-fn not_injected(pod: &Pod, workload: Option<&SourceObject>) -> Option<NotInjected> {
-    let reason = inject::inject(&mut pod.clone()).err()?;
-    let is_relevant = match reason {
-        NotInjected::InvalidDescription(_) => true,
-        _ if runs_kubesup(pod) => false,
-        NotInjected::Unlabeled => {
-            let labels = workload.and_then(|object| object.value.pointer("/metadata/labels"));
-            let label = labels.and_then(|labels| labels.get(inject::LABEL)?.as_str());
-            label.is_some_and(|value| value != "false")
-                || !inject::annotation(&pod.metadata, kubesup_settings::injection::ENTRYPOINT)
-                    .is_empty()
-        }
-        _ => true,
-    };
-    is_relevant.then_some(reason)
-}
-
-/// Returns whether a container's command line starts kubesup, regardless of the Pod's metadata.
-fn runs_kubesup(pod: &Pod) -> bool {
-    containers(pod).any(|container| Entrypoint::from_container(container, false).is_supervisor())
-}
-
 /// Returns whether the Pod runs only kubesup commands other than `run`, as the gate does.
 fn is_client(pod: &Pod) -> bool {
     containers(pod).all(|container| {
@@ -209,21 +150,38 @@ fn is_client(pod: &Pod) -> bool {
     })
 }
 
-fn is_labeled_server(pod: &Pod) -> bool {
-    injected_container(pod).is_some() || (inject::label(&pod.metadata).is_some() && !is_task(pod))
-}
-
-fn is_task(pod: &Pod) -> bool {
+/// Returns whether the Pod is a task that only shares the annotations of a Pod that installs kubesup.
+///
+/// A chart often copies its server's annotations to its Jobs and test Pods, but not the command.
+fn is_helper(pod: &Pod, pods: &[Pod]) -> bool {
     let policy = pod
         .spec
         .as_ref()
         .and_then(|spec| spec.restart_policy.as_deref());
+    let is_server =
+        |other: &Pod| installs_kubesup(other) && own_annotations(other).eq(own_annotations(pod));
+    let starts_kubesup = |container: &Container| {
+        Entrypoint::from_container(container, false).is_supervisor() || mentions_kubesup(container)
+    };
     matches!(policy, Some("Never" | "OnFailure"))
+        && !containers(pod).any(starts_kubesup)
+        && pods.iter().any(is_server)
 }
 
-fn has_opted_out(pod: &Pod) -> bool {
-    let mut labels = pod.metadata.labels.iter().flatten();
-    labels.any(|(name, value)| name == inject::LABEL && value == "false")
+fn own_annotations(pod: &Pod) -> impl Iterator<Item = (&String, &String)> {
+    let annotations = pod.metadata.annotations.iter().flatten();
+    annotations.filter(|(name, _)| name.contains(ANNOTATION_PREFIX))
+}
+
+fn installs_kubesup(pod: &Pod) -> bool {
+    containers(pod).any(|container| {
+        Entrypoint::from_container(container, false).subcommand() == Some("install")
+    })
+}
+
+/// Returns whether kubesup may be the entrypoint of an image. A Pod installs kubesup only if its images lack it.
+fn may_be_in_image(pod: &Pod) -> bool {
+    uses_kubesup(pod) && !installs_kubesup(pod)
 }
 
 /// Returns the name of the workload in the manifests that creates the Pod.
@@ -290,12 +248,9 @@ fn shell_line_runs_kubesup(text: &str) -> bool {
 /// Selects the container by, in order: a `kubesup run` command, `KUBESUP_CONTAINER`, an annotation prefix, being the
 /// only container, or kubectl's default container.
 fn select_container(pod: &Pod) -> Option<String> {
-    if let Some(container) = injected_container(pod) {
-        return Some(container.name.clone());
-    }
     let all = || containers(pod).map(|container| &container.name);
     let running = containers(pod).filter(|container| {
-        Entrypoint::from_container(container, uses_kubesup(pod)).is_supervisor()
+        Entrypoint::from_container(container, may_be_in_image(pod)).is_supervisor()
     });
     let mut running = running.map(|container| &container.name);
     let variable = || {
@@ -329,7 +284,7 @@ mod tests {
         let pods = pods
             .iter()
             .map(|pod| serde_json::from_value(pod.clone()).expect("a Pod"));
-        let subjects = subjects(pods.collect(), &Manifests::default(), requested);
+        let subjects = subjects(&pods.collect::<Vec<_>>(), &Manifests::default(), requested);
         let name = |subject: Subject| {
             let container = subject.container.unwrap_or_else(|| "?".to_owned());
             format!("{} {container}", subject.object)

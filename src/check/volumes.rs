@@ -1,9 +1,12 @@
 //! Finds volume mounts that silently disable a feature: the reload of a file, the cache or the API server's token.
 
+use std::path::Path;
+
 use k8s_openapi::api::core::v1::{ServiceAccount, Volume};
 use kubesup_settings::{Key, ObjectKind};
 
 use crate::finding::Finding;
+use crate::rbac;
 use crate::rule::Rule;
 use crate::subject::Subject;
 use crate::target::Target;
@@ -14,9 +17,7 @@ const TOKEN_PATH: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 pub(crate) fn findings(target: &Target<'_>) -> Vec<Finding> {
     let mut findings = also_mounted(target);
     findings.extend(cache(target));
-    if target.settings.uses_api_server() {
-        findings.extend(missing_token(target.subject, &target.objects.accounts));
-    }
+    findings.extend(missing_token(target.subject, &target.objects.accounts));
     findings
 }
 
@@ -55,19 +56,80 @@ fn also_mounted(target: &Target<'_>) -> Vec<Finding> {
     let mut findings = Vec::new();
     for (key, kind, object) in watched {
         let name = &object.name;
-        if let Some(path) = mount_path(target.subject, kind, name) {
-            let text = format!(
-                "{} {name} is also mounted at {path}: kubesup reloads the program before the kubelet updates the \
-                 volume",
-                kind.name()
+        let Some(path) = mount_path(target.subject, kind, name) else {
+            continue;
+        };
+        let mut suggestion = vec![
+            format!(
+                "if the program must read the volume, use this annotation instead: kubesup.dev/watch: {path}"
+            ),
+            "otherwise, remove the volume mount".to_owned(),
+        ];
+        if key == Key::Files {
+            let written = target.paths.join("files");
+            let is_linked = settings
+                .links
+                .iter()
+                .any(|link| link.target.starts_with("files/"));
+            let inputs = program_inputs(target);
+            let values: Vec<_> = settings.raw_values.values().collect();
+            let names_mount = has_path(&inputs, path) || has_path(&values, path);
+            // The values of a chart often cannot remove a mount that the program no longer reads.
+            if (is_linked || has_path(&inputs, &written)) && !names_mount {
+                continue;
+            }
+            suggestion.insert(
+                0,
+                format!(
+                    "use {written} instead of {path} in the arguments, the settings and the files"
+                ),
             );
-            findings.push(Finding::new(Rule::AlsoMounted, text).with_setting(key).with_suggestion(&[
-                format!("if the program reads the volume, use this annotation instead: kubesup.dev/watch: {path}"),
-                "otherwise, remove the volume mount".to_owned(),
-            ]));
         }
+        let text = format!(
+            "{} {name} is also mounted at {path}: kubesup reloads the program before the kubelet updates the volume",
+            kind.name()
+        );
+        findings.push(
+            Finding::new(Rule::AlsoMounted, text)
+                .with_setting(key)
+                .with_suggestion(&suggestion),
+        );
     }
     findings
+}
+
+/// Returns the container's arguments and variables, and the values in the watched ConfigMaps.
+fn program_inputs<'a>(target: &Target<'a>) -> Vec<&'a String> {
+    let mut strings = Vec::new();
+    if let Some(container) = target.subject.manifest() {
+        strings.extend(container.command.iter().chain(&container.args).flatten());
+        strings.extend(
+            container
+                .env
+                .iter()
+                .flatten()
+                .flat_map(|variable| &variable.value),
+        );
+    }
+    let names = rbac::names(target.settings, ObjectKind::ConfigMap);
+    for config_map in &target.objects.config_maps {
+        if config_map
+            .metadata
+            .name
+            .as_ref()
+            .is_some_and(|name| names.contains(name))
+        {
+            strings.extend(config_map.data.iter().flatten().map(|(_, text)| text));
+        }
+    }
+    strings
+}
+
+/// Returns whether a string names `path` or a file under it.
+fn has_path(strings: &[&String], path: &str) -> bool {
+    let is_separator = |c: char| !c.is_alphanumeric() && !"/._-".contains(c);
+    let mut words = strings.iter().flat_map(|text| text.split(is_separator));
+    words.any(|word| Path::new(word).starts_with(path))
 }
 
 /// Returns the path at which the container mounts a ConfigMap or Secret, directly or in a projected volume.
@@ -97,7 +159,7 @@ fn mount_path<'a>(subject: &'a Subject, kind: ObjectKind, name: &str) -> Option<
 }
 
 /// Checks that the container has a service account token, either automounted or from an explicit volume.
-pub fn missing_token(subject: &Subject, accounts: &[ServiceAccount]) -> Option<Finding> {
+fn missing_token(subject: &Subject, accounts: &[ServiceAccount]) -> Option<Finding> {
     let spec = subject.pod.spec.as_ref()?;
     let account = subject.service_account();
     let (by, suggestion) = match spec.automount_service_account_token {

@@ -7,7 +7,6 @@ mod failure;
 mod group_target;
 mod habitat;
 pub mod init;
-pub mod inject;
 mod inspect;
 mod install;
 pub mod leader;
@@ -61,8 +60,6 @@ pub enum Command {
     Config(Box<config::arguments::Arguments>),
     /// Print the required RBAC manifests.
     Rbac(Box<rbac::arguments::Arguments>),
-    /// Add kubesup to the labeled workloads in manifests.
-    Inject(inject::Arguments),
     /// Validate the manifests.
     Check(Box<check::arguments::Arguments>),
     /// Show the leader or transfer leadership.
@@ -85,7 +82,6 @@ impl Command {
             Command::Config(arguments) => config::config(&arguments, &env).map(|()| 0),
             Command::Render(arguments) => render::render(&arguments, &env).map(|()| 0),
             Command::Check(arguments) => check::check(&arguments, &env),
-            Command::Inject(arguments) => inject::inject(&arguments).map(|()| 0),
             Command::Rbac(arguments) => block_on(rbac::rbac(*arguments, env)),
             Command::Leader(arguments) => block_on(leader::leader(*arguments, env)),
             Command::Rollout(arguments) => block_on(rollout::rollout(*arguments, env)),
@@ -124,8 +120,6 @@ enum Cli {
     Config(config::arguments::ConfigFlags),
     /// Copy the kubesup binary into a directory
     Install(install::InstallFlags),
-    /// Add kubesup to the labeled workloads in manifests, and print the result
-    Inject(inject::Arguments),
     /// Check manifests for errors
     Check(check::arguments::CheckFlags),
     /// Print the permissions and the other objects that each Pod needs
@@ -165,7 +159,6 @@ impl Cli {
             }
             Cli::Config(flags) => Invocation::Client(flags.into_command(matches)),
             Cli::Init(arguments) => Invocation::Client(Command::Init(arguments)),
-            Cli::Inject(arguments) => Invocation::Client(Command::Inject(arguments)),
             Cli::Install(flags) => Invocation::Install(flags.directory),
             Cli::Check(flags) => {
                 Invocation::Client(Command::Check(Box::new(flags.into_arguments(matches))))

@@ -4,7 +4,6 @@ mod ambiguity;
 mod deserialize;
 mod error;
 pub mod files;
-pub mod inject;
 mod kinds;
 mod kustomize;
 pub mod load;

@@ -154,7 +154,7 @@ fn file(text: &ManifestFile, collected: &mut Collected) {
 }
 
 /// Returns the fix for a syntax error, if the file looks like a Helm template.
-pub(super) fn template_suggestion(bytes: &[u8]) -> Option<&'static str> {
+fn template_suggestion(bytes: &[u8]) -> Option<&'static str> {
     let text = String::from_utf8_lossy(bytes);
     let is_template = HELM_SYNTAX.into_iter().any(|part| text.contains(part));
     is_template.then_some("if this is a Helm template, run helm template CHART | kubesup … -f -")
@@ -223,7 +223,7 @@ fn object(file: &ManifestFile, value: Value, collected: &mut Collected) {
 }
 
 /// Returns the object's name for messages.
-pub(super) fn name(value: &Value) -> Option<String> {
+fn name(value: &Value) -> Option<String> {
     let kind = text(value, "kind")?;
     let part = |name| text(value.get("metadata")?, name);
     let name = part("name").unwrap_or("(unnamed)");

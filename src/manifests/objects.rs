@@ -15,7 +15,6 @@ use k8s_openapi::api::core::v1::{
 use k8s_openapi::api::discovery::v1::{EndpointPort, EndpointSlice};
 use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding, Role, RoleBinding};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use kubesup_settings::injection::{Injection, peer_service};
 use kubesup_settings::names::SERVICE_LABEL;
 use kubesup_state::pod::is_marked_as_self;
 use kubesup_state::{Delta, MAX_KEYS, PodIdentity, Replicas, TypedDelta, WatchKey, WatchUpdate};
@@ -23,7 +22,6 @@ use serde_json::Value;
 
 use super::deserialize::{self, FieldError, text};
 use super::error::ManifestError;
-use super::inject::{NotInjected, inject};
 use super::kinds::{self, Kind};
 
 /// The objects in the manifests that kubesup uses.
@@ -153,12 +151,8 @@ impl Objects {
         complete(&mut self.leases, namespace, named);
     }
 
-    /// Returns warnings about strict validation errors, skipped files and a label that has no effect.
+    /// Returns warnings about strict validation errors and skipped files.
     pub fn warnings(&self) -> Vec<String> {
-        let not_injected = match self.injection() {
-            Ok(_) | Err(NotInjected::Unlabeled) => None,
-            Err(reason) => Some(format!("kubesup is not injected: {reason}")),
-        };
         self.strict_errors
             .iter()
             .map(|error| match error.error.field.as_str() {
@@ -167,12 +161,7 @@ impl Objects {
                 _ => error.to_string(),
             })
             .chain(self.notices.iter().cloned())
-            .chain(not_injected)
             .collect()
-    }
-
-    fn injection(&self) -> Result<Injection, NotInjected> {
-        inject(&mut self.local_pod.clone().unwrap_or_default())
     }
 
     /// Returns the namespace and name of the selected Pod.
@@ -338,18 +327,10 @@ impl Objects {
         let object = self.services.iter().find(|object| {
             object.metadata.name.as_deref() == Some(service) && self.is_in(&object.metadata, None)
         });
-        if let Some(object) = object {
-            return vec![empty_slice(service, object)];
+        match object {
+            Some(object) => vec![empty_slice(service, object)],
+            None => Vec::new(),
         }
-        // A chart does not contain the peer Service, and an injected Pod starts without it.
-        let workload = self
-            .injection()
-            .ok()
-            .and_then(|injection| injection.workload);
-        if workload.is_some_and(|workload| peer_service(&workload) == service) {
-            return vec![empty_slice(service, &Service::default())];
-        }
-        Vec::new()
     }
 }
 

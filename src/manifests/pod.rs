@@ -14,7 +14,6 @@ use kubesup_state::Replicas;
 use kubesup_state::pod::{CONTAINER_VARIABLE, is_marked_as_self};
 
 use super::error::LoadError;
-use super::inject::{self, NotInjected};
 use super::objects::{Objects, Workload};
 
 /// The Pod IP address in local mode.
@@ -39,28 +38,17 @@ pub struct PodFilter {
 struct Candidate {
     pod: Pod,
     from_workload: Option<String>,
-    /// Whether the Pod has the injection label, but the policy would skip it.
-    is_skipped: bool,
 }
 
 impl Candidate {
-    fn new(mut pod: Pod, from_workload: Option<String>) -> Candidate {
-        let is_skipped =
-            inject::inject(&mut pod).is_err_and(|reason| reason != NotInjected::Unlabeled);
-        Candidate {
-            pod,
-            from_workload,
-            is_skipped,
-        }
-    }
-
     fn all(objects: &Objects) -> Vec<Candidate> {
-        let pods = objects
-            .pods
-            .iter()
-            .map(|pod| Candidate::new(pod.clone(), None));
-        let from_workloads = objects.workloads.iter().map(|workload| {
-            Candidate::new(from_workload(workload), workload.metadata.name.clone())
+        let pods = objects.pods.iter().map(|pod| Candidate {
+            pod: pod.clone(),
+            from_workload: None,
+        });
+        let from_workloads = objects.workloads.iter().map(|workload| Candidate {
+            pod: from_workload(workload),
+            from_workload: workload.metadata.name.clone(),
         });
         pods.chain(from_workloads).collect()
     }
@@ -171,7 +159,6 @@ pub(super) fn own(objects: &Objects, filter: &PodFilter) -> Result<Pod, LoadErro
         candidate.pod.metadata.name.as_ref() == Some(&filter.name)
     });
     prefer(&mut candidates, |candidate| uses_kubesup(&candidate.pod));
-    prefer(&mut candidates, |candidate| !candidate.is_skipped);
     match candidates.as_slice() {
         [only] => Ok(finalize(only.pod.clone(), filter)),
         several => Err(LoadError::SeveralPods {

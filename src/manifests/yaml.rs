@@ -52,17 +52,6 @@ impl SyntaxError {
             SyntaxError::Yaml(error) => error.location()?.line().try_into().ok(),
         }
     }
-
-    /// Returns whether kubectl can read the input that kubesup rejects.
-    pub(super) fn is_tolerated_by_kubectl(&self) -> bool {
-        match self {
-            SyntaxError::Ambiguous { .. } => true,
-            SyntaxError::Yaml(error) => {
-                matches!(**error, serde_saphyr::Error::DuplicateMappingKey { .. })
-            }
-            SyntaxError::Encoding | SyntaxError::Merge => false,
-        }
-    }
 }
 
 /// Formats a value as a YAML document that kubectl reads as the same value.

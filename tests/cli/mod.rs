@@ -1,10 +1,10 @@
 //! Tests the commands and flags of the command line.
 
+mod chart;
 mod check;
 mod flags;
 mod group;
 mod init;
-mod labeled;
 mod live;
 mod local_mode;
 mod mistakes;

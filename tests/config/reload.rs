@@ -97,7 +97,7 @@ fn program_without_handler_exits_and_rolls_back() {
 }
 
 #[test]
-fn entrypoint_and_exec_accept_quotes_and_json() {
+fn exec_accepts_quotes_and_json() {
     for syntax in [
         |script: &str| format!("sh -c '{script}'"),
         |script: &str| json!(["sh", "-c", script]).to_string(),
@@ -105,16 +105,15 @@ fn entrypoint_and_exec_accept_quotes_and_json() {
         let dir = TestDir::new();
         let exec = |script| format!("exec:{}", syntax(script));
         let kubesup = local(&dir)
-            .flag("--entrypoint", &syntax("echo $0 && exec sleep 1000"))
             .flag("--health-check", &exec("true && exit 0"))
             .flag("--reconfigure", &exec("echo a && echo b"))
-            .command(&["argument"])
+            .command(&["sh", "-c", "echo started && exec sleep 1000"])
             .start();
-        kubesup.wait_printed("argument\n");
+        kubesup.wait_printed("started\n");
         kubesup.wait_ready();
         let outcome = kubesup.run_subcommand(&["reconfigure"]);
         assert_eq!(outcome.code, Some(0), "{outcome:?}");
-        kubesup.wait_printed("argument\na\nb\n");
+        kubesup.wait_printed("started\na\nb\n");
     }
 }
 

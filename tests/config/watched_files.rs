@@ -29,17 +29,17 @@ fn printing_changes(builder: Builder) -> Builder {
 #[test]
 #[ignore = "needs nginx: run make test-system"]
 fn nginx_loads_edit_and_certificate_without_token() {
-    assert_nginx_reloads("nginx");
+    assert_nginx_reloads(&["nginx"]);
 }
 
 /// tini waits in `sigtimedwait`, so it has no signal handler.
 #[test]
 #[ignore = "needs nginx and tini: run make test-system"]
 fn nginx_behind_tini_loads_edit_and_certificate() {
-    assert_nginx_reloads("tini -s -- nginx");
+    assert_nginx_reloads(&["tini", "-s", "--", "nginx"]);
 }
 
-fn assert_nginx_reloads(nginx: &str) {
+fn assert_nginx_reloads(nginx: &[&str]) {
     let (plain, secure, work) = (Port::reserve(), Port::reserve(), TestDir::new());
     let (first, key, old_client) = certificate();
     let mut tls = Volume::new(&[("tls.crt", first.as_bytes()), ("tls.key", key.as_bytes())]);
@@ -57,15 +57,22 @@ fn assert_nginx_reloads(nginx: &str) {
     let template: (_, &[u8]) = ("alert.tmpl", b"{{ $value | humanize }} {{");
     let binary: (_, &[u8]) = ("logo.bin", b"\0\xff\xfe");
     let mut config = Volume::new(&[("nginx.conf", conf("first").as_bytes()), template, binary]);
-    let entrypoint = format!(
-        "{nginx} -e stderr -p {} -g 'daemon off;'",
-        work.path().display()
-    );
+    let prefix = work.path().display().to_string();
+    let file = format!("{}/nginx.conf", config.path());
+    let arguments = [
+        "-e",
+        "stderr",
+        "-p",
+        &prefix,
+        "-g",
+        "daemon off;",
+        "-c",
+        &file,
+    ];
     let kubesup = no_cluster()
         .flag("--watch", &format!("{},{tls_path}", config.path()))
         .flag("--reconfigure", "signal:HUP")
-        .flag("--entrypoint", &entrypoint)
-        .command(&["-c", &format!("{}/nginx.conf", config.path())])
+        .command(&[nginx, &arguments].concat())
         .env("PATH", &network::path())
         .start();
     let wait_page = |text: &str| {
@@ -354,7 +361,7 @@ fn invalid_flags_exit_with_usage_error() {
             "invalid path \"etc\": expected an absolute path",
         ),
         ("--watch=/", "does not overlap kubesup's root directory"),
-        ("--entrypoint=sh -c 'true", "expected a closing quote"),
+        ("--reconfigure=exec:sh -c 'true", "expected a closing quote"),
     ] {
         let arguments = [
             "run",

@@ -108,7 +108,7 @@ fn assert_check_output_valid(survey: ScanResult, given: &LoadOptions) {
         return;
     };
     let mut findings = kubesup_check::misplaced_settings(&manifests);
-    match kubesup_check::subjects(pods, &manifests, None) {
+    match kubesup_check::subjects(&pods, &manifests, None) {
         Ok(subjects) => {
             for subject in &subjects {
                 let resolved = kubesup_check::resolve_pod(&Checked {

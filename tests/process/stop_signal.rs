@@ -130,8 +130,7 @@ fn postgresql_with_idle_client_restarts_without_recovery() {
     let kubesup = builder
         .root(root)
         .flag("--stop-signal", "INT")
-        .flag("--entrypoint", &AS_NOBODY.join(" "))
-        .command(&["postgres", "-D", &data, &config_file])
+        .command(&[&AS_NOBODY[..], &["postgres", "-D", &data, &config_file]].concat())
         .env("PATH", &network::path())
         .start();
     let session = |value: &str, timeout| {

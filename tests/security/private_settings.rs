@@ -60,19 +60,13 @@ fn assert_termination_message_is_private(arguments: &[&str], variables: &[(&str,
 
 #[test]
 fn arguments_stay_out_of_termination_message() {
-    let mistakes: [&[&str]; 9] = [
+    let mistakes: [&[&str]; 7] = [
         &["redis-server", "--requirepass", "s3cr3t"],
         &["redis-server --requirepass s3cr3t"],
         &["/bin/redis-server --requirepass s3cr3t"],
         &["redis-server.sh --requirepass s3cr3t"],
         &["core/redis", "s3cr3t", "--", "true"],
         &["--s3cr3t", "--", "true"],
-        &["--entrypoint", "redis-server --requirepass 's3cr3t"],
-        &[
-            "--once",
-            "--entrypoint",
-            "'redis-server --requirepass s3cr3t'",
-        ],
         &["--once", "--", "redis-server --requirepass s3cr3t"],
     ];
     for arguments in mistakes {

@@ -2,7 +2,6 @@
 
 use k8s_openapi::api::core::v1::PodSpec;
 use kubesup_manifests::yaml;
-use kubesup_settings::injection::peer_service;
 use serde_json::{Value, json};
 
 use super::Subject;
@@ -17,7 +16,7 @@ pub fn gate(kind: &str, pod: &PodSpec, subject: &Subject, image: &str) -> String
         "apiVersion": "batch/v1",
         "kind": "Job",
         "metadata": {
-            "name": peer_service(name),
+            "name": job_name(name),
             "namespace": (!subject.namespace.is_empty()).then_some(&subject.namespace),
             "annotations": {
                 // A failed post-rollback hook would leave the release pending, and Helm would refuse the next upgrade.
@@ -74,4 +73,14 @@ pub fn gate(kind: &str, pod: &PodSpec, subject: &Subject, image: &str) -> String
         "# Fails the release if the rollout of {workload} fails.\n{}",
         yaml::write(&job)
     )
+}
+
+/// Returns a name that is unique to the workload. A Job's name becomes a label value, so it has at most 63 characters.
+fn job_name(workload: &str) -> String {
+    let name = format!("{workload}-kubesup");
+    if name.len() <= 63 {
+        return name;
+    }
+    let hash = kubesup_state::stable_id("kubesup", workload);
+    format!("kubesup-{:.46}-{hash:.8}", workload.replace('.', "-"))
 }

@@ -6,7 +6,7 @@ use std::fmt::Write as _;
 use super::policy::policy_path;
 use super::{ACCOUNT, Need, Rule, quoted};
 
-/// The label of the generated service account, Service and ConfigMap.
+/// The label of the generated service account and ConfigMap.
 pub const MANAGED_BY: (&str, &str) = ("app.kubernetes.io/managed-by", "kubesup");
 
 /// The recipient of the permissions.
@@ -44,23 +44,6 @@ pub fn roles(rules: &[Rule], subject: &Subject) -> Vec<String> {
         [role(&metadata, &rules), binding(&metadata, &name, subject)]
     });
     documents.collect()
-}
-
-/// Returns the headless Service whose endpoints are the members of an injected workload.
-///
-/// kubesup reads only the EndpointSlices, so the Service needs no ports.
-pub fn peer_service(name: &str, namespace: &str, selector: &BTreeMap<String, String>) -> String {
-    let (key, value) = MANAGED_BY;
-    let mut text = format!(
-        "# The Pods find each other through this Service.\napiVersion: v1\nkind: Service\n{}  \
-         labels: {{{key}: {value}}}\nspec:\n  clusterIP: None\n  publishNotReadyAddresses: true\n  selector:\n",
-        metadata(name, namespace)
-    );
-    for (key, value) in selector {
-        // Writing to a String cannot fail.
-        let _ = writeln!(text, "    {}: {}", quoted(key), quoted(value));
-    }
-    text
 }
 
 /// Returns the ConfigMap for a group's rollout state.

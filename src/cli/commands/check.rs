@@ -1,7 +1,7 @@
 //! Implements `kubesup check`: runs the checks for every container that uses kubesup and prints the report.
 
 pub mod arguments;
-pub(super) mod manifests;
+mod manifests;
 
 use kubesup_check::{Finding, Format, Report, Rule, Severity};
 use kubesup_settings::private::Audience;

@@ -1,12 +1,10 @@
 //! Connects to the cluster of the service group that `kubesup leader` or `kubesup rollout` acts on.
 
 use k8s_openapi::api::core::v1::Pod;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kubesup_check::{CheckInput, ResolvedPod, Subject};
 use kubesup_cluster::port_forward::{self, ClusterTarget, KubeconfigOptions};
-use kubesup_cluster::workload::{WorkloadObject, Workloads};
+use kubesup_cluster::workload::Workloads;
 use kubesup_cluster::{client, timeouts::Timeouts};
-use kubesup_manifests::inject::{NotInjected, inject};
 use kubesup_rollout::{ErrorKind, RolloutError, WorkloadRef};
 use kubesup_settings::{Key, Layer, Layers, Origin, Settings, load};
 use kubesup_state::PodIdentity;
@@ -38,16 +36,12 @@ impl GroupTarget {
         group: Option<&str>,
     ) -> Result<GroupName, RolloutError> {
         let workloads = Workloads::new(self.client.clone(), &self.namespace);
-        let mut pod = template_pod(&workloads.find(reference).await?);
-        let settings = PodSettings::of(pod.clone());
+        let settings = PodSettings::of(workloads.find(reference).await?.pod);
         let Some(service) = settings.get(Key::Service) else {
-            let cause = match inject(&mut pod) {
-                Ok(_) => "its Pods apply edits independently; add the annotation kubesup.dev/rollout: canary, or run kubesup status".to_owned(),
-                Err(NotInjected::Unlabeled) => "its Pod template has neither the label kubesup.dev/inject nor the annotation \
-                    kubesup.dev/service; add one of them, or pass --service instead".to_owned(),
-                Err(reason) => format!("kubesup is not injected: {reason}"),
-            };
-            let message = format!("cannot determine the group of {reference}: {cause}");
+            let message = format!(
+                "cannot determine the group of {reference}: its Pod template sets no Service for kubesup; add the \
+                 annotation kubesup.dev/service, or pass --service instead"
+            );
             return Err(RolloutError::new(ErrorKind::Rejected, message));
         };
         let group = group.or(settings.get(Key::Group)).unwrap_or("default");
@@ -64,20 +58,6 @@ impl GroupTarget {
             other => other,
         }
     }
-}
-
-/// Returns the Pod that a workload creates, after any injection.
-pub(super) fn template_pod(object: &WorkloadObject) -> Pod {
-    let reference = &object.workload.reference;
-    let mut pod = object.pod.clone();
-    pod.metadata.owner_references = Some(vec![OwnerReference {
-        api_version: "apps/v1".to_owned(),
-        kind: format!("{:?}", reference.kind),
-        name: reference.name.clone(),
-        ..OwnerReference::default()
-    }]);
-    let _unchanged_on_error = inject(&mut pod);
-    pod
 }
 
 /// The settings in a Pod's manifest. Ignores the image and the caller's environment.
@@ -104,7 +84,7 @@ impl PodSettings {
         self.0.settings
     }
 
-    pub(super) fn get(&self, key: Key) -> Option<&str> {
+    fn get(&self, key: Key) -> Option<&str> {
         let setting = self
             .0
             .effective

@@ -14,8 +14,9 @@ use kubesup_settings::names::is_label;
 use serde_json::{Value, json};
 use templates::Template;
 
+use super::failure::print_error;
 use super::inspect::print;
-use super::rbac::{self, warn};
+use super::rbac;
 use super::suggest::quoted;
 use crate::StartError;
 
@@ -51,7 +52,7 @@ pub fn init(arguments: &Arguments) -> Result<(), StartError> {
     for (path, source) in STARTER {
         let text = render(source, &context)?;
         if path == "deployment.yaml" {
-            let documents = rbac::documents(&rbac::Input::parse(&text, None)?, false, None)?;
+            let documents = rbac::documents(&rbac::Input::parse(&text)?, false, None)?;
             files.push(("rbac.yaml".to_owned(), documents.join("---\n")));
         }
         files.push((path.to_owned(), text));
@@ -67,8 +68,8 @@ pub fn init(arguments: &Arguments) -> Result<(), StartError> {
             .iter()
             .chain(templates.iter().map(|other| &other.text));
         if !texts.any(|text| text.contains(&path)) {
-            warn(&format!(
-                "the program may not read {}: neither the command nor a template names {path}; use that path in \
+            print_error(&format!(
+                "warning: the program may not read {}: neither the command nor a template names {path}; use that path in \
                  deployment.yaml, or {{{{pkg.svc_config_path}}}} in the template that includes it",
                 template.name
             ));

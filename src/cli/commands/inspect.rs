@@ -11,7 +11,6 @@ use kubesup_check::{
 use kubesup_cluster::access::{self, AccessError};
 use kubesup_cluster::port_forward::{self, ClusterTarget};
 use kubesup_cluster::{client, timeouts::Timeouts};
-use kubesup_manifests::inject::inject;
 use kubesup_manifests::{LoadError, Objects, ScanResult};
 use kubesup_render::package::problems::Problems;
 use kubesup_settings::printable;
@@ -122,7 +121,7 @@ pub(super) fn load_manifests(
     });
     let subjects = match objects.without_pod() {
         Some(message) => Err(Finding::new(Rule::NoPod, message)),
-        None => kubesup_check::subjects(pods, &manifests, identity.container.as_deref()),
+        None => kubesup_check::subjects(&pods, &manifests, identity.container.as_deref()),
     };
     let base = layers(arguments, process_env, None, &process_env.environment)?;
     let users = subjects.map(|subjects| {
@@ -191,9 +190,7 @@ pub(super) async fn in_cluster(
         .await
         .map_err(|error| StartError::Usage(vec![error.to_string()]))?;
     let client = connection.client();
-    let mut pod = read_pod(&client, &identity, &server).await?;
-    // A labeled Pod can be older than the policy.
-    let _reported_by_subject = inject(&mut pod);
+    let pod = read_pod(&client, &identity, &server).await?;
     let subject = Subject::in_cluster(pod, identity.container.clone());
     let base = layers(arguments, process_env, None, &process_env.environment)?;
     let inspected = inspected(subject, &identity, arguments, process_env, &base, caller);

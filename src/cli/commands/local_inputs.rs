@@ -94,16 +94,6 @@ pub(super) fn gather(
         environment,
         &kubesup_service::user_toml(&settings),
     );
-    let mounts: Vec<String> = settings
-        .mounts()
-        .iter()
-        .map(|mount| {
-            format!(
-                "the output omits ConfigMap {}, which kubesup writes unchanged to {}",
-                mount.config_map.name, mount.mount_path
-            )
-        })
-        .collect();
     match (observed.state, base) {
         (Some(state), Ok(base)) => Ok(LocalInputs {
             state,
@@ -113,7 +103,6 @@ pub(super) fn gather(
                 .warnings()
                 .into_iter()
                 .chain(observed.warnings.into_iter().map(|warning| warning.message))
-                .chain(mounts)
                 .collect(),
         }),
         (_, base) => {

@@ -1,15 +1,14 @@
 //! Implements `kubesup rbac`: prints the permissions and the other objects that the Pods need.
 
 pub mod arguments;
-pub(super) mod injected;
 mod replicas;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::api::core::v1::{ConfigMap, ServiceAccount};
 use kube::ResourceExt;
-use kubesup_check::Finding;
 use kubesup_check::rbac::{self, MANAGED_BY, Rule, Subject};
+use kubesup_check::{Finding, Manifests};
 use kubesup_cluster::access;
 use kubesup_manifests::{Objects, Piped};
 use kubesup_render::package::problems::Problems;
@@ -28,10 +27,10 @@ const DEFAULT: &str = "default";
 /// The containers that use kubesup, and their related objects.
 #[derive(Default)]
 pub(super) struct Input {
-    pub(super) users: Vec<Inspected>,
-    pub(super) objects: Objects,
-    /// The manifest of each user's workload, by the name of the user's object.
-    workloads: BTreeMap<String, Value>,
+    users: Vec<Inspected>,
+    objects: Objects,
+    /// The objects as written. Empty for a Pod from a cluster.
+    manifests: Manifests,
     /// Whether the cluster or the caller determines the namespace of a manifest that has none.
     has_default_namespace: bool,
 }
@@ -48,47 +47,28 @@ pub async fn rbac(arguments: Arguments, process_env: ProcessEnv) -> Result<i32, 
     let documents = documents(&input, arguments.force, arguments.gate.as_deref())?;
     print(&documents.join("---\n"))?;
     for user in &input.users {
-        if !arguments.run.manifests.is_empty() {
-            injected::warn_about_external_config_maps(user, &input);
-        }
-        if !documents.is_empty() && omits_namespace(user, &input) {
+        if omits_namespace(user, &input) {
             print_error(&format!(
                 "the manifest of {} has no namespace; apply the output in the same namespace as the workload",
-                injected::workload_name(user)
+                workload_name(user)
             ));
         }
     }
     Ok(0)
 }
 
-/// Returns the YAML documents, and prints warnings. `gate` is the image of the Jobs, if they are requested.
+/// Returns the YAML documents. `gate` is the image of the Jobs, if they are requested.
 pub(super) fn documents(
     input: &Input,
     force: bool,
     gate: Option<&str>,
 ) -> Result<Vec<String>, StartError> {
-    let has_valid_user = input
-        .users
-        .iter()
-        .any(|user| user.resolved.settings.is_some());
     let mut granted: Vec<(Subject, Vec<Rule>)> = Vec::new();
     let mut additions = Vec::new();
     let mut problems = Problems::default();
     for user in &input.users {
         match &user.resolved.settings {
-            // A chart can apply one set of labels to all of its workloads.
-            None if has_valid_user && user.subject.not_injected.is_some() => {
-                for problem in user.problems() {
-                    warn(&problem);
-                }
-            }
             None => problems.extend(user.problems()),
-            Some(settings) if settings.injection.is_some() => {
-                match injected::documents(user, settings, input, force) {
-                    Ok(documents) => additions.extend(documents),
-                    Err(line) => problems.extend([line]),
-                }
-            }
             Some(settings) => match rules(user, settings, input, force) {
                 Ok((subject, rules)) => {
                     additions.extend(account_documents(user, input, &subject, &rules));
@@ -159,12 +139,9 @@ fn missing_state(
 
 /// Returns whether the user's objects have no namespace, because kubectl or Helm determines it.
 fn omits_namespace(user: &Inspected, input: &Input) -> bool {
-    let workload = input
-        .workloads
-        .get(&user.subject.object)
-        .unwrap_or_default();
+    let workload = input.manifests.find(&user.subject.object);
     let namespace = workload
-        .pointer("/metadata/namespace")
+        .and_then(|workload| workload.value.pointer("/metadata/namespace"))
         .and_then(Value::as_str);
     !input.has_default_namespace && namespace.is_none_or(str::is_empty)
 }
@@ -174,18 +151,14 @@ fn is_defined<K: ResourceExt>(objects: &[K], name: &str, user: &Inspected) -> bo
     let (key, value) = MANAGED_BY;
     objects.iter().any(|object| {
         object.name_any() == name
-            && is_in_namespace(object, user)
+            && object
+                .namespace()
+                .is_none_or(|namespace| namespace == user.namespace)
             && object
                 .labels()
                 .get(key)
                 .is_none_or(|manager| manager != value)
     })
-}
-
-fn is_in_namespace(object: &impl ResourceExt, user: &Inspected) -> bool {
-    object
-        .namespace()
-        .is_none_or(|namespace| namespace == user.namespace)
 }
 
 /// Returns the Job that waits for the user's rollout, if the user is a workload with a canary.
@@ -205,17 +178,20 @@ fn gate_of(user: &Inspected, input: &Input, image: &str) -> Option<String> {
     Some(rbac::gate(&kind, pod, &subject, image))
 }
 
-pub(super) fn warn(text: &str) {
-    print_error(&format!("warning: {text}"));
+/// Returns the name of the workload, or of a Pod without one.
+fn workload_name(user: &Inspected) -> String {
+    match &user.resolved.owner {
+        Some(owner) => owner.name.clone(),
+        None => user.subject.pod.name_any(),
+    }
 }
 
 impl Input {
     /// Returns the input from the text of manifests, or their errors.
-    pub(super) fn parse(text: &str, namespace: Option<String>) -> Result<Input, StartError> {
+    pub(super) fn parse(text: &str) -> Result<Input, StartError> {
         const NAME: &str = "the input";
         let run = inputs::Arguments {
             manifests: vec![NAME.into()],
-            namespace,
             ..inputs::Arguments::default()
         };
         // The output must not depend on the caller's variables, such as POD_NAMESPACE in a pipeline's own Pod.
@@ -225,7 +201,7 @@ impl Input {
             hostname: String::new(),
             piped: Piped::of(NAME, text.as_bytes()),
         };
-        Input::of(load_manifests(&run, &process_env)?, run.namespace.is_some())
+        Input::of(load_manifests(&run, &process_env)?, false)
     }
 
     /// Returns the input from manifests, or their errors.
@@ -236,12 +212,8 @@ impl Input {
         }
         let no_subject = |no_subject: Finding| StartError::Problems(vec![no_subject.summary()]);
         let users = loaded.users.map_err(no_subject)?;
-        let workload = |user: &Inspected| {
-            let name = &user.subject.object;
-            Some((name.clone(), loaded.manifests.find(name)?.value.clone()))
-        };
         Ok(Input {
-            workloads: users.iter().filter_map(workload).collect(),
+            manifests: loaded.manifests,
             users,
             objects: loaded.objects,
             has_default_namespace,
@@ -262,19 +234,6 @@ async fn from_cluster(
     if let Some(settings) = &user.resolved.settings {
         input.objects.config_maps =
             overlay_config_maps(&pod.client, &user.namespace, settings).await;
-        if injected::generated_service(settings).is_some()
-            && let Some(owner) = &user.resolved.owner
-        {
-            let kind = format!("{:?}", owner.kind);
-            let workload = access::get(pod.client, "apps/v1", &kind, &user.namespace, &owner.name)
-                .await
-                .map_err(|error| {
-                    StartError::Problems(vec![format!("cannot read {owner}: {error}")])
-                })?;
-            input
-                .workloads
-                .insert(user.subject.object.clone(), workload.unwrap_or_default());
-        }
     }
     // The API server admits a Pod only if its service account exists.
     let mut account = ServiceAccount::default();

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use clap::{Arg, ArgMatches, Args};
 use kubesup_cluster::port_forward::KubeconfigOptions;
-use kubesup_settings::{Key, command};
+use kubesup_settings::Key;
 
 use super::{habitat, settings};
 use crate::Arguments;
@@ -49,13 +49,6 @@ pub(super) struct RunFlags {
     #[arg(long, conflicts_with_all = ["filename", "kustomize", "kubeconfig", "pod", "namespace"])]
     #[arg(help_heading = SOURCE)]
     no_cluster: bool,
-    /// Directory with the Pod's metadata and ConfigMap volumes. The injection policy sets this flag
-    #[arg(long, value_name = "DIR", conflicts_with_all = ["filename", "kustomize", "no_cluster", "pod", "namespace"])]
-    #[arg(help_heading = SOURCE)]
-    injected: Option<PathBuf>,
-    /// Command line to put before the arguments after --. Words with shell quoting, or a JSON array
-    #[arg(long, value_name = "COMMAND", value_parser = |text: &str| command::parse(text).map(Vec::into_boxed_slice))]
-    entrypoint: Option<Box<[String]>>,
     #[command(flatten)]
     shared: SharedFlags,
     /// Disable the HTTP API (same as --listen-http none)
@@ -90,16 +83,11 @@ impl RunFlags {
         if self.http_disable {
             arguments.flags = arguments.flags.with(Key::ListenHttp, "none");
         }
-        let entrypoint = self.entrypoint.unwrap_or_default().into_iter();
-        arguments
-            .command
-            .splice(..0, entrypoint.map(OsString::from));
         let package = self.pkg.or(arguments.package);
         Arguments {
             package: package.or_else(|| habitat::trailing_package(matches)?.into_string().ok()),
             kubeconfig: self.kubeconfig,
             no_cluster: self.no_cluster,
-            injected: self.injected,
             warnings: habitat::warnings(matches),
             ..arguments
         }

@@ -20,8 +20,6 @@ pub struct Arguments {
     pub kubeconfig: Option<PathBuf>,
     /// `--no-cluster`: whether to run without the API server and without manifests.
     pub no_cluster: bool,
-    /// `--injected`: the directory with the volumes that the injection added.
-    pub injected: Option<PathBuf>,
     /// `--context`: the kubeconfig context, for read-only commands.
     pub context: Option<String>,
     /// `--config`: the settings file.
@@ -47,7 +45,6 @@ impl Default for Arguments {
             namespace: None,
             kubeconfig: None,
             no_cluster: false,
-            injected: None,
             context: None,
             settings_file: None,
             container: None,

@@ -50,7 +50,7 @@ pub(super) fn report(loaded: LoadedManifests) -> Report {
 }
 
 /// Returns the findings for one container.
-pub(in crate::commands) fn check_container(user: &Inspected, objects: &Objects) -> Vec<Finding> {
+fn check_container(user: &Inspected, objects: &Objects) -> Vec<Finding> {
     let mut findings = user.resolved.findings.clone();
     let (Some(settings), Some(pod_layer)) = (&user.resolved.settings, &user.resolved.pod_layer)
     else {

@@ -7,12 +7,9 @@ use std::time::Duration;
 use futures::future::FusedFuture as _;
 use futures::{FutureExt as _, StreamExt as _, stream};
 use http::Method;
-use k8s_openapi::api::core::v1::Pod;
 use kubesup_cluster::port_forward::{self, Cluster, Forwarded, PodSelection, SelectedPod};
-use kubesup_manifests::inject::{NotInjected, inject, injected_container};
 use kubesup_service::history::Change;
 use kubesup_service::status_body::HistoryBody;
-use kubesup_settings::Key;
 use serde_json::{Value, json};
 use tokio::time::{Instant, interval_at, timeout};
 
@@ -22,7 +19,6 @@ use super::output::{color_mode, document, now, print_escaped};
 use super::selection::select;
 use crate::ProcessEnv;
 use crate::commands::failure::{EXIT_FAILURE, EXIT_QUERY_FAILED, Failure, print_error};
-use crate::commands::group_target::PodSettings;
 use crate::display;
 use crate::display::changes::{lines, parse_history};
 use crate::display::status::{self, Status, Width};
@@ -224,18 +220,11 @@ async fn pod_result(
         None => Err("Pod not found; list the Pods with kubectl get pods".to_owned()),
         Some((_, Some(reason))) => Err(reason),
         Some((pod, None)) => {
-            let response = match port.or_else(|| http_port(pod)) {
-                Some(port) => forward_request(cluster, &named.name, port, path, token).await,
-                None => Err(QueryError::Reported(
-                    "kubesup does not serve plain HTTP; run this command with kubectl exec"
-                        .to_owned(),
-                )),
-            };
+            let port = port.unwrap_or_else(|| port_forward::port(pod));
+            let response = forward_request(cluster, &named.name, port, path, token).await;
             // A waiting container is the likely cause, so prefer its reason.
             response.map_err(|reason| match reason {
-                QueryError::Unreachable(reason) => port_forward::waiting(pod)
-                    .or_else(|| not_injected(pod))
-                    .unwrap_or(reason),
+                QueryError::Unreachable(reason) => port_forward::waiting(pod).unwrap_or(reason),
                 QueryError::Reported(reason) => reason,
             })
         }
@@ -243,40 +232,6 @@ async fn pod_result(
     Reported {
         pod: named.name.clone(),
         response,
-    }
-}
-
-/// Returns kubesup's port, or `None` if an injected kubesup does not serve plain HTTP.
-fn http_port(pod: &Pod) -> Option<u16> {
-    if injected_container(pod).is_none() {
-        return Some(port_forward::port(pod));
-    }
-    // The probes can belong to the program, so they do not identify the port.
-    let settings = PodSettings::of(pod.clone());
-    if settings.get(Key::Certs).is_some() {
-        return None;
-    }
-    settings
-        .get(Key::ListenHttp)?
-        .trim()
-        .rsplit(':')
-        .next()?
-        .parse()
-        .ok()
-}
-
-/// Returns the reason why a labeled Pod does not run kubesup.
-fn not_injected(pod: &Pod) -> Option<String> {
-    if injected_container(pod).is_some() {
-        return None;
-    }
-    match inject(&mut pod.clone()) {
-        Ok(_) => Some(
-            "kubesup is not injected; install the injection policy, and then replace the Pod"
-                .to_owned(),
-        ),
-        Err(NotInjected::Unlabeled) => None,
-        Err(reason) => Some(format!("kubesup is not injected: {reason}")),
     }
 }
 

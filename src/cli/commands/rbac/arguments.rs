@@ -25,14 +25,14 @@ Examples:
   # Print the permissions for the workloads in a directory
   kubesup rbac -f manifests/
 
-  # Read the output of helm template, and print the objects for the canary of a labeled chart
+  # Read the output of helm template, and print the objects that the chart lacks
   kubesup rbac -n shop -f -";
 
 #[derive(Args)]
 #[command(after_help = HELP)]
 pub(in crate::commands) struct RbacFlags {
     /// Print RBAC manifests even for Pods that use the shared "default" service account. Without this flag, kubesup
-    /// rejects those Pods, or warns if they are labeled and need only the canary
+    /// rejects those Pods
     #[arg(long)]
     force: bool,
     /// Also print a hook Job for each canary, which fails a Helm or Flux release if its edit fails

@@ -19,7 +19,7 @@ fn has_error(run: &HookRun) -> bool {
 fn explanation(result: &ChangeResult, known: &str) -> Vec<String> {
     match (&result.check_output, &result.rollback_reason) {
         (Some(output), _) => vec![output.clone()],
-        // If kubesup does not capture the program's output, as in a labeled Pod, the history knows nothing more.
+        // If kubesup does not capture the program's output, the history knows nothing more.
         (None, Some(reason)) if reason == known => Vec::new(),
         (None, Some(reason)) => vec![reason.clone()],
         (None, None) => result.errors.clone(),

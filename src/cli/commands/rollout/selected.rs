@@ -6,7 +6,6 @@ use kubesup_cluster::access;
 use kubesup_cluster::port_forward::{self, Cluster};
 use kubesup_cluster::rollout::{ErrorKind, GroupRollout, RolloutError};
 use kubesup_cluster::workload::{self, Workloads};
-use kubesup_manifests::inject::injected_container;
 use kubesup_rollout::{
     ConfigMapRevision, ConfigMapRevisionId, Problem, RolloutPhase, RolloutState, Summary,
     WorkloadRef,
@@ -105,15 +104,6 @@ impl<'a> SelectedGroup<'a> {
     async fn explain_missing(&self, error: RolloutError) -> RolloutError {
         let hint = if let Some(reference) = &self.arguments.workload {
             let workload = workload::argument(reference);
-            if let Ok(object) = self.workloads.read(reference).await
-                && injected_container(&group_target::template_pod(&object)).is_some()
-            {
-                let message = format!(
-                    "the canary of {workload} is off: {} does not exist; apply the output of kubesup rbac",
-                    self.rollout.object()
-                );
-                return RolloutError::new(error.kind, message);
-            }
             format!("also check that {workload} sets rollout to canary")
         } else if self.arguments.service.is_some() {
             let groups = self.workloads.suggestion().await;
@@ -165,7 +155,7 @@ impl<'a> SelectedGroup<'a> {
     ) -> Result<ConfigMapRevision, RolloutError> {
         let settings = owner
             .object()
-            .and_then(|object| PodSettings::of(group_target::template_pod(object)).parsed());
+            .and_then(|object| PodSettings::of(object.pod.clone()).parsed());
         let of_template = settings.map(|settings| rbac::names(&settings, ObjectKind::ConfigMap));
         let of_template = of_template.unwrap_or_default();
         let latest = self.rollout.read_config_maps(names).await;
@@ -222,16 +212,15 @@ impl<'a> SelectedGroup<'a> {
         let Ok(status) = serde_json::from_str::<StatusBody<IgnoredAny>>(&text) else {
             return Ok(());
         };
-        let reasons = |name: &str| {
-            let checks = status.checks.iter().filter(|check| check.name == name);
-            checks
-                .flat_map(|check| check.reasons.clone())
-                .collect::<Vec<_>>()
+        let Some(rollout) = status.rollout else {
+            return Ok(());
         };
-        let causes = match &status.rollout {
-            Some(rollout) => [rollout.errors.clone(), reasons("watches")].concat(),
-            None => reasons("rollout"),
-        };
+        let mut causes = rollout.errors;
+        let watches = status
+            .checks
+            .into_iter()
+            .filter(|check| check.name == "watches");
+        causes.extend(watches.flat_map(|check| check.reasons));
         if causes.is_empty() {
             return Ok(());
         }

@@ -1,4 +1,4 @@
-# The output of helm template for a typical chart. The test Pod inherits the server's labels and annotations.
+# The output of helm template for a chart whose values make kubesup the entrypoint. The chart cannot remove its mount.
 apiVersion: v1
 kind: ServiceAccount
 metadata: {name: web}
@@ -7,7 +7,7 @@ automountServiceAccountToken: true
 apiVersion: v1
 kind: ConfigMap
 metadata: {name: web}
-data: {server: "workers 1 {{ unchanged }}\n", unused: first}
+data: {nginx.conf: "workers 1 {{ unchanged }}\n"}
 ---
 apiVersion: v1
 kind: Secret
@@ -27,29 +27,40 @@ spec:
   selector: {matchLabels: {app: web}}
   template:
     metadata:
-      labels: {app: web, version: v1, kubesup.dev/inject: app}
+      labels: {app: web, app.kubernetes.io/name: server}
       annotations:
-        kubesup.dev/entrypoint: /entrypoint.sh
+        kubesup.dev/files: web
+        kubesup.dev/service: web
+        kubesup.dev/rollout: canary
+        kubesup.dev/health-check: http://:80/health
         kubesup.dev/reconfigure: http://:80/reload
         kubesup.dev/check: test -d /
         # more annotations
     spec:
       serviceAccountName: web
       terminationGracePeriodSeconds: 5
+      initContainers:
+        - name: kubesup
+          image: kubesup
+          args: [install, /kubesup]
+          volumeMounts: [{name: kubesup, mountPath: /kubesup}]
       containers:
-        - {name: exporter, image: exporter, args: [run, --port=9100]}
+        - {name: exporter, image: exporter, args: [--port=9100]}
         - name: app
           image: server:1
-          args: [--config, /etc/app/conf/server.conf]
+          command: [/kubesup/kubesup, run, --, server]
+          args: [--config=/kubesup/svc/server/files/nginx.conf]
           securityContext: {readOnlyRootFilesystem: true}
           ports: [{name: http, containerPort: 80}]
-          readinessProbe: {httpGet: {path: /readyz, port: http}}
-          livenessProbe: {tcpSocket: {port: 81}}
+          readinessProbe: {httpGet: {path: /readyz, port: 9631}}
+          livenessProbe: {httpGet: {path: /livez, port: 9631}}
           volumeMounts:
             - {name: config, mountPath: /etc/app}
             - {name: tls, mountPath: /etc/tls}
+            - {name: kubesup, mountPath: /kubesup}
       volumes:
-        - {name: config, configMap: {name: web, items: [{key: server, path: conf/server.conf}]}}
+        - {name: kubesup, emptyDir: {}}
+        - {name: config, configMap: {name: web}}
         - {name: tls, secret: {secretName: web}}
 ---
 apiVersion: apps/v1
@@ -58,13 +69,5 @@ metadata: {name: cache}
 spec:
   selector: {matchLabels: {app: cache}}
   template:
-    metadata: {labels: {app: cache, kubesup.dev/inject: "false"}}
+    metadata: {labels: {app: cache}}
     spec: {containers: [{name: cache, image: cache}]}
----
-apiVersion: v1
-kind: Pod
-metadata:
-  name: web-test
-  labels: {kubesup.dev/inject: app}
-  annotations: {helm.sh/hook: test, kubesup.dev/reconfigure: "signal:HUP"}
-spec: {serviceAccountName: web, restartPolicy: Never, containers: [{name: test, image: test}]}
