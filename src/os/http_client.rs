@@ -3,7 +3,7 @@
 use std::pin::{Pin, pin};
 
 use futures::FutureExt as _;
-use http::{Request, StatusCode};
+use http::{HeaderMap, Request, StatusCode};
 use http_body_util::{BodyExt as _, Empty};
 use hyper::body::{Bytes, Incoming};
 use hyper::client::conn::http1;
@@ -19,6 +19,8 @@ type Connection = Pin<Box<dyn Future<Output = hyper::Result<()>>>>;
 pub struct Response {
     /// The status code.
     pub status: StatusCode,
+    /// The response headers.
+    pub headers: HeaderMap,
     body: Incoming,
     /// Must be polled for the body to make progress. `None` after the connection has closed.
     connection: Option<Connection>,
@@ -44,9 +46,11 @@ where
             Err(error) => (pending.now_or_never().unwrap_or(Err(error))?, None),
         },
     };
+    let (parts, body) = response.into_parts();
     Ok(Response {
-        status: response.status(),
-        body: response.into_body(),
+        status: parts.status,
+        headers: parts.headers,
+        body,
         connection,
     })
 }

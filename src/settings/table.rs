@@ -271,7 +271,8 @@ macro_rules! table {
                 "Health check to use instead of the health-check hook: http[s]://:PORT/PATH, tcp://:PORT, \
                  udp://:PORT or exec:COMMAND"
                 + "The host is localhost by default, an IP address or pod-ip. An HTTP status from 200 to 399 \
-                   indicates success. For exec:, only exit status 0 does."
+                 indicates success. For exec:, only exit status 0 does. Like the kubelet, kubesup follows redirects \
+                 on the same host."
                 { health_check: Option<HealthCheck> = parsed(HealthCheck::parse) };
             HealthCheckThreshold ["health-check-threshold" "N" Pod Is("3")]
                 "Number of consecutive failed health checks that ends leadership and triggers the on-health-failure action"

@@ -7,7 +7,7 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
-use http::{Method, header};
+use http::{HeaderMap, Method, header};
 use kubesup_os::http_client::{self, Response};
 use kubesup_settings::supervision::{Host, Url};
 use kubesup_settings::{HealthCheck, private};
@@ -20,6 +20,9 @@ const OK: i32 = 0;
 const CRITICAL: i32 = 2;
 /// The time that a UDP check waits for an ICMP error. Inside a Pod, the error normally arrives before `send` returns.
 const ICMP_DELAY: Duration = Duration::from_millis(100);
+
+/// The maximum number of requests in one HTTP check, as in a probe of the kubelet.
+const MAX_REQUESTS: usize = 10;
 
 /// The result of a probe.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -62,7 +65,7 @@ pub(super) fn probe(
     let check = check.clone();
     Some(async move {
         let result = match check {
-            HealthCheck::Http(url) => get(&Url { host, ..url }).await,
+            HealthCheck::Http(url) => get(Url { host, ..url }).await,
             HealthCheck::Tcp { port, .. } => connect(host, port).await.map(drop),
             HealthCheck::Udp { port, .. } => reach(host, port, send_datagram).await.map(drop),
             HealthCheck::Exec(_) => Err(io::ErrorKind::Unsupported.into()),
@@ -125,13 +128,46 @@ async fn reach<T, F: Future<Output = io::Result<T>>>(
     Err(last)
 }
 
-async fn get(url: &Url) -> io::Result<()> {
-    let status = request(Method::GET, url, None).await?.status;
-    if status.is_success() || status.is_redirection() {
-        Ok(())
-    } else {
-        Err(io::Error::other(format!("status {status}")))
+/// Follows redirects on the same host, so that the check fails whenever the kubelet's probe of this URL would.
+async fn get(mut url: Url) -> io::Result<()> {
+    for _ in 0..MAX_REQUESTS {
+        let (stream, address) = connect(url.host, url.port).await?;
+        let Response {
+            status, headers, ..
+        } = send(stream, Method::GET, &url, None).await?;
+        if status.is_success() {
+            return Ok(());
+        }
+        if !status.is_redirection() {
+            return Err(io::Error::other(format!("status {status}")));
+        }
+        match redirect_target(&url, address, &headers) {
+            Some(next) => url = next,
+            None => return Ok(()),
+        }
     }
+    Err(io::Error::other(format!(
+        "still redirected after {MAX_REQUESTS} requests"
+    )))
+}
+
+/// Returns the URL in the `Location` header, if its host is `address`, which received the request for `from`.
+fn redirect_target(from: &Url, address: IpAddr, headers: &HeaderMap) -> Option<Url> {
+    let scheme = if from.is_https { "https" } else { "http" };
+    let authority = SocketAddr::new(address, from.port);
+    let base = url::Url::parse(&format!("{scheme}://{authority}{}", from.path)).ok()?;
+    let next = base
+        .join(headers.get(header::LOCATION)?.to_str().ok()?)
+        .ok()?;
+    if next.host() != base.host() {
+        return None;
+    }
+    Some(Url {
+        is_https: next.scheme() == "https",
+        host: Host::Address(address),
+        port: next.port_or_known_default()?,
+        path: next[url::Position::BeforePath..url::Position::AfterQuery].to_owned(),
+    })
 }
 
 /// Sends a request without a body to the program.
@@ -140,7 +176,17 @@ pub(super) async fn request(
     url: &Url,
     authorization: Option<&str>,
 ) -> io::Result<Response> {
-    let (stream, address) = connect(url.host, url.port).await?;
+    let (stream, _) = connect(url.host, url.port).await?;
+    send(stream, method, url, authorization).await
+}
+
+async fn send(
+    stream: TcpStream,
+    method: Method,
+    url: &Url,
+    authorization: Option<&str>,
+) -> io::Result<Response> {
+    let address = stream.peer_addr()?.ip();
     let mut request = http::Request::builder()
         .uri(&url.path)
         .header(header::HOST, SocketAddr::new(address, url.port).to_string())
@@ -195,7 +241,7 @@ mod tests {
             ("HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n", OK),
             ("HTTP/1.1 204 No Content\r\n\r\n", OK),
             (
-                "HTTP/1.1 302 Found\r\nlocation: /x\r\ncontent-length: 0\r\n\r\n",
+                "HTTP/1.1 302 Found\r\nlocation: //other.invalid/x\r\ncontent-length: 0\r\n\r\n",
                 OK,
             ),
             (
@@ -206,6 +252,33 @@ mod tests {
             ("garbage\r\n\r\n", CRITICAL),
         ] {
             assert_eq!(checked(reply, http).await, code, "{reply}");
+        }
+    }
+
+    #[tokio::test]
+    async fn http_check_follows_redirects_on_same_host() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+        let address = listener.local_addr().expect("an address");
+        tokio::spawn(async move {
+            while let Ok((mut stream, _)) = listener.accept().await {
+                let mut request = [0; 1024];
+                let _ = stream.read(&mut request).await;
+                let reply = match String::from_utf8_lossy(&request).split(' ').nth(1) {
+                    Some("/a/good") => "302 Found\r\nlocation: login?b".to_owned(),
+                    Some("/a/login?b") => "200 OK".to_owned(),
+                    Some("/broken") => "302 Found\r\nlocation: /missing".to_owned(),
+                    Some("/loop") => format!("301 Moved\r\nlocation: http://{address}/loop"),
+                    _ => "404 Not Found".to_owned(),
+                };
+                let reply = format!("HTTP/1.1 {reply}\r\n\r\n");
+                let _ = stream.write_all(reply.as_bytes()).await;
+            }
+        });
+        for (path, code) in [("/a/good", OK), ("/broken", CRITICAL), ("/loop", CRITICAL)] {
+            let check =
+                HealthCheck::parse(&format!("http://:{}{path}", address.port())).expect("a check");
+            let result = probe(&check, None).expect("a probe").await;
+            assert_eq!(result.code, code, "{path}: {result:?}");
         }
     }
 
