@@ -8,12 +8,11 @@ use k8s_openapi::api::authorization::v1::{
     ResourceAttributes, SelfSubjectAccessReview, SelfSubjectAccessReviewSpec,
 };
 use k8s_openapi::api::core::v1::Pod;
-use kube::api::{ApiResource, DynamicObject, GroupVersionKind, ListParams, PostParams};
+use kube::api::{ListParams, PostParams};
 use kube::client::AuthError;
 use kube::{Api, Client, Resource};
 use kubesup_state::rbac::Rule;
 use serde::de::DeserializeOwned;
-use serde_json::Value;
 
 use super::sanitize::sanitize;
 use super::timeouts::CALL;
@@ -87,7 +86,6 @@ pub async fn read<K: Object>(
     let found = with_timeout(api.list(&named)).await?;
     Ok(found.items.into_iter().next())
 }
-
 
 /// Lists the names of up to [`NAMES`] objects of a kind in a namespace.
 pub async fn names<K: Object>(client: Client, namespace: &str) -> Result<Vec<String>, AccessError> {

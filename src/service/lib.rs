@@ -65,7 +65,7 @@ pub use kubesup_rollout::{ErrorKind as RolloutErrorKind, RolloutError};
 pub use kubesup_settings::log_record::{Level, LogRecord};
 use kubesup_settings::paths::Paths;
 use kubesup_settings::{Settings, SignalTarget, TerminationLog};
-use kubesup_state::{ClusterState, LocalPod, Store, WatchUpdate};
+use kubesup_state::{ClusterState, Store, WatchUpdate};
 pub use leadership::{ElectionMode, LeaseEvent, LeaseSnapshot};
 pub use paths::{paths, user_toml};
 pub use recorder::MetricUpdate;

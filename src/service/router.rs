@@ -26,7 +26,6 @@ mod views;
 
 use std::time::Duration;
 
-use kubesup_lifecycle::control::ControlRequest;
 use kubesup_lifecycle::suitability::SuitabilityHook;
 use kubesup_lifecycle::{Event, Lifecycle};
 
@@ -41,7 +40,7 @@ use crate::recorder::Recorder;
 use crate::rollout::Rollout;
 use crate::secrets::KnownSecrets;
 use crate::shutdown::ShutdownState;
-use crate::{Clocks, DrainMode, ElectionMode, Input, LogRecord, Output, ServiceParams};
+use crate::{Clocks, DrainMode, ElectionMode, Input, Output, ServiceParams};
 
 /// The maximum interval between checks of the leadership clock.
 ///

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use crate::pod::ContainerError;
-use crate::{MAX_KEYS, References, WatchKey};
+use crate::{MAX_KEYS, WatchKey};
 
 /// The reason why a watch does not deliver the current state.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

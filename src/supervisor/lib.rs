@@ -22,7 +22,6 @@ mod worker;
 mod writer;
 
 use std::collections::VecDeque;
-use std::sync::Arc;
 use std::time::Duration;
 
 use cache::CacheWriter;

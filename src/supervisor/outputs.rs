@@ -15,7 +15,7 @@ use tracing::{debug, error, info, warn};
 
 use super::watched_files::WatchedFiles;
 use super::writer::Task;
-use super::{ClusterRequest, Supervisor, probe};
+use super::{ClusterRequest, Supervisor};
 
 impl Supervisor {
     pub(super) fn execute(&mut self, output: Output) {

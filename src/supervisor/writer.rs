@@ -3,11 +3,9 @@
 
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::Arc;
 use std::time::Duration;
 
 use kubesup_service::{DiskError, Write, WriteError, WriteReport};
-use kubesup_settings::Settings;
 
 use super::blocking::Blocking;
 use super::disk::{Disk, SpawnContext};
@@ -130,11 +128,6 @@ impl Writer {
     /// Returns the ticket that must complete before a hook starts.
     pub(super) fn before_hooks(&self) -> Ticket {
         self.before_hooks
-    }
-
-    /// Returns whether no task is running or queued.
-    pub(super) fn is_idle(&self) -> bool {
-        self.is_done(self.submitted)
     }
 
     /// Returns whether the ticket's tasks have completed.

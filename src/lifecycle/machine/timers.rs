@@ -108,7 +108,7 @@ impl Lifecycle {
     }
 
     /// Returns whether the program is serving, which includes draining.
-    fn serves(&self) -> bool {
+    pub(super) fn serves(&self) -> bool {
         matches!(self.state, RunState::Running | RunState::Draining { .. })
     }
 
