@@ -1,6 +1,6 @@
 //! Hashes, encodes and decodes the ConfigMaps of a revision.
 //!
-//! A stored copy is the line `kubesup-snapshot 1`, followed by fields. A field is a big-endian 64-bit length and
+//! A stored copy is the line `kubesup-stored-copy 1`, followed by fields. A field is a big-endian 64-bit length and
 //! that many bytes. Each ConfigMap has a field with its name, two fields for each key and its value, and an empty
 //! field. ConfigMaps and keys are sorted by name. The revision is the start of the SHA-256 hash of the same fields, with
 //! each value replaced by its own SHA-256 hash.
@@ -18,14 +18,14 @@ use crate::id::{ConfigMapRevisionId, Digest};
 /// that revision has failed.
 pub const MAX_STORED_BYTES: usize = 1024 * 1024;
 
-const HEADER: &[u8] = b"kubesup-snapshot 1\n";
+const HEADER: &[u8] = b"kubesup-stored-copy 1\n";
 
 /// The `data` and `binaryData` of ConfigMaps, by name and key. A ConfigMap that does not exist is omitted.
 pub type Contents = BTreeMap<String, BTreeMap<String, Blob>>;
 
 /// Returns the key of a revision's stored copy in the `binaryData` of the state object.
 pub fn stored_copy_key(revision: ConfigMapRevisionId) -> String {
-    format!("snapshot-{revision}")
+    format!("stored-copy-{revision}")
 }
 
 /// The ConfigMaps of one revision. Cloning and comparing take constant time.

@@ -1,4 +1,4 @@
-//! Defines the state that a group shares, and its JSON format, which keeps the earlier names of some items.
+//! Defines the state that a group shares, and its JSON format.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -13,7 +13,7 @@ use crate::{
 };
 
 /// The version of the JSON format.
-const VERSION: u64 = 3;
+const VERSION: u64 = 4;
 
 /// The content of the state annotation.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -39,7 +39,6 @@ pub struct Group {
     /// The Pod template with which `stable` is known to work.
     pub stable_template: Option<StableTemplate>,
     /// The size of the stable revision's stored copy in bytes, or `None` if it has none.
-    #[serde(rename = "snapshotSize")]
     pub stored_size: Option<usize>,
     /// The revision that the group is rolling out, or rolled out last.
     pub target: ConfigMapRevisionId,
@@ -76,7 +75,6 @@ pub enum Stage {
     /// A member was healthy with the target for the stability window, so all members may follow.
     Proven,
     /// The rollout has ended, but no program has applied the target, so the target is not stable yet.
-    #[serde(rename = "delivered")]
     Unconfirmed,
     /// All members apply the target without slots or rollback.
     Promoted,
@@ -116,7 +114,6 @@ pub struct Row {
     /// The program's result with `revision`.
     pub outcome: Outcome,
     /// Whether the member returns to `revision` if an edit fails.
-    #[serde(rename = "isOwnCopy")]
     pub is_fallback: bool,
     /// Whether an exit of the container fails `revision`, because the program worked before it received the revision.
     pub exit_fails: bool,
@@ -135,10 +132,8 @@ pub enum Outcome {
     /// The Pod has not been healthy and ready with the revision.
     Pending,
     /// The Pod has been healthy and ready with the files, but nothing shows that the program uses them.
-    #[serde(rename = "unconfirmed")]
     Signaled,
     /// The program started with the revision or confirmed its reload, and the Pod has been healthy and ready since.
-    #[serde(rename = "confirmed")]
     Applied,
     /// The program worked until it loaded a Secret, and has not recovered.
     Broken,
@@ -295,6 +290,24 @@ impl Group {
     pub(crate) fn has_outcome(&self, revision: ConfigMapRevisionId, outcome: Outcome) -> bool {
         let mut rows = self.rows.values();
         rows.any(|row| row.revision == revision && row.outcome == outcome)
+    }
+
+    /// Returns the state of a member's revision, as users see it. An older edit that was never applied has none.
+    pub fn revision_state(&self, row: Row) -> Option<&'static str> {
+        let is_target = row.revision == self.target;
+        if is_target && self.failure().is_some() {
+            Some("failed")
+        } else if row.outcome == Outcome::Signaled {
+            Some("signaled")
+        } else if row.revision == self.stable {
+            Some("stable")
+        } else if is_target && (row.outcome != Outcome::Applied || row.slot.is_some()) {
+            Some("target")
+        } else if row.outcome == Outcome::Applied {
+            Some("applied")
+        } else {
+            None
+        }
     }
 
     /// Returns the failure of the target.

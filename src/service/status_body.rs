@@ -117,9 +117,10 @@ pub struct RevisionsBody {
     pub applied: Option<RevisionBody>,
     /// The revision that kubesup sent to the program without a confirmation. It replaces `applied`.
     pub signaled: Option<RevisionBody>,
-    /// This Pod's fallback, once the program has passed the stability window with it. See also `rollout.stable`.
+    /// The fallback for later edits, once this program has passed the stability window with it. In a rollout, it must
+    /// also be `rollout.stable`.
     pub stable: Option<RevisionBody>,
-    /// The latest revision, if it failed validation, rendering or the check with the current cluster state.
+    /// The latest revision, if validation, rendering or the check keeps it from the disk.
     pub rejected: Option<RevisionBody>,
     /// The latest revision, if kubesup rolled it back.
     pub failed: Option<RevisionBody>,
@@ -163,7 +164,8 @@ pub struct RolloutMemberBody {
     pub pod: String,
     /// The revision that the member runs or is applying, or `null` if the member has not joined.
     pub revision: Option<String>,
-    /// The state of that revision in the group: `latest` (the target), `stable` or `failed`. `null` for an older edit.
+    /// The state of that revision in the group: `target`, `applied`, `signaled`, `stable` or `failed`. `null` for an
+    /// older edit that the member never applied.
     pub state: Option<String>,
     /// `joining`, `updating` or `restarting`, or `null` if the member is idle.
     pub activity: Option<String>,

@@ -24,7 +24,6 @@ pub struct CachedState {
     /// The cluster state that the program ran with.
     pub cluster_state: Arc<ClusterState>,
     /// The inputs with the own copy, if they differ from the inputs of the cached cluster state.
-    #[serde(default, rename = "last_known_good")]
     pub own_copy: Option<Arc<Inputs>>,
 }
 
@@ -79,7 +78,7 @@ pub enum CacheError {
 }
 
 /// The first line. It includes the crate version, because the format depends on the crate's types.
-pub(crate) const HEADER: &str = concat!("kubesup ", env!("CARGO_PKG_VERSION"), " state 6\n");
+pub(crate) const HEADER: &str = concat!("kubesup ", env!("CARGO_PKG_VERSION"), " state 7\n");
 
 /// The length of the checksum line: 64 hex digits and a newline.
 const CHECKSUM_LINE_BYTES: usize = 65;

@@ -20,7 +20,7 @@ use tracing::{debug, info};
 /// The file that stores the cached cluster state and the own copy.
 const STATE_FILE: &str = "state";
 /// The file that records the handover.
-const HANDOVER_FILE: &str = "unverified";
+const HANDOVER_FILE: &str = "handover";
 /// The prefix of all of kubesup's temporary files.
 const TEMPORARY: &str = ".kubesup-";
 /// The mode of the cache directory. Only kubesup's user has access.

@@ -260,6 +260,21 @@ fn corrupt_or_foreign_cache_is_ignored() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
+fn cache_in_previous_format_is_rebuilt() {
+    let container = Container::with_config();
+    let root = container.ran();
+    let path = root.path().join(CACHE_FILE);
+    let read = || std::fs::read_to_string(&path).expect("a file");
+    std::fs::write(&path, read().replacen("state 7\n", "state 6\n", 1)).expect("a file");
+    let kubesup = container.kubesup(root).start();
+    kubesup.wait_ready();
+    let expected = "ignoring cached state: the cache was written by another version";
+    wait_until(expected, || kubesup.log(), |log| log.contains(expected));
+    wait_until("a new cache", read, |text| text.contains("state 7\n"));
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
 fn secret_is_cached_only_in_memory() {
     let container =
         Container::new(json!({"kubesup.dev/config": CONFIG, "kubesup.dev/secrets": "demo-secret"}));
@@ -316,11 +331,11 @@ fn restart_after_failed_reload_uses_applied_revision() {
         .config_map(CONFIG, json!({"greeting": "bad"}));
     kubesup.wait_readyz("the reload failed with status 1");
     let record =
-        || std::fs::read_to_string(cache_file.with_file_name("unverified")).unwrap_or_default();
+        || std::fs::read_to_string(cache_file.with_file_name("handover")).unwrap_or_default();
     wait_until("the failure is recorded", record, |text| {
         text.contains(r#""failed":["#)
     });
-    let root = kill(kubesup, "cache/unverified");
+    let root = kill(kubesup, "cache/handover");
 
     let kubesup = container.kubesup(root).start();
     kubesup.wait_ready();

@@ -29,7 +29,7 @@ await "the edit is served" 10 'serves "Before the outage"'
 cache=$NODE_WORK/kubelet/pods/$uid/volumes/kubernetes.io~empty-dir/kubesup/cache/state
 await "the edit is cached" 15 'grep -q "Before the outage" "$cache"'
 # kubesup rolls an edit back if the container is killed within the stability window.
-await "the edit is stable" 30 '[ ! -e "${cache%/*}/unverified" ]'
+await "the edit is stable" 30 '[ ! -e "${cache%/*}/handover" ]'
 
 server=$(pgrep -x kube-apiserver)
 mapfile -d '' -t server_command <"/proc/$server/cmdline"

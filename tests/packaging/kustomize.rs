@@ -422,7 +422,7 @@ fn rollout_state_survives_apply_and_helm_upgrade() {
         let api = namespace.api::<ConfigMap>();
         let patch = json!({
             "metadata": {"annotations": {"kubesup.dev/rollout-state": "state"}},
-            "binaryData": {"snapshot": "AAEC"},
+            "binaryData": {"stored-copy": "AAEC"},
         });
         let parameters = PatchParams {
             field_manager: Some("kubesup".to_owned()),

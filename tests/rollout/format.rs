@@ -20,7 +20,7 @@ pub fn revision(name: &str, text: &str) -> String {
 
 /// Returns the stored copy of a ConfigMap with this name and text, as a value of `binaryData`.
 pub fn stored_copy(name: &str, text: &str) -> String {
-    let mut bytes = b"kubesup-snapshot 1\n".to_vec();
+    let mut bytes = b"kubesup-stored-copy 1\n".to_vec();
     bytes.extend(fields(&[name, KEY, text, ""].map(str::as_bytes)));
     base64::engine::general_purpose::STANDARD.encode(bytes)
 }
@@ -28,7 +28,7 @@ pub fn stored_copy(name: &str, text: &str) -> String {
 /// Returns the state annotation for a group, with a valid checksum.
 pub fn annotation(group: &Value) -> String {
     let checksum = id(&[group.to_string().as_bytes()]);
-    json!({"version": 3, "checksum": checksum, "group": group}).to_string()
+    json!({"version": 4, "checksum": checksum, "group": group}).to_string()
 }
 
 fn id(parts: &[&[u8]]) -> String {

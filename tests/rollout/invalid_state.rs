@@ -29,7 +29,7 @@ impl Group {
             json!({"failed": {"pod": "demo-0", "reason": "a forged failure", "cause": "exit"}});
         self.merge(json!({
             "metadata": {"annotations": {ANNOTATION: format::annotation(&state)}},
-            "binaryData": {format!("snapshot-{revision}"): stored_copy},
+            "binaryData": {format!("stored-copy-{revision}"): stored_copy},
         }));
         revision
     }
@@ -57,6 +57,28 @@ fn damaged_state_delays_edits_until_reset() {
     group.assert_no_loads();
     group.assert_undisturbed(0);
     group.set_annotation(&Value::Null);
+    group.settle("Complete", "new");
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn previous_format_is_rebuilt_without_disturbance() {
+    let mut group = Group::new(2);
+    let annotation = json!({"version": 3, "group": {"stage": "delivered", "snapshotSize": 1}});
+    group.merge(json!({
+                "metadata": {"annotations": {ANNOTATION: annotation.to_string()}},
+                "binaryData": {"snapshot-0123456789ab": "AA=="},
+    }));
+    let key = format!("stored-copy-{}", group.latest);
+    group.until(
+        "the new stored copy",
+        |group| group.object().binary_data.unwrap_or_default(),
+        |data| data.keys().eq([&key]),
+    );
+    group.settle("Complete", "old");
+    group.assert_undisturbed(0);
+    group.assert_undisturbed(1);
+    group.edit("new");
     group.settle("Complete", "new");
 }
 
@@ -134,7 +156,7 @@ fn deleted_workload_is_reported_and_edits_continue() {
 #[ignore = "needs an API server: run make test"]
 fn new_pod_starts_latest_revision_without_usable_stored_copy() {
     let mut group = Group::new(1);
-    let key = format!("snapshot-{}", group.latest);
+    let key = format!("stored-copy-{}", group.latest);
     group.fail(&["* new demo-0"]);
     group.edit("new");
     group.settle("Failed", "old");

@@ -417,7 +417,7 @@ fn pod_cannot_change_foreign_entries_or_request_transfer() {
 
 #[test]
 #[ignore = "needs an API server and kubectl: run make test"]
-fn pod_may_change_only_rollout_annotations_and_snapshots() {
+fn pod_may_change_only_rollout_annotations_and_stored_copies() {
     const STATE: &str = "kubesup.shop-peers.default.rollout";
     let shop = Shop::new();
     let patch_as = |client: &Client, name: &str, patch: &Value| {
@@ -434,7 +434,7 @@ fn pod_may_change_only_rollout_annotations_and_snapshots() {
     let annotations =
         json!({"kubesup.dev/rollout-state": "{}", "kubesup.dev/rollout-phase": "Complete"});
     let allowed =
-        json!({"metadata": {"annotations": annotations}, "binaryData": {"snapshot": "AAEC"}});
+        json!({"metadata": {"annotations": annotations}, "binaryData": {"stored-copy": "AAEC"}});
     patch_as(&shop.web, STATE, &allowed).expect("the fields that kubesup writes");
     let owner = json!({"apiVersion": "v1", "kind": "Pod", "name": "web-0", "uid": shop.uid});
     let applied = "kubectl.kubernetes.io/last-applied-configuration";

@@ -359,7 +359,7 @@ fn root_cause<'a>(status: &'a Status, reason: &'a str) -> &'a str {
 fn rollout_summary(rollout: &RolloutBody) -> String {
     let target = match rollout.phase.as_deref() {
         Some("Failed") => "failed",
-        _ => "latest",
+        _ => "target",
     };
     let revisions = [
         ("stable", &rollout.stable),

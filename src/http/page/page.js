@@ -143,7 +143,7 @@ const ACTIONS = {
 };
 const LEADERSHIP_EVENTS = {acquired: 'Acquired leadership', stepped_down: 'Stepped down', lost: 'Lost leadership', new_leader: 'New leader'};
 const RESULT_STYLES = {applied: 'good', signaled: 'good', failed: 'bad', rejected: 'bad', stable: 'good', latest: 'warn', pending: 'warn', superseded: 'muted'};
-const ROLLOUT_STYLES = {Complete: 'good', Progressing: 'warn', Unconfirmed: 'warn', Failed: 'bad', stable: 'good', latest: 'warn', failed: 'bad'};
+const ROLLOUT_STYLES = {Complete: 'good', Progressing: 'warn', Unconfirmed: 'warn', Failed: 'bad', stable: 'good', target: 'warn', applied: 'good', signaled: 'warn', failed: 'bad'};
 const HEALTH_STYLES = {OK: 'good', WARNING: 'warn', CRITICAL: 'bad', UNKNOWN: 'warn', unchecked: 'muted'};
 
 function render() {
@@ -228,18 +228,19 @@ function failedChange({configuration: {rejections, failures = [], generation}, r
   const edited = attempt.at(-1)?.changed.filter(item => !isEndpoint(item)) ?? [];
   return {
     title: canary ? `The edit failed on ${canary}, and the rollout stopped` : !generation ? 'The configuration was rejected'
+      : !revisions.failed && !revisions.rejected ? 'The files cannot be updated'
       : isRejected ? 'The edit was rejected' : 'The edit failed and was rolled back',
     errors: [...new Set(errors)], output: visible,
     logs: needsLog && self && `kubectl logs -n ${namespace} ${canary ?? name}`,
     objects: [...new Set(edited.map(item => item.object))],
-    members: canary && !rollout.omitted_members ? rollout.members : null,
+    members: canary && !rollout.omitted_members ? rollout.members : null, stableId: rollout?.stable,
   };
 }
 
 function failureSection(failure) {
   if (!failure) return null;
-  const {title, errors, output, logs, objects, members} = failure;
-  const stable = members?.filter(member => member.state === 'stable' && !member.activity);
+  const {title, errors, output, logs, objects, members, stableId} = failure;
+  const stable = members?.filter(member => member.revision === stableId && !member.activity);
   return [
     el('h2', null, title),
     outputBlock('Error', [...errors, ...output.map(line => `  ${line}`)]),

@@ -51,15 +51,21 @@ fn state() -> RolloutState {
 }
 
 #[test]
-fn renamed_items_keep_serialized_names() {
-    let variants = (Stage::Unconfirmed, Outcome::Signaled, Outcome::Applied);
-    assert_eq!(
-        json!(variants),
-        json!(["delivered", "unconfirmed", "confirmed"])
-    );
-    let group = json!(group());
-    assert_eq!(group["snapshotSize"], 10);
-    assert!(group["rows"][0]["row"]["isOwnCopy"].is_boolean());
+fn only_target_has_target_state() {
+    let group = group();
+    let state = |value, outcome| {
+        group.revision_state(Row {
+            revision: config_maps(value).id(),
+            outcome,
+            slot: None,
+            ..group.rows[&PodId::of("a")]
+        })
+    };
+    assert_eq!(state("new", Outcome::Pending), Some("target"));
+    assert_eq!(state("new", Outcome::Signaled), Some("signaled"));
+    assert_eq!(state("new", Outcome::Applied), Some("applied"));
+    assert_eq!(state("old", Outcome::Applied), Some("stable"));
+    assert_eq!(state("superseded", Outcome::Pending), None);
 }
 
 #[test]
@@ -84,7 +90,7 @@ fn stored_copy_round_trips_and_detects_damage() {
         damaged[index] ^= 0x40;
         assert!(ConfigMapRevision::decode(&damaged, revision).is_err());
     }
-    let newer = ConfigMapRevision::decode(b"kubesup-snapshot 2\n", revision);
+    let newer = ConfigMapRevision::decode(b"kubesup-stored-copy 2\n", revision);
     assert_eq!(newer, Err(StoredCopyError::UnknownFormat));
 }
 
@@ -98,8 +104,8 @@ fn state_round_trips_and_rejects_invalid_input() {
         parse(&text.replace("false", "true")),
         Err(StateError::Edited)
     );
-    assert_eq!(parse(r#"{"version":1}"#), Ok(RolloutState::default()));
-    assert_eq!(parse(r#"{"version":4}"#), Err(StateError::Newer(4)));
+    assert_eq!(parse(r#"{"version":3}"#), Ok(RolloutState::default()));
+    assert_eq!(parse(r#"{"version":5}"#), Err(StateError::Newer(5)));
     for text in ["{", "[]", "{}", r#"{"version":"1"}"#] {
         assert!(matches!(parse(text), Err(StateError::Unreadable(_))));
     }

@@ -3,9 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use kubesup_rollout::{
-    ConfigMapRevision, ConfigMapRevisionId, Edits, Event, Failure, Group, MemberSummary, Slot,
-};
+use kubesup_rollout::{ConfigMapRevision, Edits, Event, Failure, Group, MemberSummary, Slot};
 use kubesup_settings::{printable, truncate};
 use kubesup_state::RevisionId;
 
@@ -55,19 +53,6 @@ impl RolloutStatus {
     }
 }
 
-/// Returns the state of a revision in the group. The target is reported as `latest`.
-fn revision_state(revision: ConfigMapRevisionId, group: &Group) -> Option<&'static str> {
-    if revision == group.stable {
-        Some("stable")
-    } else if revision != group.target {
-        None
-    } else if group.failure().is_some() {
-        Some("failed")
-    } else {
-        Some("latest")
-    }
-}
-
 fn member_body(member: &MemberSummary, group: Option<&Group>) -> RolloutMemberBody {
     let activity = match member.row.map(|row| row.slot) {
         None => Some("joining"),
@@ -76,7 +61,7 @@ fn member_body(member: &MemberSummary, group: Option<&Group>) -> RolloutMemberBo
         Some(Some(Slot::Restart)) => Some("restarting"),
     };
     let state = member.row.zip(group);
-    let state = state.and_then(|(row, group)| revision_state(row.revision, group));
+    let state = state.and_then(|(row, group)| group.revision_state(row));
     RolloutMemberBody {
         pod: line(&member.name),
         revision: member.row.map(|row| row.revision.to_string()),

@@ -220,7 +220,7 @@ status    revision {new}: 0 of 3 members updated; waiting for demo-1 to finish u
 
 POD     AVAILABLE  REVISION      STATE   ACTIVITY
 demo-0  yes        {old}  stable  -
-demo-1  yes        {new}  latest  updating
+demo-1  yes        {new}  target  updating
 demo-2  no         -             -       joining
 "
         )

@@ -271,19 +271,7 @@ impl Report {
 
     /// Returns the state of a member's revision, or `None` if the member has not joined.
     fn state(&self, member: &MemberSummary) -> Option<&'static str> {
-        let (group, row) = (self.summary.group.as_ref()?, member.row?);
-        let is_target = row.revision == group.target;
-        Some(if is_target && group.failure().is_some() {
-            "failed"
-        } else if row.outcome == Outcome::Signaled {
-            "signaled"
-        } else if row.revision == group.stable {
-            "stable"
-        } else if row.outcome != Outcome::Applied || (is_target && row.slot.is_some()) {
-            "latest"
-        } else {
-            "applied"
-        })
+        self.summary.group.as_ref()?.revision_state(member.row?)
     }
 
     fn activity(&self, member: &MemberSummary) -> Vec<&'static str> {
