@@ -1,4 +1,4 @@
-//! Runs each recipe in `docs/reference/recipes.md` with the real program and an injected kubesup.
+//! Runs each recipe in `docs/reference/recipes.md` with the real program, in local mode.
 
 use std::io::{self, Read as _, Write as _};
 use std::net::TcpStream;
@@ -9,8 +9,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::rules::{BlockKind, files};
-use crate::support::injected::InjectedPod;
-use crate::support::kubesup::{Builder, Kubesup};
+use crate::support::kubesup::Kubesup;
 use crate::support::package::TestDir;
 use crate::support::port::Port;
 use crate::support::{WAIT_TIMEOUT, network, repository, wait_for, wait_until};
@@ -19,7 +18,7 @@ use crate::support::{WAIT_TIMEOUT, network, repository, wait_for, wait_until};
 struct Program {
     /// The heading of the recipe.
     name: &'static str,
-    /// Replacements for the image's scripts and paths in the annotations.
+    /// Replacements for the image's scripts and paths in the recipe.
     replacements: &'static [(&'static str, &'static str)],
     /// A shell command that prepares the data directory.
     setup: Option<&'static str>,
@@ -58,10 +57,10 @@ macro_rules! programs {
             #[ignore = "needs the recipe's program: run make test-system"]
             fn $test() {
                 let program = $program;
-                if program.recipe().contains("kubesup.dev/reconfigure") {
-                    verify_reloads(&program);
+                if program.recipe().contains("reconfigure: restart") {
+                    verify_restarts(&program);
                 } else {
-                    verify_invalid_file_at_start(&program);
+                    verify_reloads(&program);
                 }
                 verify_invalid_file_without_check(&program);
             }
@@ -78,7 +77,7 @@ macro_rules! programs {
 programs! {
     nginx: Program {
         name: "nginx",
-        replacements: &[("/docker-entrypoint.sh ", ""), ("nginx ", "nginx -e stderr -p $DATA -c $MOUNT/nginx.conf ")],
+        replacements: &[("/docker-entrypoint.sh, nginx,", "nginx, -e, stderr, -p, $DATA,"), ("nginx -t", "nginx -t -e stderr -p $DATA")],
         setup: None,
         file: ("nginx.conf", "pid pid; error_log stderr; events {}
             $TYPO
@@ -94,7 +93,7 @@ programs! {
     },
     haproxy: Program {
         name: "HAProxy",
-        replacements: &[("docker-entrypoint.sh haproxy", "haproxy -W -db"), ("/usr/local/etc/haproxy", "$MOUNT")],
+        replacements: &[("docker-entrypoint.sh, haproxy", "haproxy, -W, -db")],
         setup: None,
         file: ("haproxy.cfg", "global
             maxconn 100
@@ -110,7 +109,7 @@ programs! {
     },
     nats: Program {
         name: "NATS",
-        replacements: &[("docker-entrypoint.sh ", ""), ("/etc/nats", "$MOUNT")],
+        replacements: &[("docker-entrypoint.sh, ", "")],
         setup: None,
         file: ("nats-server.conf", "listen: 127.0.0.1:$PORT
             $TYPO
@@ -123,7 +122,7 @@ programs! {
     },
     httpd: Program {
         name: "Apache httpd",
-        replacements: &[("httpd-foreground", "httpd -DFOREGROUND"), ("httpd ", "apache2 -d $DATA -f $MOUNT/httpd.conf ")],
+        replacements: &[("httpd-foreground", "apache2, -DFOREGROUND, -d, $DATA"), ("httpd -t", "apache2 -t -d $DATA")],
         setup: Some("m=/usr/lib/apache2/modules; [ ! -d $UNPACKED$m ] || m=$UNPACKED$m; ln -s $m $DATA"),
         file: ("httpd.conf", "LoadModule mpm_event_module modules/mod_mpm_event.so
             LoadModule alias_module modules/mod_alias.so
@@ -141,7 +140,7 @@ programs! {
     },
     pgbouncer: Program {
         name: "PgBouncer",
-        replacements: &[("/entrypoint.sh /usr/bin/", ""), ("/etc/pgbouncer", "$MOUNT")],
+        replacements: &[("/usr/bin/", "")],
         setup: None,
         file: ("pgbouncer.ini", "[pgbouncer]
             listen_addr = 127.0.0.1
@@ -158,8 +157,7 @@ programs! {
     prometheus: Program {
         name: "Prometheus",
         replacements: &[
-            ("/bin/prometheus", "prometheus --web.listen-address=127.0.0.1:$PORT"),
-            ("/etc/prometheus", "$MOUNT"),
+            ("/bin/prometheus", "prometheus, --web.listen-address=127.0.0.1:$PORT"),
             ("=/prometheus", "=$DATA"),
         ],
         setup: None,
@@ -170,7 +168,7 @@ programs! {
     },
     php_fpm: Program {
         name: "PHP-FPM",
-        replacements: &[("docker-php-entrypoint ", ""), ("php-fpm", "php-fpm -n -y $MOUNT/php-fpm.conf")],
+        replacements: &[("docker-php-entrypoint, php-fpm", "php-fpm, -n"), ("php-fpm -t", "php-fpm -n -t")],
         setup: None,
         file: ("php-fpm.conf", "[global]
             daemonize = no
@@ -192,7 +190,7 @@ programs! {
     },
     postgresql: Program {
         name: "PostgreSQL",
-        replacements: &[("docker-entrypoint.sh ", ""), ("/etc/postgresql", "$MOUNT")],
+        replacements: &[("docker-entrypoint.sh, ", "")],
         setup: Some("initdb --no-sync --no-locale --auth=trust --username=postgres $DATA"),
         file: ("postgresql.conf", "listen_addresses = '127.0.0.1'
             port = $PORT
@@ -207,7 +205,7 @@ programs! {
     },
     caddy: Program {
         name: "Caddy",
-        replacements: &[("/etc/caddy", "$MOUNT")],
+        replacements: &[],
         setup: None,
         file: ("Caddyfile", "{
             admin 127.0.0.1:$ADMIN_PORT
@@ -252,7 +250,9 @@ impl Program {
 /// A Pod with the annotations of a recipe.
 struct Workload<'a> {
     program: &'a Program,
-    pod: InjectedPod,
+    /// The recipe, with the test's programs and ports.
+    values: Value,
+    manifests: TestDir,
     data: TestDir,
     port: Port,
     admin_port: Port,
@@ -266,7 +266,8 @@ impl Workload<'_> {
     fn new(program: &Program) -> Workload<'_> {
         let mut workload = Workload {
             program,
-            pod: InjectedPod::new(&[(program.file.0, b"")], Value::Null),
+            values: Value::Null,
+            manifests: TestDir::new(),
             data: TestDir::new(),
             port: Port::reserve(),
             admin_port: Port::reserve(),
@@ -276,13 +277,11 @@ impl Workload<'_> {
             assert!(recipe.contains(from), "{from} is not in {recipe}");
             recipe = recipe.replace(from, to);
         }
-        let values: Value = serde_yaml::from_str(&workload.expand(&recipe)).expect("YAML");
-        workload.pod.annotations = values["podAnnotations"].clone();
-        // This annotation needs a cluster.
-        let canary = workload.remove("rollout");
-        assert_eq!(canary, Some(json!("canary")));
-        workload.pod.annotations["kubesup.dev/reconfigure-timeout"] = json!("15s");
-        workload.pod.annotations["kubesup.dev/stability-window"] = json!("5s");
+        workload.values = serde_yaml::from_str(&workload.expand(&recipe)).expect("YAML");
+        // The helpers of `Kubesup` expect this name.
+        workload.set("name", "demo");
+        workload.set("files", "app");
+        workload.set("stability-window", "5s");
         if let Some(setup) = program.setup {
             let output = Command::new(AS_NOBODY[0])
                 .args(&AS_NOBODY[1..])
@@ -295,25 +294,34 @@ impl Workload<'_> {
         workload
     }
 
-    fn remove(&mut self, setting: &str) -> Option<Value> {
-        let annotations = self.pod.annotations.as_object_mut().expect("an object");
-        annotations.remove(&format!("kubesup.dev/{setting}"))
+    fn get(&self, setting: &str) -> Option<&str> {
+        self.values["podAnnotations"][format!("kubesup.dev/{setting}")].as_str()
+    }
+
+    fn set(&mut self, setting: &str, value: &str) {
+        self.values["podAnnotations"][format!("kubesup.dev/{setting}")] = json!(value);
+    }
+
+    fn remove(&mut self, setting: &str) {
+        let annotations = self.values["podAnnotations"].as_object_mut();
+        annotations
+            .expect("an object")
+            .remove(&format!("kubesup.dev/{setting}"));
     }
 
     fn expand(&self, text: &str) -> String {
         let unpacked = network::programs().with_file_name("root");
-        text.replace("$MOUNT", &self.pod.mount_path())
-            .replace("$DATA", &self.data.path().to_string_lossy())
+        text.replace("$DATA", &self.data.path().to_string_lossy())
             .replace("$UNPACKED", &unpacked.to_string_lossy())
             .replace("$PORT", &self.port.number().to_string())
             .replace("$ADMIN_PORT", &self.admin_port.number().to_string())
     }
 
-    fn edit(&mut self, version: &str, typo: &str) {
+    fn edit(&self, version: &str, typo: &str) {
         self.edit_with(version, ("$TYPO", typo));
     }
 
-    fn edit_with(&mut self, version: &str, (from, to): (&str, &str)) {
+    fn edit_with(&self, version: &str, (from, to): (&str, &str)) {
         let (name, text) = self.program.file;
         assert!(text.contains(from), "{from} is not in {text}");
         let text = self
@@ -321,26 +329,40 @@ impl Workload<'_> {
             .replace("$VERSION", version)
             .replace("$TYPO", "");
         let text: String = text.lines().flat_map(|line| [line.trim(), "\n"]).collect();
-        self.pod.source.update(&[(name, text.as_bytes())]);
+        let config_map = json!({
+            "apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "app"}, "data": {name: text},
+        });
+        self.manifests
+            .write("config-map.yaml", &config_map.to_string());
     }
 
-    fn kubesup(&self) -> Builder {
-        let entrypoint = self.pod.annotations["kubesup.dev/entrypoint"].as_str();
-        let mut builder = self.pod.kubesup().under(&AS_NOBODY);
+    fn start(&self) -> Kubesup {
+        let root = tempfile::tempdir().expect("a root directory");
+        let directory = format!("{}/svc/demo", root.path().display());
+        let in_root = |value: &Value| value.to_string().replace("/kubesup/svc/app", &directory);
+        let pod = json!({
+            "apiVersion": "v1", "kind": "Pod",
+            "metadata": {"name": "app", "annotations": self.values["podAnnotations"]},
+            "spec": {"containers": [{"name": "app"}]},
+        });
+        self.manifests.write("pod.yaml", &in_root(&pod));
+        self.edit("version-1", "");
+
+        let command = in_root(&self.values["command"]);
+        let command: Vec<&str> = serde_json::from_str(&command).expect("a list");
+        let command = command.strip_prefix(&["/kubesup/kubesup", "run", "--"]);
+        let mut builder = Kubesup::builder()
+            .under(&AS_NOBODY)
+            .root(root)
+            .manifests(self.manifests.path())
+            .command(command.expect("kubesup is the entrypoint"))
+            .env("PATH", &network::path());
         for name in ["PGDATA", "XDG_CONFIG_HOME", "XDG_DATA_HOME"] {
             builder = builder.env(name, &self.expand("$DATA"));
         }
-        builder
-            .flag("--entrypoint", entrypoint.expect("an entrypoint"))
-            .env("PATH", &network::path())
-    }
-
-    fn start(&mut self) -> Kubesup {
-        self.edit("version-1", "");
-        let kubesup = self.kubesup().start();
+        let kubesup = builder.start();
         self.wait_served(&kubesup, "version-1");
         kubesup.wait_ready();
-        // kubesup only warns about an invalid annotation.
         assert_eq!(status(&kubesup)["warnings"], json!([]));
         kubesup
     }
@@ -396,14 +418,14 @@ fn wait_applied(kubesup: &Kubesup) -> Value {
 
 /// Waits until a reload has failed.
 fn wait_refused(workload: &Workload<'_>, kubesup: &Kubesup) {
-    match workload.pod.annotations["kubesup.dev/reconfigure-confirm"] {
-        Value::Null => kubesup.wait_readyz("failed with status 1"),
-        _ => kubesup.wait_readyz("the program did not confirm the reload: waited 15s"),
+    match workload.get("reconfigure-confirm") {
+        None => kubesup.wait_readyz("failed with status 1"),
+        Some(_) => kubesup.wait_readyz("the program did not confirm the reload: waited 10s"),
     };
 }
 
 fn verify_reloads(program: &Program) {
-    let mut workload = Workload::new(program);
+    let workload = Workload::new(program);
     let kubesup = workload.start();
     let pid = kubesup.main_pid();
 
@@ -432,21 +454,28 @@ fn verify_reloads(program: &Program) {
     assert_eq!(kubesup.main_pid(), pid, "{}", kubesup.log());
 }
 
-/// A chart with a checksum relies on the failure of this start.
-fn verify_invalid_file_at_start(program: &Program) {
-    let mut workload = Workload::new(program);
+fn verify_restarts(program: &Program) {
+    let workload = Workload::new(program);
+    let kubesup = workload.start();
+    wait_revision(&kubesup, "stable");
+
     workload.edit("version-3", "typo = 1");
-    let mut kubesup = workload.kubesup().spawn();
-    assert_eq!(kubesup.wait_exit(), 1, "{}", kubesup.log());
+    wait_revision(&kubesup, "failed");
     let observe = || kubesup.log() + &kubesup.output();
     wait_until("the error is logged", observe, |log| log.contains("typo"));
+    let _idle_client = workload.wait_served(&kubesup, "version-1");
+
+    workload.edit("version-2", "");
+    workload.wait_served(&kubesup, "version-2");
+    wait_applied(&kubesup);
 }
 
 fn verify_invalid_file_without_check(program: &Program) {
     let mut workload = Workload::new(program);
     workload.remove("check");
-    let method = workload.remove("reconfigure");
-    workload.pod.annotations["kubesup.dev/reconfigure"] = method.unwrap_or(json!("signal:HUP"));
+    if workload.get("reconfigure") == Some("restart") {
+        workload.set("reconfigure", "signal:HUP");
+    }
     let kubesup = workload.start();
     let (pid, applied) = (kubesup.main_pid(), wait_applied(&kubesup));
 
