@@ -28,7 +28,7 @@ summary = status=$$?; [ $$status = 0 ] && result=ok || result=FAILED; echo "make
 other_tiers := make test, make test-system, make soak
 rest_of_node := $(other_tiers), the rest of make test-node
 
-.PHONY: help demo demo-cluster demo-node node-programs build demo-program manual-program image release docs test test-system test-versions test-node test-node-short test-node-rollout compare compare-short compare-node compare-node-short compare-failover compare-failover-short recording soak attack fuzz lint lint-macos lint-release audit format bench fleet
+.PHONY: help demo demo-cluster node-programs build demo-program manual-program image release docs test test-system test-versions test-node test-node-short test-node-rollout compare compare-short compare-node compare-node-short compare-failover compare-failover-short soak attack fuzz lint lint-macos lint-release audit format bench fleet
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-22s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -41,9 +41,6 @@ demo-cluster: ## Run three supervisors with a real API server and a simulated ku
 	@$(install) $(control_plane)
 	cargo build --locked
 	@KUBESUP=target/debug/kubesup exec tests/compare/demo.py
-
-demo-node: node-programs ## Run the example chart under load on a real node, until Ctrl-C (needs root and Go; installs missing packages with apt-get)
-	$(node) tests/node/demo-node.sh
 
 build: ## Build the static binary: target/<host>/release/kubesup
 	$(static) $(program) --release $(linked)
@@ -98,7 +95,7 @@ test-node: export TEST_KUBERNETES ?= newest
 test-node: node-programs ## Run the tests on a real node with the newest supported Kubernetes (needs root and Go; installs missing packages with apt-get)
 	@$(node); $(call summary,$(other_tiers))
 
-test-node-short: node-programs ## Run the README's commands and the tests of the resolver and Habitat packages on a real node with prebuilt Kubernetes, as CI does
+test-node-short: node-programs ## Run the commands of the README and the guides, and the tests of the resolver and Habitat packages on a real node with prebuilt Kubernetes, as CI does
 	@tests/node/resolver.sh target/$(host)/node/kubesup && $(node) tests/node/readme.sh && $(node) tests/node/habitat.sh; $(call summary,$(rest_of_node))
 
 test-node-rollout: node-programs ## Run ten rolling updates under load on a real node, to verify a change to draining
@@ -125,9 +122,6 @@ compare-failover: node-programs ## Compare the Redis example with Redis Sentinel
 
 compare-failover-short: node-programs ## Run four scenarios of that comparison, as CI does
 	$(node) tests/node/compare/failover.py hang api-partition lost-volume power-loss
-
-recording: node-programs ## Record the example chart with a checksum as a terminal session on a real node (needs root)
-	$(node) tests/node/record.sh $(CURDIR)/docs/images/canary.svg
 
 soak: ## Run the soak tests: ten-minute runs, hundreds of rounds and larger models
 	@$(require) utilities root debian go npm

@@ -123,7 +123,7 @@ resolvConf: ""
 podLogsDir: $work/logs/pods
 CONFIG
   start kubelet "$NODE_ASSETS/kubelet" --config="$work/conf/kubelet.yaml" --kubeconfig="$KUBECONFIG" --root-dir="$work/kubelet" \
-    --hostname-override="$1" --node-ip="$2" --cert-dir="$work/conf/kubelet-pki" --feature-gates="$NODE_GATES"
+    --hostname-override="$1" --node-ip="$2" --cert-dir="$work/conf/kubelet-pki"
 }
 
 start_proxy() { # NAME SYNC_PERIOD

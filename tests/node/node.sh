@@ -101,21 +101,6 @@ ip address add 192.168.199.1/24 dev node0
 ip link set node0 up
 ip route add default dev node0
 
-# Before Kubernetes 1.36, the policy needs beta features. NODE_POLICY is the release's policy for this node's version. It
-# is unset before 1.34.
-minor=$("$NODE_ASSETS/kube-apiserver" --version | cut -d. -f2)
-export NODE_GATES=
-apis=() adapt=(cat)
-if [ "$minor" -ge 34 ] && [ "$minor" -lt 36 ]; then
-  NODE_GATES=MutatingAdmissionPolicy=true,ImageVolume=true
-  apis=(--runtime-config=admissionregistration.k8s.io/v1beta1=true)
-  adapt=(sed -f "$here/../tools/kubernetes/beta-policy.sed")
-fi
-if [ -n "${NODE_RELEASE:-}" ] && [ "$minor" -ge 34 ]; then
-  export NODE_POLICY=$work/conf/install.yaml
-  "${adapt[@]}" "$NODE_RELEASE/install.yaml" >"$NODE_POLICY"
-fi
-
 echo 'node-admin,admin,admin,system:masters' >"$work/conf/tokens.csv"
 # etcd 3.4 starts on arm64 only with this variable.
 ETCD_UNSUPPORTED_ARCH=arm64 start etcd "$NODE_ASSETS/etcd" --data-dir "$work/etcd" --unsafe-no-fsync --log-level=error \
@@ -124,8 +109,7 @@ key=$work/conf/pki/apiserver.key certificate=$work/conf/pki/apiserver.crt
 start kube-apiserver "$NODE_ASSETS/kube-apiserver" --etcd-servers=http://127.0.0.1:2379 --secure-port=6443 \
   --advertise-address=192.168.199.1 --cert-dir="$work/conf/pki" --authorization-mode=RBAC --token-auth-file="$work/conf/tokens.csv" \
   --service-account-issuer=https://kubernetes.default.svc --service-account-signing-key-file="$key" --service-account-key-file="$key" \
-  --service-cluster-ip-range=10.96.0.0/16 --kubelet-preferred-address-types=InternalIP --allow-privileged=true \
-  --feature-gates="$NODE_GATES" "${apis[@]}"
+  --service-cluster-ip-range=10.96.0.0/16 --kubelet-preferred-address-types=InternalIP --allow-privileged=true
 export KUBECONFIG=$work/conf/kubeconfig
 await "the API server's certificate exists" 60 test -s "$certificate"
 cat >"$KUBECONFIG" <<CONFIG

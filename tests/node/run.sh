@@ -71,9 +71,9 @@ if [ "${2:-}" -ef "$here/compare/failover.py" ]; then
 fi
 "$root/release/images.sh" "$binaries" "$images"
 # Install kubesup from the files of a release, as in docs/how-to/install.md. The tests expect the default image name.
-export NODE_RELEASE=$images/target/artifacts
-REGISTRY='' REPOSITORY='' "$root/release/make.sh" --no-sbom "$binaries" "$NODE_RELEASE"
-cp "$NODE_RELEASE"/kubesup-*.oci.tar "$images/kubesup.tar"
+artifacts=$images/target/artifacts
+REGISTRY='' REPOSITORY='' "$root/release/make.sh" --no-sbom "$binaries" "$artifacts"
+cp "$artifacts"/kubesup-*.oci.tar "$images/kubesup.tar"
 # Run the page's commands that install the binary, in a temporary home directory.
 sed -n -E "s/amd64/$(dpkg --print-architecture)/g; s/^ +((tar|install|ln) -.*)/\1/p" "$root/docs/how-to/install.md" |
   (cd "$images" && HOME=$images bash -e)
@@ -84,17 +84,6 @@ export NODE_KUBESUP=$images/.local/bin/kubesup
   bin/kubesup="$binaries/kubesup":0755 bin/demo="$binaries/examples/demo":0755 bin/sh="$busybox":0755 \
   demo/default.toml="$root/examples/demo/default.toml" demo/config="$root/examples/demo/config" demo/hooks="$root/examples/demo/hooks"
 export NODE_IMAGES="$images/kubesup.tar $images/kubesup-demo.tar $images/next.tar $images/orphans.tar"
-# Builds Helm and the images for tests/node/charts. A node cannot download them.
-prepare_charts() {
-  prepare_example
-  # This image takes about as long to compress as the others together.
-  "$here/rootfs.sh" prometheus SIGTERM /usr/bin/prometheus prometheus >"$images/prometheus" &
-  haproxy=$("$here/rootfs.sh" haproxy SIGTERM /usr/sbin/haproxy haproxy)
-  pgbouncer=$("$here/rootfs.sh" pgbouncer SIGTERM /usr/sbin/pgbouncer pgbouncer postgresql-client)
-  httpd=$("$here/rootfs.sh" httpd SIGWINCH /usr/sbin/apache2 apache2-bin)
-  wait $!
-  chart_images="$example_images $haproxy $pgbouncer $httpd $(cat "$images/prometheus")"
-}
 # Builds Helm and the image for examples/chart.
 prepare_example() {
   HELM=$("$root/tests/tools/install.py" helm)
@@ -126,21 +115,17 @@ prepare_habitat() {
 machine_state >"$images/before"
 if [ $# -gt 1 ]; then
   shift
-  if [ "$1" -ef "$here/injection.sh" ]; then
-    prepare_charts
-    NODE_IMAGES=$chart_images
-  elif [ "$1" -ef "$here/compare/compare.py" ]; then
+  if [ "$1" -ef "$here/compare/compare.py" ]; then
     prepare_comparison
     NODE_IMAGES=$comparison_images
   elif [ "$1" -ef "$here/habitat.sh" ]; then
     prepare_habitat
     NODE_IMAGES=$habitat_images
-  elif [[ $1 -ef $here/demo-node.sh || $1 -ef $here/record.sh || $1 -ef $here/readme.sh ]]; then
+  elif [ "$1" -ef "$here/readme.sh" ]; then
     prepare_readme
     NODE_IMAGES=$readme_images
   fi
-  # readme.sh starts its own node.
-  if [ "$1" -ef "$here/readme.sh" ]; then "$@"; else "$here/node.sh" "$@"; fi
+  "$here/node.sh" "$@"
   assert_no_leaks "$1"
   exit 0
 fi
@@ -171,17 +156,13 @@ postgres=$("$here/rootfs.sh" postgres SIGINT "/usr/lib/postgresql/$POSTGRESQL/bi
 NODE_IMAGES="$images/kubesup.tar $nginx $redis $postgres" "$here/node.sh" "$here/unmodified.sh"
 assert_no_leaks "the unmodified image tests"
 
-echo "# the README's example and the demo cluster"
+echo "# the README and the guides"
 prepare_readme
-NODE_IMAGES=$readme_images "$here/readme.sh"
-assert_no_leaks "the demo cluster"
-
-echo "# injection by label"
-prepare_charts
-NODE_IMAGES=$chart_images "$here/node.sh" "$here/injection.sh"
-assert_no_leaks "the injection tests"
+NODE_IMAGES=$readme_images "$here/node.sh" "$here/readme.sh"
+assert_no_leaks "the README and the guides"
 
 echo "# edits to HAProxy and nginx under load"
+haproxy=$("$here/rootfs.sh" haproxy SIGTERM /usr/sbin/haproxy haproxy)
 NODE_IMAGES="$haproxy $nginx" "$here/node.sh" "$here/edits.sh"
 assert_no_leaks "the edit tests"
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Injects kubesup into unmodified nginx, Redis and PostgreSQL images. Each image keeps its standard command and stop
+# Adds kubesup to unmodified nginx, Redis and PostgreSQL images. Each image keeps its standard command and stop
 # signal, and is configured from a ConfigMap. The namespace enforces the restricted Pod Security Standard.
 # Called by tests/node/run.sh.
 set -euo pipefail

@@ -1,34 +1,115 @@
-#!/usr/bin/env bash
-# Follows the guide for charts on a node with the injection policy. Called by tests/node/injection.sh.
-set -euo pipefail
-. "$(dirname "${BASH_SOURCE[0]}")/example.sh"
-suite=guide work=$NODE_WORK page=docs/how-to/add-kubesup-to-a-chart.md
+# shellcheck shell=bash disable=SC2154 # readme.sh defines the variables.
+# Follows the guide for charts under load, as the administrator of a restricted namespace. Sourced by readme.sh.
 
-policy_is_active() {
-  kubectl run probe --image=probe --labels=kubesup.dev/inject=true --dry-run=server -o yaml --command -- true | grep -- --injected
+guide=docs/how-to/add-kubesup-to-a-chart.md
+gated_upgrade="helm upgrade web examples/chart -f kubesup.yaml -f gate.yaml"
+
+web_containers() { containers --selector=app=web; }
+web_spec() { k get deployment web -o 'jsonpath={.spec}'; }
+all_objects() { k get services,deployments,jobs,configmaps,serviceaccounts,roles,rolebindings -o name; }
+await_three_pods() { await "the old Pods are deleted" 90 '[ "$(web_containers | wc -l)" = 3 ]'; }
+assert_serving() { # PATTERN, which matches a header or the body
+  local address addresses
+  addresses=$(each_pod '{.status.podIP}' --selector=app=web)
+  [ "$(wc -w <<<"$addresses")" = 3 ] || fail "expected three Pods: $addresses"
+  for address in $addresses; do expect 0 "curl -fsSi $address:8080" "$1"; done
+  assert_only_successes
 }
-run_block() { # NUMBER
-  local step steps
-  mapfile -t steps < <(commands_of $page "$1")
-  for step in "${steps[@]}"; do expect 0 "$step"; done
+
+install_chart() {
+  local address
+  [ "$(grep -c '```sh' "$root/$guide") $(grep -c '```yaml' "$root/$guide")" = "10 1" ] ||
+    fail "expected ten sh blocks and one yaml block in $guide"
+  run_commands $guide 1
+  original_spec=$(web_spec) original_objects=$(all_objects)
+  address=$(k get service web -o 'jsonpath={.spec.clusterIP}')
+  await_success "the Service responds" curl -fsS --max-time 5 "$address"
+  python3 "$here/readme/load.py" "$address" >requests &
+  load=$!
+  trap 'kill "$load" 2>/dev/null || true' EXIT
 }
 
-prepare_node
-await_success "the policy is active" policy_is_active
-enter_page guide $page node
-[ "$(grep -c '```sh' "$root/$page")" = 3 ] || fail "expected three sh blocks in $page"
-run_block 1
-run_block 2
-grep -q '^ *rollout' output && ! grep -q 'canary is off' output || fail "the status does not show the canary: $(cat output)"
-block $page yaml 2 | sed 1d >>values.yaml
-run_block 3
-expect 0 "kubectl exec deployment/web -- cat /proc/1/comm" '^kubesup$'
-pass "the guide adds the label and then the reload"
+add_kubesup() {
+  block $guide yaml 1 >kubesup.yaml
+  run_commands $guide 2 3 4
+  await_three_pods
+  expect 0 "kubectl exec deployment/web -- cat /proc/1/comm" '^kubesup$'
+  assert_serving '^Hello$'
+  pass "$suite: the guide adds kubesup. $(count_requests)"
+}
 
-# Only `kubesup rbac` updates the Role for the policy.
-cp -rL examples/chart renamed
-sed -i 's/^  name: .*/&-2/' renamed/templates/config-map.yaml
-sed -i '/configMap:/ { n; s/$/-2/ }' renamed/templates/deployment.yaml
-expect 1 "helm upgrade web ./renamed -f values.yaml --set gate.enabled=true" 'hooks failed'
-expect 0 "kubectl logs job/web-kubesup" 'grant .*resourceNames: \[web-2\]'
-pass "the gate names the missing permission for a renamed ConfigMap"
+make_edits() {
+  local before
+  before=$(web_containers)
+  run_commands $guide 5
+  assert_serving '^Bonjour$'
+  expect 1 "$(commands_of $guide 6 | sed -n 1p)" 'hooks failed'
+  expect 1 "$(commands_of $guide 6 | sed 1d)" 'invalid return code "oops"'
+  assert_serving '^Bonjour$'
+  [ "$(web_containers)" = "$before" ] || fail "an edit replaced a Pod or restarted a container"
+  pass "$suite: every Pod reloads a good edit, and the gate fails a typo. $(count_requests)"
+
+  run_commands $guide 7
+  [ "$(web_containers)" != "$before" ] || fail "no Pod was replaced"
+  expect 0 "kubectl get configmap web -o yaml" 'return oops'
+  assert_serving '^Bonjour$'
+  pass "$suite: a new Pod starts although the ConfigMap has a typo. $(count_requests)"
+}
+
+revert_typo() { # ROLLBACK_FLAG
+  expect 1 "$gated_upgrade --set status=typo $1" 'has been rolled back'
+  expect 0 "kubectl get configmap web -o yaml" 'return 200'
+  expect 0 "kubectl logs job/web-kubesup" 'The edit to ConfigMap web failed'
+  pass "$suite: $1 reverts a typo"
+}
+
+remove_kubesup() {
+  run_commands $guide 8 9 10
+  await_three_pods
+  assert_serving '^Bonjour$'
+  [ "$(web_spec)" = "$original_spec" ] || fail "the Deployment differs from the original: $(web_spec)"
+  [ "$(all_objects)" = "$original_objects" ] || fail "the objects differ from the original ones: $(all_objects)"
+  pass "$suite: the removal restores the original release. $(count_requests)"
+}
+
+follow_guide() { # ROLLBACK_FLAG
+  install_chart
+  add_kubesup
+  revert_typo "$1"
+  make_edits
+  remove_kubesup
+}
+
+test_helm_3() {
+  enter_namespace helm-3
+  follow_guide --atomic
+}
+
+test_helm_4() {
+  enter_namespace helm-4
+  mkdir bin
+  ln -s "$NODE_HELM_4" bin/helm
+  PATH=$PWD/bin:$PATH
+  follow_guide --rollback-on-failure
+}
+
+test_gate() {
+  enter_namespace gate
+  install_chart
+  add_kubesup
+  expect 0 "$gated_upgrade --set greeting=Bonjour --set 'secretFiles.token=add_header Token new;'" &
+  await "the gate runs" 90 'each_pod "{.status.phase}" --selector=job-name | grep Running'
+  k delete pods --selector=job-name >/dev/null
+  wait $! || exit 1
+  assert_serving '^Token: new'
+  pass "gate: an edit that needs a new key of the Secret succeeds, although the gate's Pod is deleted"
+
+  expect 0 "helm rollback web --wait"
+  expect 0 "kubesup rollout status deployment/web --wait"
+  assert_serving '^Hello$'
+  pass "gate: after helm rollback, kubesup waits until every Pod has the revert. $(count_requests)"
+
+  kill "$load"
+  expect 0 "$gated_upgrade --set replicaCount=0"
+  pass "gate: a release without replicas succeeds"
+}

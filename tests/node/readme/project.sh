@@ -3,29 +3,16 @@
 # namespace. Sourced by readme.sh.
 
 enter_project() { # NAMESPACE
-  # shellcheck disable=SC2034 # `fail` uses it.
-  suite=$1
-  # shellcheck disable=SC2329 # `fail` calls it.
-  diagnose() { k get pods && show_logs; }
-  enter_page "$1" README.md
+  enter_namespace "$1"
   mkdir empty
   cd empty || exit
-}
-run_commands() { # PAGE BLOCK...
-  local number step steps
-  for number in "${@:2}"; do
-    mapfile -t steps < <(commands_of "$1" "$number")
-    [ ${#steps[@]} -gt 0 ] || fail "$1 has no sh block $number"
-    # The node cannot pull images, so it uses Debian's Unbound.
-    for step in "${steps[@]}"; do expect 0 "${step/alpinelinux\/unbound/unbound:node}"; done
-  done
 }
 dns_pods() { each_pod "$1" --selector=app.kubernetes.io/name=dns; } # TEMPLATE
 all_answer() { # NAME TYPE ANSWER
   local address
   [ "$(dns_pods '{.metadata.deletionTimestamp}{.status.containerStatuses[0].ready}' | xargs)" = "true true true" ] || return 1
   for address in $(dns_pods '{.status.podIP}'); do
-    [ "$(on-node python3 "$here/readme/dns.py" "$address" "$1" "$2" | uniq)" = "ok $3" ] || return 1
+    [ "$(python3 "$here/readme/dns.py" "$address" "$1" "$2" | uniq)" = "ok $3" ] || return 1
   done
 }
 
@@ -45,7 +32,7 @@ test_project() {
   local before
   enter_project project
   run_commands README.md 4
-  on-node python3 "$here/readme/dns.py" "$(k get service dns -o 'jsonpath={.spec.clusterIP}')" localhost A --repeat >requests &
+  python3 "$here/readme/dns.py" "$(k get service dns -o 'jsonpath={.spec.clusterIP}')" localhost A --repeat >requests &
   # shellcheck disable=SC2064 # The trap needs the current value of $!.
   trap "kill $!" EXIT
   before=$(containers)

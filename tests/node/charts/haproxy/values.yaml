@@ -1,6 +1,0 @@
-podLabels: {}
-podAnnotations: {}
-# The program reports this name to its clients.
-edit: first
-extraConfig: ""
-port: 8080
