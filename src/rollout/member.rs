@@ -374,6 +374,10 @@ impl Member {
         if has_slot && self.since.slot.is_none() && !(self.is_down() && self.can_fail_target()) {
             self.baseline = self.next_baseline();
         }
+        // A Secret can reuse the slot with which the member has recovered.
+        if has_slot && self.admits_secrets() && !self.is_down() {
+            self.baseline = Baseline::Working;
+        }
         track(&mut self.since.slot, has_slot, now);
         if !self.local.wants_restart && self.local.secrets == SecretProgress::Settled {
             self.is_overdue = false;

@@ -88,6 +88,11 @@ impl Roster {
                 Some((previous, target, at)) if (previous, target) == (pod, group.target) => at,
                 _ => expiry(row, now),
             };
+            // A slow shutdown delays the canary's verdict, so its role lasts at least as long as its slot.
+            let at = match self.slots.get(&pod) {
+                Some((row, slot_at)) if row.exit_fails => at.max(*slot_at),
+                _ => at,
+            };
             self.canary = Some((pod, group.target, at));
         }
     }

@@ -405,9 +405,13 @@ impl Member {
         // The controller deletes the next Pod as soon as all Pods are available, so a restart waits for an update.
         let is_safe = self.is_down() || (self.can_spare(group) && !self.is_workload_updating());
         let timeout = self.config.settings.timeout;
-        let is_overdue = self
-            .waiting_since()
-            .is_some_and(|at| at.saturating_add(timeout) <= now);
+        // An edit that is not on disk yet can wait indefinitely.
+        let can_wait =
+            self.written() != self.attempted() && self.local.secrets == SecretProgress::Settled;
+        let is_overdue = !can_wait
+            && self
+                .waiting_since()
+                .is_some_and(|at| at.saturating_add(timeout) <= now);
         // A member that has loaded a Secret keeps its slot while it waits for this member to become available.
         let restarts = self
             .other_rows(group)
