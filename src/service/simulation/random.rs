@@ -14,20 +14,15 @@ use crate::world::Edit::{
     Unready,
 };
 use crate::world::{
-    Access, CHANNELS, Change, Excuse, Guarantee, INTERRUPTIONS, Image, Needs, Reload, Setup,
-    Strategy, World,
+    Access, CHANNELS, Change, Excuse, Guarantee, INTERRUPTIONS, Image, Needs, ProbeTarget, Reload,
+    SecretSource, Setup, Strategy, World,
 };
 use crate::{map_in_parallel, secs};
 
 fn random_setup(rng: &mut fastrand::Rng) -> Setup {
     use Strategy::{OnDelete, Recreate, Replace, Surge};
-    let (is_labeled, has_canary) = (rng.bool(), rng.u8(..4) != 0);
-    let third = if is_labeled {
-        Reload::None
-    } else {
-        Reload::Restart
-    };
-    let reloads = [Reload::Confirming, Reload::Signal, third];
+    let (has_package, has_canary) = (!rng.bool(), rng.u8(..4) != 0);
+    let reloads = [Reload::Confirming, Reload::Signal, Reload::Restart];
     let strategies = [Surge, Surge, Surge, Replace, Replace, Recreate, OnDelete];
     Setup {
         replicas: rng.usize(1..=if has_canary { 5 } else { 2 }),
@@ -36,17 +31,42 @@ fn random_setup(rng: &mut fastrand::Rng) -> Setup {
         timeout: secs(60),
         budget: Count(rng.choice([1, 1, 2]).unwrap()),
         reload: rng.choice(reloads).unwrap(),
-        is_labeled,
+        has_package,
+        has_health_check: true,
+        exits_with_program: false,
         strategy: rng.choice(strategies).unwrap(),
         min_ready_seconds: rng.choice([0, 0, 10]).unwrap(),
-        has_secret_variable: rng.bool() && !is_labeled,
-        has_tcp_probe: rng.u8(..5) == 0,
-        has_cache: is_labeled || rng.u8(..4) != 0,
+        secret: if rng.bool() && has_package {
+            SecretSource::Env
+        } else {
+            SecretSource::Files
+        },
+        probe_target: if rng.u8(..5) == 0 {
+            ProbeTarget::Port
+        } else {
+            ProbeTarget::Kubesup
+        },
+        // A chart has a volume for kubesup.
+        has_cache: !has_package || rng.u8(..4) != 0,
         needs: Needs::Nothing,
         has_leader: false,
         probe: secs(rng.choice([1, 1, 5]).unwrap()),
         latency: Duration::from_millis(rng.choice([0, 5, 50, 300]).unwrap()),
     }
+}
+
+/// Chooses the parts that an existing chart keeps: its probe, its Secret volume, and restarts by the kubelet.
+fn random_chart(mut setup: Setup, rng: &mut fastrand::Rng) -> Setup {
+    if setup.probe_target == ProbeTarget::Kubesup && rng.bool() {
+        setup.probe_target = ProbeTarget::Program;
+        // Only a rollout uses the kubelet's verdict.
+        setup.has_health_check = !setup.has_canary || rng.bool();
+    }
+    if rng.bool() {
+        setup.secret = SecretSource::Watch;
+    }
+    setup.exits_with_program = rng.bool();
+    setup
 }
 
 /// Returns the setup of a seed. Of twelve consecutive seeds, two have a leader and one has a quorum.
@@ -56,14 +76,15 @@ fn setup_of(seed: u64, rng: &mut fastrand::Rng) -> Setup {
         1 => (true, Needs::Nothing, rng.usize(1..=4)),
         2 => (true, Needs::Leader, rng.usize(2..=4)),
         3 => (false, Needs::Majority, rng.choice([3, 3, 5]).unwrap()),
-        _ => return setup,
+        _ if setup.has_package => return setup,
+        _ => return random_chart(setup, rng),
     };
     let reloads = [Reload::Confirming, Reload::Signal, Reload::Restart];
     Setup {
         has_leader,
         needs,
         replicas,
-        is_labeled: false,
+        has_package: true,
         // With a round trip of more than 600 ms, a member can miss an election.
         latency: setup.latency.min(Duration::from_millis(100)),
         reload: rng.choice(reloads).unwrap(),

@@ -7,7 +7,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::world::Edit::{New, Newer, OutOfMemory, Rejected, Typo, Unhealthy, Unready};
-use crate::world::{Change, Channel, INTERRUPTIONS, Image, Reload, SETUP, Setup, World};
+use crate::world::{
+    Change, Channel, INTERRUPTIONS, Image, ProbeTarget, Reload, SETUP, SecretSource, Setup, World,
+};
 use crate::{map_in_parallel, secs};
 
 /// Without latency, the requests of both members are simultaneous. The short timers save health checks, and the
@@ -94,14 +96,15 @@ impl Replay {
 
 /// Returns each setup with the change that starts its rollout.
 fn rollouts() -> Vec<(Setup, Change)> {
-    let labeled = |reload| Setup {
-        reload,
-        is_labeled: true,
+    let chart = Setup {
+        has_package: false,
+        secret: SecretSource::Watch,
+        probe_target: ProbeTarget::Program,
         ..PAIR
     };
     let mut all = vec![
-        (labeled(Reload::Confirming), Change::Edit(Unready)),
-        (labeled(Reload::None), Change::Release(Typo, Image::V2)),
+        (chart, Change::Edit(Unready)),
+        (chart, Change::Release(Typo, Image::V2)),
     ];
     for reload in [Reload::Confirming, Reload::Signal, Reload::Restart] {
         for edit in [New, Rejected, Typo, Unhealthy, OutOfMemory] {

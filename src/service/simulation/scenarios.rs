@@ -1,23 +1,20 @@
 //! Runs fixed schedules with the default timeouts.
 
+mod charts;
 mod faults;
 mod groups;
-mod labeled;
 mod regressions;
 mod rules;
 
 use kubesup_rollout::RolloutPhase::{Complete, Failed};
 
 use crate::world::Edit::{New, Old, Unhealthy};
-use crate::world::{Change, SETUP, Setup, World};
+use crate::world::{CHART, Change, SETUP, World};
 
 #[test]
 fn bad_edit_stops_at_canary_and_fix_completes() {
-    for is_labeled in [false, true] {
-        let mut world = World::new(Setup {
-            is_labeled,
-            ..SETUP
-        });
+    for setup in [SETUP, CHART] {
+        let mut world = World::new(setup);
         world.change(Change::Edit(Unhealthy));
         world.assert_settles(Failed, Old);
         assert_eq!(world.log.selectors(Unhealthy).len(), 1);

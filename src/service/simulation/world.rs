@@ -25,8 +25,8 @@ pub use controller::Strategy;
 pub use excuses::Excuse;
 pub use group::Needs;
 pub use guarantees::Guarantee;
-pub use pod::pod_name;
-pub use program::{Edit, Image, Reload};
+pub use pod::{ProbeTarget, pod_name};
+pub use program::{Edit, Image, Reload, SecretSource};
 
 use self::controller::{Spec, Step};
 use self::history::History;
@@ -49,11 +49,15 @@ pub struct Setup {
     pub replicas: usize,
     pub budget: MaxUnavailable,
     pub reload: Reload,
-    /// Whether only the kubelet restarts the program.
-    pub is_labeled: bool,
+    /// Whether the image has templates and hooks. Otherwise, the Pod sets `files` and `check`.
+    pub has_package: bool,
+    /// Whether a Pod without a package sets `health-check`. Otherwise, only the readiness probe detects harm.
+    pub has_health_check: bool,
+    /// Whether `on-exit` is `exit`.
+    pub exits_with_program: bool,
     pub strategy: Strategy,
     pub min_ready_seconds: u64,
-    /// Whether `topology` is `leader`. This requires an own image.
+    /// Whether `topology` is `leader`. This requires a package.
     pub has_leader: bool,
     /// Whether `rollout` is `canary`.
     pub has_canary: bool,
@@ -61,10 +65,8 @@ pub struct Setup {
     pub window: Duration,
     /// The `rollout-timeout`.
     pub timeout: Duration,
-    /// Whether the Secret is an environment variable, which needs a restart.
-    pub has_secret_variable: bool,
-    /// Whether a Pod is ready as soon as its program runs.
-    pub has_tcp_probe: bool,
+    pub secret: SecretSource,
+    pub probe_target: ProbeTarget,
     /// Whether the cache survives a container restart.
     pub has_cache: bool,
     pub needs: Needs,
@@ -90,19 +92,29 @@ pub const SETUP: Setup = Setup {
     replicas: 3,
     budget: MaxUnavailable::Percent(25),
     reload: Reload::Confirming,
-    is_labeled: false,
+    has_package: true,
+    has_health_check: true,
+    exits_with_program: false,
     strategy: Strategy::Surge,
     min_ready_seconds: 0,
     has_leader: false,
     has_canary: true,
     window: secs(30),
     timeout: secs(300),
-    has_secret_variable: true,
-    has_tcp_probe: false,
+    secret: SecretSource::Env,
+    probe_target: ProbeTarget::Kubesup,
     has_cache: true,
     needs: Needs::Nothing,
     probe: secs(1),
     latency: Duration::from_millis(5),
+};
+
+/// An existing chart that runs kubesup as its entrypoint, and keeps its own probe and Secret volume.
+pub const CHART: Setup = Setup {
+    has_package: false,
+    secret: SecretSource::Watch,
+    probe_target: ProbeTarget::Program,
+    ..SETUP
 };
 
 /// Something that happens by itself. The numbers are indexes of Pods, unless they are documented otherwise.
@@ -112,8 +124,6 @@ pub enum Task {
     /// The next message about the Lease arrives.
     Lease(usize),
     Tick(usize),
-    /// A labeled Pod tries to join the rollout.
-    Join(usize),
     /// The program finishes its startup.
     Up(usize),
     /// kubesup finds the signal handler of a program that is not healthy yet.
@@ -153,8 +163,8 @@ pub struct World {
     has_outage: bool,
     /// Whether each version of the Secret makes every program unhealthy.
     bad_secrets: Vec<bool>,
-    /// The ConfigMaps and the version of the Secret that the kubelets last read.
-    volumes: ([Edit; NAMES.len()], usize),
+    /// The version of the Secret that the kubelets last read.
+    mounted_secret: usize,
     /// The edits with which programs have become unhealthy, and those with which they run out of memory.
     obsolete: BTreeSet<Edit>,
     overloaded: BTreeSet<Edit>,
@@ -198,7 +208,7 @@ impl World {
             scheduled: Vec::new(),
             has_outage: false,
             bad_secrets: vec![false],
-            volumes: ([Edit::Old; NAMES.len()], 0),
+            mounted_secret: 0,
             obsolete: BTreeSet::new(),
             overloaded: BTreeSet::new(),
             published_endpoints: Vec::new(),
@@ -345,7 +355,6 @@ impl World {
                 continue;
             };
             add(self.harm_at(pod), Task::Harm(index));
-            add(container.joins_at, Task::Join(index));
             add(
                 container.lease_messages.front().map(|it| it.0),
                 Task::Lease(index),
@@ -407,7 +416,6 @@ impl World {
             Task::Deliver(index, channel) => self.deliver(index, channel),
             Task::Lease(index) => self.deliver_lease_message(index),
             Task::Tick(index) => self.step(index, Input::Tick),
-            Task::Join(index) => self.join(index),
             Task::Up(index) => self.finish_startup(index),
             Task::FindHandler(index) => self.step(index, Input::Lifecycle(Event::StartupObserved)),
             Task::Reload(index) => self.reload(index),
@@ -466,7 +474,7 @@ impl World {
     fn propagate(&mut self) {
         let now = self.now;
         if self.access != Access::Unreachable {
-            self.volumes = (self.edits, self.secret());
+            self.mounted_secret = self.secret();
         }
         for index in 0..self.pods.len() {
             if self.pods[index].container.is_none() {

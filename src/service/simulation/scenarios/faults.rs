@@ -1,7 +1,7 @@
 //! Runs the operations in which the first design did worse than a rolling update.
 
 use crate::world::Edit::{Forged, NeedsV2, New, Newer, Old, SlowlyHarmful, Typo, Unhealthy};
-use crate::world::{Change, Image, Needs, Reload, SETUP, Setup, World};
+use crate::world::{Change, Image, Needs, ProbeTarget, Reload, SETUP, Setup, World};
 use kubesup_rollout::RolloutPhase::{Complete, Failed, Progressing, Unconfirmed};
 use kubesup_rollout::{RolloutPhase, Wait};
 
@@ -17,7 +17,7 @@ pub(super) fn group(replicas: usize, reload: Reload) -> World {
 pub(super) fn success(reload: Reload) -> RolloutPhase {
     match reload {
         Reload::Confirming | Reload::Restart => Complete,
-        Reload::Signal | Reload::None => Unconfirmed,
+        Reload::Signal => Unconfirmed,
     }
 }
 
@@ -98,7 +98,7 @@ fn release_with_template_reaches_only_new_pods() {
 #[test]
 fn failed_edit_stays_away_from_next_image() {
     let mut world = World::new(Setup {
-        has_tcp_probe: true,
+        probe_target: ProbeTarget::Port,
         ..SETUP
     });
     world.change(Change::Edit(Unhealthy));

@@ -6,17 +6,30 @@ use kubesup_rollout::MaxUnavailable::Count;
 
 use crate::secs;
 use crate::world::Edit::{
-    NeedsV2, New, Newer, Old, OutOfMemory, Rejected, StartOnly, Typo, Unhealthy,
+    NeedsV2, New, Newer, Old, OutOfMemory, Rejected, SlowlyHarmful, StartOnly, Typo, Unhealthy,
+    Unready,
 };
-use crate::world::{Access, Change, Channel, Excuse, Image, Reload, SETUP, Setup, Strategy, World};
+use crate::world::{
+    Access, Change, Channel, Excuse, Image, ProbeTarget, Reload, SETUP, SecretSource, Setup,
+    Strategy, World,
+};
 
 const BASE: Setup = Setup {
     budget: Count(1),
     window: secs(15),
     timeout: secs(60),
-    has_secret_variable: false,
+    secret: SecretSource::Files,
     latency: Duration::ZERO,
     ..SETUP
+};
+
+/// A chart whose container exits with its program.
+const EXITING_CHART: Setup = Setup {
+    has_package: false,
+    exits_with_program: true,
+    secret: SecretSource::Watch,
+    probe_target: ProbeTarget::Program,
+    ..BASE
 };
 
 /// Makes each change, waits for its number of milliseconds, and asserts the guarantees. `order` is the seed for the
@@ -38,10 +51,8 @@ fn terminating_endpoint_causes_no_write_loop() {
     let setup = Setup {
         replicas: 2,
         budget: Count(2),
-        reload: Reload::None,
-        is_labeled: true,
         strategy: Strategy::Recreate,
-        ..BASE
+        ..EXITING_CHART
     };
     let changes = [
         (Change::Edit(New), 8_125),
@@ -59,7 +70,7 @@ fn unready_canary_rolls_back_typo() {
         replicas: 4,
         reload: Reload::Restart,
         strategy: Strategy::Replace,
-        has_secret_variable: true,
+        secret: SecretSource::Env,
         probe: secs(5),
         latency: Duration::from_millis(5),
         ..BASE
@@ -80,7 +91,7 @@ fn secret_restarts_keep_floor_after_node_loss() {
         budget: Count(2),
         reload: Reload::Restart,
         min_ready_seconds: 10,
-        has_tcp_probe: true,
+        probe_target: ProbeTarget::Port,
         has_cache: false,
         probe: secs(5),
         latency: Duration::from_millis(50),
@@ -99,11 +110,10 @@ fn fix_is_retried_after_outage() {
     let setup = Setup {
         replicas: 2,
         reload: Reload::Signal,
-        is_labeled: true,
         strategy: Strategy::Replace,
         probe: secs(5),
         latency: Duration::from_millis(50),
-        ..BASE
+        ..EXITING_CHART
     };
     let changes = [
         (Change::Access(Access::Unreachable, 60), 43_899),
@@ -156,10 +166,9 @@ fn crash_loop_after_ignored_typo_settles() {
     let setup = Setup {
         replicas: 1,
         reload: Reload::Signal,
-        is_labeled: true,
-        has_tcp_probe: true,
+        probe_target: ProbeTarget::Port,
         probe: secs(5),
-        ..BASE
+        ..EXITING_CHART
     };
     let changes = [
         (Change::Edit(Old), 71_794),
@@ -176,12 +185,11 @@ fn stale_readiness_does_not_roll_back_fix() {
     let setup = Setup {
         replicas: 4,
         reload: Reload::Signal,
-        is_labeled: true,
         strategy: Strategy::Replace,
         min_ready_seconds: 10,
         probe: secs(5),
         latency: Duration::from_millis(50),
-        ..BASE
+        ..EXITING_CHART
     };
     let changes = [
         (Change::LoseNode(0), 741),
@@ -199,8 +207,8 @@ fn new_pod_rolls_back_refused_edit() {
     let setup = Setup {
         replicas: 2,
         has_canary: false,
-        has_secret_variable: true,
-        has_tcp_probe: true,
+        secret: SecretSource::Env,
+        probe_target: ProbeTarget::Port,
         ..BASE
     };
     let changes = [
@@ -216,11 +224,10 @@ fn new_pod_rolls_back_refused_edit() {
 fn edit_reloaded_while_becoming_ready_rolls_back() {
     let setup = Setup {
         replicas: 1,
-        is_labeled: true,
         strategy: Strategy::Replace,
         probe: secs(5),
         latency: Duration::from_millis(5),
-        ..BASE
+        ..EXITING_CHART
     };
     let changes = [
         (Change::Delete(0), 8_682),
@@ -236,7 +243,7 @@ fn withdrawn_rollback_restarts_no_working_pod() {
     let setup = Setup {
         reload: Reload::Restart,
         strategy: Strategy::Recreate,
-        has_secret_variable: true,
+        secret: SecretSource::Env,
         latency: Duration::from_millis(300),
         ..BASE
     };
@@ -265,4 +272,68 @@ fn secret_waits_for_slot_after_missing_state() {
         (Change::Secret, 89_317),
     ];
     assert_schedule(setup, 0xdc37_6ef7_31e7_6049, &changes);
+}
+
+#[test]
+fn restart_without_health_check_waits_for_probe() {
+    let setup = Setup {
+        reload: Reload::Restart,
+        has_health_check: false,
+        ..EXITING_CHART
+    };
+    assert_schedule(setup, 0, &[(Change::Edit(New), 0)]);
+}
+
+#[test]
+fn slowly_stopping_canary_keeps_its_role() {
+    let setup = Setup {
+        budget: Count(2),
+        reload: Reload::Restart,
+        min_ready_seconds: 10,
+        probe_target: ProbeTarget::Port,
+        probe: secs(5),
+        ..BASE
+    };
+    assert_schedule(
+        setup,
+        0,
+        &[(Change::Edit(Unready), 7_200), (Change::Hang(2), 0)],
+    );
+}
+
+#[test]
+fn secret_after_rollback_keeps_slot() {
+    let setup = Setup {
+        reload: Reload::Restart,
+        min_ready_seconds: 10,
+        latency: Duration::from_millis(100),
+        ..EXITING_CHART
+    };
+    assert_schedule(
+        setup,
+        0,
+        &[(Change::Edit(Unready), 69_790), (Change::Secret, 0)],
+    );
+}
+
+#[test]
+fn edit_taken_during_startup_keeps_floor() {
+    let setup = Setup {
+        replicas: 2,
+        budget: Count(2),
+        reload: Reload::Restart,
+        min_ready_seconds: 10,
+        probe_target: ProbeTarget::Kubesup,
+        probe: secs(5),
+        latency: Duration::from_millis(300),
+        ..EXITING_CHART
+    };
+    let changes = [
+        (Change::Crash(1), 15_400),
+        (Change::LoseNode(1), 39_210),
+        (Change::Edit(SlowlyHarmful), 22_160),
+        (Change::Scale(4), 22_430),
+        (Change::Edit(Unready), 0),
+    ];
+    assert_schedule(setup, 0, &changes);
 }

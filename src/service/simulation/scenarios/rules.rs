@@ -5,7 +5,7 @@ use crate::world::Edit::{
     Huge, NeedsV2, New, Newer, Old, OutOfMemory, Rejected, SlowlyHarmful, Typo, Unhealthy,
 };
 use crate::world::{
-    Access, Change, Image, Reload, SETUP, Setup, Strategy, World, objects, pod_name,
+    Access, CHART, Change, Image, Reload, SETUP, Setup, Strategy, World, objects, pod_name,
 };
 use kubesup_rollout::MaxUnavailable::Count;
 use kubesup_rollout::RolloutPhase::{Complete, Failed, Progressing, Unconfirmed};
@@ -41,11 +41,8 @@ fn offline_start_uses_cache_and_catches_up() {
 
 #[test]
 fn offline_start_of_canary_uses_own_copy() {
-    for is_labeled in [false, true] {
-        let mut world = World::new(Setup {
-            is_labeled,
-            ..SETUP
-        });
+    for setup in [SETUP, CHART] {
+        let mut world = World::new(setup);
         world.change(Change::Edit(SlowlyHarmful));
         world.run(15);
         assert_eq!(world.log.selectors(SlowlyHarmful), [2]);

@@ -11,14 +11,14 @@ use kubesup_rollout::{
 use kubesup_service::{Input, RolloutEvent};
 use kubesup_state::{WatchError, WatchUpdate};
 
-use super::{Reload, World, objects};
+use super::{SecretSource, World, objects};
 use crate::secs;
 
 /// A connection between a container and the API server. Each has its own delay.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Channel {
     Pod,
-    /// The ConfigMap and the Secret, from watches or volumes.
+    /// The ConfigMap and the Secret.
     ConfigMaps,
     Peers,
     Workload,
@@ -39,17 +39,6 @@ pub const CHANNELS: [Channel; 6] = [
 pub enum Call {
     Sent(Request),
     Answered(Result<Response, RolloutError>),
-}
-
-/// The source of a container's cluster state.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Source {
-    /// A labeled Pod waits for the API server.
-    None,
-    Volumes,
-    /// The watches have yet to list their objects.
-    Disconnected,
-    Watches,
 }
 
 /// What the members can do with the API server and the state object.
@@ -93,53 +82,20 @@ impl World {
         }
     }
 
-    /// Chooses the source of a new container, as `app::source` does.
-    pub(super) fn connect(&mut self, index: usize, has_joined: bool) {
-        if !self.setup.is_labeled || (has_joined && self.setup.reload != Reload::None) {
-            self.list(index);
-        } else if self.setup.has_canary {
-            self.join(index);
-        } else {
-            self.read_volumes(index);
-        }
-    }
-
-    /// Switches a labeled Pod to the API server if the rollout's prerequisites exist.
-    pub(super) fn join(&mut self, index: usize) {
-        let (now, access) = (self.now, self.access);
-        if !matches!(access, Access::Unreachable | Access::Missing) {
-            self.container(index).joins_at = None;
-            return self.list(index);
-        }
-        self.container(index).joins_at = Some(now + secs(5));
-        if self.container(index).source == Source::None {
-            let cause = WatchUpdate::RolloutUnavailable(Some(WatchError::other("no access")));
-            self.step(index, Input::Observed(vec![cause]));
-            if access == Access::Missing || self.container(index).started_at + secs(10) <= now {
-                self.read_volumes(index);
-            }
-        }
-    }
-
-    fn read_volumes(&mut self, index: usize) {
-        self.container(index).source = Source::Volumes;
-        let mut updates = vec![objects::mounted_pod(&self.pods[index])];
-        updates.extend(self.configuration(index));
-        self.step(index, Input::Observed(updates));
-    }
-
     /// Returns the ConfigMap, and the Secret unless it is a volume.
     fn configuration(&mut self, index: usize) -> Vec<WatchUpdate> {
-        let ((edits, secret), pod) = (self.volumes, &mut self.pods[index]);
-        let edit = edits[pod.template.name];
+        let pod = &mut self.pods[index];
+        let edit = self.edits[pod.template.name];
         pod.history.offered.push((self.now, edit));
         let mut updates = vec![objects::config_map(pod.template.name, edit)];
-        updates.extend((!self.setup.is_labeled).then(|| objects::secret(secret)));
+        if self.setup.secret != SecretSource::Watch {
+            updates.push(objects::secret(self.secret()));
+        }
         updates
     }
 
-    /// Starts all watches of the cluster state again.
-    fn list(&mut self, index: usize) {
+    /// Starts all watches of the cluster state.
+    pub(super) fn list(&mut self, index: usize) {
         let error = self.watch_error();
         let watches = self
             .container(index)
@@ -153,15 +109,13 @@ impl World {
                 error: error.clone(),
             })
             .collect();
+        self.container(index).is_connected = error.is_none();
         if error.is_some() {
-            self.container(index).source = Source::Disconnected;
             updates.push(WatchUpdate::ServerUnreachable);
         } else {
-            self.container(index).source = Source::Watches;
             updates.extend([
                 objects::watched_pod(&self.pods[index]),
                 objects::slice(self.endpoints()),
-                WatchUpdate::RolloutUnavailable(None),
             ]);
             updates.extend(self.configuration(index));
         }
@@ -175,19 +129,18 @@ impl World {
     pub(super) fn deliver(&mut self, index: usize, channel: Channel) {
         let (setup, secret, is_down) = (
             self.setup,
-            self.volumes.1,
+            self.mounted_secret,
             self.access == Access::Unreachable,
         );
         let container = self.container(index);
         container.due[channel as usize] = None;
-        if channel == Channel::ConfigMaps && setup.is_labeled {
+        if channel == Channel::ConfigMaps && setup.secret == SecretSource::Watch {
             container.mount_secret(secret);
         }
-        let follows_volumes = !setup.has_canary || setup.reload == Reload::None;
-        let input = match (channel, container.source) {
-            (Channel::Call, _) => return self.advance_call(index),
-            (Channel::State | Channel::Workload, _) if !container.watches_rollout => return,
-            (Channel::State, _) => {
+        let input = match channel {
+            Channel::Call => return self.advance_call(index),
+            Channel::State | Channel::Workload if !container.watches_rollout => return,
+            Channel::State => {
                 if !is_down {
                     self.step(
                         index,
@@ -202,21 +155,13 @@ impl World {
                 }
                 Input::Rollout(RolloutEvent::WatchError(self.watch_error()))
             }
-            (Channel::Pod, Source::Watches) if is_down => return self.list(index),
+            Channel::Pod if is_down && container.is_connected => return self.list(index),
             _ if is_down => return self.run_service(index),
-            (Channel::Workload, _) => Input::Rollout(RolloutEvent::Workload(self.owner())),
-            (_, Source::Disconnected) => return self.list(index),
-            (Channel::Pod, Source::Watches) => {
-                Input::Observed(vec![objects::watched_pod(&self.pods[index])])
-            }
-            (Channel::Peers, Source::Watches) => {
-                Input::Observed(vec![objects::slice(self.endpoints())])
-            }
-            (Channel::ConfigMaps, Source::Watches) => Input::Observed(self.configuration(index)),
-            (Channel::ConfigMaps, Source::Volumes) if follows_volumes => {
-                Input::Observed(self.configuration(index))
-            }
-            _ => return self.run_service(index),
+            Channel::Workload => Input::Rollout(RolloutEvent::Workload(self.owner())),
+            _ if !container.is_connected => return self.list(index),
+            Channel::Pod => Input::Observed(vec![objects::watched_pod(&self.pods[index])]),
+            Channel::Peers => Input::Observed(vec![objects::slice(self.endpoints())]),
+            Channel::ConfigMaps => Input::Observed(self.configuration(index)),
         };
         self.step(index, input);
     }

@@ -15,7 +15,7 @@ use kubesup_service::{
 use kubesup_settings::Hook;
 use kubesup_state::{CachedState, Part};
 
-use super::api::{Call, Source};
+use super::api::Call;
 use super::guarantees::Disruption;
 use super::lease::Message;
 use super::program::{Content, Program, Role};
@@ -81,8 +81,8 @@ pub struct Container {
     events: EventTracker,
     pub started_at: Duration,
     pub tick_at: Option<Duration>,
-    pub source: Source,
-    pub joins_at: Option<Duration>,
+    /// Whether the watches have listed their objects since their last error.
+    pub is_connected: bool,
     pub watches_rollout: bool,
     pub has_state_error: bool,
     /// The request in flight, and its ID.
@@ -92,13 +92,14 @@ pub struct Container {
     /// The messages about the Lease, and when they arrive.
     pub lease_messages: VecDeque<(Duration, Message)>,
     pub disk: Option<Content>,
-    /// The version of the Secret in the volume of a labeled Pod.
+    /// The version of the Secret in the Pod's volume.
     mounted_secret: usize,
     watches_files: bool,
     pub program: Option<Program>,
     /// Whether the reload command is waiting for the program.
     is_reloading: bool,
-    pub starts: u32,
+    /// Whether the container has had only one edit on disk.
+    pub has_first_edit: bool,
 }
 
 impl Container {
@@ -109,8 +110,7 @@ impl Container {
             events: EventTracker::default(),
             started_at: now,
             tick_at: None,
-            source: Source::None,
-            joins_at: None,
+            is_connected: false,
             watches_rollout: false,
             has_state_error: false,
             call: None,
@@ -121,7 +121,7 @@ impl Container {
             watches_files: false,
             program: None,
             is_reloading: false,
-            starts: 0,
+            has_first_edit: true,
         }
     }
 
@@ -140,21 +140,21 @@ impl Container {
     }
 
     fn content(&self, write: &Write) -> Content {
-        if let Some(mount) = write.config.mounts.first() {
-            return Content {
-                edit: Edit::parse(&mount["a.toml"].content),
-                secret: self.mounted_secret,
-                members: None,
-                role: Role::None,
-            };
-        }
         let files = &write.config.files;
-        let secret = &write.cluster_state.inputs.sources.objects[&Part::Secret("tls".into())];
-        Content {
-            edit: Edit::parse(files["config/a.toml"].as_bytes()),
-            secret: String::from_utf8_lossy(&secret.content["VERSION"])
+        let objects = &write.cluster_state.inputs.sources.objects;
+        let edit = match files.get("config/a.toml") {
+            Some(rendered) => rendered.as_bytes(),
+            None => &write.cluster_state.inputs.files["a.toml"].content,
+        };
+        let secret = match objects.get(&Part::Secret("tls".into())) {
+            Some(secret) => String::from_utf8_lossy(&secret.content["VERSION"])
                 .parse()
                 .unwrap(),
+            None => self.mounted_secret,
+        };
+        Content {
+            edit: Edit::parse(edit),
+            secret,
             members: files.get("config/members").map(|it| it.parse().unwrap()),
             role: files
                 .get("config/role")
@@ -246,17 +246,11 @@ impl World {
             }
             Output::Write(write) => {
                 let content = container.content(&write);
+                container.has_first_edit &= container.disk.is_none_or(|it| it.edit == content.edit);
                 self.check_files(index, content.edit);
                 self.log.steps += 1;
                 self.container(index).disk = Some(content);
                 Input::Written(Ok(WriteReport::default()))
-            }
-            Output::Probe(pod) => {
-                let result = self
-                    .passes_probe(index)
-                    .then_some(())
-                    .ok_or_else(|| "failed".into());
-                Input::Probed(vec![result; pod.container.probes.copies.len()])
             }
             Output::Drain(_) => {
                 self.begin_shutdown(index);
@@ -378,9 +372,7 @@ impl World {
         self.log
             .record(self.now, index, format_args!("starts with {content:?}"));
         self.check_start(index, content);
-        let container = self.container(index);
-        container.starts += 1;
-        container.program = Some(Program {
+        self.container(index).program = Some(Program {
             content,
             started_with: content.edit,
             loaded_at: up_at,

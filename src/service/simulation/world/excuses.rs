@@ -29,8 +29,6 @@ pub enum Excuse {
     OverdueRestart,
     /// The program ignores a signal, and kubesup cannot detect that.
     UnconfirmedReload,
-    /// kubesup only writes files, and a bad edit arrives without a new Pod template.
-    NoChecksum,
     /// New Pods have started with an edit that the other Pods cannot reload.
     StartOnlyEdit,
     /// A revision passes kubesup's checks at first, so it can be the rollback target although it is harmful.
@@ -67,7 +65,6 @@ const EXCUSES: &[(Excuse, usize, &[Guarantee])] = &[
     (Excuse::LostCanary, 4, &[OneCanary]),
     (Excuse::OverdueSecret, 3, &[Budget, Floor]),
     (Excuse::OverdueRestart, 1, &[Floor]),
-    (Excuse::NoChecksum, 35, &[RollsBack, StableWorks]),
     (Excuse::UnconfirmedReload, 5, &[RollsBack, UpToDate]),
     (Excuse::StartOnlyEdit, 1, &[Converges, UpToDate]),
     (Excuse::UndetectedHarm, 14, &[RollsBack, StableWorks]),
@@ -160,7 +157,6 @@ impl World {
                 .active()
                 .any(|(_, pod)| self.is_disrupted(pod) && self.has_overdue_secret(pod)),
             Excuse::OverdueRestart => pod.is_some_and(|it| self.has_overdue_restart(it)),
-            Excuse::NoChecksum => self.has_unloaded_bad_edit(),
             // In a rollout, an unconfirmed edit does not become stable, but leaves a broken program as it is.
             Excuse::UnconfirmedReload if setup.has_canary && guarantee == RollsBack => {
                 self.is_ignored(latest)
@@ -254,12 +250,6 @@ impl World {
         }
     }
 
-    fn has_unloaded_bad_edit(&self) -> bool {
-        self.setup.has_canary
-            && self.setup.reload == Reload::None
-            && self.history.unloaded.iter().any(|it| !self.is_good(*it))
-    }
-
     fn has_overdue_restart(&self, pod: &Pod) -> bool {
         let written_at = pod.history.written_at;
         pod.program().is_some_and(|it| it.loaded_at < written_at)
@@ -269,7 +259,7 @@ impl World {
     /// Returns whether a Pod can have taken its slot before it observed the rolling update.
     fn has_update_just_begun(&self) -> bool {
         // The `check` setting waits until the program has handled the last two signals.
-        let waits = self.setup.is_labeled && self.setup.reload == Reload::Signal;
+        let waits = !self.setup.has_package && self.setup.reload == Reload::Signal;
         let delay = self.view_delay() + crate::secs(if waits { 10 } else { 0 });
         self.history
             .updating_since

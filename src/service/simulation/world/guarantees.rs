@@ -29,7 +29,7 @@ pub enum Guarantee {
     NoForgery,
     /// The target never returns to an earlier edit.
     EditOrder,
-    /// A rejected edit never reaches a program, except at the start of a labeled container.
+    /// A rejected edit never reaches a program, except as a container's first files with the `check` setting.
     RejectedStaysOut,
     /// A Pod never returns to an older Secret.
     NoSecretRollback,
@@ -37,8 +37,6 @@ pub enum Guarantee {
     NoDeepRollback,
     /// Without the canary, a bad edit disrupts a working program at most four times.
     BoundedRetries,
-    /// A labeled program never restarts in its container.
-    NoLabeledRestart,
     /// At most one program is promoted.
     OneLeader,
     /// Only a promoted program gets the `leader` label, and it keeps the label until its demotion begins.
@@ -138,12 +136,6 @@ impl World {
     }
 
     pub(super) fn check_start(&mut self, index: usize, content: Content) {
-        let is_first = self.container(index).starts == 0;
-        self.require(
-            Guarantee::NoLabeledRestart,
-            Some(index),
-            is_first || !self.setup.is_labeled,
-        );
         self.check_load(index, content);
         let history = &mut self.pods[index].history;
         history.announced = Some(content);
@@ -151,7 +143,7 @@ impl World {
 
     /// Checks that the program may load the content.
     pub(super) fn check_load(&mut self, index: usize, Content { edit, secret, .. }: Content) {
-        let is_unchecked = self.setup.is_labeled && self.container(index).starts == 0;
+        let is_unchecked = !self.setup.has_package && self.container(index).has_first_edit;
         let history = &mut self.pods[index].history;
         let is_recent = history.proven.is_none_or(|it| it == edit)
             || history.offered.iter().any(|it| it.1 == edit);
@@ -298,8 +290,7 @@ impl World {
 
     /// Returns whether a running program can load the edit, and then works indefinitely.
     pub(super) fn is_applicable(&self, edit: Edit) -> bool {
-        let needs_start = self.setup.reload == Reload::None
-            || (edit == Edit::StartOnly && self.setup.reload != Reload::Restart);
+        let needs_start = edit == Edit::StartOnly && self.setup.reload != Reload::Restart;
         self.is_good(edit) && !needs_start
     }
 
@@ -349,8 +340,7 @@ impl World {
             } else if has_good_past(pod) || has_canary && current().any(|it| has_good_past(it.1)) {
                 require(Guarantee::RollsBack, is_well(pod));
             }
-            if is_well(pod) && self.setup.reload != Reload::None && !self.bad_secrets[self.secret()]
-            {
+            if is_well(pod) && !self.bad_secrets[self.secret()] {
                 let content = pod.program().unwrap().content;
                 let alive = self.endpoints().filter(|it| !it.2).count();
                 let has_members = content

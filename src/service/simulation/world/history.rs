@@ -26,11 +26,6 @@ pub struct History {
     /// Each previous Pod template, and when it was replaced.
     pub templates: Vec<(Duration, Template)>,
     pub updating_since: Option<Duration>,
-    /// The last time at which the members could observe a rolling update.
-    updated_at: Duration,
-    /// The edits that a working program has had on disk, but not loaded, until the next edit or for a stability
-    /// window without such an update.
-    pub unloaded: BTreeSet<Edit>,
     /// The last time at which the number of available or desired Pods changed for another reason than a restart.
     pub resized_at: Duration,
     available: usize,
@@ -219,7 +214,6 @@ impl World {
 
     fn track_program(&mut self, index: usize) {
         let (now, setup, pod) = (self.now, self.setup, &self.pods[index]);
-        let latest = self.edits[pod.template.name];
         let (works, files, loaded, is_available) = (
             self.works(pod),
             pod.files(),
@@ -232,13 +226,6 @@ impl World {
             if history.targets.is_empty() || since + setup.window <= now + secs(6) {
                 history.targets.insert(edit);
                 self.history.targets.insert(edit);
-            }
-            let quiet_since = since.max(self.history.updated_at);
-            let is_superseded = edit != latest;
-            if (is_superseded || quiet_since + setup.window <= now + secs(6))
-                && loaded != Some(edit)
-            {
-                self.history.unloaded.insert(edit);
             }
             if since + setup.long() <= now && loaded == Some(edit) {
                 (history.proven, history.has_suffered) = (Some(edit), false);
@@ -272,9 +259,6 @@ impl World {
 
     pub(super) fn track_programs(&mut self) {
         let (now, latest, long) = (self.now, self.latest(), self.setup.long());
-        if self.history.updating_since.is_some() && self.spec.is_readable {
-            self.history.updated_at = now;
-        }
         for index in 0..self.pods.len() {
             if self.pods[index].status == Status::Active {
                 self.track_program(index);
@@ -301,7 +285,6 @@ impl World {
             if self.setup.reload != super::Reload::Signal {
                 self.history.targets.retain(|it| *it == latest);
             }
-            self.history.unloaded.clear();
             self.history.lost.clear();
             self.history.early.clear();
             self.history.canaries.clear();

@@ -9,14 +9,14 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kubesup_render::package::{CommandLine, Package, Source};
 use kubesup_service::{DrainMode, ElectionMode, Service, ServiceParams};
 use kubesup_settings::{Hook, Key, Layer, Layers, Origin, load, resolve};
-use kubesup_state::{Delta, LocalPod, PodIdentity, Store, TypedDelta, WatchKey, WatchUpdate};
+use kubesup_state::{Delta, PodIdentity, Store, TypedDelta, WatchKey, WatchUpdate};
 use serde_json::json;
 
 use super::pod::{Pod, Status, pod_name, pod_uid};
 use super::program::{NAMES, Template};
-use super::{Edit, Needs, Reload, Setup};
+use super::{Edit, Needs, ProbeTarget, Reload, SecretSource, Setup};
 
-const PEER_SERVICE: &str = "web-kubesup";
+const PEER_SERVICE: &str = "web";
 
 fn package(setup: Setup) -> Package {
     let mut package = Package {
@@ -26,7 +26,7 @@ fn package(setup: Setup) -> Package {
         }),
         ..Package::default()
     };
-    if setup.is_labeled {
+    if !setup.has_package {
         return package;
     }
     let source = |text: &str| Source {
@@ -54,7 +54,7 @@ fn package(setup: Setup) -> Package {
     package
 }
 
-pub fn service(setup: Setup, index: usize, pod: &core::Pod, restarts: u32) -> Service {
+pub fn service(setup: Setup, index: usize, restarts: u32) -> Service {
     let layers = Layers {
         below_pod: vec![load::defaults()],
         above_pod: vec![Layer::new(Origin::Flag).with(Key::Name, "web")],
@@ -65,14 +65,8 @@ pub fn service(setup: Setup, index: usize, pod: &core::Pod, restarts: u32) -> Se
         pod_uid: Some(pod_uid(index)),
         container: Some("web".into()),
     };
-    let layer = setup.is_labeled.then(|| {
-        let own = LocalPod::from_api(pod, &identity).unwrap();
-        let (layer, ignored) = kubesup_state::pod::layer(pod, &own, &layers.below_pod);
-        assert!(ignored.is_empty(), "{ignored:?}");
-        layer
-    });
     Service::new(ServiceParams {
-        settings: resolve(&layers, layer.as_ref()).unwrap(),
+        settings: resolve(&layers, None).unwrap(),
         store: Store::new(identity, layers),
         base: Ok(Arc::new(package(setup))),
         variables: BTreeMap::new(),
@@ -106,46 +100,41 @@ fn annotations(setup: Setup, template: Template) -> BTreeMap<String, String> {
         Reload::Confirming => set("reconfigure", "exec:reload"),
         Reload::Signal => set("reconfigure", "signal:HUP"),
         Reload::Restart => set("reconfigure", "restart"),
-        Reload::None => {}
     }
-    if setup.is_labeled {
+    if setup.exits_with_program {
+        set("on-exit", "exit");
+    }
+    set("service", PEER_SERVICE);
+    let mut files = Vec::new();
+    if setup.has_package {
+        set("config", NAMES[template.name]);
+    } else {
+        files.push(NAMES[template.name]);
         set("check", "check");
-        // Otherwise, the copy of the readiness probe detects harm.
-        if setup.has_tcp_probe || !setup.has_canary {
+        if setup.has_health_check {
             set("health-check", "exec:health");
         }
-    } else {
-        set("service", PEER_SERVICE);
-        set("config", NAMES[template.name]);
-        set(
-            if setup.has_secret_variable {
-                "env"
-            } else {
-                "files"
-            },
-            "secret/tls",
-        );
+    }
+    match setup.secret {
+        SecretSource::Env => set("env", "secret/tls"),
+        SecretSource::Files => files.push("secret/tls"),
+        SecretSource::Watch => set("watch", "/etc/tls"),
+    }
+    if !files.is_empty() {
+        set("files", &files.join(","));
     }
     all
 }
 
 pub fn pod(setup: Setup, index: usize, template: Template) -> core::Pod {
     let mut probe = json!({"periodSeconds": setup.probe.as_secs(), "failureThreshold": 1});
-    if setup.has_tcp_probe {
-        probe["tcpSocket"] = json!({"port": 80});
-    } else {
-        probe["httpGet"] =
-            json!({"port": if setup.is_labeled { 80 } else { 9631 }, "path": "/readyz"});
+    match setup.probe_target {
+        ProbeTarget::Kubesup => probe["httpGet"] = json!({"port": 9631, "path": "/readyz"}),
+        ProbeTarget::Program => probe["httpGet"] = json!({"port": 80, "path": "/"}),
+        ProbeTarget::Port => probe["tcpSocket"] = json!({"port": 80}),
     }
-    let mut container =
+    let container =
         json!({"name": "web", "image": format!("{:?}", template.image), "readinessProbe": probe});
-    if setup.is_labeled {
-        let mount = json!({"mountPath": "/etc/web", "configMap": {"name": NAMES[template.name]}});
-        let injection =
-            json!({"name": "web", "workload": "web", "mounts": [mount], "watch": ["/etc/tls"]});
-        container["command"] = json!(["kubesup", "run", "--injected=/pod"]);
-        container["env"] = json!([{"name": "KUBESUP_INJECTION", "value": injection.to_string()}]);
-    }
     let hash = template.hash();
     let owner = json!({"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": format!("web-{hash}"), "controller": true});
     let pod = json!({
@@ -176,18 +165,6 @@ pub fn watched_pod(pod: &Pod) -> WatchUpdate {
         object.metadata.deletion_timestamp =
             serde_json::from_value(json!("2026-01-01T00:00:00Z")).unwrap();
     }
-    WatchKey::Pod.update(TypedDelta::Pods(Delta::Reset(vec![object])))
-}
-
-/// Returns the Pod as the Downward API describes it.
-pub fn mounted_pod(pod: &Pod) -> WatchUpdate {
-    let mut object = core::Pod::clone(&pod.object);
-    (
-        object.metadata.resource_version,
-        object.metadata.owner_references,
-    ) = (None, None);
-    let container = &mut object.spec.as_mut().unwrap().containers[0];
-    (container.readiness_probe, container.image) = (None, None);
     WatchKey::Pod.update(TypedDelta::Pods(Delta::Reset(vec![object])))
 }
 

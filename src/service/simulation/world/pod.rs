@@ -20,6 +20,17 @@ pub enum Status {
     Gone,
 }
 
+/// The subject of the readiness probe.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum ProbeTarget {
+    /// kubesup's `/readyz`.
+    Kubesup,
+    /// The program's own health endpoint.
+    Program,
+    /// The program's port, which is open as soon as the program runs.
+    Port,
+}
+
 #[expect(
     clippy::struct_excessive_bools,
     reason = "the flags are independent facts"
@@ -146,17 +157,17 @@ impl World {
             index,
             format_args!("container starts with {:?}", pod.template.image),
         );
-        let mut service = objects::service(self.setup, index, &pod.object, pod.crashes);
+        let mut service = objects::service(self.setup, index, pod.crashes);
         service.await_cache();
         let cache = pod.cache.load(&pod_uid(index));
-        let has_joined = cache
-            .cached
-            .as_ref()
-            .is_some_and(|it| it.pod.metadata.resource_version.is_some());
         (pod.starts_at, pod.serving) = (None, Some(false));
-        pod.container = Some(Box::new(Container::new(service, self.volumes.1, self.now)));
+        pod.container = Some(Box::new(Container::new(
+            service,
+            self.mounted_secret,
+            self.now,
+        )));
         self.step(index, Input::CacheLoaded(Box::new(cache)));
-        self.connect(index, has_joined);
+        self.list(index);
     }
 
     /// Ends the container. Its last write can still take effect.
@@ -188,16 +199,15 @@ impl World {
         pod.starts_at = (pod.status == Status::Active).then(|| self.now + backoff);
     }
 
-    /// Returns the result of the readiness probe, which tests the program's port, the program or kubesup.
+    /// Returns the result of the readiness probe.
     pub(super) fn passes_probe(&self, index: usize) -> bool {
         let pod = &self.pods[index];
-        if self.setup.has_tcp_probe {
-            pod.loaded().is_some()
-        } else if self.setup.is_labeled {
-            self.works(pod)
-        } else {
-            pod.program()
-                .is_some_and(|it| it.has_passed_last_check && !it.is_leaving)
+        match self.setup.probe_target {
+            ProbeTarget::Kubesup => pod
+                .program()
+                .is_some_and(|it| it.has_passed_last_check && !it.is_leaving),
+            ProbeTarget::Program => self.works(pod),
+            ProbeTarget::Port => pod.loaded().is_some(),
         }
     }
 

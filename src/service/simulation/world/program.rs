@@ -190,6 +190,14 @@ pub enum Reload {
     Confirming,
     Signal,
     Restart,
-    /// The service only writes the files. This requires the label.
-    None,
+}
+
+/// The setting through which the program gets the Secret.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum SecretSource {
+    /// A change needs a restart.
+    Env,
+    Files,
+    /// The kubelet writes a volume, so any reload loads a change.
+    Watch,
 }

@@ -1,19 +1,18 @@
-//! Runs the scenarios of labeled Pods, whose programs only the kubelet restarts, and those of Secrets.
+//! Runs the scenarios of existing charts: releases, undos, the kubelet's probes and Secrets.
 
 use super::faults::{group, success};
 use crate::world::Edit::{
     New, Newer, Old, OutOfMemory, Rejected, StartOnly, Typo, Unhealthy, Unready,
 };
-use crate::world::{Access, Change, Image, Reload, SETUP, Setup, Strategy, World, pod_name};
+use crate::world::{CHART, Change, Image, Reload, Setup, Strategy, World, pod_name};
 use kubesup_rollout::RolloutPhase::{Complete, Failed, Progressing, Unconfirmed};
 use kubesup_rollout::{Problem, Wait};
 
-fn labeled(replicas: usize, reload: Reload) -> World {
+fn chart(replicas: usize, reload: Reload) -> World {
     World::new(Setup {
         replicas,
         reload,
-        is_labeled: true,
-        ..SETUP
+        ..CHART
     })
 }
 
@@ -28,11 +27,11 @@ fn on_old(world: &World) -> usize {
 #[test]
 fn old_template_keeps_stable_revision() {
     for (replicas, reload) in [
-        (1, Reload::None),
-        (3, Reload::None),
+        (1, Reload::Signal),
+        (3, Reload::Signal),
         (3, Reload::Confirming),
     ] {
-        let mut world = labeled(replicas, reload);
+        let mut world = chart(replicas, reload);
         world.change(Change::Release(Typo, Image::V2));
         world.run(20);
         world.change(Change::Crash(0));
@@ -51,23 +50,11 @@ fn old_template_keeps_stable_revision() {
 
 #[test]
 fn new_template_never_starts_with_stable_revision() {
-    let mut world = labeled(1, Reload::None);
+    let mut world = chart(1, Reload::Signal);
     world.change(Change::Release(Typo, Image::V2));
     world.settle();
     assert!(world.log.selectors(Old).is_empty());
     assert_eq!(world.gate(), Progressing);
-}
-
-#[test]
-fn files_follow_without_slot_or_state() {
-    for access in [Access::Full, Access::Missing, Access::Damaged] {
-        let mut world = labeled(3, Reload::None);
-        world.change(Change::Access(access, 600));
-        world.change(Change::Edit(New));
-        world.run(7);
-        assert_eq!(world.log.selectors(New).len(), 3);
-        world.assert_settles(Unconfirmed, Old);
-    }
 }
 
 #[test]
@@ -76,13 +63,18 @@ fn stale_check_does_not_keep_revert_from_new_container() {
         let mut world = World::new(Setup {
             replicas,
             has_canary,
-            is_labeled: true,
-            ..SETUP
+            strategy: Strategy::Recreate,
+            ..CHART
         });
-        world.change(Change::Edit(New));
-        world.settle();
-        world.pods[0].fails_check = true;
-        world.change(Change::Crash(0));
+        world.change(Change::Release(Typo, Image::V2));
+        world.within(15, |it| {
+            it.pods
+                .get(replicas)
+                .is_some_and(|pod| pod.files() == Some(Typo))
+        });
+        world.pods[replicas].fails_check = true;
+        world.change(Change::Crash(replicas));
+        world.run(8);
         world.change(Change::Edit(Old));
         world.within(60, |it| it.all_run(Old));
         world.settle();
@@ -94,26 +86,24 @@ fn restart_after_rejected_edit_recovers() {
     for has_canary in [true, false] {
         let mut world = World::new(Setup {
             has_canary,
-            is_labeled: true,
-            ..SETUP
+            ..CHART
         });
         world.change(Change::Edit(Rejected));
         world.run(20);
         world.change(Change::Crash(0));
         world.within(60, |it| it.all_run(Old));
         world.settle();
-        assert_eq!(world.pods[0].crashes, if has_canary { 1 } else { 2 });
+        assert_eq!(world.pods[0].crashes, 1);
     }
 }
 
 #[test]
 fn stalled_release_keeps_files_of_earlier_edits() {
-    let mut world = labeled(3, Reload::None);
+    let mut world = chart(3, Reload::Confirming);
     for edit in [New, Newer] {
         world.change(Change::Edit(edit));
-        world.run(40);
+        world.within(80, |it| it.gate() == Complete);
         assert_eq!(world.group().stable, edit.config_maps(0).id());
-        assert_eq!(world.gate(), Unconfirmed);
     }
     world.change(Change::Release(Typo, Image::Missing));
     world.run(100);
@@ -127,21 +117,8 @@ fn stalled_release_keeps_files_of_earlier_edits() {
 }
 
 #[test]
-fn frequent_edits_of_files_become_stable() {
-    let mut world = labeled(3, Reload::None);
-    for edit in [New, Newer, StartOnly] {
-        world.change(Change::Edit(edit));
-        world.run(15);
-    }
-    world.change(Change::Release(Typo, Image::Missing));
-    world.run(100);
-    world.change(Change::Crash(0));
-    world.within(15, |it| it.pods[0].loaded() == Some(StartOnly));
-}
-
-#[test]
 fn files_of_slow_release_never_become_stable() {
-    let mut world = labeled(3, Reload::None);
+    let mut world = chart(3, Reload::Signal);
     world.change(Change::Edit(Typo));
     world.run(20);
     for image in [Image::V2, Image::V1] {
@@ -149,7 +126,7 @@ fn files_of_slow_release_never_become_stable() {
         world.run(200);
         assert_eq!(world.group().stable, Old.config_maps(0).id());
     }
-    assert_eq!(world.summary().waiting, Some(Wait::Undone));
+    assert_eq!(world.gate(), Unconfirmed);
     world.change(Change::Edit(New));
     world.run(10);
     assert_eq!(world.group().stable, Old.config_maps(0).id());
@@ -158,9 +135,9 @@ fn files_of_slow_release_never_become_stable() {
 #[test]
 fn hold_after_undo_names_retry() {
     let (edit, stall) = (Change::Edit(New), Change::Image(Image::Missing));
-    for reload in [Reload::None, Reload::Confirming] {
+    for reload in [Reload::Signal, Reload::Confirming] {
         for (first, seconds, second) in [(stall, 60, edit), (edit, 1, stall)] {
-            let mut world = labeled(3, reload);
+            let mut world = chart(3, reload);
             world.change(first);
             world.run(seconds);
             world.change(second);
@@ -186,15 +163,15 @@ fn hold_after_undo_names_retry() {
 #[test]
 fn gate_waits_for_rollback_of_whole_release() {
     for (reload, edit, image) in [
-        (Reload::None, New, Image::V2),
-        (Reload::None, Typo, Image::V2),
+        (Reload::Signal, New, Image::V2),
+        (Reload::Signal, Typo, Image::V2),
         (Reload::Confirming, New, Image::V1),
         (Reload::Confirming, New, Image::V2),
         (Reload::Confirming, New, Image::Missing),
         (Reload::Confirming, Unhealthy, Image::V1),
     ] {
         for seconds in [3, 8, 25, 50, 200] {
-            let mut world = labeled(3, reload);
+            let mut world = chart(3, reload);
             world.change(Change::Release(edit, image));
             world.run(seconds);
             world.change(Change::Edit(Old));
@@ -211,9 +188,8 @@ fn gate_waits_for_rollback_of_whole_release() {
 fn scaling_does_not_restart_window() {
     for sizes in [[4, 3, 4, 3, 4], [2, 3, 2, 3, 2], [4, 5, 6, 7, 8]] {
         for mut world in [
-            labeled(3, Reload::None),
-            labeled(3, Reload::Signal),
-            labeled(3, Reload::Confirming),
+            chart(3, Reload::Signal),
+            chart(3, Reload::Confirming),
             group(3, Reload::Confirming),
             group(3, Reload::Restart),
         ] {
@@ -232,8 +208,8 @@ fn scaling_does_not_restart_window() {
 fn exit_before_readiness_selects_other_revision() {
     let mut world = World::new(Setup {
         strategy: Strategy::Recreate,
-        is_labeled: true,
-        ..SETUP
+        exits_with_program: true,
+        ..CHART
     });
     world.change(Change::Edit(Typo));
     world.assert_settles(Failed, Old);
@@ -248,7 +224,7 @@ fn exit_before_readiness_selects_other_revision() {
 #[test]
 fn replacement_of_healthy_pod_avoids_unverified_edit() {
     for seconds in [2, 7] {
-        let mut world = labeled(2, Reload::Confirming);
+        let mut world = chart(2, Reload::Confirming);
         world.change(Change::Edit(Unhealthy));
         world.run(seconds);
         world.change(Change::Delete(0));
@@ -259,11 +235,12 @@ fn replacement_of_healthy_pod_avoids_unverified_edit() {
 
 #[test]
 fn kubelet_fails_edit_on_one_pod() {
-    for edit in [Unready, OutOfMemory] {
+    // A Pod whose health check passes has `rollout-timeout` to become ready.
+    for (edit, seconds) in [(Unready, 315), (OutOfMemory, 30)] {
         for replicas in [1, 3] {
-            let mut world = labeled(replicas, Reload::Confirming);
+            let mut world = chart(replicas, Reload::Confirming);
             world.change(Change::Edit(edit));
-            world.within(30, |it| it.gate() == Failed && it.all_run(Old));
+            world.within(seconds, |it| it.gate() == Failed && it.all_run(Old));
             world.assert_settles(Failed, Old);
             assert_eq!(world.log.selectors(edit).len(), 1);
         }
@@ -272,7 +249,7 @@ fn kubelet_fails_edit_on_one_pod() {
 
 #[test]
 fn refused_edit_starts_with_new_template() {
-    let mut world = labeled(3, Reload::Confirming);
+    let mut world = chart(3, Reload::Confirming);
     world.change(Change::Edit(StartOnly));
     world.assert_settles(Failed, Old);
     world.change(Change::Scale(4));
@@ -284,7 +261,7 @@ fn refused_edit_starts_with_new_template() {
 
 #[test]
 fn crash_looping_pod_frees_its_slot() {
-    let mut world = labeled(3, Reload::Confirming);
+    let mut world = chart(3, Reload::Confirming);
     world.change(Change::Edit(StartOnly));
     world.within(10, |it| it.gate() == Failed);
     world.change(Change::CrashLoop(2));
@@ -298,7 +275,7 @@ fn crash_looping_pod_frees_its_slot() {
 
 #[test]
 fn rapid_edits_reach_one_canary() {
-    let mut world = labeled(6, Reload::Confirming);
+    let mut world = chart(6, Reload::Confirming);
     for edit in [New, Newer].repeat(5) {
         world.change(Change::Edit(edit));
         world.run(18);
@@ -309,7 +286,7 @@ fn rapid_edits_reach_one_canary() {
 
 #[test]
 fn bad_secret_stops_at_first_pod() {
-    for mut world in [labeled(3, Reload::Confirming), group(3, Reload::Restart)] {
+    for mut world in [chart(3, Reload::Confirming), group(3, Reload::Restart)] {
         world.change(Change::BadSecret);
         world.run(3600);
         assert_eq!(
@@ -326,7 +303,7 @@ fn bad_secret_stops_at_first_pod() {
 
 #[test]
 fn promote_overrides_stopped_secret() {
-    let mut world = labeled(3, Reload::Confirming);
+    let mut world = chart(3, Reload::Confirming);
     world.change(Change::BadSecret);
     world.run(600);
     world.change(Change::Promote);
@@ -335,7 +312,7 @@ fn promote_overrides_stopped_secret() {
 
 #[test]
 fn old_pods_load_no_secret_during_update() {
-    let mut world = labeled(3, Reload::Confirming);
+    let mut world = chart(3, Reload::Confirming);
     world.change(Change::BadSecret);
     world.run(1);
     world.change(Change::Image(Image::V2));
@@ -347,7 +324,7 @@ fn old_pods_load_no_secret_during_update() {
 #[test]
 fn secret_gives_only_harmless_edit_another_canary() {
     for (edit, canaries) in [(Rejected, 2), (Typo, 2), (Unhealthy, 1), (OutOfMemory, 1)] {
-        let mut world = labeled(3, Reload::Confirming);
+        let mut world = chart(3, Reload::Confirming);
         world.change(Change::Edit(edit));
         world.assert_settles(Failed, Old);
         world.change(Change::Secret);
