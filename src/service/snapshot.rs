@@ -17,7 +17,7 @@ use kubesup_settings::paths::Paths;
 use kubesup_state::{ClusterState, ObservedState, RevisionId};
 
 use crate::RolloutStatus;
-use crate::history::{ChangeAction, History};
+use crate::history::History;
 use crate::status_body::FailureBody;
 
 /// The state of the service at one point in time. Cloning is cheap.
@@ -82,29 +82,20 @@ impl Snapshot {
         } else {
             states.applied = self.revisions.loaded.as_ref();
         }
-        if self.config_errors.is_empty() {
-            return states;
-        }
-        if self.has_rolled_back() {
+        if self.has_failed() {
             states.failed = states.latest;
-        } else {
+        } else if self.revisions.is_rejected {
             states.rejected = states.latest;
         }
         states
     }
 
-    /// Returns whether [`Snapshot::config_errors`] describes a rollback, by the group or by this member.
-    fn has_rolled_back(&self) -> bool {
-        if let Some(rollout) = &self.rollout
-            && rollout.body.failure.is_some()
-            && rollout.body.target == rollout.body.latest
-        {
-            return true;
-        }
-        let mut actions = self.history.changes().rev().map(|change| change.action);
-        let last =
-            actions.find(|action| matches!(action, ChangeAction::Reject | ChangeAction::RollBack));
-        last == Some(ChangeAction::RollBack)
+    /// Returns whether [`Snapshot::config_errors`] describes a failure of the latest revision, on any member.
+    fn has_failed(&self) -> bool {
+        let rollout = self.rollout.as_ref().map(|it| &it.body);
+        let has_failed_in_group =
+            rollout.is_some_and(|it| it.failure.is_some() && it.target == it.latest);
+        !self.failures.is_empty() || (has_failed_in_group && self.revisions.is_rejected)
     }
 
     /// Returns whether both snapshots are the same. Pointer comparison is sufficient, because unchanged parts are
@@ -158,8 +149,10 @@ pub struct TrackedRevisions {
     pub written: Option<RevisionInfo>,
     /// The most recent revision that the program loaded.
     pub loaded: Option<RevisionInfo>,
-    /// The own copy, once the program has passed the stability window with it.
+    /// The own copy, once the program has passed the stability window with it, and any group has made it stable.
     pub stable: Option<RevisionInfo>,
+    /// Whether an error keeps a part of `latest` from the disk. An error with new endpoints alone rejects no revision.
+    pub is_rejected: bool,
 }
 
 /// A revision in one state.

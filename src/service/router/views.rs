@@ -87,6 +87,13 @@ impl Service {
     /// Returns a snapshot of the service's state.
     pub fn snapshot(&self) -> Snapshot {
         let (configuration, observed) = (&self.configuration, self.observer.observed());
+        let mut revisions = configuration.tracked_revisions();
+        if let Some(rollout) = self.rollout.status() {
+            // A new Pod's own copy can be an edit that the group has yet to make stable.
+            revisions
+                .stable
+                .take_if(|own| rollout.body.stable != Some(own.id.config_maps().to_string()));
+        }
         Snapshot {
             observed: Arc::clone(observed),
             config: configuration.current().cloned(),
@@ -97,7 +104,7 @@ impl Service {
             role: self.role(),
             suitability_error: self.suitability.error().cloned(),
             rollout: self.rollout.status().cloned(),
-            revisions: configuration.tracked_revisions(),
+            revisions,
             binds: configuration.binds().to_vec(),
             waiting_for_binds: configuration.gate() == StartGate::WaitsForBinds,
             missing_members: configuration.missing_members().cloned(),

@@ -1,4 +1,4 @@
-//! Tests the wait for a ready endpoint before the first start.
+//! Tests the wait for a ready endpoint before the first start, and the status after a change of the endpoints.
 
 use kubesup_state::{Delta, TypedDelta, WatchKey};
 
@@ -61,4 +61,23 @@ fn ready_endpoint_ends_wait_permanently() {
 #[test]
 fn relaxed_bind_does_not_wait() {
     assert_eq!(with_unready_bind("relaxed").started, [Hook::Run]);
+}
+
+#[test]
+fn unwritten_endpoints_do_not_reject_running_revision() {
+    let mut simulator = with_unready_bind("relaxed");
+    simulator.fails_writes = true;
+    see_endpoint(&mut simulator, true);
+    simulator.advance(S);
+    let snapshot = simulator.service.snapshot();
+    assert_eq!(snapshot.config_errors.len(), 1);
+    assert_eq!(snapshot.revision_states().rejected, None);
+
+    simulator.see_config("b");
+    simulator.advance(S);
+    let snapshot = simulator.service.snapshot();
+    assert_eq!(
+        snapshot.revision_states().rejected,
+        snapshot.revisions.latest.as_ref()
+    );
 }

@@ -44,6 +44,28 @@ fn failed_edit_is_not_cached_during_rollback() {
 }
 
 #[test]
+fn new_pod_reports_stable_only_after_group() {
+    let mut group = Group::new(2, true);
+    group.set_update(Some(Update::Progressing));
+    let new = group.edit(Edit::Good, 1);
+    let index = group.add(|_| {});
+    let stable = |group: &Group| {
+        group.pods[index]
+            .simulator
+            .service
+            .snapshot()
+            .revisions
+            .stable
+    };
+    group.run(30);
+    assert_eq!(group.running(), [OLD, OLD, &new]);
+    assert_eq!(stable(&group), None);
+    group.set_update(None);
+    group.settle(Complete, &new);
+    assert!(stable(&group).is_some());
+}
+
+#[test]
 fn warning_stops_edit_at_canary() {
     let mut group = Group::new(3, true);
     let bad = group.edit(Edit::Warning, 1);
