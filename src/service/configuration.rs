@@ -84,7 +84,11 @@ pub(crate) struct Configuration {
     loaded: Option<DiskUpdate>,
     /// The last revision that the program started with, or whose reload it confirmed.
     applied: Option<Revision>,
+    /// The time before which the kubelet's verdict can describe the previous process.
+    stale_probe_until: Option<Duration>,
     admission: Admission,
+    /// Whether any files have passed the check in this container.
+    has_passed_check: bool,
     /// The number of observed changes to the Secrets and the watched files.
     secret_changes: u64,
     /// The own copy when it last passed the stability window, for the status.
@@ -117,7 +121,9 @@ impl Configuration {
             delivered: None,
             loaded: None,
             applied: None,
+            stale_probe_until: None,
             admission: Admission::default(),
+            has_passed_check: false,
             secret_changes: 0,
             verified_copy: None,
             awaits_restart: false,
@@ -202,6 +208,9 @@ impl Configuration {
         if is_due(self.updater.check_deadline()) {
             self.updater.time_out_check(&mut self.outputs);
         }
+        if is_due(self.stale_probe_until) || !facts.store.is_container_ready() {
+            self.stale_probe_until = None;
+        }
         self.follow_program(facts);
         if !self.updater.is_busy() && self.startup.resume_check(facts.program) {
             self.updater.invalidate();
@@ -225,6 +234,7 @@ impl Configuration {
             self.updater.render_deadline(),
             self.updater.check_deadline(),
             self.verification_deadline(facts),
+            self.stale_probe_until,
             next_job_at,
             admission_at,
             start_deadline,

@@ -115,7 +115,7 @@ fn respond(mut stream: TcpStream, body: &str) {
 }
 
 /// The path of kubesup in the container `app` of each Pod.
-const BINARY: &str = "/kubesup-image/bin/kubesup";
+const BINARY: &str = "/kubesup/kubesup";
 
 /// Accepts a WebSocket connection.
 fn upgrade(stream: &mut TcpStream, head: &str) {

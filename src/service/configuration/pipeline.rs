@@ -221,6 +221,7 @@ impl Configuration {
         if is_reverted || self.is_frozen_for(&update, facts) {
             return self.updater.invalidate();
         }
+        self.has_passed_check |= error.is_none();
         if let Some(error) = error {
             let may_write = match write.settings.check {
                 Some(_) => self.start_despite(&update, &error),
@@ -234,12 +235,16 @@ impl Configuration {
         self.start_write(update, write, facts);
     }
 
-    /// Returns whether the program starts with files that the `check` setting rejects, because no other files exist.
+    /// Returns whether the program starts with files that the `check` setting rejects, because no other files work.
     ///
-    /// The command can depend on files that the image's entrypoint creates, so the program has to decide.
+    /// The command can depend on files that the image's entrypoint creates, so the program has to decide. For
+    /// example, a broken copy that the previous container made must not block its own fix.
     fn start_despite(&mut self, update: &DiskUpdate, error: &UpdateError) -> bool {
-        let has_cached_revision = update.candidate.is_some() && self.revisions.accepted().is_some();
-        if self.updater.written().is_some() || has_cached_revision {
+        let has_other_files = match self.updater.written() {
+            Some(_) => self.has_passed_check || !self.verifier.has_exited(),
+            None => update.candidate.is_some() && self.revisions.accepted().is_some(),
+        };
+        if has_other_files {
             return false;
         }
         let line = LogRecord::warn(

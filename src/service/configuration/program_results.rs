@@ -25,6 +25,13 @@ impl Configuration {
                 job: Hook::Install | Hook::Reconfigure | Hook::FileUpdated,
                 ..
             } => self.verifier.begin_loading(),
+            // Without a health check, only the probe can show that the new process works.
+            Command::Start { job: Hook::Run, .. }
+                if self.loaded.is_some() && facts.program.check_due().is_none() =>
+            {
+                let probe = self.program_probe(facts);
+                self.stale_probe_until = probe.map(|it| facts.now() + it.time_to_fail);
+            }
             Command::Notify(Notice::ReconfigureFailed { error, .. }) => {
                 self.verifier.reload_failed(error);
             }

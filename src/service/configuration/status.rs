@@ -9,6 +9,7 @@ use kubesup_render::package::{BasePackage, binds};
 use kubesup_rollout::ConfigMapRevisionId;
 use kubesup_settings::paths::Paths;
 use kubesup_settings::{OnExit, Settings};
+use kubesup_state::pod::probes::ProbeTiming;
 use kubesup_state::{ClusterState, Inputs, Leader, ObservedState};
 
 use super::message::Facts;
@@ -35,11 +36,6 @@ impl Configuration {
     /// Returns whether a change has yet to be validated, for example because the program is still reloading.
     pub(crate) fn has_new_candidate(&self) -> bool {
         self.revisions.has_new_candidate()
-    }
-
-    /// Returns whether the startup settings are fixed.
-    pub(crate) fn is_pinned(&self) -> bool {
-        self.current.is_pinned()
     }
 
     /// Returns the settings in effect.
@@ -159,6 +155,8 @@ impl Configuration {
             written: self.updater.written().map(|update| update.info.clone()),
             loaded: self.loaded.as_ref().map(|update| update.info.clone()),
             stable: self.verified_copy.clone(),
+            is_rejected: self.revisions.errors().next().is_some()
+                || (self.written().is_none() && self.updater.error().is_some()),
         }
     }
 
@@ -289,17 +287,17 @@ impl Configuration {
         (settings.stability_window.max(longest.min(timeout)), timeout)
     }
 
-    /// Returns the health of the program. In a rollout, a program that the kubelet finds unready is still starting.
+    /// Returns the readiness probe if it tests the program, and a rollout depends on it.
+    pub(super) fn program_probe(&self, facts: &Facts<'_>) -> Option<ProbeTiming> {
+        let probe = facts.observed.pod.as_ref()?.container.probes.readiness?;
+        let listen = self.current.settings().listen_http;
+        (self.revisions.in_group() && probe.tests_program(listen)).then_some(probe)
+    }
+
+    /// Returns the health of the program. In a rollout, a program is starting until the kubelet finds it ready.
     pub(crate) fn program_condition(&self, facts: &Facts<'_>) -> Condition {
-        let settings = self.current.settings();
-        let probe = facts
-            .observed
-            .pod
-            .as_ref()
-            .and_then(|pod| pod.container.probes.readiness);
-        let is_probed = probe.is_some_and(|it| it.tests_program(settings.listen_http));
-        let is_unready =
-            is_probed && self.revisions.in_group() && !facts.store.is_container_ready();
+        let is_unready = self.program_probe(facts).is_some()
+            && (self.stale_probe_until.is_some() || !facts.store.is_container_ready());
         match facts.program.condition() {
             Condition::Healthy if is_unready => Condition::Starting,
             condition => condition,

@@ -209,7 +209,12 @@ impl Verifier {
         self.exits = self.exits.saturating_add(1);
         // The process may be older than the attempt. A restart after failed health checks is a matter of health.
         let has_change = self.has_begun_loading || self.loaded.is_some() || !self.awaits_health();
-        if has_change && !error.concerns_health() {
+        if error.concerns_health() {
+            // The restart resets the number of failures, so later failures alone would never reach the threshold.
+            if let Some(loaded) = &mut self.loaded {
+                loaded.earlier_failures = 0;
+            }
+        } else if has_change {
             self.last_exit = Some(error);
         }
     }

@@ -284,3 +284,23 @@ fn failed_first_check_runs_again_after_init() {
         }
     }
 }
+
+#[test]
+fn check_that_never_passed_blocks_edit_only_until_exit() {
+    for (first_status, expected) in [(0, "a"), (1, "b")] {
+        let mut simulator = Simulator::new(&[(Key::Check, "validate")]);
+        simulator.see_pod(json!({}));
+        simulator.see_config("a");
+        simulator.end_check(first_status, &[]);
+        simulator.advance(60 * S);
+        simulator.see_config("b");
+        simulator.advance(S);
+        simulator.end_check(1, &[]);
+        assert!(simulator.disk["config/app.conf"].starts_with('a'));
+
+        simulator.end(Hook::Run, 1);
+        simulator.advance(15 * S);
+        simulator.end_check(1, &[]);
+        assert!(simulator.disk["config/app.conf"].starts_with(expected));
+    }
+}

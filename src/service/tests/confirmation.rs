@@ -3,7 +3,7 @@
 use kubesup_lifecycle::control::{ControlOutcome, ControlRequest};
 use kubesup_rollout::RolloutPhase::{Complete, Failed};
 
-use super::pod::{Edit, Pod};
+use super::pod::{Edit, Outage, Pod};
 use super::rollout::group::Group;
 use super::*;
 
@@ -103,4 +103,29 @@ fn next_edit_stays_off_disk_during_first_wait() {
     assert_eq!(pod.disk().expect("files").greeting, OLD, "rolled back");
     pod.run(5);
     assert_eq!((pod.running(), is_applied(&pod)), ("Good-2", true));
+}
+
+#[test]
+fn health_restart_does_not_preempt_rollback() {
+    let mut flags = flags("signal:HUP").to_vec();
+    flags.push((Key::OnHealthFailure, "restart"));
+    let mut group = Group::with_flags(3, true, &flags);
+    let bad = group.edit(Edit::Unhealthy, 1);
+    let canary = group.canary();
+    // The program fails a health check just before it confirms the reload.
+    group.pods[canary].refuses_reload = Some(bad);
+    let awaited = |group: &Group| group.pods[canary].simulator.service.awaited_confirmation();
+    group.until(|group| awaited(group).is_some());
+    group.pods[canary].outage = Some(Outage::Unhealthy);
+    group.until(|group| {
+        !group.pods[canary]
+            .simulator
+            .logged("health is CRITICAL")
+            .is_empty()
+    });
+    let since = awaited(&group).expect("a reload");
+    let confirmed = Input::Lifecycle(Event::Confirmed { since });
+    group.pods[canary].simulator.send(confirmed);
+    group.run(10);
+    assert_eq!(group.state().map(|it| it.phase()), Some(Failed));
 }
