@@ -605,8 +605,8 @@ def harmful_edit_statefulset(trial: Trial) -> None:
 
 @scenario()
 def redirect_loop(trial: Trial) -> None:
-    """The health check accepts the status 301. The kubelet follows a redirect, so the chart keeps its own probe."""
-    trial.install(container={"readinessProbe": {"httpGet": {"path": "/ready", "port": "main"}, "failureThreshold": 3}})
+    """The kubelet and the health check follow a redirect, so they fail, although the status 301 alone would pass."""
+    trial.install()
     allow_harmful_reload(trial)
     expect_bad_edit(trial, "loop", config="return 301 $request_uri;")
 
@@ -615,7 +615,7 @@ def redirect_loop(trial: Trial) -> None:
 def broken_liveness_probe(trial: Trial) -> None:
     """The edit breaks only the path of the chart's liveness probe, which the health check replaces."""
     if trial.way is Way.KUBESUP:
-        trial.install(settings={"health-check": "http://:8080/live", "on-health-failure": "restart"})
+        trial.install(settings={"health-check": "http://:8080/live"})
     else:
         timing = {"periodSeconds": 4, "timeoutSeconds": 4, "failureThreshold": 5}
         probe = {"httpGet": {"path": "/live", "port": "main"}, **timing}
@@ -658,20 +658,13 @@ def healthy_pod_deleted_during_canary(trial: Trial) -> None:
 
 @scenario()
 def check_exceeds_memory_limit(trial: Trial) -> None:
-    """nginx uses about two thirds of the limit, and `nginx -t` needs as much again."""
+    """nginx needs more than the limit to read the edit."""
     ballast = f"set $ballast {'x' * 4000};\n" * 25
-    trial.install(
-        replicas=2,
-        files={"ballast.conf": ballast},
-        httpConfig=f"server {{ listen 8081; {'include ballast.conf; ' * 400} }}",
-        container={"resources": {"limits": {"memory": "64Mi"}}},
-    )
+    trial.install(replicas=2, files={"ballast.conf": ballast}, container={"resources": {"limits": {"memory": "64Mi"}}})
     if trial.way is Way.KUBESUP:
-        trial.allow_errors(10, because="the kernel can kill the canary's program instead of the check")
-        trial.allow_program_restarts(1)
-        expect_bad_edit(trial, "good", mentions="memory limit|64 ?Mi")
-    else:
-        expect_rolling_update(trial, "good")
+        trial.allow_errors(10, because="with cgroup v2, the kernel kills the canary's program together with the check")
+    server = f"server {{ listen 8081; {'include ballast.conf; ' * 1000} }}"
+    expect_bad_edit(trial, "large", mentions="memory limit|64 ?Mi", httpConfig=server)
 
 
 # Edits that need a restart

@@ -429,15 +429,12 @@ class Trial(BaseTrial):
             return False
 
     def is_broken(self, pod: Pod) -> bool:
-        """Returns whether the program has exited, or has failed although it was listening."""
-        if pod.restarts:
+        """Returns whether the program has exited, or responds with an error."""
+        if pod.restarts or self.program_has_exited(pod):
             return True
-        if self.way is Way.KUBESUP:
-            # The probe of /readyz also fails during a normal start.
-            return self.program_has_exited(pod) or self.request(pod).is_rejection
-        selector = f"fieldSelector=involvedObject.uid={pod.uid},reason=Unhealthy"
-        events = self._api.request("GET", f"/api/v1/namespaces/{self.namespace}/events?{selector}")["items"]
-        return any("connection refused" not in event["message"] for event in events)
+        # A busy kubelet reports a failed probe minutes late, and /readyz also fails during a normal start.
+        requests = [self._program.request, *self._checks]
+        return any(self.client.request(pod.address, request=request).is_rejection for request in requests)
 
     def request(self, pod: Pod) -> Response:
         return self.client.request(pod.address)
