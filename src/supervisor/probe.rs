@@ -259,7 +259,7 @@ mod tests {
     async fn http_check_follows_redirects_on_same_host() {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let address = listener.local_addr().expect("an address");
-        tokio::spawn(async move {
+        let serve = || async {
             while let Ok((mut stream, _)) = listener.accept().await {
                 let mut request = [0; 1024];
                 let _ = stream.read(&mut request).await;
@@ -273,11 +273,14 @@ mod tests {
                 let reply = format!("HTTP/1.1 {reply}\r\n\r\n");
                 let _ = stream.write_all(reply.as_bytes()).await;
             }
-        });
+        };
         for (path, code) in [("/a/good", OK), ("/broken", CRITICAL), ("/loop", CRITICAL)] {
             let check =
                 HealthCheck::parse(&format!("http://:{}{path}", address.port())).expect("a check");
-            let result = probe(&check, None).expect("a probe").await;
+            let result = tokio::select! {
+                result = probe(&check, None).expect("a probe") => result,
+                () = serve() => unreachable!("the listener stays open"),
+            };
             assert_eq!(result.code, code, "{path}: {result:?}");
         }
     }
