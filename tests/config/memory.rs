@@ -34,7 +34,7 @@ fn assert_limited_memory(kubesup: &Kubesup, mut put: impl FnMut(&Value)) {
     kubesup.wait_ready();
     let (before, pid) = (kubesup.memory_peak(), kubesup.main_pid());
     let assert_peak = |case: &str| {
-        let added = kubesup.memory_peak() - before;
+        let added = kubesup.memory_peak().saturating_sub(before);
         assert!(added < MEMORY_LIMIT, "{case}: added {} MiB", added >> 20);
     };
     // These would take far more memory if kubesup parsed them as values or templates.
@@ -139,6 +139,6 @@ fn config_map_with_80000_keys_uses_limited_memory() {
         write("  greeting: valid\n");
         kubesup.wait_readyz("[+]config ok");
     }
-    let added = kubesup.memory_peak() - before;
+    let added = kubesup.memory_peak().saturating_sub(before);
     assert!(added < MEMORY_LIMIT, "{added} bytes");
 }

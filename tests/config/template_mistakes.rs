@@ -33,7 +33,8 @@ fn assert_rejects_and_recovers(path: &str, faulty: &str, fixed: &str, errors: &[
         || is_rendering(&kubesup),
         |is_rendering| !is_rendering,
     );
-    let added = kubesup.memory_peak() - memory;
+    // The kernel only estimates the peak, so it can decrease.
+    let added = kubesup.memory_peak().saturating_sub(memory);
     assert!(added < MEMORY_LIMIT, "added {} MiB", added >> 20);
 
     package.write(path, fixed);

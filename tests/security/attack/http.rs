@@ -221,7 +221,7 @@ fn incomplete_requests_hold_little_memory() {
                 let _closed = stream.read_to_end(&mut Vec::new()).await;
             }
         });
-        let added = kubesup.memory_peak() - before;
+        let added = kubesup.memory_peak().saturating_sub(before);
         assert!(added < 10 * 1024 * 1024, "{size}: {added} bytes");
     }
 }
