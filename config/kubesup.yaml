@@ -33,8 +33,8 @@ root: /kubesup
 cache-secrets: false
 
 # Port or address for the HTTP API, such as 9631 or 127.0.0.1:9631, or "none" to disable. [::]:9631, :9631 and 9631
-# listen on IPv4 and IPv6, or only on IPv4 if IPv6 is unavailable. In local mode and in a labeled Pod, the default is
-# 127.0.0.1:9631. Not available as an annotation.
+# listen on IPv4 and IPv6, or only on IPv4 if IPv6 is unavailable. In local mode, the default is 127.0.0.1:9631. Not
+# available as an annotation.
 listen-http: "[::]:9631"
 
 # PEM file with the private key for HTTPS. Requires --certs. Not available as an annotation.
@@ -193,8 +193,7 @@ service-restart-cooldown-period: 300s
 restart-budget: 5/5m
 
 # Action when the main process exits: "restart" or "exit". With "exit", kubesup exits with the status of the main
-# process. The default is "exit" if the container's restart policy is not Always, as in a Job or an init container. In a
-# labeled Pod, kubesup always exits.
+# process. The default is "exit" if the container's restart policy is not Always, as in a Job or an init container.
 on-exit: restart
 
 # Time to wait for the main process to stop before sending SIGKILL [default: the package's shutdown timeout, or the rest
@@ -243,7 +242,7 @@ log-format: plain
 
 # Health check to use instead of the health-check hook: http[s]://:PORT/PATH, tcp://:PORT, udp://:PORT or exec:COMMAND.
 # The host is localhost by default, an IP address or pod-ip. An HTTP status from 200 to 399 indicates success. For
-# exec:, only exit status 0 does.
+# exec:, only exit status 0 does. Like the kubelet, kubesup follows redirects on the same host.
 # health-check: tcp://:5432
 
 # Number of consecutive failed health checks that ends leadership and triggers the on-health-failure action. With the

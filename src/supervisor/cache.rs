@@ -263,6 +263,6 @@ mod tests {
         writer.handover = Some(HandoverRecord::default());
         writer.record();
         writer.finish().await;
-        assert!(dir.path().join("unverified").exists());
+        assert!(dir.path().join("handover").exists());
     }
 }
