@@ -36,6 +36,7 @@ pub use target::{Completeness, Target};
 /// Runs all checks for a container whose settings are valid.
 pub fn check(target: &Target<'_>) -> Vec<Finding> {
     let mut findings = startup::findings(target);
+    findings.extend(subject::not_entrypoint(target.subject));
     findings.extend(rollout::findings(target));
     findings.extend(checksum::findings(target));
     findings.extend(selector::findings(target));

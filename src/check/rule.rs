@@ -67,6 +67,7 @@ rules! {
     // The Pod runs, but silently lacks a protection.
     MisplacedAnnotation "misplaced-annotation" Error "A setting is ignored because it is on the workload instead of the Pod template, is a label, has another \
      prefix or names an unknown container";
+    NotEntrypoint "not-entrypoint" Warning "The Pod installs kubesup, but the container's command does not run it";
     InjectLabel "inject-label" Error "A Pod or workload has the label kubesup.dev/inject, which does not add kubesup to the Pod";
     NoToken "no-token" Error "The container has no service account token, which kubesup needs to call the API server";
     ServiceSelector "service-selector" Error "The Pod's Service does not select the Pod, so each Pod runs as a group of one";

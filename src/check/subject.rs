@@ -179,6 +179,23 @@ fn installs_kubesup(pod: &Pod) -> bool {
     })
 }
 
+/// Warns if the Pod would run without the kubesup that it installs. Helm silently ignores an unknown value.
+pub(crate) fn not_entrypoint(subject: &Subject) -> Option<Finding> {
+    let container = subject.manifest()?;
+    if !installs_kubesup(&subject.pod)
+        || Entrypoint::from_container(container, false).is_supervisor()
+        || mentions_kubesup(container)
+    {
+        return None;
+    }
+    let text = "the Pod installs kubesup, but the container's command does not run it";
+    Some(
+        Finding::new(Rule::NotEntrypoint, text)
+            .with_key(subject.container_field("command"))
+            .with_suggestion(&["command: [/kubesup/kubesup, run, --, PROGRAM]"]),
+    )
+}
+
 /// Returns whether kubesup may be the entrypoint of an image. A Pod installs kubesup only if its images lack it.
 fn may_be_in_image(pod: &Pod) -> bool {
     uses_kubesup(pod) && !installs_kubesup(pod)

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use k8s_openapi::api::core::v1::{ServiceAccount, Volume};
-use kubesup_settings::{Key, ObjectKind};
+use kubesup_settings::{Key, ObjectKind, RolloutMode};
 
 use crate::finding::Finding;
 use crate::rbac;
@@ -59,12 +59,14 @@ fn also_mounted(target: &Target<'_>) -> Vec<Finding> {
         let Some(path) = mount_path(target.subject, kind, name) else {
             continue;
         };
-        let mut suggestion = vec![
-            format!(
+        let mut suggestion =
+            vec!["if the program does not read the volume, remove the mount".to_owned()];
+        // A watched file has no canary and no rollback.
+        if settings.rollout != RolloutMode::Canary {
+            suggestion.push(format!(
                 "if the program must read the volume, use this annotation instead: kubesup.dev/watch: {path}"
-            ),
-            "otherwise, remove the volume mount".to_owned(),
-        ];
+));
+        }
         if key == Key::Files {
             let written = target.paths.join("files");
             let is_linked = settings

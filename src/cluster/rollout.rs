@@ -269,8 +269,8 @@ impl GroupRollout {
         RolloutError {
             kind: ErrorKind::Missing,
             message: format!(
-                "cannot find the rollout state: {} does not exist; create it with kubectl create configmap -n \
-                 {namespace} {name}",
+                "cannot find the rollout state: {} does not exist; apply the output of kubesup rbac, or run \
+                 kubectl create configmap -n {namespace} {name}",
                 self.object()
             ),
         }

@@ -82,6 +82,17 @@ fn leftover_label_is_error() {
 }
 
 #[test]
+fn installation_without_command_warns() {
+    let chart = edit(
+        &complete(),
+        "command: [/kubesup/kubesup, run, --, server]",
+        "",
+    );
+    let chart = edit(&chart, "- {name: exporter", "#");
+    assert_eq!(problems(&chart), ["warning not-entrypoint"]);
+}
+
+#[test]
 fn checksum_next_to_reload_warns() {
     for chart in [complete(), without_canary()] {
         for name in [
@@ -137,6 +148,11 @@ fn mount_warns_unless_program_reads_written_file() {
         &run(&["check"], &reads_mount),
         0,
         &["/kubesup/svc/server/files"],
+    );
+    assert!(
+        !run(&["check"], &reads_mount)
+            .stdout
+            .contains("kubesup.dev/watch")
     );
     let reads_default = edit(&reads_mount, "--config=/etc/app/nginx.conf", "");
     assert_eq!(problems(&reads_default), ["warning also-mounted"]);

@@ -597,7 +597,7 @@ fn invalid_state_and_missing_permissions_name_fix() {
     assert_outcome(
         &group.run(&["status", "--wait"]),
         2,
-        "does not exist; create it with kubectl create configmap",
+        "does not exist; apply the output of kubesup rbac, or run kubectl create configmap",
     );
 }
 
