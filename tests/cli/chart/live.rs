@@ -70,7 +70,7 @@ fn rollout_finds_state_or_names_missing_step() {
     assert_outcome(
         &rollout("status"),
         2,
-        &["kubesup.web.default.rollout does not exist; create it with"],
+        &["kubesup.web.default.rollout does not exist; apply the output of kubesup rbac"],
     );
     apply(&namespace, &run(&["rbac"], CHART).stdout);
     // No member has written the state, so there is no revision to retry or promote.
