@@ -207,7 +207,7 @@ fn cluster_commands_succeed_in_documented_order() {
         [Cluster, ClusterDry, InPod, TargetExists, Watch].contains(mode)
     };
     let mut known = known_commands();
-    // tests/node/readme.sh runs the README's example, whose node port the tutorial also uses.
+    // tests/node/readme.sh runs the README's commands.
     known.retain(|(command, mode)| needs_cluster(mode) && command.file != "README.md");
     let files: BTreeSet<&str> = known.iter().map(|(command, _)| &*command.file).collect();
     let failed: Vec<String> = std::thread::scope(|threads| {

@@ -86,7 +86,7 @@ fn bound(namespace: &str, name: &str, port: u16) -> Vec<Value> {
 fn annotation_export_and_template_snippets_work_together() {
     let namespace = Namespace::new(ApiServer::shared());
     let mut annotations = json!({
-        "kubesup.dev/service": "web", "kubesup.dev/hooks": "web-hooks", "kubesup.dev/templates": "web-templates",
+        "kubesup.dev/service": "web", "kubesup.dev/hooks": "web-hooks",
     });
     for block in files(BlockKind::Annotations) {
         let part = yaml(&block.text, &block.location);
@@ -116,7 +116,7 @@ fn annotation_export_and_template_snippets_work_together() {
         config_map("web-config", json!({})),
         config_map("web-hooks", json!({"run": "#!/bin/sh\nexec sleep 1000\n"})),
         config_map(
-            "web-templates",
+            "dns-templates",
             json!({"servers.conf": template, "app.conf": "", "nginx.conf": ""}),
         ),
         config_map("kubesup.web.default.rollout", json!({})),

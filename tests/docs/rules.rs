@@ -57,10 +57,19 @@ const COMMANDS: &[(&str, Mode)] = &[
     ("kubesup run core/redis ", Mode::WithAppManifest),
     ("kubesup check -f ", Mode::Local),
     ("echo '", Mode::Skip(NEEDS_NODE)),
+    ("cp dns/", Mode::Skip(NEEDS_NODE)),
+    ("mv unbound.conf", Mode::Skip(NEEDS_NODE)),
+    ("mkdir prod", Mode::Skip(NEEDS_NODE)),
     ("kubesup init dns ", Mode::Skip(NEEDS_NODE)),
-    ("kubesup check --strict -k dns", Mode::Skip(NEEDS_NODE)),
+    ("kubesup check --strict -k ", Mode::Skip(NEEDS_NODE)),
     ("kubesup rbac -k dns ", Mode::Skip(NEEDS_NODE)),
-    ("kubectl apply -k dns", Mode::Skip(NEEDS_NODE)),
+    ("kubectl apply -k ", Mode::Skip(NEEDS_NODE)),
+    ("kubectl exec deployment/dns ", Mode::Skip(NEEDS_NODE)),
+    ("kubectl rollout undo ", Mode::Skip(NEEDS_NODE)),
+    (
+        "kubectl port-forward deployment/dns ",
+        Mode::Skip(NEEDS_NODE),
+    ),
     (
         "kubectl rollout status deployment/dns",
         Mode::Skip(NEEDS_NODE),
@@ -96,7 +105,6 @@ const COMMANDS: &[(&str, Mode)] = &[
         Mode::Skip("requires the example's Pods; `make test-node` runs the command"),
     ),
     ("kubesup rollout ", Mode::Cluster),
-    ("cargo run -- rollout ", Mode::Cluster),
     ("kubesup status -l ", Mode::Skip(NEEDS_PORT_FORWARD)),
     ("kubesup history --service ", Mode::Skip(NEEDS_PORT_FORWARD)),
     (
@@ -170,6 +178,8 @@ pub enum BlockKind {
     DemoExcerpt,
     /// A part of the `/services` response, which `tests/node/readme.sh` compares with the real response.
     Services,
+    /// A part of a kustomization, which `tests/node/readme.sh` deploys.
+    Kustomization,
     /// A file for another tool. It is not tested.
     OtherTool,
 }
@@ -192,6 +202,10 @@ const FILES: &[(&str, &str, BlockKind)] = &[
     ("json", "{\n  \"id\": ", BlockKind::Change),
     ("text", "The edit to ", BlockKind::RolloutFailure),
     ("text", "", BlockKind::Message),
+    ("yaml", "resources: [../dns]", BlockKind::Kustomization),
+    ("yaml", "patches:", BlockKind::Kustomization),
+    ("yaml", "generatorOptions:", BlockKind::Kustomization),
+    ("yaml", "- name: dns-templates", BlockKind::Kustomization),
     ("yaml", "extraInitContainers:", BlockKind::OtherTool),
     ("yaml", "replacements:", BlockKind::OtherTool),
     ("yaml", "resource.customizations.", BlockKind::OtherTool),

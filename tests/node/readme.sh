@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Runs the commands of the README, and of the guides for projects and charts, as a reader does. Called by
-# tests/node/run.sh.
+# Runs the commands of the README, the tutorial and the guides for projects and charts, as a reader does. Called by
+# tests/node/run.sh. The arguments select tests, and the default is all tests.
 # shellcheck disable=SC2329 # The loop at the end calls the tests by name.
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/readme/pages.sh"
@@ -15,9 +15,7 @@ test_example() {
   mapfile -t steps < <(commands_of README.md 3)
   expect 0 "${steps[0]}"
   expect 0 "${steps[1]}"
-  bash -c "exec ${steps[3]}" >forwarding 2>&1 &
-  # shellcheck disable=SC2064 # The trap needs the current value of $!.
-  trap "kill $!" EXIT
+  forward_port "${steps[3]}"
   command=$(grep -o 'curl [^`]*' "$root/README.md")
   await "/services has the first greeting" 30 "$command | grep 'Hello from a ConfigMap'"
   pids=$($command 2>/dev/null | grep -oE '"pid":[0-9]+')
@@ -35,7 +33,8 @@ sys.exit(not has(json.load(sys.stdin)[0], json.loads(sys.argv[1])[0]))' "$(block
 
 prepare_node
 tests=()
-for name in example project project_guides helm_3 helm_4 gate; do
+[ $# -gt 0 ] || set -- example project tutorial project_guides environments helm_3 helm_4 gate
+for name; do
   "test_$name" &
   tests+=($!)
 done

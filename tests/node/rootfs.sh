@@ -21,6 +21,8 @@ if [ ! -e "$archive" ]; then
     -o APT::Sandbox::User=root "$@" dash coreutils >&2
   for package in "$work"/debs/*.deb; do dpkg-deb -x "$package" "$work/root"; done
   ln -sf dash "$work/root/bin/sh"
+  # Alpine has this link, and Debian does not.
+  [ ! -e "$work/root/bin/busybox" ] || ln -s busybox "$work/root/bin/nslookup"
   printf 'root:x:0:0::/:/bin/sh\nnobody:x:65534:65534::/:/bin/sh\n' >"$work/root/etc/passwd"
   printf 'root:x:0:\nnogroup:x:65534:\n' >"$work/root/etc/group"
   rm -rf "$work"/root/usr/share/{doc,man,locale,info,lintian}

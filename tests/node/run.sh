@@ -94,7 +94,7 @@ prepare_example() {
 # Builds Helm and the images for tests/node/readme.sh.
 prepare_readme() {
   prepare_example
-  readme_images="$example_images $images/kubesup-demo.tar $("$here/rootfs.sh" unbound SIGTERM /usr/sbin/unbound unbound)"
+  readme_images="$example_images $images/kubesup-demo.tar $("$here/rootfs.sh" unbound SIGTERM /usr/sbin/unbound unbound busybox)"
 }
 # Builds Helm and the images for tests/node/compare/programs.
 prepare_comparison() {

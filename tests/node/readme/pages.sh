@@ -17,13 +17,15 @@ block() { # PAGE LANGUAGE NUMBER
 # Prints one of a page's sh blocks with one command on each line, and without comments.
 commands_of() { block "$1" sh "$2" | sed -E ':join; /\\$/ { N; s/ *\\\n */ /; b join }; s/  +#.*//'; } # PAGE NUMBER
 run_commands() { # PAGE BLOCK...
-  local number step steps
-  for number in "${@:2}"; do
-    mapfile -t steps < <(commands_of "$1" "$number")
-    [ ${#steps[@]} -gt 0 ] || fail "$1 has no sh block $number"
-    # The node cannot pull images, so it uses Debian's Unbound.
-    for step in "${steps[@]}"; do expect 0 "${step/alpinelinux\/unbound/unbound:node}"; done
-  done
+  local number
+  for number in "${@:2}"; do run_lines "$(commands_of "$1" "$number")"; done
+}
+run_lines() { # COMMANDS, one on each line
+  local step steps
+  [ -n "$1" ] || fail "the page lacks the expected commands"
+  mapfile -t steps <<<"$1"
+  # The node cannot pull images, so it uses Debian's Unbound.
+  for step in "${steps[@]}"; do expect 0 "${step/alpinelinux\/unbound/unbound:node}"; done
 }
 
 # Changes to a new directory and a new namespace, which enforces the restricted Pod Security Standard. By default, the
@@ -49,7 +51,17 @@ expect() { # EXIT_STATUS COMMAND [PATTERN]
   timeout 330 bash -o pipefail -c "$2" >output 2>&1 || status=$?
   [ $status = "$1" ] && { [ $# = 2 ] || grep -qE "$3" output; } ||
     fail "$2: expected status $1 and \"${3:-}\", but got status $status: $(cat output)"
-  ! grep -i warning: output | grep -vE "${3:-^$}" || fail "$2 printed an unexpected warning"
+  # Recent versions of kubectl warn about every undo of an applied Deployment.
+  ! grep -i warning: output | grep -vE "${3:-^$}|previously managed with 'kubectl apply'" || fail "$2 printed an unexpected warning"
+}
+
+# Runs a port-forward command until the subshell exits. All pages use the same local port, so the callers take turns.
+forward_port() { # COMMAND
+  exec 7>"$NODE_WORK/forwarding.lock"
+  flock 7
+  bash -c "exec $1" >forwarding 2>&1 &
+  # shellcheck disable=SC2064 # The trap needs the current value of $!.
+  trap "kill $!" EXIT
 }
 
 # Puts the clients in PATH, and provides the image of examples/chart.
