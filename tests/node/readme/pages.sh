@@ -15,7 +15,10 @@ block() { # PAGE LANGUAGE NUMBER
     $1 == fence && ++seen == number { column = index($0, fence) }' "$root/$1"
 }
 # Prints one of a page's sh blocks with one command on each line, and without comments.
-commands_of() { block "$1" sh "$2" | sed -E ':join; /\\$/ { N; s/ *\\\n */ /; b join }; s/  +#.*//'; } # PAGE NUMBER
+# The node cannot pull images, so it uses Debian's Unbound.
+commands_of() { # PAGE NUMBER
+  block "$1" sh "$2" | sed -E ':join; /\\$/ { N; s/ *\\\n */ /; b join }; s/  +#.*//; s|alpinelinux/unbound|unbound:node|'
+}
 run_commands() { # PAGE BLOCK...
   local number
   for number in "${@:2}"; do run_lines "$(commands_of "$1" "$number")"; done
@@ -24,8 +27,7 @@ run_lines() { # COMMANDS, one on each line
   local step steps
   [ -n "$1" ] || fail "the page lacks the expected commands"
   mapfile -t steps <<<"$1"
-  # The node cannot pull images, so it uses Debian's Unbound.
-  for step in "${steps[@]}"; do expect 0 "${step/alpinelinux\/unbound/unbound:node}"; done
+  for step in "${steps[@]}"; do expect 0 "$step"; done
 }
 
 # Changes to a new directory and a new namespace, which enforces the restricted Pod Security Standard. By default, the

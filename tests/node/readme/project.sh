@@ -188,7 +188,9 @@ test_project_guides() {
 create_large_project() {
   mkdir conf.d
   echo 'local-data: "included.example. A 192.0.2.7"' >conf.d/included.conf
-  run_lines "$(readme_lines 1,4 | sed 's|--template|--template conf.d/included.conf &|')"
+  run_lines "$(readme_lines 1)"
+  expect 0 "$(readme_lines 2 | sed 's|--template|--template conf.d/included.conf &|')" 'may not read conf.d/included.conf'
+  run_lines "$(readme_lines 3,4)"
   mkdir dns/config/zones
   echo 'local-data: "secret.example. A {{cfg.secret}}"' >dns/config/zones/secret.conf
   printf 'include: "{{pkg.svc_config_path}}/%s/*.conf"\n' conf.d zones >>dns/config/unbound.conf
@@ -199,7 +201,7 @@ create_large_project() {
   sed -i '/^# secretGenerator:/,$s/^# //' dns/kustomization.yaml
   sed -i 's|# \(kubesup.dev/secrets\)|\1|' dns/deployment.yaml
   echo '  - {name: dns-tls, options: {disableNameSuffixHash: true}, literals: [tls.key=key]}' >>dns/kustomization.yaml
-  printf 'kubesup.dev/%s\n' 'files: secret/dns-tls' 'topology: leader' | add_annotations
+  printf 'kubesup.dev/%s\n' 'files: secret/dns-tls' 'reconfigure: restart' 'topology: leader' | add_annotations
   expect 0 "cd dns && kubesup rbac -k . >rbac.yaml && kubesup check --strict -k ."
 }
 
@@ -211,7 +213,7 @@ deploy_environment() { # NAME ADDRESS
   cd "for-$1" || exit
   run_lines "$(commands_of $page 1 | sed "$rename")"
   block $page yaml 1 | sed "$rename" >"$1/kustomization.yaml"
-  expect 1 "kubesup check --strict -k $1" dns-tls
+  expect 0 "kubesup check -k $1" '/dns-tls is not in the manifests'
   block $page yaml 2 | sed "$rename" >>"$1/kustomization.yaml"
   run_lines "$(commands_of $page 2 | sed "$rename")"
   assert_address app.example "$2"
