@@ -6,7 +6,7 @@ mod requests;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use kubesup_cli::commands::local_command;
+use kubesup_cli::commands::complete_package;
 use kubesup_cli::inputs::{
     PackageSource, in_cluster, load_options, local_identity, merge_environment,
 };
@@ -199,8 +199,12 @@ impl StateSource {
             identity, objects, ..
         } = &self
         {
-            let (pod, container) = (objects.local_pod.as_ref(), identity.container.clone());
-            package.command = local_command(&package.command, pod, container, &settings.root);
+            complete_package(
+                &mut package,
+                objects,
+                identity.container.clone(),
+                &settings.root,
+            );
         }
         let (base_tx, base_rx) = watch::channel(package.read());
         match self {

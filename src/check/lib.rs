@@ -20,6 +20,7 @@ mod settings;
 mod startup;
 mod subject;
 mod target;
+mod unlisted;
 mod volumes;
 
 pub use annotations::misplaced_settings;
@@ -32,6 +33,7 @@ pub use settings::{CheckInput, EffectiveSetting, ResolvedPod, resolve_pod};
 pub use startup::{configuration_errors, directory_errors, directory_warnings};
 pub use subject::{Subject, subjects};
 pub use target::{Completeness, Target};
+pub use unlisted::unlisted_files;
 
 /// Runs all checks for a container whose settings are valid.
 pub fn check(target: &Target<'_>) -> Vec<Finding> {

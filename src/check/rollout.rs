@@ -8,17 +8,48 @@ use crate::rule::Rule;
 use crate::target::Target;
 
 pub(crate) fn findings(target: &Target<'_>) -> Vec<Finding> {
-    if target.settings.rollout != RolloutMode::Canary {
-        return no_service(target)
-            .into_iter()
-            .chain(unset(target))
-            .collect();
+    let mut findings = Vec::from_iter(single_replica(target));
+    if target.settings.rollout == RolloutMode::Canary {
+        findings.extend(no_health_check(target));
+        findings.extend(unconfirmed_reload(target));
+        findings.extend(missing_state(target));
+    } else {
+        findings.extend(no_service(target));
+        findings.extend(unset(target));
     }
-    let mut findings = Vec::new();
-    findings.extend(no_health_check(target));
-    findings.extend(unconfirmed_reload(target));
-    findings.extend(missing_state(target));
     findings
+}
+
+/// Warns if an edit restarts the only program, where Kubernetes would start another Pod first.
+fn single_replica(target: &Target<'_>) -> Option<Finding> {
+    if !target.subject.is_single_with_surge {
+        return None;
+    }
+    let settings = target.settings;
+    let package = target.package()?;
+    let restarts = match settings.reconfigure {
+        Some(Reconfigure::Restart) => true,
+        Some(_) => false,
+        None => !package.config.is_empty() && !package.hooks.contains_key(&Hook::Reconfigure),
+    };
+    let (key, _) = [
+        (Key::Config, restarts && !settings.config.is_empty()),
+        (Key::Templates, restarts && !settings.templates.is_empty()),
+        (Key::Secrets, restarts && !settings.secrets.is_empty()),
+        (Key::Env, !settings.env.is_empty()),
+    ]
+    .into_iter()
+    .find(|(_, applies)| *applies)?;
+    let text = "the Deployment has one replica, and an edit of a value restarts its program, so requests fail until \
+                the program has started again";
+    Some(
+        Finding::new(Rule::SingleReplica, text)
+            .with_setting(key)
+            .with_suggestion(&[
+                "run at least two replicas, or reload the program with kubesup.dev/reconfigure",
+                "or remove this annotation and keep the values in default.toml, so that an edit is a rolling update",
+            ]),
+    )
 }
 
 /// Warns if the replicas cannot see each other, which they need to take turns.
@@ -61,12 +92,14 @@ fn missing_state(target: &Target<'_>) -> Option<Finding> {
         return None;
     }
     let text = format!("the manifests lack ConfigMap {state}, which the canary needs");
-    let suggestion =
-        "add the output of kubesup rbac to the manifests, or running Pods do not apply edits";
+    let suggestion = [
+        "add the output of kubesup rbac to the manifests, or running Pods do not apply edits",
+        "in an overlay that renames a project, add this instead: transformers: [PROJECT_DIR/names]",
+    ];
     Some(
         Finding::new(Rule::Dependency, text)
             .with_setting(Key::Rollout)
-            .with_suggestion(&[suggestion]),
+            .with_suggestion(&suggestion),
     )
 }
 

@@ -69,6 +69,7 @@ rules! {
      prefix or names an unknown container";
     NotEntrypoint "not-entrypoint" Warning "The Pod installs kubesup, but the container's command does not run it";
     InjectLabel "inject-label" Error "A Pod or workload has the label kubesup.dev/inject, which does not add kubesup to the Pod";
+    UnlistedFile "unlisted-file" Warning "A project has a file in config/ or hooks/ that its kustomization does not provide at that path";
     NoToken "no-token" Error "The container has no service account token, which kubesup needs to call the API server";
     ServiceSelector "service-selector" Error "The Pod's Service does not select the Pod, so each Pod runs as a group of one";
     AlsoMounted "also-mounted" Warning "The container also mounts a watched ConfigMap or Secret, so the program can reload before the volume is updated";
@@ -77,6 +78,7 @@ rules! {
     Cache "cache" Warning "The directory in the cache setting is not on a volume, so a container restart deletes the cache";
     Checksum "checksum" Warning "The Pod template has a checksum annotation although kubesup reloads its ConfigMaps, so an edit replaces the Pods before kubesup can reject it";
     ServiceUnset "service-unset" Warning "A workload has several replicas but no service setting, so all replicas restart together to apply a change";
+    SingleReplica "single-replica" Warning "A Deployment has one replica and restarts its program after an edit, so each edit is an outage that a rolling update would avoid";
     RolloutUnset "rollout-unset" Warning "A workload has several replicas but does not set rollout, so a bad edit reaches all replicas together";
     RolloutNoHealthCheck "rollout-no-health-check" Warning "A canary rollout has no health check, so it detects a bad edit only if the program exits or rejects the edit";
     RolloutUnconfirmedReload "rollout-unconfirmed-reload" Warning "A canary rollout reloads without a confirmation, so an edit becomes stable only after a container has started with it";

@@ -21,6 +21,8 @@ pub struct Subject {
     pub container: Option<String>,
     /// Whether the Pod's workload is known to run several Pods.
     pub is_replicated: bool,
+    /// Whether the workload runs one Pod, and a rolling update starts the next Pod before it stops that one.
+    pub is_single_with_surge: bool,
 }
 
 impl Subject {
@@ -32,6 +34,7 @@ impl Subject {
             pod,
             container,
             is_replicated: false,
+            is_single_with_surge: false,
         }
     }
 
@@ -102,6 +105,9 @@ pub fn subjects(
             pod: pod.clone(),
             container,
             is_replicated: manifests.find(&object).is_some_and(is_replicated),
+            is_single_with_surge: manifests
+                .find(&object)
+                .is_some_and(|workload| is_single_with_surge(workload, manifests)),
         };
         if !is_single && (is_client(pod) || is_helper(pod, pods)) {
             return Vec::new();
@@ -218,6 +224,19 @@ fn is_replicated(workload: &SourceObject) -> bool {
     let replicas = workload.value.pointer("/spec/replicas");
     let replicas = replicas.and_then(serde_json::Value::as_u64);
     workload.kind() == "DaemonSet" || replicas > Some(1)
+}
+
+fn is_single_with_surge(workload: &SourceObject, manifests: &Manifests) -> bool {
+    let replicas = workload.value.pointer("/spec/replicas");
+    let replicas = replicas.and_then(serde_json::Value::as_u64);
+    let name = workload.text("/metadata/name");
+    let is_autoscaled = manifests
+        .objects()
+        .any(|(_, other)| other.text("/spec/scaleTargetRef/name") == name);
+    workload.kind() == "Deployment"
+        && workload.text("/spec/strategy/type") != Some("Recreate")
+        && replicas.unwrap_or(1) == 1
+        && !is_autoscaled
 }
 
 fn name_of(pod: &Pod) -> String {

@@ -45,7 +45,7 @@ pub enum Completeness {
 
 impl Target<'_> {
     /// Returns the package with the files from ConfigMaps, or `None` if some of its hooks may be unknown.
-    pub(crate) fn package(&self) -> Option<Package> {
+    pub fn package(&self) -> Option<Package> {
         if self.completeness == Completeness::Partial {
             return None;
         }

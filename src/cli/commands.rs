@@ -25,7 +25,7 @@ use std::path::{Path, PathBuf};
 
 use clap::error::{ContextKind, ErrorKind};
 use clap::{ArgMatches, CommandFactory as _, FromArgMatches as _, Parser};
-pub use container::local_command;
+pub use container::complete_package;
 use kubesup_os::log;
 use kubesup_settings::printable::one_line;
 use kubesup_settings::{keys, private};

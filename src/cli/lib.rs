@@ -6,7 +6,7 @@ pub mod commands;
 mod display;
 pub mod error;
 pub mod inputs;
-mod package;
+pub mod package;
 
 pub use error::StartError;
 pub use inputs::{Arguments, ProcessEnv};

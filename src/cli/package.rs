@@ -6,11 +6,13 @@
 
 mod entry;
 mod metafiles;
+mod mounts;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use entry::{FileId, entries, existing, metadata, text};
+pub use entry::FileSystem;
+use entry::{FileId, FileType};
 use kubesup_os::files::watched_file;
 use kubesup_render::package::error::{DirectoryError, DirectoryWarning, WarningKind};
 use kubesup_render::package::ident::Ident;
@@ -18,6 +20,7 @@ use kubesup_render::package::shebang::shebang;
 use kubesup_render::package::{BasePackage, CommandLine, LocalLayers, Package, PackageMetadata};
 use kubesup_settings::Hook;
 use kubesup_settings::path;
+pub use mounts::Mounts;
 
 /// The maximum directory depth under `config/`.
 ///
@@ -33,37 +36,60 @@ pub struct Read {
     pub warnings: Vec<DirectoryWarning>,
 }
 
-/// Reads the package in `directory`. Returns all errors together.
-pub fn read(directory: &Path) -> Result<Read, Vec<DirectoryError>> {
-    let mut reader = Reader::default();
-    // A path that is not a directory is reported below.
-    let (facts, errors) = if directory.is_dir() {
-        metafiles::read(directory)
-    } else {
-        Default::default()
-    };
-    reader.errors.extend(errors);
-    reader.package.metadata = PackageMetadata {
-        path: directory.display().to_string(),
-        ..facts
-    };
-    if !reader.package.metadata.installed {
-        reader.package.metadata.origin = "kubesup".into();
-        reader.package.metadata.version = "0.0.0".into();
-        reader.package.metadata.release = "0".repeat(14);
+/// The directory of a package.
+#[derive(Debug, Clone)]
+pub struct Directory {
+    /// The path in `file_system`.
+    pub path: PathBuf,
+    /// The file system that contains the directory.
+    pub file_system: FileSystem,
+}
+
+impl Directory {
+    /// Returns a directory on this machine.
+    pub fn local(path: impl Into<PathBuf>) -> Directory {
+        Directory {
+            path: path.into(),
+            file_system: FileSystem::Local,
+        }
     }
-    if let Err(error) = reader.plan(directory) {
-        reader.errors.push(error);
-    }
-    let Reader {
-        package,
-        warnings,
-        errors,
-    } = reader;
-    if errors.is_empty() {
-        Ok(Read { package, warnings })
-    } else {
-        Err(errors)
+
+    /// Reads the package. Returns all errors together.
+    pub fn read(&self) -> Result<Read, Vec<DirectoryError>> {
+        let Directory { path, file_system } = self;
+        file_system.directory(path).map_err(|error| vec![error])?;
+        let (facts, mut errors) = metafiles::read(file_system, path);
+        if let FileSystem::Mounted(mounts) = file_system {
+            errors.extend(mounts.errors());
+        }
+        let mut package = Package {
+            metadata: PackageMetadata {
+                path: path.display().to_string(),
+                ..facts
+            },
+            ..Package::default()
+        };
+        if !package.metadata.installed {
+            package.metadata.origin = "kubesup".into();
+            package.metadata.version = "0.0.0".into();
+            package.metadata.release = "0".repeat(14);
+        }
+        let mut reader = Reader {
+            file_system,
+            package,
+            warnings: Vec::new(),
+            errors,
+        };
+        let outcome = reader.plan(path);
+        reader.ok_or_record(outcome);
+        if reader.errors.is_empty() {
+            Ok(Read {
+                package: reader.package,
+                warnings: reader.warnings,
+            })
+        } else {
+            Err(reader.errors)
+        }
     }
 }
 
@@ -82,17 +108,16 @@ pub fn apply_local_layers(
     layers.apply(base, name)
 }
 
-/// Returns the identifier if `directory` holds an installed package. Ignores errors, which [`read`] reports.
+/// Returns the identifier if `directory` holds an installed package. Ignores errors, which [`Directory::read`] reports.
 pub fn installed(directory: &Path) -> Option<Ident> {
-    let text = text(&directory.join("IDENT")).ok()?.text;
+    let text = FileSystem::Local.text(&directory.join("IDENT")).ok()?.text;
     Ident::parse(text.trim()).ok()
 }
 
 /// Returns the command for a top-level `run` file. Habitat's build writes that script without execute permission, so
 /// the command names its interpreter.
-fn run_command(run: PathBuf) -> CommandLine {
-    let script = text(&run).map(|source| source.text).unwrap_or_default();
-    match shebang(&script) {
+fn run_command(run: PathBuf, script: &str) -> CommandLine {
+    match shebang(script) {
         Ok(line) => CommandLine {
             program: line.interpreter.into(),
             args: line
@@ -116,44 +141,57 @@ enum Tree {
     Install,
 }
 
-#[derive(Default)]
-struct Reader {
+struct Reader<'a> {
+    file_system: &'a FileSystem,
     package: Package,
     warnings: Vec<DirectoryWarning>,
     errors: Vec<DirectoryError>,
 }
 
-impl Reader {
+impl Reader<'_> {
     fn plan(&mut self, directory: &Path) -> Result<(), DirectoryError> {
-        let top = entry::directory(directory)?;
+        let top = self.file_system.directory(directory)?;
         let mut found = false;
-        if let Some(path) = existing(directory.join("default.toml"), &mut self.errors) {
+        if let Some(path) = self
+            .file_system
+            .existing(directory.join("default.toml"), &mut self.errors)
+        {
             found = true;
-            let source = text(&path);
+            let source = self.file_system.text(&path);
             self.package.default_toml = self.ok_or_record(source);
         }
-        if let Some(path) = existing(directory.join("hooks"), &mut self.errors) {
+        if let Some(path) = self
+            .file_system
+            .existing(directory.join("hooks"), &mut self.errors)
+        {
             found = true;
             let outcome = self.hooks(&path);
             self.ok_or_record(outcome);
         }
-        if let Some(path) = existing(directory.join("config"), &mut self.errors) {
+        if let Some(path) = self
+            .file_system
+            .existing(directory.join("config"), &mut self.errors)
+        {
             found = true;
             let outcome = self.config(Tree::Config, &path, "", &mut vec![top]);
             self.ok_or_record(outcome);
         }
-        if let Some(path) = existing(directory.join("config_install"), &mut self.errors) {
+        if let Some(path) = self
+            .file_system
+            .existing(directory.join("config_install"), &mut self.errors)
+        {
             let outcome = self.config(Tree::Install, &path, "", &mut vec![top]);
             self.ok_or_record(outcome);
         }
         let run = directory.join("run");
         if self.package.metadata.installed
             && !self.package.hooks.contains_key(&Hook::Run)
-            && run.is_file()
+            && let Ok(FileType::File { .. }) = self.file_system.file_type(&run)
         {
             found = true;
             // As in Habitat, a top-level `run` file is the program if the package has no `run` hook.
-            self.package.command = Some(run_command(run));
+            let script = self.file_system.text(&run).map(|source| source.text);
+            self.package.command = Some(run_command(run, &script.unwrap_or_default()));
         }
         if !found {
             self.warnings.push(DirectoryWarning {
@@ -165,15 +203,15 @@ impl Reader {
     }
 
     fn hooks(&mut self, directory: &Path) -> Result<(), DirectoryError> {
-        entry::directory(directory)?;
-        for (name, path) in entries(directory, &mut self.errors)? {
+        self.file_system.directory(directory)?;
+        for (name, path) in self.file_system.entries(directory, &mut self.errors)? {
             match Hook::named(&name) {
                 Some(Hook::Install) => {
-                    let source = text(&path);
+                    let source = self.file_system.text(&path);
                     self.package.install = self.ok_or_record(source);
                 }
                 Some(hook) => {
-                    let source = text(&path);
+                    let source = self.file_system.text(&path);
                     if let Some(source) = self.ok_or_record(source) {
                         self.package.hooks.insert(hook, source);
                     }
@@ -198,11 +236,11 @@ impl Reader {
         tree: Tree,
         directory: &Path,
         prefix: &str,
-        ancestors: &mut Vec<FileId>,
+        ancestors: &mut Vec<Option<FileId>>,
     ) -> Result<(), DirectoryError> {
-        let id = entry::directory(directory)?;
+        let id = self.file_system.directory(directory)?;
         let path = || directory.to_path_buf();
-        if ancestors.contains(&id) {
+        if id.is_some() && ancestors.contains(&id) {
             return Err(DirectoryError::Cycle { path: path() });
         }
         if ancestors.len() > MAX_DEPTH {
@@ -212,7 +250,7 @@ impl Reader {
             });
         }
         ancestors.push(id);
-        for (name, path) in entries(directory, &mut self.errors)? {
+        for (name, path) in self.file_system.entries(directory, &mut self.errors)? {
             let relative = format!("{prefix}{name}");
             let outcome = self.config_entry(tree, &relative, path, ancestors);
             self.ok_or_record(outcome);
@@ -226,19 +264,19 @@ impl Reader {
         tree: Tree,
         relative: &str,
         path: PathBuf,
-        ancestors: &mut Vec<FileId>,
+        ancestors: &mut Vec<Option<FileId>>,
     ) -> Result<(), DirectoryError> {
         if let Err(problem) = path::check(relative) {
             return Err(DirectoryError::Path { path, problem });
         }
-        if metadata(&path)?.is_dir() {
+        if let FileType::Directory(_) = self.file_system.file_type(&path)? {
             return self.config(tree, &path, &format!("{relative}/"), ancestors);
         }
         let files = match tree {
             Tree::Config => &mut self.package.config,
             Tree::Install => &mut self.package.config_install,
         };
-        match text(&path) {
+        match self.file_system.text(&path) {
             // Only warn, so that a binary file such as an image or a keystore does not block other edits.
             Err(DirectoryError::InvalidUtf8 { path, valid_up_to }) => {
                 self.warnings.push(DirectoryWarning {

@@ -1,13 +1,16 @@
 //! Runs `kubectl kustomize` to build manifests. The build runs once, and its inputs are not watched.
 
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
 
+use serde_json::Value;
+
 use super::size_limit::read_limited;
+use super::yaml;
 
 /// The timeout for `kubectl kustomize` when you pass `-k`.
 ///
@@ -21,6 +24,43 @@ const FILES: [&str; 3] = ["kustomization.yaml", "kustomization.yml", "Kustomizat
 pub(super) fn is_kustomization(path: &Path) -> bool {
     path.file_name()
         .is_some_and(|name| FILES.iter().any(|file| name == *file))
+}
+
+/// Returns the projects that a kustomization file builds, including its local bases. A project is a directory whose
+/// kustomization generates a ConfigMap from `default.toml`. Returns nothing for another kind of path.
+///
+/// The build must have succeeded, which rules out a cycle.
+pub fn projects(kustomization: &Path) -> Vec<PathBuf> {
+    match kustomization.parent() {
+        Some(directory) if is_kustomization(kustomization) => projects_in(directory),
+        _ => Vec::new(),
+    }
+}
+
+fn projects_in(directory: &Path) -> Vec<PathBuf> {
+    fn list<'a>(value: &'a Value, field: &str) -> &'a [Value] {
+        let list = value.get(field).and_then(Value::as_array);
+        list.map(Vec::as_slice).unwrap_or_default()
+    }
+    let read = |file: &&str| {
+        yaml::read(&std::fs::read(directory.join(file)).ok()?)
+            .ok()?
+            .pop()
+    };
+    let Some(kustomization) = FILES.iter().find_map(read) else {
+        return Vec::new();
+    };
+    let is_project = list(&kustomization, "configMapGenerator")
+        .iter()
+        .flat_map(|generator| list(generator, "files"))
+        .any(|file| file == "default.toml");
+    let bases = list(&kustomization, "resources")
+        .iter()
+        .filter_map(Value::as_str)
+        .flat_map(|base| projects_in(&directory.join(base)));
+    bases
+        .chain(is_project.then(|| directory.to_owned()))
+        .collect()
 }
 
 /// Builds the directory that contains this file. kubectl writes its errors to the inherited stderr.

@@ -4,6 +4,8 @@
 use std::fs;
 use std::process::Command;
 
+use serde_json::Value;
+
 use crate::support::kubectl::kubectl_program;
 use crate::support::kubesup::binary;
 use crate::support::package::TestDir;
@@ -26,12 +28,269 @@ fn bash(dir: &TestDir, script: &str) -> (i32, String) {
     )
 }
 
-/// Runs a script that needs kubectl and must succeed.
-fn succeeds(dir: &TestDir, script: &str) -> String {
+/// Runs a script that needs kubectl and must exit with this status.
+#[track_caller]
+fn exits(dir: &TestDir, status: i32, script: &str) -> String {
     let tools = kubectl_program().parent().expect("a directory").display();
     let (code, output) = bash(dir, &format!("PATH={tools}:$PATH; {script}"));
-    assert_eq!(code, 0, "{script}: {output}");
+    assert_eq!(code, status, "{script}: {output}");
     output
+}
+
+#[track_caller]
+fn succeeds(dir: &TestDir, script: &str) -> String {
+    exits(dir, 0, script)
+}
+
+/// Asserts that `kubesup check --strict` fails for a kustomization, and prints each text.
+#[track_caller]
+fn assert_check_fails(dir: &TestDir, kustomization: &str, texts: &[&str]) {
+    let output = exits(
+        dir,
+        1,
+        &format!("kubesup check --strict -k {kustomization}"),
+    );
+    assert!(texts.iter().all(|text| output.contains(text)), "{output}");
+}
+
+/// Creates the project `web`, whose program prints an included file, and the overlay `prod`.
+fn project_with_overlay() -> TestDir {
+    let dir = TestDir::new();
+    dir.write("app.conf", "").write("conf.d/deny.conf", "");
+    succeeds(
+        &dir,
+        "kubesup init web --image app --port 1 --template app.conf --template conf.d/deny.conf -- \
+           cat app.conf /kubesup/svc/web/config/conf.d/deny.conf",
+    );
+    let overlay = "resources: [../web]
+namePrefix: prod-
+transformers: [../web/names]
+configMapGenerator: [{name: web-values, behavior: merge, files: [values.toml]}]";
+    dir.write(
+        "web/config/conf.d/deny.conf",
+        "deny {{cfg.verb}} {{cfg.path}}",
+    )
+    .write("web/default.toml", "verb = 'GET'\npath = '/default'")
+    .write("web/values.toml", "path = '/base'")
+    .write("prod/values.toml", "path = '/prod'")
+    .write("prod/kustomization.yaml", overlay);
+    dir
+}
+
+/// Returns the objects of a kustomization.
+fn build(dir: &TestDir, kustomization: &str) -> Vec<Value> {
+    parse(&succeeds(
+        dir,
+        &format!("kubectl kustomize {kustomization}"),
+    ))
+}
+
+fn parse(manifests: &str) -> Vec<Value> {
+    serde_yaml::Deserializer::from_str(manifests)
+        .map(|document| serde::Deserialize::deserialize(document).expect("YAML"))
+        .collect()
+}
+
+fn find<'a>(objects: &'a [Value], kind: &str) -> &'a Value {
+    let found = objects.iter().find(|object| object["kind"] == kind);
+    found.expect(kind)
+}
+
+#[test]
+#[ignore = "needs kubectl: run make test"]
+fn only_values_change_without_new_pod_template() {
+    let dir = project_with_overlay();
+    let deployment = || find(&build(&dir, "prod"), "Deployment").clone();
+    for (edit, is_release) in [
+        ("echo >>prod/values.toml", false),
+        ("echo >>web/default.toml", true),
+        ("echo >>web/config/app.conf", true),
+        ("echo >>web/config/conf.d/deny.conf", true),
+        (
+            "touch web/hooks/check; sed -i 's|# - hooks/check|- hooks/check|' web/kustomization.yaml",
+            true,
+        ),
+    ] {
+        let before = deployment();
+        succeeds(&dir, edit);
+        assert_eq!(deployment() != before, is_release, "{edit}");
+    }
+}
+
+#[test]
+#[ignore = "needs kubectl: run make test"]
+fn commands_read_mounted_package_in_overlay() {
+    let dir = project_with_overlay();
+    for (kustomization, path) in [("web", "/base"), ("prod", "/prod")] {
+        let output = succeeds(&dir, &format!("kubesup check --strict -k {kustomization}"));
+        assert!(!output.contains("note"), "{output}");
+        for command in [
+            format!("render -k {kustomization}; cat results/config/conf.d/deny.conf"),
+            format!("run -k {kustomization} --once --listen-http none"),
+        ] {
+            let output = succeeds(&dir, &format!("kubesup {command}"));
+            assert!(output.contains(&format!("deny GET {path}")), "{output}");
+        }
+    }
+    dir.write("web/config/conf.d/deny.conf", "\n{{cfg.pth}}");
+    assert_check_fails(
+        &dir,
+        "prod",
+        &["config/conf.d/deny.conf", "line 2", "cfg.pth"],
+    );
+    succeeds(
+        &dir,
+        "sed -i 's/{name: web-hooks}/{name: web-hoks}/' web/deployment.yaml",
+    );
+    assert_check_fails(&dir, "prod", &["the manifests lack ConfigMap web-hoks"]);
+}
+
+#[test]
+#[ignore = "needs kubectl: run make test"]
+fn rbac_reads_mounted_package() {
+    let dir = project_with_overlay();
+    let script =
+        "sed -i 's/^kind: Deployment/kind: StatefulSet/' web/deployment.yaml; kubesup rbac -k web";
+    assert!(!succeeds(&dir, script).contains("kube.replicas"));
+    dir.write("web/config/app.conf", "{{kube.replicas}}");
+    assert!(succeeds(&dir, script).contains("kube.replicas"));
+}
+
+#[test]
+#[ignore = "needs kubectl: run make test"]
+fn overlay_has_own_pods_and_needed_permissions() {
+    let dir = project_with_overlay();
+    succeeds(
+        &dir,
+        r"touch web/secrets.toml; sed -i '/^# secretGenerator/,$s/^# //' web/kustomization.yaml
+          sed -i 's|# \(kubesup.dev/secrets.*\)|\1\n        kubesup.dev/topology: leader|' web/deployment.yaml
+          kubesup rbac -k web >web/rbac.yaml; echo >>prod/kustomization.yaml",
+    );
+    for (edit, name) in [(":", "prod-web"), ("echo 'nameSuffix: -eu'", "prod-web-eu")] {
+        succeeds(
+            &dir,
+            &format!(
+                "{edit} >>prod/kustomization.yaml; kubesup check --strict -k prod; kubesup rbac -k prod >needed"
+            ),
+        );
+        let needed = parse(&fs::read_to_string(dir.path().join("needed")).expect("a file"));
+        let objects = build(&dir, "prod");
+        assert_eq!(
+            find(&objects, "Role")["rules"],
+            find(&needed, "Role")["rules"]
+        );
+        for (kind, selector) in [
+            ("Deployment", "/spec/selector/matchLabels"),
+            ("PodDisruptionBudget", "/spec/selector/matchLabels"),
+            ("Service", "/spec/selector"),
+        ] {
+            let labels = find(&objects, kind).pointer(selector).expect(kind);
+            assert_eq!(labels["app.kubernetes.io/instance"], name, "{kind}");
+        }
+    }
+    succeeds(&dir, "sed -i /^transformers/d prod/kustomization.yaml");
+    assert_check_fails(&dir, "prod", &["transformers: [PROJECT_DIR/names]"]);
+}
+
+#[test]
+#[ignore = "needs kubectl: run make test"]
+fn check_warns_about_file_that_pods_lack() {
+    let dir = project_with_overlay();
+    for path in [
+        "config/extra.conf",
+        "config/conf.d/extra.conf",
+        "hooks/init",
+    ] {
+        dir.write(&format!("web/{path}"), "#!/bin/sh");
+        for kustomization in ["web", "prod"] {
+            assert_check_fails(
+                &dir,
+                kustomization,
+                &["unlisted-file", &format!("web/{path}")],
+            );
+        }
+        fs::remove_file(dir.path().join("web").join(path)).expect("a file");
+    }
+    // Under the ConfigMap of another directory, the file would lose its path.
+    dir.write("web/config/conf.d/extra.conf", "");
+    succeeds(
+        &dir,
+        "sed -i '/- config.app.conf/a\\      - config/conf.d/extra.conf' web/kustomization.yaml",
+    );
+    assert_check_fails(&dir, "web", &["unlisted-file", "conf.d/extra.conf"]);
+}
+
+#[test]
+#[ignore = "needs kubectl: run make test"]
+fn check_warns_if_edit_restarts_only_replica() {
+    let dir = project_with_overlay();
+    succeeds(
+        &dir,
+        "sed -i 's/replicas: 3/replicas: 1/' web/deployment.yaml; cp web/deployment.yaml single",
+    );
+    assert_check_fails(&dir, "web", &["single-replica", "kubesup.dev/config"]);
+    for fix in [
+        "s/# kubesup.dev.reconfigure/kubesup.dev\\/reconfigure/",
+        "/kubesup.dev.config:/d",
+    ] {
+        succeeds(
+            &dir,
+            &format!("sed '{fix}' single >web/deployment.yaml; kubesup check --strict -k web"),
+        );
+    }
+}
+
+#[test]
+#[ignore = "needs kubectl: run make test"]
+fn similar_directories_get_separate_volumes() {
+    let dir = TestDir::new();
+    let long = format!("{}/a", "d".repeat(80));
+    let paths = ["a.b/a", "a-b/a", "A_B/a", "a/b/a", "a_/a", &long];
+    for path in paths {
+        dir.write(path, &format!("from {path}\n"));
+    }
+    let flags = paths.join(" --template ");
+    let output = succeeds(
+        &dir,
+        &format!(
+            "kubesup init web --image a --port 1 --template {flags} -- cat {}
+                  kubesup check --strict -k web; kubesup run -k web --once --listen-http none",
+            paths.join(" ")
+        ),
+    );
+    assert!(
+        paths
+            .iter()
+            .all(|path| output.contains(&format!("from {path}\n"))),
+        "{output}"
+    );
+    let objects = build(&dir, "web");
+    let volumes = &find(&objects, "Deployment")["spec"]["template"]["spec"]["volumes"];
+    for volume in volumes.as_array().expect("volumes") {
+        let name = volume["name"].as_str().expect("a name");
+        assert!(name.len() <= 63 && !name.ends_with('-'), "{name}");
+    }
+}
+
+#[test]
+fn explains_port_check_unless_given_another() {
+    for (flag, setting, is_explained) in [
+        ("", "tcp://pod-ip:80", true),
+        ("--health-check 'exec:probe #1'", "\"exec:probe #1\"", false),
+    ] {
+        let script =
+            format!("kubesup init web --image a --port 80 {flag} -- app; cat web/deployment.yaml");
+        let (_, output) = bash(&TestDir::new(), &script);
+        assert!(
+            output.contains(&format!("kubesup.dev/health-check: {setting}\n")),
+            "{output}"
+        );
+        assert_eq!(
+            output.contains("only that port 80 is open"),
+            is_explained,
+            "{output}"
+        );
+    }
 }
 
 #[test]
@@ -48,7 +307,9 @@ fn project_passes_check_and_has_output_of_rbac() {
             "mkdir {name}; cd {name}; kubesup init . --image app --port {ports} -- app
              kubesup check --strict -k .
              cp rbac.yaml first; kubesup rbac -k . | cmp - first; kubesup rbac -k . >rbac.yaml; cmp rbac.yaml first
-             sed -i 's/# - hooks/- hooks/' kustomization.yaml; sed -i 's/# kubesup.dev/kubesup.dev/' deployment.yaml
+             for hook in hooks/*; do mv $hook ${{hook%.sample}}; done; touch secrets.toml
+             sed -i 's/# - hooks/- hooks/; /^# secretGenerator/,$s/^# //' kustomization.yaml
+             sed -i 's/# kubesup.dev/kubesup.dev/' deployment.yaml
              kubesup check --strict -k ."
         ));
         assert!(
@@ -77,7 +338,7 @@ fn local_run_gets_unchanged_files_and_arguments() {
     assert_eq!(read("copy"), text);
     assert_eq!(read("words"), "no|010||$$|a: b|-|2026-01-01|");
 
-    dir.write("web/config/app.conf", "{{cfg.a}} {{cfg.b}}");
+    dir.write("web/config/etc/app.conf", "{{cfg.a}} {{cfg.b}}");
     dir.write("web/default.toml", "a = 1\nb = 1")
         .write("web/values.toml", "b = 2");
     succeeds(
@@ -111,12 +372,13 @@ fn warns_if_command_does_not_name_template() {
 #[test]
 fn invalid_input_names_fix_and_writes_nothing() {
     let dir = TestDir::new();
-    for path in ["a.conf", "b/a.conf", "a b", "old/hooks/reconfigure"] {
+    for path in ["a.conf", "b/a.conf", "a b", "old/hooks/reconfigure.sample"] {
         dir.write(path, "mine");
     }
     dir.write("large", &"<".repeat(50_000));
     fs::write(dir.path().join("binary"), [0xff]).expect("a file");
-    let files = || bash(&dir, "find . | sort; cat old/hooks/reconfigure");
+    std::os::unix::fs::symlink("/dev/zero", dir.path().join("endless")).expect("a link");
+    let files = || bash(&dir, "find . | sort; cat old/hooks/reconfigure.sample");
     let before = files();
     for (arguments, status, fix) in [
         ("My_App", 64, "such as my-app"),
@@ -131,14 +393,25 @@ fn invalid_input_names_fix_and_writes_nothing() {
         ("web --template b", 64, "a readable file"),
         ("web --template 'a b'", 64, "rename the file"),
         (
-            "web --template a.conf --template b/a.conf",
+            "web --template a.conf --template ./a.conf",
             64,
-            "rename one",
+            "each file once",
         ),
+        (
+            "web --template /etc/passwd",
+            64,
+            "pass their relative paths",
+        ),
+        (
+            "web --template b/../a.conf",
+            64,
+            "pass their relative paths",
+        ),
+        ("web --health-check /healthz", 64, "exec:COMMAND"),
         ("web --template binary", 64, "kubesup.dev/files"),
         ("web --template large", 64, "in the image"),
-        ("web --template /dev/zero", 64, "in the image"),
-        ("old", 1, "old/hooks/reconfigure: File exists"),
+        ("web --template endless", 64, "in the image"),
+        ("old", 1, "old/hooks/reconfigure.sample: File exists"),
         ("a.conf/web", 1, "choose a new directory"),
     ] {
         let (code, output) = bash(

@@ -47,7 +47,7 @@ fn report(arguments: &Arguments, process_env: &ProcessEnv) -> Result<Report, Sta
         return Err(StartError::Usage(vec![NO_MANIFESTS.to_owned()]));
     }
     let loaded = load_manifests(&arguments.run, process_env)?;
-    Ok(manifests::report(loaded))
+    Ok(manifests::report(loaded, &arguments.run.manifests))
 }
 
 /// Reports an error that prevented the check, in the requested format.

@@ -2,15 +2,18 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::api::core::v1::ConfigMap;
 use kubesup_check::{Entrypoint, Finding, Rule, Subject};
+use kubesup_manifests::Objects;
 use kubesup_settings::paths::relocate;
 use kubesup_settings::private::Audience;
 use kubesup_settings::{Key, Layer, load};
 
 use crate::commands::{self, Invocation};
+use crate::inputs::PackageSource;
+use crate::package::{Directory, FileSystem, Mounts};
 
 /// The inputs that `kubesup run` would receive from its container spec.
 #[derive(Debug, Default)]
@@ -32,6 +35,8 @@ pub(super) struct ContainerInputs {
 pub(super) struct Program {
     /// The command after `--`, or an empty list.
     pub(super) command: Vec<OsString>,
+    /// The path of the package in the container, if the container names one and does not override its files.
+    pub(super) package: Option<PathBuf>,
     /// Whether the image may provide more inputs.
     pub(super) image: Image,
 }
@@ -46,22 +51,41 @@ pub(super) enum Image {
     Unused,
 }
 
-/// Returns the command for local mode: `given`, or otherwise the command that the container passes to `kubesup run`. The
-/// container's paths to rendered files then point into `root`.
-pub fn local_command(
-    given: &[OsString],
-    pod: Option<&Pod>,
+impl Program {
+    /// Returns the package directory if the container mounts it from these ConfigMaps.
+    pub(super) fn mounted_package(
+        &self,
+        subject: &Subject,
+        config_maps: &[ConfigMap],
+    ) -> Option<Directory> {
+        let path = self.package.clone()?;
+        let file_system = FileSystem::Mounted(Mounts::of(subject, &path, config_maps)?);
+        Some(Directory { path, file_system })
+    }
+}
+
+/// Completes a package for local mode with the command and the mounted package of the selected Pod's container, unless
+/// the caller has given them. The command's paths to rendered files then point into `root`.
+pub fn complete_package(
+    package: &mut PackageSource,
+    objects: &Objects,
     container: Option<String>,
     root: &Path,
-) -> Vec<OsString> {
-    let (Some(pod), []) = (pod, given) else {
-        return given.to_vec();
+) {
+    let Some(pod) = &objects.local_pod else {
+        return;
     };
-    let inputs = read(&Subject::in_cluster(pod.clone(), container));
-    let words = inputs.program.command.iter();
-    words
-        .map(|word| relocate(&word.to_string_lossy(), root).into())
-        .collect()
+    let subject = Subject::in_cluster(pod.clone(), container);
+    let program = read(&subject).program;
+    if package.directory.is_none() {
+        package.directory = program.mounted_package(&subject, &objects.config_maps);
+    }
+    if package.command.is_empty() {
+        let words = program.command.iter();
+        package.command = words
+            .map(|word| relocate(&word.to_string_lossy(), root).into())
+            .collect();
+    }
 }
 
 pub(super) fn read(subject: &Subject) -> ContainerInputs {
@@ -81,13 +105,17 @@ pub(super) fn read(subject: &Subject) -> ContainerInputs {
     if let Entrypoint::Kubesup(argv) = subject.entrypoint() {
         command_line(subject, argv, &mut read);
     }
-    let names = |key| {
+    let value = |key| {
         read.layers
             .iter()
-            .any(|layer| layer.values.contains_key(&key))
+            .rev()
+            .find_map(|layer| layer.values.get(&key))
     };
-    if names(Key::Package) || names(Key::ConfigFrom) {
+    if value(Key::ConfigFrom).is_some() {
         read.program.image = Image::MayAddInputs;
+    } else if let Some(package) = value(Key::Package) {
+        read.program.image = Image::MayAddInputs;
+        read.program.package = Some(PathBuf::from(&package.text));
     }
     let layers = std::mem::take(&mut read.layers).into_iter();
     read.layers = layers
@@ -105,13 +133,14 @@ fn command_line(subject: &Subject, argv: Vec<String>, read: &mut ContainerInputs
             let mut flags = arguments.flags;
             // Drop values that the kubelet would expand from unknown variables.
             flags.values.retain(|_, value| !value.text.contains("$("));
+            if let Some(package) = arguments.package {
+                flags = flags.with(Key::Package, package);
+            }
             read.layers.push(flags);
             read.program = Program {
                 command: arguments.command,
-                image: match arguments.package {
-                    Some(_) => Image::MayAddInputs,
-                    None => Image::Unused,
-                },
+                package: None,
+                image: Image::Unused,
             };
             return;
         }

@@ -25,16 +25,19 @@ macro_rules! starter {
 }
 
 /// The path and the Handlebars template of each file. [`context`] defines their values.
-const STARTER: [(&str, &str); 9] = starter![
+const STARTER: [(&str, &str); 12] = starter![
     "kustomization.yaml",
     "deployment.yaml",
     "service.yaml",
     "disruption-budget.yaml",
     "default.toml",
     "values.toml",
-    "hooks/check",
-    "hooks/health-check",
-    "hooks/reconfigure"
+    "hooks/check.sample",
+    "hooks/health-check.sample",
+    "hooks/reconfigure.sample",
+    "names/kustomization.yaml",
+    "names/references.yaml",
+    "names/transformers.yaml"
 ];
 
 /// Writes the project and prints the next steps. After an error, no file has changed.
@@ -58,7 +61,7 @@ pub fn init(arguments: &Arguments) -> Result<(), StartError> {
         files.push((path.to_owned(), text));
     }
     for template in &templates {
-        files.push((format!("config/{}", template.name), template.text.clone()));
+        files.push((format!("config/{}", template.path), template.text.clone()));
     }
     directory::create(&arguments.directory, &files)?;
 
@@ -70,8 +73,9 @@ pub fn init(arguments: &Arguments) -> Result<(), StartError> {
         if !texts.any(|text| text.contains(&path)) {
             print_error(&format!(
                 "warning: the program may not read {}: neither the command nor a template names {path}; use that path in \
-                 deployment.yaml, or {{{{pkg.svc_config_path}}}} in the template that includes it",
-                template.name
+                 deployment.yaml, or {{{{pkg.svc_config_path}}}} in the template that includes it, unless the include is \
+                 relative to that template",
+                template.path
             ));
         }
     }
@@ -102,6 +106,14 @@ fn context(arguments: &Arguments, name: &str, templates: &[Template], command: &
         }
     }
     let tcp = ports.iter().find(|port| port.protocol == Protocol::Tcp);
+    let health_port = tcp.or(ports.first());
+    let port_check =
+        health_port.map(|port| format!("{}://pod-ip:{}", port.protocol.name(), port.number));
+    let health_check = arguments
+        .health_check
+        .clone()
+        .or(port_check)
+        .unwrap_or_default();
     // The kubelet turns `$$` into `$`.
     let words = command
         .iter()
@@ -114,10 +126,12 @@ fn context(arguments: &Arguments, name: &str, templates: &[Template], command: &
         "kubesup_image": scalar(&arguments.kubesup_image),
         "command": words.collect::<Vec<_>>(),
         "ports": ports,
-        "health_port": tcp.or(ports.first()),
+        "health_port": health_port,
+        "health_check": scalar(&health_check),
+        "is_port_check": arguments.health_check.is_none(),
         "has_low_port": ports.iter().any(|port| port.number < 1024),
-        "templates": templates.iter().map(|template| &template.name).collect::<Vec<_>>(),
-        "first_template": templates.first().map_or("FILE", |template| &template.name),
+        "directories": templates::directories(templates),
+        "first_template": templates.first().map_or("FILE", |template| &template.path),
     })
 }
 

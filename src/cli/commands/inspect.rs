@@ -2,9 +2,8 @@
 
 use std::collections::BTreeMap;
 use std::io::{IsTerminal as _, Write as _};
-use std::path::PathBuf;
 
-use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::api::core::v1::{ConfigMap, Pod};
 use kubesup_check::{
     CheckInput, Finding, Manifests, ResolvedPod, Rule, Severity, SourceObject, Subject,
 };
@@ -21,6 +20,7 @@ use super::container::{self, Program};
 use crate::inputs::{
     self, layers, load_options, local_identity, merge_environment, package_directory,
 };
+use crate::package::Directory;
 use crate::{Arguments, ProcessEnv, StartError};
 
 /// A container that runs kubesup, with its settings.
@@ -34,11 +34,17 @@ pub(super) struct Inspected {
     pub(super) environment: BTreeMap<String, String>,
     /// The program to run.
     pub(super) program: Program,
-    /// The package directory, if available locally.
-    pub(super) package: Option<PathBuf>,
+    /// The package directory on this machine, if the caller has given one.
+    local_package: Option<Directory>,
 }
 
 impl Inspected {
+    /// Returns the caller's package directory, or otherwise the one that the container mounts from these ConfigMaps.
+    pub(super) fn package(&self, config_maps: &[ConfigMap]) -> Option<Directory> {
+        let mounted = || self.program.mounted_package(&self.subject, config_maps);
+        self.local_package.clone().or_else(mounted)
+    }
+
     /// Returns the name of the workload and its container, for headings.
     pub(super) fn name(&self) -> String {
         match &self.subject.container {
@@ -268,7 +274,7 @@ fn inspected(
             },
             ..container.program
         },
-        package: own.and_then(|settings| package_directory(&settings, arguments)),
+        local_package: own.and_then(|settings| package_directory(&settings, arguments)),
         subject,
         resolved,
         layers,

@@ -71,15 +71,16 @@ pub(super) fn gather(
     let mut package = PackageSource {
         directory,
         config_from: settings.config_from.clone(),
-        command: container::local_command(
-            &arguments.command,
-            objects.local_pod.as_ref(),
-            identity.container.clone(),
-            &settings.root,
-        ),
+        command: arguments.command.clone(),
         environment: environment.clone(),
         ..PackageSource::default()
     };
+    container::complete_package(
+        &mut package,
+        &objects,
+        identity.container.clone(),
+        &settings.root,
+    );
     let identity = PodIdentity {
         pod_name: String::new(),
         ..identity

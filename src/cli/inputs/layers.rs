@@ -12,6 +12,7 @@ use tracing::warn;
 
 use super::{Arguments, ProcessEnv, pkg_ident};
 use crate::error::{StartError, usage};
+use crate::package::Directory;
 
 /// The maximum size of the settings file, in bytes.
 ///
@@ -74,7 +75,8 @@ pub fn layers(
             if settings.log_format == LogFormat::Json {
                 stdio::enable_json();
             }
-            let package = package_directory(&settings, arguments).and_then(package_layer);
+            let package = package_directory(&settings, arguments)
+                .and_then(|directory| package_layer(directory.path));
             // The package overrides only the built-in defaults.
             layers.below_pod.splice(1..1, package);
         }
@@ -115,7 +117,7 @@ fn with_package(arguments: &Arguments, environment: &Layer) -> Result<Layer, Pro
 }
 
 /// Returns the configured package directory, or otherwise a manifest directory that contains a package.
-pub fn package_directory(settings: &Settings, arguments: &Arguments) -> Option<PathBuf> {
+pub fn package_directory(settings: &Settings, arguments: &Arguments) -> Option<Directory> {
     let is_package = |path: &&PathBuf| {
         ["default.toml", "hooks", "config", "IDENT"]
             .iter()
@@ -127,7 +129,7 @@ pub fn package_directory(settings: &Settings, arguments: &Arguments) -> Option<P
         .or_else(|| settings.config_from.clone())
         .or_else(|| arguments.manifests.iter().find(is_package).cloned());
     // Templates expose the path as `pkg.path`, and hooks may run in another directory.
-    directory.map(|directory| std::path::absolute(&directory).unwrap_or(directory))
+    directory.map(|path| Directory::local(std::path::absolute(&path).unwrap_or(path)))
 }
 
 /// Returns the defaults for an installed Habitat package: the root `/hab` and the package name.

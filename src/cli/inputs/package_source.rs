@@ -15,13 +15,13 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
-use crate::package;
+use crate::package::{Directory, FileSystem};
 
 /// The source of the base package.
 #[derive(Default)]
 pub struct PackageSource {
     /// The package directory.
-    pub directory: Option<PathBuf>,
+    pub directory: Option<Directory>,
     /// The directory whose plan files replace those of the package.
     pub config_from: Option<PathBuf>,
     /// The command after `--`, or an empty list.
@@ -50,22 +50,23 @@ impl PackageSource {
     }
 
     fn read_with(&self, warnings: &mut Vec<String>) -> BasePackage {
-        let mut read = |directory: &Path| {
-            let read = package::read(directory)
+        let mut read = |directory: &Directory| {
+            let read = directory
+                .read()
                 .map_err(|errors| ConfigErrors::of(ConfigErrorKind::Package, errors))?;
             warnings.extend(read.warnings.iter().map(ToString::to_string));
             Ok::<_, ConfigErrors>(read.package)
         };
         let mut package = match &self.directory {
             None => Package::default(),
-            Some(path) => read(path)?,
+            Some(directory) => read(directory)?,
         };
         // A plan that defines no variables does not inherit any.
         if package.metadata.installed || !package.metadata.env.is_empty() {
             environment::inherit(&mut package.metadata.env, &self.environment);
         }
         if let Some(path) = &self.config_from {
-            let from = read(path)?;
+            let from = read(&Directory::local(path))?;
             package.default_toml = from.default_toml;
             package.hooks = from.hooks;
             package.config = from.config;
@@ -79,8 +80,11 @@ impl PackageSource {
 
     /// Returns the directories to watch for changes.
     pub fn directories(&self) -> Vec<PathBuf> {
-        let directories = self.directory.iter().chain(&self.config_from);
-        directories
+        self.directory
+            .iter()
+            .filter(|directory| matches!(directory.file_system, FileSystem::Local))
+            .map(|directory| &directory.path)
+            .chain(&self.config_from)
             .flat_map(|path| package_directories(path))
             .collect()
     }

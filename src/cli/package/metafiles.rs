@@ -1,28 +1,35 @@
 //! Reads the metafiles of a package, and the dependency metafiles that its environment needs.
 
 use std::fs;
-use std::io;
 use std::path::Path;
 
 use kubesup_render::package::PackageMetadata;
 use kubesup_render::package::habitat::{self, METAFILES, Metafiles, environment};
 use kubesup_render::package::ident::Ident;
 
-use super::{DirectoryError, text};
+use super::DirectoryError;
+use super::entry::{FileSystem, FileType};
 
 /// The package that Habitat adds to the `PATH` of every service.
 const INTERPRETER: &str = "core/busybox-static";
 
 /// Returns the metadata from the metafiles in `directory`, and all errors.
-pub(super) fn read(directory: &Path) -> (PackageMetadata, Vec<DirectoryError>) {
+pub(super) fn read(
+    file_system: &FileSystem,
+    directory: &Path,
+) -> (PackageMetadata, Vec<DirectoryError>) {
     let mut errors = Vec::new();
     let mut files = Metafiles::new();
     for name in METAFILES {
-        match read_metafile(directory, name) {
-            Ok(Some(text)) => {
-                files.insert(name, text);
-            }
-            Ok(None) => {}
+        let Some(path) = file_system.existing(directory.join(name), &mut errors) else {
+            continue;
+        };
+        // A plan can have a directory with the name of a metafile.
+        if let Ok(FileType::Directory(_)) = file_system.file_type(&path) {
+            continue;
+        }
+        match file_system.text(&path) {
+            Ok(source) => drop(files.insert(name, source.text)),
             Err(error) => errors.push(error),
         }
     }
@@ -79,21 +86,10 @@ pub(super) fn read(directory: &Path) -> (PackageMetadata, Vec<DirectoryError>) {
     (metadata, errors)
 }
 
-/// Reads a metafile. Returns `None` if the file does not exist or is a directory, which a plan can have.
-fn read_metafile(directory: &Path, name: &str) -> Result<Option<String>, DirectoryError> {
-    let path = directory.join(name);
-    match fs::symlink_metadata(&path) {
-        Ok(metadata) if metadata.is_dir() => Ok(None),
-        Ok(_) => Ok(Some(text(&path)?.text)),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        Err(source) => Err(DirectoryError::Io { path, source }),
-    }
-}
-
 /// Returns a dependency with its `PATH` metafile, if the dependency is installed and has that file.
 fn with_path(packages: &Path, ident: Ident) -> Option<(Ident, String)> {
     let path = packages.join(ident.to_string()).join("PATH");
-    let text = text(&path).ok()?.text;
+    let text = FileSystem::Local.text(&path).ok()?.text;
     Some((ident, text))
 }
 

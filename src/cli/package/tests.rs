@@ -8,6 +8,10 @@ use tempfile::TempDir;
 use super::entry::MAX_FILE;
 use super::*;
 
+fn read(path: &Path) -> Result<Read, Vec<DirectoryError>> {
+    Directory::local(path).read()
+}
+
 fn plan(files: &[(&str, &str)]) -> TempDir {
     let directory = tempfile::tempdir().unwrap();
     for (path, content) in files {

@@ -24,6 +24,15 @@ pub enum DirectoryError {
         /// The file or directory.
         path: PathBuf,
     },
+    /// A volume needs a ConfigMap or a key that the manifests lack.
+    #[error("cannot read package: {}: the manifests lack {missing}; add it, build the kustomization with -k, or pass the \
+     package's directory with --package", path.display())]
+    Volume {
+        /// The volume's mount path.
+        path: PathBuf,
+        /// The ConfigMap or the key, as named in messages.
+        missing: String,
+    },
     /// The path has an unexpected file type.
     #[error("cannot read package: {}: expected {needed}, found {found}; remove or replace it", path.display())]
     Kind {
@@ -99,6 +108,7 @@ impl DirectoryError {
         match self {
             DirectoryError::Io { path, .. }
             | DirectoryError::Missing { path }
+            | DirectoryError::Volume { path, .. }
             | DirectoryError::Kind { path, .. }
             | DirectoryError::Cycle { path }
             | DirectoryError::TooDeep { path, .. }

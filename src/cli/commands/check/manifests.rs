@@ -1,9 +1,9 @@
 //! Gathers the inputs that `kubesup run` would have in each container, and runs the checks.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 
-use crate::package;
-use kubesup_check::{CheckedContainer, Completeness, Finding, Report, Rule, Target};
+use kubesup_check::{CheckedContainer, Completeness, Finding, Report, Rule, Severity, Target};
 use kubesup_manifests::{LoadError, ManifestError, Objects};
 use kubesup_render::package::{Package, overlay};
 use kubesup_settings::Settings;
@@ -12,8 +12,10 @@ use crate::commands::container::Image;
 use crate::commands::inspect::{Inspected, LoadedManifests};
 use crate::commands::local_inputs::observe;
 use crate::commands::render::address;
+use crate::package::Directory;
 
-pub(super) fn report(loaded: LoadedManifests) -> Report {
+/// Checks the manifests that were loaded from `paths`.
+pub(super) fn report(loaded: LoadedManifests, paths: &[PathBuf]) -> Report {
     let LoadedManifests {
         mut objects,
         manifests,
@@ -38,8 +40,24 @@ pub(super) fn report(loaded: LoadedManifests) -> Report {
         findings.push(Finding::new(Rule::NotChecked, notice));
     }
     findings.extend(kubesup_check::misplaced_settings(&manifests));
-    for user in &users {
-        findings.extend(check_container(user, &objects));
+    let packages: Vec<_> = users
+        .iter()
+        .filter_map(|user| check_container(user, &objects, &mut findings))
+        .collect();
+    // After an error, a package may be unknown, and all of its files would seem unlisted.
+    if !packages.is_empty()
+        && findings
+            .iter()
+            .all(|finding| finding.severity != Severity::Error)
+    {
+        for path in paths
+            .iter()
+            .flat_map(|path| kubesup_manifests::projects(path))
+        {
+            if let Ok(project) = Directory::local(path).read() {
+                findings.extend(kubesup_check::unlisted_files(&project.package, &packages));
+            }
+        }
     }
     manifests.locate(&mut findings);
     let checked = |user: &Inspected| CheckedContainer {
@@ -49,17 +67,20 @@ pub(super) fn report(loaded: LoadedManifests) -> Report {
     Report::new(users.iter().map(checked).collect(), findings)
 }
 
-/// Returns the findings for one container.
-fn check_container(user: &Inspected, objects: &Objects) -> Vec<Finding> {
-    let mut findings = user.resolved.findings.clone();
-    let (Some(settings), Some(pod_layer)) = (&user.resolved.settings, &user.resolved.pod_layer)
-    else {
-        return findings;
-    };
+/// Adds the findings for one container. Returns its package with the live templates and hooks, if all are known.
+fn check_container(
+    user: &Inspected,
+    objects: &Objects,
+    findings: &mut Vec<Finding>,
+) -> Option<Package> {
+    findings.extend(user.resolved.findings.clone());
+    let settings = user.resolved.settings.as_ref()?;
+    let pod_layer = user.resolved.pod_layer.as_ref()?;
     let objects = objects.clone().scoped_to(user.subject.pod.clone());
-    let base = read_package(user, settings, &mut findings);
-    let is_complete = user.package.is_some() || user.program.image == Image::Unused;
-    findings.extend(kubesup_check::check(&Target {
+    let directory = user.package(&objects.config_maps);
+    let base = read_package(directory.as_ref(), user, settings, findings);
+    let is_complete = directory.is_some() || user.program.image == Image::Unused;
+    let target = Target {
         subject: &user.subject,
         namespace: &user.namespace,
         settings,
@@ -74,17 +95,19 @@ fn check_container(user: &Inspected, objects: &Objects) -> Vec<Finding> {
             Completeness::Partial
         },
         paths: &kubesup_service::paths(settings, address(settings)),
-    }));
-    findings
+    };
+    findings.extend(kubesup_check::check(&target));
+    target.package()
 }
 
 /// Returns the package with its local layers. Adds the errors and warnings to `findings`.
 fn read_package(
+    directory: Option<&Directory>,
     user: &Inspected,
     settings: &Settings,
     findings: &mut Vec<Finding>,
 ) -> Option<Arc<Package>> {
-    let mut package = match user.package.as_deref().map(package::read) {
+    let mut package = match directory.map(Directory::read) {
         None => Package::default(),
         Some(Ok(read)) => {
             findings.extend(kubesup_check::directory_warnings(&read.warnings));

@@ -3,6 +3,8 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use kubesup_settings::HealthCheck;
+use kubesup_settings::private::Audience;
 use serde::Serialize;
 
 use crate::commands::DEFAULT_IMAGE;
@@ -11,13 +13,14 @@ const HELP: &str = "\
 The project has your files as templates, their values, sample hooks, and the manifests of a group
 with a canary. Deploy it with kubectl apply -k DIR. The command never overwrites a file.
 
-kubesup renders each template to /kubesup/svc/NAME/config/. If an argument of COMMAND is the path of
-a --template, or ends with = and that path, the rendered file's path replaces it. Kubernetes expands
-$(VARIABLE) in COMMAND.
+kubesup renders each template to its relative path in /kubesup/svc/NAME/config/. If an argument of
+COMMAND is the path of a --template, or ends with = and that path, the rendered file's path replaces
+it. Kubernetes expands $(VARIABLE) in COMMAND.
 
 Examples:
   # Run a program with your configuration file
-  kubesup init web --image my-app:1.0 --port 8080 --template app.conf -- app -c app.conf";
+  kubesup init web --image my-app:1.0 --port 8080 --health-check http://pod-ip:8080/healthz \\
+    --template app.conf -- app -c app.conf";
 
 /// The port of kubesup's HTTP API in the project.
 const SUPERVISOR_PORT: u16 = 9631;
@@ -32,10 +35,16 @@ pub struct Arguments {
     /// Image that contains the program
     #[arg(long, value_parser = parse_image)]
     pub(super) image: String,
-    /// Port on which the program listens. The health check uses the first TCP port, if any. Can be repeated
+    /// Port on which the program listens. Can be repeated
     #[arg(long = "port", value_name = "PORT[/udp]", required = true, value_parser = parse_port)]
     pub(super) ports: Vec<Port>,
-    /// Configuration file to copy into the project as a template. Can be repeated
+    #[arg(long, value_name = "CHECK", value_parser = parse_health_check)]
+    #[arg(
+        help = "Check that fails if the program does not work: http[s]://pod-ip:PORT/PATH or exec:COMMAND \
+                  [default: connect to the first TCP port]"
+    )]
+    pub(super) health_check: Option<String>,
+    /// Configuration file in or under the working directory, to copy into the project as a template. Can be repeated
     #[arg(long = "template", value_name = "FILE")]
     pub(super) templates: Vec<PathBuf>,
     /// kubesup image for the init container
@@ -58,6 +67,22 @@ pub(super) struct Port {
 pub(super) enum Protocol {
     Tcp,
     Udp,
+}
+
+impl Protocol {
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Protocol::Tcp => "tcp",
+            Protocol::Udp => "udp",
+        }
+    }
+}
+
+fn parse_health_check(text: &str) -> Result<String, String> {
+    match HealthCheck::parse(text) {
+        Ok(_) => Ok(text.to_owned()),
+        Err(reason) => Err(Audience::Trusted.view(&reason).into_owned()),
+    }
 }
 
 fn parse_port(text: &str) -> Result<Port, &'static str> {

@@ -1,16 +1,18 @@
 //! Turns the user's files into templates that fit in a ConfigMap.
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::Read as _;
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path, PathBuf};
 
 use kubesup_render::template::escape;
 use kubesup_settings::ignored_files::is_ignored_file;
 use kubesup_settings::names::is_word;
 use kubesup_settings::paths::SERVICES;
+use serde::Serialize;
 use serde_json::json;
 
-/// The maximum size of all templates as JSON, in bytes.
+/// The maximum size of the templates of one directory as JSON, in bytes.
 ///
 /// `kubectl apply` copies a ConfigMap into its annotations, which the API server limits to 256 KiB.
 const MAX_BYTES: usize = 250 * 1024;
@@ -18,12 +20,13 @@ const MAX_BYTES: usize = 250 * 1024;
 /// The API server's limit for the key of a ConfigMap, in bytes.
 const MAX_KEY_BYTES: usize = 253;
 
+/// The maximum length of a volume's name before its number. The API server allows 63 bytes in total.
+const MAX_VOLUME_BYTES: usize = 50;
+
 /// A file from `--template`.
 pub(super) struct Template {
-    /// The path that the user gave.
-    source: PathBuf,
-    /// The name in `config/`, and the key in the ConfigMap.
-    pub(super) name: String,
+    /// The path relative to the working directory, and to `config/`.
+    pub(super) path: String,
     /// A template that renders as the file's content.
     pub(super) text: String,
 }
@@ -31,12 +34,20 @@ pub(super) struct Template {
 impl Template {
     /// Returns the path of the rendered file in a Pod of this project.
     pub(super) fn rendered_path(&self, project: &str) -> String {
-        format!("{SERVICES}{project}/config/{}", self.name)
+        format!("{SERVICES}{project}/config/{}", self.path)
+    }
+
+    /// Returns the path of the file's directory in the project, such as `config/conf.d`.
+    fn directory(&self) -> String {
+        match self.path.rsplit_once('/') {
+            Some((parent, _)) => format!("config/{parent}"),
+            None => "config".to_owned(),
+        }
     }
 
     /// Returns the size as JSON from kubectl, which uses six bytes for each of `<`, `>` and `&`.
     fn size(&self) -> usize {
-        json!([self.name, self.text]).to_string().len()
+        json!([self.path, self.text]).to_string().len()
             + 5 * self.text.matches(['<', '>', '&']).count()
     }
 }
@@ -47,17 +58,23 @@ enum TemplateError {
     #[error("{0}; pass the path of a readable file")]
     Read(#[from] std::io::Error),
     #[error(
-        "expected a name of letters, digits, '-', '_' and '.' that is not a temporary file's; rename the file"
+        "it is outside the working directory, so config/ cannot preserve its path; run kubesup init in a directory \
+         that contains all templates, and pass their relative paths"
+    )]
+    Outside,
+    #[error(
+        "expected names of letters, digits, '-', '_' and '.' that are not those of temporary files; rename the file or \
+         its directory"
     )]
     Name,
-    #[error("another template has the same name; rename one of the files")]
+    #[error("it is given twice; pass each file once")]
     Duplicate,
     #[error(
         "it is not UTF-8 text; omit it, and provide it later with the annotation kubesup.dev/files"
     )]
     Binary,
     #[error(
-        "as JSON, the templates exceed kubectl apply's limit of {MAX_BYTES} bytes; put large files in the image"
+        "as JSON, the templates in its directory exceed kubectl apply's limit of {MAX_BYTES} bytes; put large files in the image"
     )]
     TooLarge,
 }
@@ -78,38 +95,93 @@ pub(super) fn read(paths: &[PathBuf]) -> Result<Vec<Template>, Vec<String>> {
     }
 }
 
-fn read_one(path: &Path, earlier: &[Template]) -> Result<Template, TemplateError> {
+fn read_one(source: &Path, earlier: &[Template]) -> Result<Template, TemplateError> {
+    let path = relative_path(source)?;
+    if earlier.iter().any(|other| other.path == path) {
+        return Err(TemplateError::Duplicate);
+    }
     let mut bytes = Vec::new();
-    if File::open(path)?
+    if File::open(source)?
         .take(MAX_BYTES as u64)
         .read_to_end(&mut bytes)?
         == MAX_BYTES
     {
         return Err(TemplateError::TooLarge);
     }
-    let name = path.file_name().unwrap_or_default().to_string_lossy();
-    let is_key_byte = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
-    if !is_word(&name, MAX_KEY_BYTES, is_key_byte, b"")
-        || name.starts_with("..")
-        || is_ignored_file(&name)
-    {
-        return Err(TemplateError::Name);
-    }
-    if earlier.iter().any(|other| other.name == name) {
-        return Err(TemplateError::Duplicate);
-    }
     let template = Template {
-        source: path.to_owned(),
-        name: name.into_owned(),
+        path,
         text: escape(str::from_utf8(&bytes).map_err(|_| TemplateError::Binary)?),
     };
-    if template.size() + earlier.iter().map(Template::size).sum::<usize>() > MAX_BYTES {
+    let siblings = earlier
+        .iter()
+        .filter(|other| other.directory() == template.directory());
+    if template.size() + siblings.map(Template::size).sum::<usize>() > MAX_BYTES {
         return Err(TemplateError::TooLarge);
     }
     Ok(template)
 }
 
-/// Replaces a template's path or name with the path of the rendered file, in each argument `FILE` or `FLAG=FILE`.
+/// Returns a path relative to the working directory, in which each name is valid as the key of a ConfigMap.
+fn relative_path(source: &Path) -> Result<String, TemplateError> {
+    let absolute = std::path::absolute(source)?;
+    let relative = absolute
+        .strip_prefix(std::env::current_dir()?)
+        .map_err(|_| TemplateError::Outside)?;
+    let is_key_byte = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
+    let mut names = Vec::new();
+    for component in relative.components() {
+        let Component::Normal(name) = component else {
+            return Err(TemplateError::Outside);
+        };
+        let name = name.to_string_lossy();
+        if !is_word(&name, MAX_KEY_BYTES, is_key_byte, b"")
+            || name.starts_with("..")
+            || is_ignored_file(&name)
+        {
+            return Err(TemplateError::Name);
+        }
+        names.push(name);
+    }
+    Ok(names.join("/"))
+}
+
+/// A directory of templates. It needs its own ConfigMap, because a key cannot contain a slash.
+#[derive(Serialize)]
+pub(super) struct Directory {
+    /// The path in the project, such as `config/conf.d`.
+    path: String,
+    /// The name of the volume and the end of the ConfigMap's name, such as `config-conf-d`.
+    volume: String,
+    /// The paths of the files in the project.
+    files: Vec<String>,
+}
+
+/// Returns `config`, and each of its subdirectories that has a template.
+pub(super) fn directories(templates: &[Template]) -> Vec<Directory> {
+    let mut files = BTreeMap::from([("config".to_owned(), Vec::new())]);
+    for template in templates {
+        let siblings = files.entry(template.directory()).or_default();
+        siblings.push(format!("config/{}", template.path));
+    }
+    let mut directories: Vec<Directory> = Vec::new();
+    for (path, files) in files {
+        let mut volume = path
+            .to_ascii_lowercase()
+            .replace(|c: char| !c.is_ascii_alphanumeric(), "-");
+        volume.truncate(MAX_VOLUME_BYTES);
+        while volume.ends_with('-') || directories.iter().any(|other| other.volume == volume) {
+            volume += &directories.len().to_string();
+        }
+        directories.push(Directory {
+            path,
+            volume,
+            files,
+        });
+    }
+    directories
+}
+
+/// Replaces a template's path with the path of the rendered file, in each argument `FILE` or `FLAG=FILE`.
 pub(super) fn redirect(command: &[String], templates: &[Template], project: &str) -> Vec<String> {
     let words = command.iter().enumerate().map(|(index, word)| {
         // This is a program in PATH, even if its configuration file has the same name.
@@ -124,11 +196,8 @@ pub(super) fn redirect(command: &[String], templates: &[Template], project: &str
 
 fn redirect_argument(argument: &str, templates: &[Template], project: &str) -> String {
     let (flag, value) = argument.split_at(argument.rfind('=').map_or(0, |at| at + 1));
-    let absolute = |path: &Path| std::path::absolute(path).ok();
-    let is_named = |template: &&Template| {
-        value == template.name || absolute(value.as_ref()) == absolute(&template.source)
-    };
-    match templates.iter().find(is_named) {
+    let path = relative_path(value.as_ref()).unwrap_or_default();
+    match templates.iter().find(|template| template.path == path) {
         Some(template) => format!("{flag}{}", template.rendered_path(project)),
         None => argument.to_owned(),
     }

@@ -1,6 +1,5 @@
 //! Determines whether a Pod needs to read its StatefulSet.
 
-use crate::package;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kubesup_check::rbac::{self, Rule};
 use kubesup_render::package::Package;
@@ -19,9 +18,8 @@ pub(super) fn stateful_set_rule(
     let name = kubesup_state::pod::stateful_set(&inspected.subject.pod)?;
     let in_package = || {
         let read = inspected
-            .package
-            .as_ref()
-            .and_then(|path| package::read(path).ok());
+            .package(config_maps)
+            .and_then(|directory| directory.read().ok());
         read.is_some_and(|read| {
             let Package { hooks, config, .. } = read.package;
             let mut sources = hooks.values().chain(config.values());

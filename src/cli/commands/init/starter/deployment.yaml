@@ -7,26 +7,31 @@ spec:
   selector:
     matchLabels:
       app.kubernetes.io/name: {{yaml_name}}
+      app.kubernetes.io/instance: {{yaml_name}}
   template:
     metadata:
       labels:
         app.kubernetes.io/name: {{yaml_name}}
+        app.kubernetes.io/instance: {{yaml_name}}
       annotations:
         kubectl.kubernetes.io/default-container: main
         kubesup.dev/service: {{yaml_name}}
         kubesup.dev/config: {{name}}-values
-        kubesup.dev/templates: {{name}}-templates
-        kubesup.dev/hooks: {{name}}-hooks
-        # Try each edit on one Pod first, and roll it back if it fails.
+        # kubesup.dev/secrets: {{name}}-secrets
+        # Try each edit of a value on one Pod first, and roll it back if it fails.
         kubesup.dev/rollout: canary
         # Reject an edit if a template prints an undefined value.
         kubesup.dev/strict: "true"
+{{#if is_port_check}}
         # This check shows only that the port is open. http://pod-ip:PORT/PATH or exec:COMMAND finds more bad edits.
-        kubesup.dev/health-check: {{health_port.protocol}}://pod-ip:{{health_port.number}}
+{{/if}}
+        kubesup.dev/health-check: {{health_check}}
+        # Exit if the program crashes twice in ten minutes, so that Kubernetes counts a restart and your alerts fire.
+        kubesup.dev/restart-budget: 2/10m
 
-        # An edit restarts the program. To reload it instead, set its signal and a text that it prints only after a
-        # successful reload, or use hooks/reconfigure. Try a broken file first: if the program still prints the text,
-        # keep the restart, or kubesup would accept bad edits.
+        # An edit of a value restarts the program. To reload it instead, set its signal and a text that it prints only
+        # after a successful reload, or use hooks/reconfigure. Try a broken file first: if the program still prints the
+        # text, keep the restart, or kubesup would accept bad edits.
         # kubesup.dev/reconfigure: signal:HUP
         # kubesup.dev/reconfigure-confirm: output:TEXT
 
@@ -62,7 +67,7 @@ spec:
       containers:
         - name: main
           image: {{image}}
-          command: [/kubesup/kubesup, run, --]
+          command: [/kubesup/kubesup, run, --package, /kubesup/package, --]
           args:
 {{#each command}}
             - {{this}}
@@ -84,6 +89,21 @@ spec:
           volumeMounts:
             - {name: kubesup, mountPath: /kubesup}
             - {name: tmp, mountPath: /tmp}
+            # For `kubectl exec POD -- kubesup status`.
+            - {name: kubesup, mountPath: /usr/local/bin/kubesup, subPath: kubesup, readOnly: true}
+            - {name: package, mountPath: /kubesup/package}
+            - {name: hooks, mountPath: /kubesup/package/hooks}
+{{#each directories}}
+            - {name: {{volume}}, mountPath: /kubesup/package/{{path~}} }
+{{/each}}
       volumes:
         - {name: kubesup, emptyDir: {}}
         - {name: tmp, emptyDir: {}}
+        - name: package
+          configMap: {name: {{name}}-package}
+        - name: hooks
+          configMap: {name: {{name}}-hooks}
+{{#each directories}}
+        - name: {{volume}}
+          configMap: {name: {{@root.name}}-{{volume~}} }
+{{/each}}

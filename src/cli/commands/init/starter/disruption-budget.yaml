@@ -9,3 +9,4 @@ spec:
   selector:
     matchLabels:
       app.kubernetes.io/name: {{yaml_name}}
+      app.kubernetes.io/instance: {{yaml_name}}

@@ -7,28 +7,46 @@ resources:
   - service.yaml
   - disruption-budget.yaml
   # The service account, its permissions and the rollout state. After you add a bind, a leader, a ConfigMap or a Secret
-  # to deployment.yaml, run `kubesup rbac -k . > rbac.yaml`. For a bind to another namespace, add `-n` with your own.
+  # to the annotations, run `kubesup rbac -k . > rbac.yaml`. For a bind to another namespace, add `-n` with your own.
   - rbac.yaml
-# kubesup watches these ConfigMaps. A hash in their names would replace the Pods after each edit.
-generatorOptions:
-  disableNameSuffixHash: true
+configurations:
+  - names/references.yaml
 configMapGenerator:
-  # The values for templates and hooks. The files are merged in alphabetical order.
+  # kubesup watches the values, so their name is fixed. An overlay replaces them with its own file named values.toml.
   - name: {{name}}-values
+    options: {disableNameSuffixHash: true}
+    files:
+      - values.toml
+
+  # The package has one ConfigMap for each directory, which deployment.yaml mounts. Their names end in a hash, so an
+  # edit is a rolling update, and `kubectl rollout undo` restores the previous files.
+  # Pruning deletes the previous package. Its Pods keep running, but no new Pod can start with it, even after an undo.
+  - name: {{name}}-package
+    options: {immutable: true}
     files:
       - default.toml
-      - values.toml
-  # The templates, which kubesup renders to /kubesup/svc/{{name}}/config/.
-  - name: {{name}}-templates
-    files:
-{{#each templates}}
-      - config/{{this}}
-{{else}}
-      # - config/FILE
-{{/each}}
-  # The hooks are inactive samples, and need a shell in the image. Edit a hook before you enable it.
+  # Hooks need a shell in the image. hooks/ has samples.
   - name: {{name}}-hooks
+    options: {immutable: true}
     files:
       # - hooks/check
       # - hooks/health-check
       # - hooks/reconfigure
+  # The templates, which kubesup renders to /kubesup/svc/{{name}}/config/.
+{{#each directories}}
+  - name: {{@root.name}}-{{volume}}
+    options: {immutable: true}
+    files:
+{{#each files}}
+      - {{this}}
+{{else}}
+      # - config/FILE
+{{/each}}
+{{/each}}
+
+# kubesup also watches a Secret by name. Create secrets.toml, keep it out of version control, and set
+# kubesup.dev/secrets in deployment.yaml. Templates read its values as they read the others.
+# secretGenerator:
+#   - name: {{name}}-secrets
+#     options: {disableNameSuffixHash: true}
+#     files: [secrets.toml]

@@ -6,6 +6,7 @@ metadata:
 spec:
   selector:
     app.kubernetes.io/name: {{yaml_name}}
+    app.kubernetes.io/instance: {{yaml_name}}
   ports:
 {{#each ports}}
     - name: {{protocol}}-{{number}}
